@@ -9,7 +9,7 @@ use super::{
     validate,
 };
 use quorate_proto::v1;
-use quorate_runtime::{FOLDER_FORMAT, NodeHandle, NodeStatus, WASMTIME_VERSION};
+use quorate_runtime::{DIRECTORY_FORMAT, NodeHandle, NodeStatus, WASMTIME_VERSION};
 use quorate_types::{Level, NodeId};
 use std::time::{Duration, UNIX_EPOCH};
 use tonic::{Request, Response, Status};
@@ -100,7 +100,7 @@ impl v1::nodes_server::Nodes for Api {
     ) -> Result<Response<v1::FinalizeClusterResponse>, Status> {
         self.answer(request, |_, deadline| async move {
             let level = self.node.nodes.finalize(deadline).await?;
-            Ok(v1::FinalizeClusterResponse { level: level.0, data_format: FOLDER_FORMAT })
+            Ok(v1::FinalizeClusterResponse { level: level.0, data_format: DIRECTORY_FORMAT })
         })
         .await
     }

@@ -84,7 +84,7 @@ pub use quorate_node::quotas::RateExceeded;
 pub use quorate_node::watching::{
     EventId, GroupEvent, ShardedCursor, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
-pub use quorate_storage::FOLDER_FORMAT;
+pub use quorate_storage::DIRECTORY_FORMAT;
 pub use quotas::{ConnectionTasks, SlotGuard, ManagementPermit, TenantQuotas};
 pub use ranges::{RangeView, Ranges, RangesView, ReshardingView};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};

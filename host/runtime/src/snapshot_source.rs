@@ -170,7 +170,7 @@ fn to_refusal(error: StorageError) -> SnapshotRefusal {
     match error {
         StorageError::SnapshotDamaged { .. } => SnapshotRefusal::Damaged(why),
         StorageError::SnapshotRefused { .. } => SnapshotRefusal::Unwanted(why),
-        StorageError::ChunkOffset { .. } => SnapshotRefusal::DamagedChunk(why),
+        StorageError::ChunkOffsetMismatch { .. } => SnapshotRefusal::DamagedChunk(why),
         _ => SnapshotRefusal::Storage(why),
     }
 }

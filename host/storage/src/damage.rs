@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// Converts the error of a read of this group's data. A corrupt block affects only the groups that have data
 /// in it, so it is reported as corruption of this group.
-pub(crate) fn read_failed(
+pub(crate) fn read_error(
     group: GroupId,
     index: Option<u64>,
     path: &Path,
@@ -19,6 +19,6 @@ pub(crate) fn read_failed(
     }
 }
 
-pub(crate) fn corruption(group: GroupId, index: Option<u64>, what: impl Into<String>) -> StorageError {
-    StorageError::Corruption { group, index, what: what.into() }
+pub(crate) fn corruption(group: GroupId, index: Option<u64>, detail: impl Into<String>) -> StorageError {
+    StorageError::Corruption { group, index, detail: detail.into() }
 }

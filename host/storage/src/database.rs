@@ -13,30 +13,30 @@ use std::{
 
 /// The memtable sizes of the state and of all other column families. A memtable fills up before it is
 /// flushed, so every active node uses this much memory.
-pub(crate) const STATE_BUFFER_BYTES: usize = 8 << 20;
-const OTHER_BUFFER_BYTES: usize = 4 << 20;
+pub(crate) const STATE_MEMTABLE_BYTES: usize = 8 << 20;
+const OTHER_MEMTABLE_BYTES: usize = 4 << 20;
 /// The state's memtable grows with its table files, to about this fraction of them and at most this size. Larger
 /// memtables make compactions rarer, so that the same data is rewritten less often.
-const STATE_BUFFER_DIVISOR: usize = 4;
-const STATE_BUFFER_BYTES_MAX: usize = 32 << 20;
+const STATE_MEMTABLE_DIVISOR: usize = 4;
+const STATE_MEMTABLE_BYTES_MAX: usize = 32 << 20;
 /// The total size of a column family's memtables at which writes stall until a flush finishes.
-const BUFFERS_BYTES_MAX: usize = 96 << 20;
+const MEMTABLES_TOTAL_BYTES_MAX: usize = 96 << 20;
 /// The amount of flushed data in level 0 that triggers a compaction. Smaller values increase write
 /// amplification. Writes slow down, and then stop, at the multiples below.
-pub(crate) const UNMERGED_BYTES: usize = 64 << 20;
-const UNMERGED_TIMES_SLOW: i32 = 8;
-const UNMERGED_TIMES_MAX: i32 = 12;
+pub(crate) const L0_COMPACTION_BYTES: usize = 64 << 20;
+const L0_SLOWDOWN_FACTOR: i32 = 8;
+const L0_STOP_FACTOR: i32 = 12;
 /// The total WAL size of one database at which the oldest memtables are flushed, so that WAL files can be
 /// deleted. A rarely written column family would otherwise pin them for a long time. One memtable's size is
 /// enough: a limit eight times as large saves no writes, because full memtables trigger the flushes anyway.
-const WAL_BYTES_MAX: u64 = STATE_BUFFER_BYTES as u64;
+const WAL_BYTES_MAX: u64 = STATE_MEMTABLE_BYTES as u64;
 /// The number and size of RocksDB's info log files.
 const INFO_LOG_FILES_MAX: usize = 3;
 const INFO_LOG_FILE_BYTES_MAX: usize = 2 << 20;
 const DATABASE_MANIFEST_BYTES_MAX: usize = 16 << 20;
 /// A scan that skips this many deleted keys triggers a memtable flush. Only compaction drops tombstones, and
 /// it sees only table files.
-const SCANNED_REMOVALS_MAX: &str = "10000";
+const SCANNED_TOMBSTONES_MAX: &str = "10000";
 /// A memtable is flushed when it has this many range tombstones. After each new one, the next read of any group sorts
 /// all of them again.
 pub(crate) const MEMTABLE_RANGE_TOMBSTONES_MAX: u64 = 500;
@@ -63,7 +63,7 @@ pub(crate) struct DatabaseBudget {
 
 /// The access pattern of a column family, which determines its options.
 #[derive(Clone, Copy)]
-pub(crate) enum Content {
+pub(crate) enum FamilyKind {
     /// Written once, read and deleted sequentially.
     Log,
     /// Small records that are overwritten.
@@ -76,7 +76,7 @@ pub(crate) enum Content {
 
 /// How to recover from a damaged write-ahead log.
 #[derive(Clone, Copy)]
-pub(crate) enum Recovery {
+pub(crate) enum WalRecovery {
     /// Only a torn final write may be dropped, because all earlier writes were acknowledged.
     Strict,
     /// Everything from the damage onward is dropped, because it can be rebuilt.
@@ -87,16 +87,16 @@ pub(crate) enum Recovery {
 pub(crate) fn open(
     path: &Path,
     may_create: bool,
-    recovery: Recovery,
-    families: &[(&str, Content)],
+    recovery: WalRecovery,
+    families: &[(&str, FamilyKind)],
     budget: &DatabaseBudget,
 ) -> Result<DB, StorageError> {
     if path.join("CURRENT").exists() {
-        torn_write::cut_from_manifest(path)?;
+        torn_write::truncate_torn_manifest(path)?;
         match recovery {
-            Recovery::Strict => torn_write::cut_from_log(path)?,
-            Recovery::Prefix => {
-                torn_write::mark_missing(path)?;
+            WalRecovery::Strict => torn_write::truncate_torn_wal(path)?,
+            WalRecovery::Prefix => {
+                torn_write::mark_wal_holes(path)?;
                 torn_write::ensure_log_file(path)?;
             }
         }
@@ -105,7 +105,7 @@ pub(crate) fn open(
     }
     let families = families
         .iter()
-        .map(|(name, content)| ColumnFamilyDescriptor::new(*name, family_options(*content, &budget.cache)));
+        .map(|(name, kind)| ColumnFamilyDescriptor::new(*name, family_options(*kind, &budget.cache)));
     let options = database_options(may_create, recovery, budget.table_files_max)
         .map_err(StorageError::database("be set up", path))?;
     DB::open_cf_descriptors(&options, path, families).map_err(|error| match error.kind() {
@@ -118,11 +118,11 @@ pub(crate) fn open(
 
 fn database_options(
     may_create: bool,
-    recovery: Recovery,
+    recovery: WalRecovery,
     table_files_max: i32,
 ) -> Result<Options, rocksdb::Error> {
     let mut options = Options::default();
-    if matches!(recovery, Recovery::Prefix) {
+    if matches!(recovery, WalRecovery::Prefix) {
         // A power failure can keep a newer write-ahead file, and drop whole records from the end of the unsynced older
         // one. With this option, each file records the length of its predecessor, so recovery stops at such a hole.
         options = options.get_options_from_string("track_and_verify_wals=true")?;
@@ -131,8 +131,8 @@ fn database_options(
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
     options.set_wal_recovery_mode(match recovery {
-        Recovery::Strict => DBRecoveryMode::TolerateCorruptedTailRecords,
-        Recovery::Prefix => DBRecoveryMode::PointInTime,
+        WalRecovery::Strict => DBRecoveryMode::TolerateCorruptedTailRecords,
+        WalRecovery::Prefix => DBRecoveryMode::PointInTime,
     });
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_keep_log_file_num(INFO_LOG_FILES_MAX);
@@ -148,30 +148,30 @@ fn database_options(
 }
 
 /// Makes scans that skip many tombstones trigger a flush, so that compaction can soon drop them.
-pub(crate) fn clear_scanned_removals(db: &DB, path: &Path) -> Result<(), StorageError> {
+pub(crate) fn flush_on_tombstone_scans(db: &DB, path: &Path) -> Result<(), StorageError> {
     // This option can only be set on an open database.
-    db.set_options(&[("memtable_op_scan_flush_trigger", SCANNED_REMOVALS_MAX)])
+    db.set_options(&[("memtable_op_scan_flush_trigger", SCANNED_TOMBSTONES_MAX)])
         .map_err(StorageError::database("be set up", path))
 }
 
 /// Sizes the memtables of a state database for the data that it holds. `current` tracks their size in bytes.
-pub(crate) fn fit_memtables(db: &DB, current: &AtomicUsize) -> Result<(), rocksdb::Error> {
+pub(crate) fn resize_memtables(db: &DB, current: &AtomicUsize) -> Result<(), rocksdb::Error> {
     let bytes = memtable_bytes(db.property_int_value(properties::LIVE_SST_FILES_SIZE)?.unwrap_or_default());
     // Each change writes an options file.
     if current.swap(bytes, Ordering::Relaxed) == bytes {
         return Ok(());
     }
-    let (size, count) = (bytes.to_string(), (BUFFERS_BYTES_MAX / bytes).to_string());
+    let (size, count) = (bytes.to_string(), (MEMTABLES_TOTAL_BYTES_MAX / bytes).to_string());
     db.set_options(&[("write_buffer_size", &size), ("max_write_buffer_number", &count)])
 }
 
 fn memtable_bytes(table_bytes: u64) -> usize {
-    let share = usize::try_from(table_bytes).unwrap_or(usize::MAX) / STATE_BUFFER_DIVISOR;
-    share.clamp(STATE_BUFFER_BYTES, STATE_BUFFER_BYTES_MAX).next_power_of_two()
+    let share = usize::try_from(table_bytes).unwrap_or(usize::MAX) / STATE_MEMTABLE_DIVISOR;
+    share.clamp(STATE_MEMTABLE_BYTES, STATE_MEMTABLE_BYTES_MAX).next_power_of_two()
 }
 
 /// Returns the options for a column family of this kind.
-pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
+pub(crate) fn family_options(kind: FamilyKind, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
     blocks.set_block_size(BLOCK_BYTES);
@@ -184,25 +184,25 @@ pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
         .get_options_from_string(format!("memtable_max_range_deletions={MEMTABLE_RANGE_TOMBSTONES_MAX}"))
         .expect("RocksDB has this option");
     let buffer_bytes =
-        if matches!(content, Content::Store) { STATE_BUFFER_BYTES } else { OTHER_BUFFER_BYTES };
-    let buffers = |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("the memtable count is small");
+        if matches!(kind, FamilyKind::Store) { STATE_MEMTABLE_BYTES } else { OTHER_MEMTABLE_BYTES };
+    let memtable_count = |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("the memtable count is small");
     options.set_write_buffer_size(buffer_bytes);
-    options.set_max_write_buffer_number(buffers(BUFFERS_BYTES_MAX));
-    options.set_level_zero_file_num_compaction_trigger(buffers(UNMERGED_BYTES));
-    options.set_level_zero_slowdown_writes_trigger(buffers(UNMERGED_BYTES) * UNMERGED_TIMES_SLOW);
-    options.set_level_zero_stop_writes_trigger(buffers(UNMERGED_BYTES) * UNMERGED_TIMES_MAX);
+    options.set_max_write_buffer_number(memtable_count(MEMTABLES_TOTAL_BYTES_MAX));
+    options.set_level_zero_file_num_compaction_trigger(memtable_count(L0_COMPACTION_BYTES));
+    options.set_level_zero_slowdown_writes_trigger(memtable_count(L0_COMPACTION_BYTES) * L0_SLOWDOWN_FACTOR);
+    options.set_level_zero_stop_writes_trigger(memtable_count(L0_COMPACTION_BYTES) * L0_STOP_FACTOR);
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_level_compaction_dynamic_level_bytes(true);
-    match content {
-        Content::Log => {}
-        Content::Records => blocks.set_bloom_filter(FILTER_BITS_PER_KEY, false),
-        Content::Store => {
+    match kind {
+        FamilyKind::Log => {}
+        FamilyKind::Records => blocks.set_bloom_filter(FILTER_BITS_PER_KEY, false),
+        FamilyKind::Store => {
             blocks.set_bloom_filter(FILTER_BITS_PER_KEY, false);
             blocks.set_block_restart_interval(KEYS_PER_RESTART);
             options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
             options.set_memtable_whole_key_filtering(true);
         }
-        Content::Blobs => {
+        FamilyKind::Blobs => {
             options.set_enable_blob_files(true);
             options.set_min_blob_size(BLOB_BYTES_MIN);
             options.set_enable_blob_gc(true);
@@ -220,14 +220,14 @@ mod tests {
     #[test]
     fn memtables_grow_with_the_table_files() {
         assert_eq!([0, 32, 33, 65, 1 << 20].map(|mib| memtable_bytes(mib << 20) >> 20), [8, 8, 16, 32, 32]);
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let budget = DatabaseBudget { cache: Cache::new_lru_cache(1 << 20), table_files_max: 64 };
         let db =
-            open(folder.path(), true, Recovery::Prefix, &[("default", Content::Store)], &budget).unwrap();
+            open(directory.path(), true, WalRecovery::Prefix, &[("default", FamilyKind::Store)], &budget).unwrap();
         db.set_options(&[("compression", "kNoCompression")]).unwrap();
         db.put(b"key", vec![7; 33 << 20]).unwrap();
         db.flush().unwrap();
-        fit_memtables(&db, &AtomicUsize::new(STATE_BUFFER_BYTES)).unwrap();
+        resize_memtables(&db, &AtomicUsize::new(STATE_MEMTABLE_BYTES)).unwrap();
         // The new size applies from the next memtable on.
         db.put(b"key", b"").unwrap();
         db.flush().unwrap();

@@ -64,43 +64,43 @@ pub(crate) fn write_file_atomically(path: &Path, bytes: &[u8]) -> Result<(), Sto
     sync(&file).map_err(StorageError::io("sync", &temporary))?;
     drop(file);
     fs::rename(&temporary, path).map_err(StorageError::io("place", path))?;
-    path.parent().map_or(Ok(()), sync_folder)
+    path.parent().map_or(Ok(()), sync_directory)
 }
 
 /// The extension of a file while it is being written.
 pub(crate) const TEMPORARY_EXTENSION: &str = "tmp";
 
 /// Makes a directory's entries durable.
-pub(crate) fn sync_folder(path: &Path) -> Result<(), StorageError> {
-    File::open(path).and_then(|folder| sync(&folder)).map_err(StorageError::io("sync the directory", path))
+pub(crate) fn sync_directory(path: &Path) -> Result<(), StorageError> {
+    File::open(path).and_then(|directory| sync(&directory)).map_err(StorageError::io("sync the directory", path))
 }
 
 /// Durably creates a directory and its parents. Succeeds if it already exists.
-pub(crate) fn create_folder(path: &Path) -> Result<(), StorageError> {
-    let mut folders = Vec::new();
-    for folder in path.ancestors().filter(|folder| !folder.as_os_str().is_empty()) {
-        folders.push(folder);
-        if folder.is_dir() {
+pub(crate) fn create_directory(path: &Path) -> Result<(), StorageError> {
+    let mut directories = Vec::new();
+    for directory in path.ancestors().filter(|directory| !directory.as_os_str().is_empty()) {
+        directories.push(directory);
+        if directory.is_dir() {
             break;
         }
     }
     // Top down, so that a crash leaves at most one directory whose entry is not durable: the deepest one.
-    folders.into_iter().rev().try_for_each(create_one)
+    directories.into_iter().rev().try_for_each(create_and_sync)
 }
 
-fn create_one(folder: &Path) -> Result<(), StorageError> {
-    let is_here = folder.is_dir();
-    if !is_here {
+fn create_and_sync(directory: &Path) -> Result<(), StorageError> {
+    let existed = directory.is_dir();
+    if !existed {
         // Unlike `create_dir`, this succeeds if another node has just created it.
-        fs::create_dir_all(folder).map_err(StorageError::io("create the directory", folder))?;
+        fs::create_dir_all(directory).map_err(StorageError::io("create the directory", directory))?;
     }
-    let Some(parent) = folder.parent() else { return Ok(()) };
+    let Some(parent) = directory.parent() else { return Ok(()) };
     // An empty parent is the current directory.
-    match sync_folder(if parent.as_os_str().is_empty() { Path::new(".") } else { parent }) {
+    match sync_directory(if parent.as_os_str().is_empty() { Path::new(".") } else { parent }) {
         // The directory was created externally: this node may not read its parent, or the parent's file
         // system does not support syncing.
         Err(StorageError::Io { source, .. })
-            if is_here && matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) =>
+            if existed && matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) =>
         {
             Ok(())
         }
@@ -109,7 +109,7 @@ fn create_one(folder: &Path) -> Result<(), StorageError> {
 }
 
 /// Removes a directory and its contents. Succeeds if it does not exist.
-pub(crate) fn remove_folder(path: &Path) -> Result<(), StorageError> {
+pub(crate) fn remove_directory(path: &Path) -> Result<(), StorageError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         result => result.map_err(StorageError::io("remove the directory", path)),
@@ -117,7 +117,7 @@ pub(crate) fn remove_folder(path: &Path) -> Result<(), StorageError> {
 }
 
 /// Returns the sorted names of a directory's entries.
-pub(crate) fn names(path: &Path) -> Result<Vec<String>, StorageError> {
+pub(crate) fn list_names(path: &Path) -> Result<Vec<String>, StorageError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(path).map_err(StorageError::io("list the directory", path))? {
         let entry = entry.map_err(StorageError::io("list the directory", path))?;
@@ -132,9 +132,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_with_larger_blocks_than_a_write_has_takes_it_all_the_same() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("file");
+    fn unaligned_direct_write_falls_back_to_page_cache() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
         write_direct(&open_direct(&path).unwrap(), b"odd", 1).unwrap();
         assert_eq!(read_from_disk(&path).unwrap(), b"\0odd");
     }

@@ -15,12 +15,12 @@ pub enum StorageError {
     #[error(
         "the data directory {path} is in use by another process{}: stop that process, or give this node its own \
         directory",
-        holder.map(|pid| format!(" (process {pid})")).unwrap_or_default()
+        holder_pid.map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
     InUse {
         path: PathBuf,
         /// The ID of the process that holds the lock, if the lock file names it.
-        holder: Option<u32>,
+        holder_pid: Option<u32>,
     },
 
     /// The data directory belongs to another node.
@@ -29,7 +29,7 @@ pub enum StorageError {
         start it with the directory of node {expected}; use an empty directory only for a node that has never \
         run"
     )]
-    OtherNode {
+    NodeMismatch {
         path: PathBuf,
         /// The name of the cluster that both nodes belong to.
         cluster: String,
@@ -45,7 +45,7 @@ pub enum StorageError {
         {expected:?}: correct the cluster name or the directory in the configuration; use an empty directory \
         only for a node that has never run"
     )]
-    OtherCluster {
+    ClusterMismatch {
         path: PathBuf,
         /// The cluster that the directory belongs to.
         found: String,
@@ -58,7 +58,7 @@ pub enum StorageError {
         "the data directory {path} has format {found}, and this release reads formats up to {supported}: its cluster was \
          finalized with a newer release, so run the version that wrote it; never start the node with an empty directory instead"
     )]
-    OtherFormat {
+    UnsupportedFormat {
         path: PathBuf,
         /// The directory's format.
         found: u32,
@@ -81,15 +81,15 @@ pub enum StorageError {
 
     /// The path exists but is not a directory.
     #[error("{path} is not a directory: use an empty directory, or one that does not exist yet")]
-    NotAFolder { path: PathBuf },
+    NotADirectory { path: PathBuf },
 
     /// The data directory's identity file or security file is invalid.
     #[error(
-        "the file {path} in the data directory is invalid ({why}): restore it as it was when the node stopped, \
+        "the file {path} in the data directory is invalid ({reason}): restore it as it was when the node stopped, \
         never an older copy of the directory; if that is not possible, leave this node off: groups stay \
         available while they have a quorum"
     )]
-    DamagedIdentity { path: PathBuf, why: String },
+    DamagedIdentity { path: PathBuf, reason: String },
 
     /// A required part of the data directory is missing.
     #[error(
@@ -103,11 +103,11 @@ pub enum StorageError {
     #[error(
         "invalid cluster name {cluster:?}: it must have 1 to {bytes_max} bytes and no control characters"
     )]
-    ClusterName { cluster: String, bytes_max: usize },
+    InvalidClusterName { cluster: String, bytes_max: usize },
 
     /// A group's data on disk is corrupt.
     #[error(
-        "the data of group {group} on disk is damaged: {what}{}: remove its replica from this node with `quorate \
+        "the data of group {group} on disk is damaged: {detail}{}: remove its replica from this node with `quorate \
         group members remove`, and add a new one with `quorate group members add`; if other groups are damaged \
         too, check the disk",
         index.map(|index| format!(" at index {index}")).unwrap_or_default()
@@ -117,35 +117,35 @@ pub enum StorageError {
         /// The index of the damaged entry, or of the snapshot.
         index: Option<u64>,
         /// A description of the corruption.
-        what: String,
+        detail: String,
     },
 
     /// A record in one of the node's databases cannot be decoded.
     #[error(
-        "a record in the database {path} is damaged ({what}): check the disk, and restore the whole data \
+        "a record in the database {path} is damaged ({detail}): check the disk, and restore the whole data \
         directory as it was when the node stopped, never an older copy; if that is not possible, leave this node \
         off: groups stay available while they have a quorum"
     )]
     DamagedRecord {
         path: PathBuf,
         /// A description of the corruption.
-        what: String,
+        detail: String,
     },
 
     /// The stored copy of a plugin is corrupt.
     #[error(
-        "the stored copy of plugin {digest} is damaged ({what}): fetch it again from another node, and check \
+        "the stored copy of plugin {digest} is damaged ({detail}): fetch it again from another node, and check \
         this node's disk"
     )]
     DamagedPlugin {
         digest: PluginDigest,
         /// A description of the corruption.
-        what: String,
+        detail: String,
     },
 
     /// The plugin to be stored does not match its digest.
     #[error("plugin digest mismatch: expected {expected}, found {found}; fetch the plugin again")]
-    OtherDigest {
+    DigestMismatch {
         /// The digest that the caller supplied.
         expected: PluginDigest,
         /// The digest of the actual bytes.
@@ -160,7 +160,7 @@ pub enum StorageError {
     #[error(
         "this node holds replica {found} of group {group}, not replica {expected}: remove that one first"
     )]
-    OtherReplica {
+    ReplicaMismatch {
         group: GroupId,
         /// The replica on this node.
         found: ReplicaId,
@@ -176,14 +176,14 @@ pub enum StorageError {
     #[error(
         "replica {replica} of group {group} was removed from this node and cannot be recreated: add a new replica"
     )]
-    Removed { group: GroupId, replica: ReplicaId },
+    ReplicaRemoved { group: GroupId, replica: ReplicaId },
 
     /// A write would leave a gap in a log, or precede its first entry. This is a bug in the caller.
-    #[error("invalid operation on the log of group {group}: {what}")]
-    LogOrder {
+    #[error("invalid operation on the log of group {group}: {detail}")]
+    InvalidLogOperation {
         group: GroupId,
         /// The requested indexes, and those that the log holds.
-        what: String,
+        detail: String,
     },
 
     /// The requested entries have been compacted.
@@ -199,9 +199,9 @@ pub enum StorageError {
     },
 
     /// A value exceeds a size limit of the storage layer.
-    #[error("{what} of {bytes} bytes is too large: at most {bytes_max} bytes can be stored")]
+    #[error("{subject} of {bytes} bytes is too large: at most {bytes_max} bytes can be stored")]
     TooLarge {
-        what: &'static str,
+        subject: &'static str,
         /// The actual size.
         bytes: u64,
         /// The size limit.
@@ -209,38 +209,38 @@ pub enum StorageError {
     },
 
     /// A replica's state or snapshots were removed while this handle was still in use.
-    #[error("the {what} of group {group} were removed from this node while still in use: reopen them")]
-    Gone { group: GroupId, what: &'static str },
+    #[error("the {subject} of group {group} were removed from this node while still in use: reopen them")]
+    StaleHandle { group: GroupId, subject: &'static str },
 
     /// The state is incomplete, because loading a snapshot was started but not finished.
     #[error("the state of group {group} is incomplete because a load did not finish: load a snapshot first")]
-    Loading { group: GroupId },
+    IncompleteLoad { group: GroupId },
 
     /// The group has no snapshot at this index.
     #[error("group {group} has no snapshot at index {index} on this node")]
     NoSnapshot { group: GroupId, index: u64 },
 
     /// An incoming snapshot cannot be accepted.
-    #[error("the snapshot of group {group} cannot be received: {why}")]
+    #[error("the snapshot of group {group} cannot be received: {reason}")]
     SnapshotRefused {
         group: GroupId,
         /// The cause and its remedy.
-        why: String,
+        reason: String,
     },
 
     /// The state to be sent as a snapshot cannot be read.
-    #[error("failed to read the state of group {group} at index {index} for sending: {why}")]
-    SnapshotUnreadable { group: GroupId, index: u64, why: String },
+    #[error("failed to read the state of group {group} at index {index} for sending: {reason}")]
+    SnapshotUnreadable { group: GroupId, index: u64, reason: String },
 
     /// The received data of a snapshot does not match its manifest.
-    #[error("the snapshot of group {group} at index {index} was damaged in transit: {what}; send it again")]
-    SnapshotDamaged { group: GroupId, index: u64, what: String },
+    #[error("the snapshot of group {group} at index {index} was damaged in transit: {detail}; send it again")]
+    SnapshotDamaged { group: GroupId, index: u64, detail: String },
 
     /// A snapshot chunk does not start where the previous one ended.
     #[error(
         "the snapshot chunk starts at byte {found}, but byte {expected} was expected: resume from that offset"
     )]
-    ChunkOffset {
+    ChunkOffsetMismatch {
         expected: u64,
         /// The offset of the chunk.
         found: u64,
@@ -263,7 +263,7 @@ pub enum StorageError {
         "the state database {path} is damaged ({message}): check the disk, and restart this node to rebuild it \
         from snapshots and logs, or from other replicas"
     )]
-    DamagedStates { path: PathBuf, message: String },
+    DamagedStateDatabase { path: PathBuf, message: String },
 
     #[error(
         "the database {path} cannot {action}: {message}; check the disk's free space and health, and the \
@@ -275,7 +275,7 @@ pub enum StorageError {
 impl StorageError {
     /// Whether one group's data on disk is corrupt, so that a retry would fail in the same way.
     #[must_use]
-    pub fn is_damage(&self) -> bool {
+    pub fn is_corruption(&self) -> bool {
         matches!(self, Self::Corruption { .. })
     }
 
@@ -310,15 +310,15 @@ impl StorageError {
     }
 
     /// Whether the error concerns only one group, and leaves the others unaffected.
-    pub(crate) fn is_of_one_group(&self) -> bool {
+    pub(crate) fn is_group_specific(&self) -> bool {
         matches!(
             self,
             Self::Corruption { .. }
                 | Self::NoReplica { .. }
-                | Self::OtherReplica { .. }
+                | Self::ReplicaMismatch { .. }
                 | Self::ReplicaExists { .. }
-                | Self::Removed { .. }
-                | Self::LogOrder { .. }
+                | Self::ReplicaRemoved { .. }
+                | Self::InvalidLogOperation { .. }
         )
     }
 
@@ -333,13 +333,13 @@ impl StorageError {
 
 impl From<StorageError> for HostFault {
     fn from(error: StorageError) -> Self {
-        const DOING: &str = "the replica's storage failed";
-        if error.is_damage() {
-            Self::damage(DOING, error)
+        const CONTEXT: &str = "the replica's storage failed";
+        if error.is_corruption() {
+            Self::damage(CONTEXT, error)
         } else if error.is_disk_full() {
-            Self::disk_full(DOING, error)
+            Self::disk_full(CONTEXT, error)
         } else {
-            Self::new(DOING, error)
+            Self::new(CONTEXT, error)
         }
     }
 }

@@ -13,7 +13,7 @@ use std::{
 ///
 /// A concurrent small synced write, such as the Raft log's, queues behind these bytes, so the value is small.
 /// Syncing chunks of this size is nearly as fast as syncing the whole file at once.
-pub(crate) const SYNCED_BYTES: u64 = 2 << 20;
+pub(crate) const SYNC_INTERVAL_BYTES: u64 = 2 << 20;
 
 /// Syncs one file at a time on a dedicated thread.
 #[derive(Debug, Default)]
@@ -27,38 +27,38 @@ pub(crate) struct BackgroundSync {
 #[derive(Debug)]
 struct SyncThread {
     files: SyncSender<File>,
-    synced: Receiver<io::Result<()>>,
+    results: Receiver<io::Result<()>>,
 }
 
 impl SyncThread {
     fn start() -> io::Result<Self> {
-        let (files, waiting) = sync_channel::<File>(1);
-        let (done, synced) = sync_channel(1);
+        let (files, file_receiver) = sync_channel::<File>(1);
+        let (result_sender, results) = sync_channel(1);
         let work = move || {
-            while let Ok(file) = waiting.recv() {
-                if done.send(sync(&file)).is_err() {
+            while let Ok(file) = file_receiver.recv() {
+                if result_sender.send(sync(&file)).is_err() {
                     return;
                 }
             }
         };
         thread::Builder::new().name("file-sync".to_owned()).spawn(work)?;
-        Ok(Self { files, synced })
+        Ok(Self { files, results })
     }
 }
 
-fn ended() -> io::Error {
+fn thread_exited_error() -> io::Error {
     io::Error::other("the file sync thread failed")
 }
 
 impl BackgroundSync {
     /// Waits for the previous sync, and then starts syncing `file`.
-    pub(crate) fn begin(&mut self, file: File) -> io::Result<()> {
+    pub(crate) fn start_sync(&mut self, file: File) -> io::Result<()> {
         self.wait()?;
         let thread = match &mut self.thread {
             Some(thread) => thread,
             none => none.insert(SyncThread::start()?),
         };
-        thread.files.send(file).map_err(|_| ended())?;
+        thread.files.send(file).map_err(|_| thread_exited_error())?;
         self.is_busy = true;
         Ok(())
     }
@@ -68,7 +68,7 @@ impl BackgroundSync {
         if !mem::take(&mut self.is_busy) {
             return Ok(());
         }
-        self.thread.as_ref().and_then(|thread| thread.synced.recv().ok()).unwrap_or_else(|| Err(ended()))
+        self.thread.as_ref().and_then(|thread| thread.results.recv().ok()).unwrap_or_else(|| Err(thread_exited_error()))
     }
 }
 
@@ -80,14 +80,14 @@ impl BackgroundSync {
 #[derive(Debug)]
 pub(crate) struct IncrementalSyncFile {
     file: File,
-    unsynced: u64,
-    syncing: BackgroundSync,
+    unsynced_bytes: u64,
+    background: BackgroundSync,
     has_failed: bool,
 }
 
 impl IncrementalSyncFile {
     pub(crate) fn new(file: File) -> Self {
-        Self { file, unsynced: 0, syncing: BackgroundSync::default(), has_failed: false }
+        Self { file, unsynced_bytes: 0, background: BackgroundSync::default(), has_failed: false }
     }
 
     /// The underlying file, for reading, truncating or seeking. Write only through
@@ -103,12 +103,12 @@ impl IncrementalSyncFile {
     }
 
     pub(crate) fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.attempt(|this| {
+        self.run_unless_failed(|this| {
             this.file.write_all(bytes)?;
-            this.unsynced = this.unsynced.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
-            if this.unsynced >= SYNCED_BYTES {
-                this.syncing.begin(this.file.try_clone()?)?;
-                this.unsynced = 0;
+            this.unsynced_bytes = this.unsynced_bytes.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
+            if this.unsynced_bytes >= SYNC_INTERVAL_BYTES {
+                this.background.start_sync(this.file.try_clone()?)?;
+                this.unsynced_bytes = 0;
             }
             Ok(())
         })
@@ -116,19 +116,19 @@ impl IncrementalSyncFile {
 
     /// Makes all written data durable.
     pub(crate) fn sync_all(&mut self) -> io::Result<()> {
-        self.attempt(|this| {
-            this.syncing.wait()?;
+        self.run_unless_failed(|this| {
+            this.background.wait()?;
             sync(&this.file)
         })
     }
 
-    fn attempt(&mut self, step: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
+    fn run_unless_failed(&mut self, step: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
         if self.has_failed {
             return Err(io::Error::other("an earlier write or sync of the file failed"));
         }
-        let done = step(self);
-        self.has_failed = done.is_err();
-        done
+        let result = step(self);
+        self.has_failed = result.is_err();
+        result
     }
 }
 
@@ -138,22 +138,22 @@ mod tests {
     use std::{fs, os::fd::OwnedFd};
 
     #[test]
-    fn all_bytes_arrive_however_they_come() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("file");
+    fn writes_of_any_size_reach_the_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
         let mut file = IncrementalSyncFile::new(File::create(&path).unwrap());
         let mut expected = Vec::new();
         for (number, bytes) in [0, 1, 5 << 20, 9 << 20, 3, 17 << 20].into_iter().enumerate() {
-            let piece = vec![u8::try_from(number).unwrap(); bytes];
-            file.write_all(&piece).unwrap();
-            expected.extend_from_slice(&piece);
+            let chunk = vec![u8::try_from(number).unwrap(); bytes];
+            file.write_all(&chunk).unwrap();
+            expected.extend_from_slice(&chunk);
         }
         file.sync_all().unwrap();
         assert!(fs::read(path).unwrap() == expected);
     }
 
     #[test]
-    fn after_a_sync_that_failed_none_succeeds() {
+    fn failed_sync_fails_all_later_operations() {
         let disk = crate::testing::Disk::new();
         fs::create_dir(disk.path()).unwrap();
         for written in [10, 3 << 20] {
@@ -166,15 +166,15 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_that_fails_is_told_at_the_next() {
+    fn background_sync_failure_is_reported_by_the_next_call() {
         let (reader, _writer) = io::pipe().unwrap();
         let pipe = File::from(OwnedFd::from(reader));
         assert!(pipe.sync_data().is_err(), "a pipe cannot be synced");
-        let mut syncing = BackgroundSync::default();
-        syncing.begin(pipe.try_clone().unwrap()).unwrap();
-        assert!(syncing.wait().is_err());
-        syncing.wait().unwrap();
-        syncing.begin(pipe.try_clone().unwrap()).unwrap();
-        assert!(syncing.begin(pipe.try_clone().unwrap()).is_err());
+        let mut background = BackgroundSync::default();
+        background.start_sync(pipe.try_clone().unwrap()).unwrap();
+        assert!(background.wait().is_err());
+        background.wait().unwrap();
+        background.start_sync(pipe.try_clone().unwrap()).unwrap();
+        assert!(background.start_sync(pipe.try_clone().unwrap()).is_err());
     }
 }

@@ -31,7 +31,7 @@ mod torn_write;
 
 pub use error::StorageError;
 pub use folder::{
-    CLUSTER_NAME_BYTES_MAX, DataFolder, EVIDENCE_KEPT_MAX, FOLDER_FORMAT, NodeIdentity, RefusalsOf,
+    CLUSTER_NAME_BYTES_MAX, DataFolder, EVIDENCE_REPLICAS_MAX, DIRECTORY_FORMAT, NodeIdentity, RefusalsOf,
     SNAPSHOTS_KEPT_MIN, StorageOptions,
 };
 pub use raft::{

@@ -1,7 +1,7 @@
 //! Scans RocksDB's write-ahead log (WAL) and manifest files for damage. Both consist of 32 KiB blocks, in
 //! which each record is stored as one or more fragments.
 
-use crate::{StorageError, disk::names};
+use crate::{StorageError, disk::list_names};
 use std::{
     fs::File,
     io::{self, Read},
@@ -27,7 +27,7 @@ const BATCH_HEADER_BYTES: usize = 12;
 pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let number = |name: &String| name.strip_suffix(".log")?.parse::<u64>().ok();
     let mut logs: Vec<_> =
-        names(database)?.into_iter().filter_map(|name| Some((number(&name)?, database.join(name)))).collect();
+        list_names(database)?.into_iter().filter_map(|name| Some((number(&name)?, database.join(name)))).collect();
     logs.sort();
     Ok(logs.into_iter().map(|(_, path)| path).collect())
 }
@@ -36,9 +36,9 @@ pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogFile {
     /// The sequence number of the first update in a WAL file.
-    pub(crate) first: Option<u64>,
+    pub(crate) first_sequence: Option<u64>,
     /// The sequence number that follows the last intact update before any damage.
-    pub(crate) next: Option<u64>,
+    pub(crate) next_sequence: Option<u64>,
     /// The first record that is incomplete or corrupt.
     pub(crate) broken: Option<BrokenRecord>,
 }
@@ -49,31 +49,31 @@ pub(crate) struct BrokenRecord {
     /// The number of bytes from `offset` to the end of the file, excluding trailing zeros.
     pub(crate) bytes: u64,
     /// Whether an intact record follows this one.
-    pub(crate) is_followed: bool,
+    pub(crate) has_intact_successor: bool,
     /// Whether the file ends within this record, or has only zeroed sectors from within the record onward.
-    pub(crate) is_cut_short: bool,
+    pub(crate) is_truncated: bool,
 }
 
 impl LogFile {
     pub(crate) fn read(path: &Path) -> io::Result<Self> {
         let mut file = File::open(path)?;
-        let filled = bytes_before_zeros(&file)?;
-        let written = filled.next_multiple_of(SECTOR_BYTES).min(file.metadata()?.len());
-        let mut reader = Reader { filled, written, ..Reader::default() };
+        let nonzero_bytes = length_without_trailing_zeros(&file)?;
+        let written_bytes = nonzero_bytes.next_multiple_of(SECTOR_BYTES).min(file.metadata()?.len());
+        let mut scanner = Scanner { nonzero_bytes, written_bytes, ..Scanner::default() };
         let mut block = Vec::with_capacity(BLOCK_BYTES);
         loop {
             block.clear();
             (&mut file).take(BLOCK_BYTES as u64).read_to_end(&mut block)?;
-            reader.take_block(&block);
+            scanner.scan_block(&block);
             if block.len() < BLOCK_BYTES {
-                return Ok(reader.finish());
+                return Ok(scanner.finish());
             }
         }
     }
 }
 
 /// Returns the length of a file without its trailing zeros.
-fn bytes_before_zeros(file: &File) -> io::Result<u64> {
+fn length_without_trailing_zeros(file: &File) -> io::Result<u64> {
     let (mut end, mut block) = (file.metadata()?.len(), vec![0; BLOCK_BYTES]);
     while end > 0 {
         block.truncate(usize::try_from(end).unwrap_or(usize::MAX));
@@ -87,18 +87,18 @@ fn bytes_before_zeros(file: &File) -> io::Result<u64> {
 }
 
 /// A record fragment with a valid checksum.
-struct Piece<'a> {
+struct Fragment<'a> {
     kind: u8,
     content: &'a [u8],
 }
 
-impl<'a> Piece<'a> {
+impl<'a> Fragment<'a> {
     /// Parses the fragment at the start of `bytes`. Returns `None` if it is incomplete or corrupt.
     fn read(bytes: &'a [u8]) -> Option<Self> {
         let (&[a, b, c, d, low, high, kind], rest) = bytes.split_first_chunk::<HEADER_BYTES>()?;
         let content = rest.get(..usize::from(u16::from_le_bytes([low, high])))?;
-        let is_whole = kind != 0 && checksum(kind, content) == u32::from_le_bytes([a, b, c, d]);
-        is_whole.then_some(Self { kind, content })
+        let is_intact = kind != 0 && checksum(kind, content) == u32::from_le_bytes([a, b, c, d]);
+        is_intact.then_some(Self { kind, content })
     }
 
     fn bytes(&self) -> usize {
@@ -112,13 +112,13 @@ fn checksum(kind: u8, content: &[u8]) -> u32 {
 }
 
 /// A record whose last fragment has not been read yet.
-struct OpenRecord {
+struct PartialRecord {
     offset: u64,
     /// The first bytes of the record, up to the size of a batch header.
     header: Vec<u8>,
 }
 
-impl OpenRecord {
+impl PartialRecord {
     fn add(&mut self, content: &[u8]) {
         let missing = BATCH_HEADER_BYTES.saturating_sub(self.header.len());
         self.header.extend_from_slice(&content[..missing.min(content.len())]);
@@ -126,59 +126,59 @@ impl OpenRecord {
 }
 
 #[derive(Default)]
-struct Reader {
+struct Scanner {
     /// The file offset of the current block.
     offset: u64,
     /// The length of the file without trailing zeros. `written_bytes` is this length rounded up to a sector,
     /// at most to the end of the file.
-    filled: u64,
-    written: u64,
-    open: Option<OpenRecord>,
+    nonzero_bytes: u64,
+    written_bytes: u64,
+    partial: Option<PartialRecord>,
     file: LogFile,
 }
 
-impl Reader {
-    fn take_block(&mut self, block: &[u8]) {
+impl Scanner {
+    fn scan_block(&mut self, block: &[u8]) {
         let is_last = block.len() < BLOCK_BYTES;
-        let mut at = 0;
+        let mut position = 0;
         // A block remainder that is too short for a header is padding, except at the end of the file.
-        while block.len() - at >= HEADER_BYTES || (is_last && at < block.len()) {
-            let rest = &block[at..];
-            let offset = self.offset + at as u64;
-            if let Some(piece) = Piece::read(rest) {
-                self.take_piece(offset, &piece);
-                at += piece.bytes();
+        while block.len() - position >= HEADER_BYTES || (is_last && position < block.len()) {
+            let rest = &block[position..];
+            let offset = self.offset + position as u64;
+            if let Some(fragment) = Fragment::read(rest) {
+                self.on_fragment(offset, &fragment);
+                position += fragment.bytes();
             } else {
-                let written = usize::try_from(self.written.saturating_sub(offset)).unwrap_or(usize::MAX);
-                let ends_here = is_last || written < rest.len();
-                self.meet_broken(offset, ends_here && ends_early(&rest[..written.min(rest.len())]));
-                at = next_record(block, at);
+                let written_bytes = usize::try_from(self.written_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
+                let ends_here = is_last || written_bytes < rest.len();
+                self.on_broken_record(offset, ends_here && is_truncated_fragment(&rest[..written_bytes.min(rest.len())]));
+                position = next_record(block, position);
             }
         }
         self.offset += block.len() as u64;
     }
 
-    fn take_piece(&mut self, offset: u64, piece: &Piece<'_>) {
-        match piece.kind {
+    fn on_fragment(&mut self, offset: u64, fragment: &Fragment<'_>) {
+        match fragment.kind {
             FULL | FIRST => {
-                if let Some(open) = self.open.take() {
-                    self.meet_broken(open.offset, false);
+                if let Some(partial) = self.partial.take() {
+                    self.on_broken_record(partial.offset, false);
                 }
-                let mut record = OpenRecord { offset, header: Vec::new() };
-                record.add(piece.content);
-                if piece.kind == FULL {
-                    self.take_record(&record);
+                let mut record = PartialRecord { offset, header: Vec::new() };
+                record.add(fragment.content);
+                if fragment.kind == FULL {
+                    self.on_record(&record);
                 } else {
-                    self.open = Some(record);
+                    self.partial = Some(record);
                 }
             }
             MIDDLE | LAST => {
-                let Some(mut record) = self.open.take() else { return self.meet_broken(offset, false) };
-                record.add(piece.content);
-                if piece.kind == LAST {
-                    self.take_record(&record);
+                let Some(mut record) = self.partial.take() else { return self.on_broken_record(offset, false) };
+                record.add(fragment.content);
+                if fragment.kind == LAST {
+                    self.on_record(&record);
                 } else {
-                    self.open = Some(record);
+                    self.partial = Some(record);
                 }
             }
             // Other fragment kinds hold metadata about the file.
@@ -186,30 +186,30 @@ impl Reader {
         }
     }
 
-    fn take_record(&mut self, record: &OpenRecord) {
+    fn on_record(&mut self, record: &PartialRecord) {
         if let Some(broken) = &mut self.file.broken {
-            broken.is_followed = true;
+            broken.has_intact_successor = true;
             return;
         }
-        if let Some((number, rest)) = record.header.split_first_chunk()
-            && let Some((changes, _)) = rest.split_first_chunk()
+        if let Some((sequence, rest)) = record.header.split_first_chunk()
+            && let Some((count, _)) = rest.split_first_chunk()
         {
-            let number = u64::from_le_bytes(*number);
-            self.file.first.get_or_insert(number);
-            self.file.next = Some(number.saturating_add(u32::from_le_bytes(*changes).into()));
+            let sequence = u64::from_le_bytes(*sequence);
+            self.file.first_sequence.get_or_insert(sequence);
+            self.file.next_sequence = Some(sequence.saturating_add(u32::from_le_bytes(*count).into()));
         }
     }
 
     /// Records the first broken record. Its later fragments do not count as separate records.
-    fn meet_broken(&mut self, offset: u64, is_cut_short: bool) {
-        let offset = self.open.take().map_or(offset, |open| open.offset);
-        let bytes = self.filled.saturating_sub(offset);
-        self.file.broken.get_or_insert(BrokenRecord { offset, bytes, is_followed: false, is_cut_short });
+    fn on_broken_record(&mut self, offset: u64, is_truncated: bool) {
+        let offset = self.partial.take().map_or(offset, |partial| partial.offset);
+        let bytes = self.nonzero_bytes.saturating_sub(offset);
+        self.file.broken.get_or_insert(BrokenRecord { offset, bytes, has_intact_successor: false, is_truncated });
     }
 
     fn finish(mut self) -> LogFile {
-        if let Some(offset) = self.open.as_ref().map(|open| open.offset) {
-            self.meet_broken(offset, true);
+        if let Some(offset) = self.partial.as_ref().map(|partial| partial.offset) {
+            self.on_broken_record(offset, true);
         }
         self.file
     }
@@ -217,7 +217,7 @@ impl Reader {
 
 /// Whether an invalid fragment is truncated. If the available bytes match the checksum, with any number of
 /// their trailing zeros, only the length field is corrupt.
-fn ends_early(bytes: &[u8]) -> bool {
+fn is_truncated_fragment(bytes: &[u8]) -> bool {
     let Some((&[a, b, c, d, low, high, kind], content)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return true;
     };
@@ -229,17 +229,17 @@ fn ends_early(bytes: &[u8]) -> bool {
 
 /// Returns the offset of the next record in the block after the invalid fragment at `broken`.
 fn next_record(block: &[u8], broken: usize) -> usize {
-    let begins = |at: &usize| {
+    let starts_record = |position: &usize| {
         // Check the kind first, because checksums are slow and most bytes are not a valid kind.
-        matches!(block.get(at + 6), Some(&(FULL | FIRST))) && Piece::read(&block[*at..]).is_some()
+        matches!(block.get(position + 6), Some(&(FULL | FIRST))) && Fragment::read(&block[*position..]).is_some()
     };
     // Try the fragment's length first. It is usually intact, and a search could match record-like user data
     // inside the fragment.
     let length =
         block.get(broken + 4..broken + 6).map_or(0, |length| u16::from_le_bytes([length[0], length[1]]));
     let end = broken + HEADER_BYTES + usize::from(length);
-    if length > 0 && (end == block.len() || begins(&end)) {
+    if length > 0 && (end == block.len() || starts_record(&end)) {
         return end;
     }
-    (broken + 1..block.len()).find(begins).unwrap_or(block.len())
+    (broken + 1..block.len()).find(starts_record).unwrap_or(block.len())
 }

@@ -28,28 +28,28 @@ const FIRST_LOG: &str = "000001.log";
 ///
 /// # Errors
 /// Fails if any record other than the last is damaged. RocksDB would silently skip some such damage.
-pub(crate) fn cut_from_log(database: &Path) -> Result<(), StorageError> {
+pub(crate) fn truncate_torn_wal(database: &Path) -> Result<(), StorageError> {
     // The first sequence number in the files that are newer than the current one.
-    let mut behind = None;
+    let mut later_sequence = None;
     for path in log_files(database)?.into_iter().rev() {
         let log = LogFile::read(&path).map_err(StorageError::io("read", &path))?;
         if let Some(broken) = log.broken {
-            let is_harmless = match behind {
-                _ if broken.is_followed => false,
+            let is_harmless = match later_sequence {
+                _ if broken.has_intact_successor => false,
                 // No sequence number is missing: these are preallocated zeros, or an earlier start skipped
                 // the record and continued in a new file.
-                Some(first) if log.next.is_none_or(|next| next == first) => true,
+                Some(first) if log.next_sequence.is_none_or(|next| next == first) => true,
                 // Either records were lost, or the files in between were deleted before this one. RocksDB can
                 // tell which.
-                Some(_) if broken.bytes == 0 => mark(&path, broken.offset).map(|()| true)?,
+                Some(_) if broken.bytes == 0 => mark_hole(&path, broken.offset).map(|()| true)?,
                 Some(_) => false,
-                None => cut(&path, &broken)?,
+                None => truncate_if_torn(&path, &broken)?,
             };
             if !is_harmless {
-                return Err(damaged(database, &path, broken.offset));
+                return Err(damage_error(database, &path, broken.offset));
             }
         }
-        behind = log.first.or(behind);
+        later_sequence = log.first_sequence.or(later_sequence);
     }
     Ok(())
 }
@@ -60,11 +60,11 @@ pub(crate) fn cut_from_log(database: &Path) -> Result<(), StorageError> {
 /// RocksDB stops at a damaged record, but skips zeros at a record boundary and continues with the next block,
 /// which would leave a gap among the recovered writes. The first of these zeros are therefore turned into a
 /// damaged record. This has no effect in a file that RocksDB no longer needs.
-pub(crate) fn mark_missing(database: &Path) -> Result<(), StorageError> {
+pub(crate) fn mark_wal_holes(database: &Path) -> Result<(), StorageError> {
     for path in log_files(database)? {
         let log = LogFile::read(&path).map_err(StorageError::io("read", &path))?;
         if let Some(broken) = log.broken {
-            mark(&path, broken.offset)?;
+            mark_hole(&path, broken.offset)?;
         }
     }
     Ok(())
@@ -80,8 +80,8 @@ pub(crate) fn ensure_log_file(database: &Path) -> Result<(), StorageError> {
 }
 
 /// If there are zeros at `offset`, where a record should start, turns them into a damaged record.
-fn mark(path: &Path, offset: u64) -> Result<(), StorageError> {
-    let mark = || {
+fn mark_hole(path: &Path, offset: u64) -> Result<(), StorageError> {
+    let attempt = || {
         let file = File::options().read(true).write(true).open(path)?;
         let mut header = [0; HEADER_BYTES];
         // RocksDB also treats a partial header as the end of the file.
@@ -92,7 +92,7 @@ fn mark(path: &Path, offset: u64) -> Result<(), StorageError> {
         }
         Ok(())
     };
-    mark().map_err(StorageError::io("mark the missing data in", path))
+    attempt().map_err(StorageError::io("mark the missing data in", path))
 }
 
 /// Truncates a torn last record in a database's manifest. Nothing depends on that record: RocksDB deletes
@@ -100,7 +100,7 @@ fn mark(path: &Path, offset: u64) -> Result<(), StorageError> {
 ///
 /// # Errors
 /// Fails if any record other than the last is damaged.
-pub(crate) fn cut_from_manifest(database: &Path) -> Result<(), StorageError> {
+pub(crate) fn truncate_torn_manifest(database: &Path) -> Result<(), StorageError> {
     let current = database.join(CURRENT);
     let name = fs::read_to_string(&current).map_err(StorageError::io("read", &current))?;
     let path = database.join(name.trim_end());
@@ -110,8 +110,8 @@ pub(crate) fn cut_from_manifest(database: &Path) -> Result<(), StorageError> {
         manifest => manifest.map_err(StorageError::io("read", &path))?,
     };
     match manifest.broken {
-        Some(broken) if broken.is_followed || !cut(&path, &broken)? => {
-            Err(damaged(database, &path, broken.offset))
+        Some(broken) if broken.has_intact_successor || !truncate_if_torn(&path, &broken)? => {
+            Err(damage_error(database, &path, broken.offset))
         }
         _ => Ok(()),
     }
@@ -119,11 +119,11 @@ pub(crate) fn cut_from_manifest(database: &Path) -> Result<(), StorageError> {
 
 /// Truncates the file at a record that was never completely written. Returns `false` if the record was
 /// written completely, and is therefore corrupt.
-fn cut(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
+fn truncate_if_torn(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
     let BrokenRecord { offset, bytes, .. } = *broken;
-    let cut = || {
+    let attempt = || {
         let mut file = File::options().read(true).write(true).open(path)?;
-        if !broken.is_cut_short && !lacks_sector(&mut file, broken)? {
+        if !broken.is_truncated && !has_unwritten_sector(&mut file, broken)? {
             return Ok(false);
         }
         if bytes > 0 {
@@ -133,12 +133,12 @@ fn cut(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
         sync(&file)?;
         Ok(true)
     };
-    cut().map_err(StorageError::io("truncate an incomplete write in", path))
+    attempt().map_err(StorageError::io("truncate an incomplete write in", path))
 }
 
 /// Returns whether a sector of the record is all zeros, and so was presumably never written. A complete
 /// record that contains a zero sector and is corrupt elsewhere is mistaken for a torn one.
-fn lacks_sector(file: &mut File, broken: &BrokenRecord) -> io::Result<bool> {
+fn has_unwritten_sector(file: &mut File, broken: &BrokenRecord) -> io::Result<bool> {
     let offset = broken.offset;
     if broken.bytes == 0 {
         return Ok(true);
@@ -157,7 +157,7 @@ fn lacks_sector(file: &mut File, broken: &BrokenRecord) -> io::Result<bool> {
     }
 }
 
-fn damaged(database: &Path, file: &Path, offset: u64) -> StorageError {
+fn damage_error(database: &Path, file: &Path, offset: u64) -> StorageError {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     let message = format!("{name}, byte {offset}: the data differs from what was written");
     StorageError::DamagedDatabase { path: database.to_owned(), message }

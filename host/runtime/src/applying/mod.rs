@@ -127,7 +127,7 @@ impl ApplyWorker {
         if let ApplyInput::Entries(entries) = &input
             && let Some((last, _)) = entries.last()
         {
-            self.shared.history.committed(last.index);
+            self.shared.history.committed_through(last.index);
             let cost = record_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
             self.shared.activity.add_replication(cost);
             self.apply_start = self.handles.metrics.start_timer();

@@ -53,7 +53,7 @@ impl Authorizer {
             return;
         }
         let directory = self.directory.clone();
-        match run_blocking(move || directory.keep_security(Some(security))).await {
+        match run_blocking(move || directory.save_security(Some(security))).await {
             Ok(()) => {
                 *self.persisted_security.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(security);
                 if persisted.unwrap_or_default() != security {

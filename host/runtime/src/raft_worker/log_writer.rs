@@ -85,7 +85,7 @@ impl LogWriterThread {
             match work {
                 LogWork::Persist(persist) => batch.persist(persist),
                 LogWork::Cut { group, truncated, configuration } => {
-                    batch.cut(group, truncated, configuration);
+                    batch.compact(group, truncated, configuration);
                 }
                 LogWork::Remove { group, replica, who: reply } => {
                     batch.remove(group, replica);

@@ -17,7 +17,7 @@ pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> R
         DataFolder::open_with(&config.data_directory, identity, &options)
     };
     let directory = match open(config) {
-        Err(StorageError::OtherNode { found, expected, .. })
+        Err(StorageError::NodeMismatch { found, expected, .. })
             if config.is_ordinal && is_same_pod(found, expected) =>
         {
             // The entry for the pod's original ID has this node's own address, so it is not a peer.
@@ -30,7 +30,7 @@ pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> R
     if directory.cluster().is_none() && directory.raft().replica(GroupId::CATALOG)?.is_none() {
         // Mark the authentication mode as unknown, because a new node may join a cluster that requires
         // tokens.
-        directory.keep_security(None)?;
+        directory.save_security(None)?;
     }
     Ok(directory)
 }

@@ -181,7 +181,7 @@ fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
 fn apply(directory: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapshot: bool) -> Recovered {
     let mut recovered = recover(directory, kind).expect("the replica opens");
     for (index, term) in entries {
-        recovered.stores.history.committed(*index);
+        recovered.stores.history.committed_through(*index);
         recovered.replica.apply(&entry(*index, *term)).expect("no fault");
     }
     if snapshot && kind == MachineKind::Store {
@@ -273,7 +273,7 @@ fn received_snapshot_matching_the_log_is_used() {
 fn compacted_disk_without_state() -> Disk {
     let (disk, directory) = sender(MachineKind::Store);
     let mut batch = RaftBatch::new();
-    batch.cut(GROUP, SNAPSHOT_POINT, Configuration::new(members()));
+    batch.compact(GROUP, SNAPSHOT_POINT, Configuration::new(members()));
     directory.raft().write(batch).expect("written");
     let after = disk.crash_copy();
     let state = after.root.path().join("data").join("state");

@@ -271,8 +271,8 @@ fn engine_failure(error: &EngineError) -> Failure {
 fn folder_reason(error: &StorageError) -> &'static str {
     match error {
         StorageError::InUse { .. } => reason::FOLDER_IN_USE,
-        StorageError::OtherNode { .. } | StorageError::OtherCluster { .. } => reason::FOLDER_OF_OTHER_NODE,
-        StorageError::OtherFormat { .. } => reason::FOLDER_OF_OTHER_VERSION,
+        StorageError::NodeMismatch { .. } | StorageError::ClusterMismatch { .. } => reason::FOLDER_OF_OTHER_NODE,
+        StorageError::UnsupportedFormat { .. } => reason::FOLDER_OF_OTHER_VERSION,
         _ => reason::FOLDER_UNUSABLE,
     }
 }
@@ -351,16 +351,16 @@ mod tests {
 
     #[test]
     fn a_folder_of_another_node_has_a_reason_of_its_own() {
-        let error = StorageError::OtherNode {
+        let error = StorageError::NodeMismatch {
             path: "data".into(),
             cluster: "c".to_owned(),
             found: NodeId(1),
             expected: NodeId(2),
         };
         assert_eq!(folder_reason(&error), reason::FOLDER_OF_OTHER_NODE);
-        let error = StorageError::OtherFormat { path: "data".into(), found: 2, supported: 1 };
+        let error = StorageError::UnsupportedFormat { path: "data".into(), found: 2, supported: 1 };
         assert_eq!(folder_reason(&error), reason::FOLDER_OF_OTHER_VERSION);
-        let error = StorageError::InUse { path: "data".into(), holder: None };
+        let error = StorageError::InUse { path: "data".into(), holder_pid: None };
         assert_eq!(folder_reason(&error), reason::FOLDER_IN_USE);
     }
 }

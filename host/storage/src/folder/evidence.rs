@@ -2,7 +2,7 @@
 
 use crate::{
     StorageError,
-    disk::{create_folder, names, remove_folder, sync_folder},
+    disk::{create_directory, list_names, remove_directory, sync_directory},
 };
 use quorate_types::{GroupId, ReplicaId};
 use std::{
@@ -11,17 +11,17 @@ use std::{
 };
 
 /// The subdirectory of the data directory that holds the evidence.
-const EVIDENCE: &str = "evidence";
+const EVIDENCE_DIRECTORY: &str = "evidence";
 /// The file that describes the replica's fault.
-const WHY: &str = "why.txt";
+const REASON_FILE: &str = "why.txt";
 /// The subdirectory for a replica's second set of evidence, if the replica is quarantined again.
-const AGAIN: &str = "again";
+const REPEAT_DIRECTORY: &str = "again";
 /// The maximum number of replicas with evidence on a node, across all groups. The oldest are deleted first.
-pub const EVIDENCE_KEPT_MAX: usize = 8;
+pub const EVIDENCE_REPLICAS_MAX: usize = 8;
 
 /// Parses a directory name of the form `GROUP-REPLICA`. The result sorts by age, because replica IDs
 /// increase.
-fn of(name: &str) -> Option<(ReplicaId, GroupId)> {
+fn parse_name(name: &str) -> Option<(ReplicaId, GroupId)> {
     let (group, replica) = name.split_once('-')?;
     Some((ReplicaId(replica.parse().ok()?), GroupId(group.parse().ok()?)))
 }
@@ -29,38 +29,38 @@ fn of(name: &str) -> Option<(ReplicaId, GroupId)> {
 /// Moves a replica's snapshot directory into the evidence directory, and deletes the oldest evidence beyond
 /// the limit. If the node stops before the catalog learns of the fault, the replica is quarantined again
 /// after the restart. The original evidence is then preserved.
-pub(super) fn keep(
-    data: &Path,
+pub(super) fn preserve(
+    data_directory: &Path,
     (group, replica): (GroupId, ReplicaId),
     snapshots: &Path,
-    why: &str,
+    reason: &str,
 ) -> Result<PathBuf, StorageError> {
-    let all = data.join(EVIDENCE);
-    create_folder(&all)?;
-    let kept = all.join(format!("{group}-{replica}"));
-    let (parent, place) = if kept.exists() { (&kept, kept.join(AGAIN)) } else { (&all, kept.clone()) };
-    remove_folder(&place)?;
+    let root = data_directory.join(EVIDENCE_DIRECTORY);
+    create_directory(&root)?;
+    let replica_directory = root.join(format!("{group}-{replica}"));
+    let (parent, target) = if replica_directory.exists() { (&replica_directory, replica_directory.join(REPEAT_DIRECTORY)) } else { (&root, replica_directory.clone()) };
+    remove_directory(&target)?;
     if snapshots.is_dir() {
-        fs::rename(snapshots, &place).map_err(StorageError::io("move aside", snapshots))?;
+        fs::rename(snapshots, &target).map_err(StorageError::io("move aside", snapshots))?;
     } else {
-        create_folder(&place)?;
+        create_directory(&target)?;
     }
-    let text = place.join(WHY);
-    fs::write(&text, format!("{why}\n")).map_err(StorageError::io("write", &text))?;
-    sync_folder(parent)?;
-    let mut others: Vec<_> = names(&all)?.into_iter().filter_map(|name| Some((of(&name)?, name))).collect();
-    others.sort();
-    let too_many = others.len().saturating_sub(EVIDENCE_KEPT_MAX);
-    for (_, name) in others.drain(..too_many) {
-        remove_folder(&all.join(name))?;
+    let reason_path = target.join(REASON_FILE);
+    fs::write(&reason_path, format!("{reason}\n")).map_err(StorageError::io("write", &reason_path))?;
+    sync_directory(parent)?;
+    let mut entries: Vec<_> = list_names(&root)?.into_iter().filter_map(|name| Some((parse_name(&name)?, name))).collect();
+    entries.sort();
+    let excess = entries.len().saturating_sub(EVIDENCE_REPLICAS_MAX);
+    for (_, name) in entries.drain(..excess) {
+        remove_directory(&root.join(name))?;
     }
-    Ok(kept)
+    Ok(replica_directory)
 }
 
 /// Lists the evidence directories of a group's replicas.
-pub(super) fn list(data: &Path, group: GroupId) -> Vec<PathBuf> {
-    let all = data.join(EVIDENCE);
-    let names = if all.is_dir() { names(&all).unwrap_or_default() } else { Vec::new() };
-    let of_group = names.into_iter().filter(|name| of(name).is_some_and(|(_, of)| of == group));
-    of_group.map(|name| all.join(name)).collect()
+pub(super) fn list(data_directory: &Path, group: GroupId) -> Vec<PathBuf> {
+    let root = data_directory.join(EVIDENCE_DIRECTORY);
+    let names = if root.is_dir() { list_names(&root).unwrap_or_default() } else { Vec::new() };
+    let matching = names.into_iter().filter(|name| parse_name(name).is_some_and(|(_, owner)| owner == group));
+    matching.map(|name| root.join(name)).collect()
 }

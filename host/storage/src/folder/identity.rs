@@ -12,7 +12,7 @@ use std::{
 };
 
 /// The newest format of the data directory that this release reads. A directory gets it when the cluster is finalized.
-pub const FOLDER_FORMAT: u32 = format_at(Level::READ);
+pub const DIRECTORY_FORMAT: u32 = format_at(Level::READ);
 
 /// The format before the first finalization. Format 2 differs only in having no log segments.
 const FORMAT_UNFINALIZED: u32 = 3;
@@ -29,14 +29,14 @@ pub(super) const FORMAT_WITHOUT_CLUSTER: u32 = 1;
 pub const CLUSTER_NAME_BYTES_MAX: usize = 128;
 
 /// The file that marks a directory as a data directory.
-const FILE: &str = "identity";
+const IDENTITY_FILE: &str = "identity";
 /// The name of the identity file while it is being written.
 pub(super) const TEMPORARY_FILE: &str = "identity.tmp";
-const TITLE: &str = "quorate data folder";
+const HEADER_LINE: &str = "quorate data folder";
 /// The placeholder for the initial nodes of a cluster that predates cluster IDs.
-const UNKNOWN: &str = "unknown";
+const UNKNOWN_INITIAL_NODES: &str = "unknown";
 /// The maximum size of a valid identity file.
-const BYTES_MAX: u64 = 64 * 1024;
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// Identifies the node that owns a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub struct NodeIdentity {
 
 /// How far a data directory has been initialized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum InitState {
     /// The directory does not exist or is empty.
     New,
     /// The process stopped while initializing the directory, so no write to it was ever acknowledged.
@@ -58,8 +58,8 @@ pub(super) enum Standing {
 
 /// The contents of an identity file, or the initial values for a new directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Found {
-    pub(super) standing: Standing,
+pub(super) struct StoredIdentity {
+    pub(super) init_state: InitState,
     pub(super) id: FolderId,
     /// The cluster that the directory has joined, or `None` if it has no cluster ID yet.
     pub(super) cluster: Option<ClusterIdentity>,
@@ -67,28 +67,28 @@ pub(super) struct Found {
     pub(super) level: Level,
 }
 
-impl Found {
+impl StoredIdentity {
     fn new() -> Self {
-        Self { standing: Standing::New, id: draw(), cluster: None, level: Level::AUTOMATIC_MAX }
+        Self { init_state: InitState::New, id: random_directory_id(), cluster: None, level: Level::AUTOMATIC_MAX }
     }
 
     /// Reads a directory's identity, and checks that it belongs to the `expected` node.
-    pub(super) fn in_folder(folder: &Path, expected: &NodeIdentity) -> Result<Self, StorageError> {
-        if !folder.exists() {
+    pub(super) fn read(directory_id: &Path, expected: &NodeIdentity) -> Result<Self, StorageError> {
+        if !directory_id.exists() {
             return Ok(Self::new());
         }
-        let path = folder.join(FILE);
-        let damaged = |why: &str| StorageError::DamagedIdentity { path: path.clone(), why: why.to_owned() };
+        let path = directory_id.join(IDENTITY_FILE);
+        let damaged = |reason: &str| StorageError::DamagedIdentity { path: path.clone(), reason: reason.to_owned() };
         let text = match fs::metadata(&path) {
-            Ok(metadata) if metadata.len() > BYTES_MAX || !metadata.is_file() => {
+            Ok(metadata) if metadata.len() > FILE_BYTES_MAX || !metadata.is_file() => {
                 return Err(damaged("it is not the file that this node wrote"));
             }
             Ok(_) => fs::read(&path).map_err(StorageError::io("read", &path))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return match foreign_content(folder)? {
+                return match foreign_content(directory_id)? {
                     None => Ok(Self::new()),
                     Some(found) => {
-                        Err(StorageError::ForeignContent { path: folder.to_owned(), found, identity: FILE })
+                        Err(StorageError::ForeignContent { path: directory_id.to_owned(), found, identity: IDENTITY_FILE })
                     }
                 };
             }
@@ -96,110 +96,110 @@ impl Found {
         };
         let text = String::from_utf8(text).map_err(|_| damaged("it is not text"))?;
         let mut lines = text.lines();
-        if lines.next() != Some(TITLE) {
+        if lines.next() != Some(HEADER_LINE) {
             return Err(damaged("unexpected first line"));
         }
         // The format comes first, so that another release's file is recognized whatever else it contains.
-        let format = field(lines.next(), "format").and_then(|value| value.parse().ok());
+        let format = parse_field(lines.next(), "format").and_then(|value| value.parse().ok());
         let format = format.ok_or_else(|| damaged("the format is missing or invalid"))?;
-        if !(FORMAT_WITHOUT_CLUSTER..=FOLDER_FORMAT).contains(&format) {
-            return Err(StorageError::OtherFormat {
-                path: folder.to_owned(),
+        if !(FORMAT_WITHOUT_CLUSTER..=DIRECTORY_FORMAT).contains(&format) {
+            return Err(StorageError::UnsupportedFormat {
+                path: directory_id.to_owned(),
                 found: format,
-                supported: FOLDER_FORMAT,
+                supported: DIRECTORY_FORMAT,
             });
         }
-        let cluster = field(lines.next(), "cluster").ok_or_else(|| damaged("the cluster name is missing"))?;
-        let node = field(lines.next(), "node").and_then(|value| value.parse().ok());
+        let cluster = parse_field(lines.next(), "cluster").ok_or_else(|| damaged("the cluster name is missing"))?;
+        let node = parse_field(lines.next(), "node").and_then(|value| value.parse().ok());
         let node = NodeId(node.ok_or_else(|| damaged("the node ID is missing or invalid"))?);
-        let id = field(lines.next(), "folder").and_then(|value| u64::from_str_radix(value, 16).ok());
+        let id = parse_field(lines.next(), "folder").and_then(|value| u64::from_str_radix(value, 16).ok());
         let id = FolderId(id.ok_or_else(|| damaged("the directory ID is missing or invalid"))?);
-        let complete = field(lines.next(), "complete").and_then(|value| value.parse().ok());
+        let complete = parse_field(lines.next(), "complete").and_then(|value| value.parse().ok());
         let complete = complete.ok_or_else(|| damaged("the `complete` field is missing or invalid"))?;
-        let member_of = match format {
+        let joined_cluster = match format {
             FORMAT_WITHOUT_CLUSTER => None,
             _ => {
-                let member_of = read_cluster(lines.next(), lines.next());
-                Some(member_of.ok_or_else(|| damaged("the cluster ID or the list of initial nodes is invalid"))?)
+                let joined_cluster = parse_cluster(lines.next(), lines.next());
+                Some(joined_cluster.ok_or_else(|| damaged("the cluster ID or the list of initial nodes is invalid"))?)
             }
         };
         if lines.next().is_some() || !text.ends_with('\n') {
             return Err(damaged("unexpected content at the end of the file"));
         }
         if cluster != expected.cluster {
-            return Err(StorageError::OtherCluster {
-                path: folder.to_owned(),
+            return Err(StorageError::ClusterMismatch {
+                path: directory_id.to_owned(),
                 found: cluster.to_owned(),
                 expected: expected.cluster.clone(),
             });
         }
         if node != expected.node {
-            return Err(StorageError::OtherNode {
-                path: folder.to_owned(),
+            return Err(StorageError::NodeMismatch {
+                path: directory_id.to_owned(),
                 cluster: cluster.to_owned(),
                 found: node,
                 expected: expected.node,
             });
         }
-        let standing = if complete { Standing::Complete } else { Standing::Incomplete };
+        let init_state = if complete { InitState::Complete } else { InitState::Incomplete };
         let level = Level(Level::AUTOMATIC_MAX.0 + format.saturating_sub(FORMAT_UNFINALIZED));
-        Ok(Self { standing, id, cluster: member_of, level })
+        Ok(Self { init_state, id, cluster: joined_cluster, level })
     }
 }
 
 /// Parses the `cluster-id` and `founders` lines.
-fn read_cluster(id: Option<&str>, founders: Option<&str>) -> Option<ClusterIdentity> {
-    let founder = |text: &str| {
-        let (node, folder) = text.split_once(':')?;
-        Some((NodeId(node.parse().ok()?), FolderId(u64::from_str_radix(folder, 16).ok()?)))
+fn parse_cluster(id: Option<&str>, initial_nodes: Option<&str>) -> Option<ClusterIdentity> {
+    let parse_node = |text: &str| {
+        let (node, directory) = text.split_once(':')?;
+        Some((NodeId(node.parse().ok()?), FolderId(u64::from_str_radix(directory, 16).ok()?)))
     };
-    let founders: BTreeMap<NodeId, FolderId> = match field(founders, "founders")? {
-        UNKNOWN => BTreeMap::new(),
-        all => all.split(' ').map(founder).collect::<Option<_>>()?,
+    let initial_nodes: BTreeMap<NodeId, FolderId> = match parse_field(initial_nodes, "founders")? {
+        UNKNOWN_INITIAL_NODES => BTreeMap::new(),
+        all => all.split(' ').map(parse_node).collect::<Option<_>>()?,
     };
-    Some(ClusterIdentity { id: field(id, "cluster-id")?.parse().ok()?, founders })
+    Some(ClusterIdentity { id: parse_field(id, "cluster-id")?.parse().ok()?, founders: initial_nodes })
 }
 
 impl NodeIdentity {
-    pub(super) fn check(&self) -> Result<(), StorageError> {
+    pub(super) fn validate(&self) -> Result<(), StorageError> {
         let fits = !self.cluster.is_empty() && self.cluster.len() <= CLUSTER_NAME_BYTES_MAX;
         if fits && !self.cluster.chars().any(char::is_control) {
             return Ok(());
         }
-        Err(StorageError::ClusterName { cluster: self.cluster.clone(), bytes_max: CLUSTER_NAME_BYTES_MAX })
+        Err(StorageError::InvalidClusterName { cluster: self.cluster.clone(), bytes_max: CLUSTER_NAME_BYTES_MAX })
     }
 
     pub(super) fn write(
         &self,
-        folder: &Path,
+        data_directory: &Path,
         id: FolderId,
         complete: bool,
-        member_of: Option<&ClusterIdentity>,
+        joined_cluster: Option<&ClusterIdentity>,
         level: Level,
     ) -> Result<(), StorageError> {
         let Self { cluster, node } = self;
-        let (format, member_of) = match member_of {
+        let (format, joined_cluster) = match joined_cluster {
             None => (FORMAT_WITHOUT_CLUSTER, String::new()),
-            Some(ClusterIdentity { id, founders }) => {
-                let founders = founders.iter().map(|(node, folder)| format!("{node}:{folder}"));
-                let founders = Some(founders.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty());
-                let founders = founders.as_deref().unwrap_or(UNKNOWN);
-                (format_at(level), format!("cluster-id = {id}\nfounders = {founders}\n"))
+            Some(ClusterIdentity { id, founders: initial_nodes }) => {
+                let initial_nodes = initial_nodes.iter().map(|(node, data_directory)| format!("{node}:{data_directory}"));
+                let initial_nodes = Some(initial_nodes.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty());
+                let initial_nodes = initial_nodes.as_deref().unwrap_or(UNKNOWN_INITIAL_NODES);
+                (format_at(level), format!("cluster-id = {id}\nfounders = {initial_nodes}\n"))
             }
         };
         let text = format!(
-            "{TITLE}\nformat = {format}\ncluster = {cluster}\nnode = {node}\nfolder = {id}\ncomplete = {complete}\n{member_of}"
+            "{HEADER_LINE}\nformat = {format}\ncluster = {cluster}\nnode = {node}\nfolder = {id}\ncomplete = {complete}\n{joined_cluster}"
         );
-        write_file_atomically(&folder.join(FILE), text.as_bytes())
+        write_file_atomically(&data_directory.join(IDENTITY_FILE), text.as_bytes())
     }
 }
 
 /// Generates a random directory ID.
-fn draw() -> FolderId {
+fn random_directory_id() -> FolderId {
     // `RandomState` is seeded from the operating system's randomness, and has a different key on each call.
     FolderId(RandomState::new().build_hasher().finish())
 }
 
-fn field<'a>(line: Option<&'a str>, name: &str) -> Option<&'a str> {
+fn parse_field<'a>(line: Option<&'a str>, name: &str) -> Option<&'a str> {
     line?.strip_prefix(name)?.strip_prefix(" = ")
 }

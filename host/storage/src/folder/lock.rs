@@ -9,18 +9,18 @@ use std::{
 };
 
 /// The name of the lock file.
-pub(super) const FILE: &str = "lock";
+pub(super) const LOCK_FILE: &str = "lock";
 
 /// An exclusive lock on a data directory. The operating system releases it when the process exits, even after
 /// a crash.
 #[derive(Debug)]
-pub(crate) struct FolderLock {
+pub(crate) struct DirectoryLock {
     _file: File,
 }
 
-impl FolderLock {
-    pub(super) fn take(folder: &Path) -> Result<Self, StorageError> {
-        let path = folder.join(FILE);
+impl DirectoryLock {
+    pub(super) fn acquire(data_directory: &Path) -> Result<Self, StorageError> {
+        let path = data_directory.join(LOCK_FILE);
         let mut file = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -30,8 +30,8 @@ impl FolderLock {
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
-                let holder = fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
-                return Err(StorageError::InUse { path: folder.to_owned(), holder });
+                let holder_pid = fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
+                return Err(StorageError::InUse { path: data_directory.to_owned(), holder_pid });
             }
             Err(TryLockError::Error(source)) => return Err(StorageError::io("lock", &path)(source)),
         }

@@ -9,20 +9,20 @@ mod security;
 #[cfg(test)]
 mod tests;
 
-pub use evidence::EVIDENCE_KEPT_MAX;
-pub use identity::{CLUSTER_NAME_BYTES_MAX, FOLDER_FORMAT, NodeIdentity};
-pub(crate) use lock::FolderLock;
+pub use evidence::EVIDENCE_REPLICAS_MAX;
+pub use identity::{CLUSTER_NAME_BYTES_MAX, DIRECTORY_FORMAT, NodeIdentity};
+pub(crate) use lock::DirectoryLock;
 pub use refusals::RefusalsOf;
 
 use crate::{
     GroupState, RaftStore, SnapshotStore, StorageError,
     database::DatabaseBudget,
-    disk::{create_folder, names},
+    disk::{create_directory, list_names},
     raft::RaftOpening,
     snapshot::SnapshotFolders,
     state::StateDatabase,
 };
-use identity::{Found, Standing};
+use identity::{StoredIdentity, InitState};
 use quorate_types::{ClusterIdentity, FolderId, GroupId, Level, ReplicaId};
 use rocksdb::Cache;
 use std::{
@@ -107,17 +107,17 @@ impl DataFolder {
         options: &StorageOptions,
     ) -> Result<Self, StorageError> {
         let path = path.as_ref();
-        identity.check()?;
+        identity.validate()?;
         if path.exists() && !path.is_dir() {
-            return Err(StorageError::NotAFolder { path: path.to_owned() });
+            return Err(StorageError::NotADirectory { path: path.to_owned() });
         }
         // Check before locking, so that no lock file is left in a foreign directory, and again under the
         // lock.
-        Found::in_folder(path, &identity)?;
-        create_folder(path)?;
-        let lock = Arc::new(FolderLock::take(path)?);
-        let Found { standing, id, cluster, level } = Found::in_folder(path, &identity)?;
-        let complete = standing == Standing::Complete;
+        StoredIdentity::read(path, &identity)?;
+        create_directory(path)?;
+        let lock = Arc::new(DirectoryLock::acquire(path)?);
+        let StoredIdentity { init_state: standing, id, cluster, level } = StoredIdentity::read(path, &identity)?;
+        let complete = standing == InitState::Complete;
         // Rewrite the file even if it exists, because the process that wrote it may have stopped before it
         // was durable.
         identity.write(path, id, complete, cluster.as_ref(), level)?;
@@ -136,7 +136,7 @@ impl DataFolder {
         if complete && !snapshots.is_dir() {
             return Err(StorageError::Missing { path: snapshots });
         }
-        create_folder(&snapshots)?;
+        create_directory(&snapshots)?;
         if !complete {
             // From now on, a missing database counts as lost, and is not recreated.
             identity.write(path, id, true, cluster.as_ref(), level)?;
@@ -185,7 +185,7 @@ impl DataFolder {
         match &*own {
             Some(own) if own.id == cluster.id => return Ok(()),
             Some(own) => {
-                return Err(StorageError::OtherCluster {
+                return Err(StorageError::ClusterMismatch {
                     path: self.path.clone(),
                     found: own.id.to_string(),
                     expected: cluster.id.to_string(),
@@ -288,7 +288,7 @@ impl DataFolder {
         why: &str,
     ) -> Result<PathBuf, StorageError> {
         let snapshots = self.snapshots.close(group);
-        evidence::keep(&self.path, (group, replica), &snapshots, why)
+        evidence::preserve(&self.path, (group, replica), &snapshots, why)
     }
 
     /// Lists the directories with quarantined snapshots of this group's replicas.
@@ -327,6 +327,6 @@ impl fmt::Debug for DataFolder {
 fn foreign_content(path: &Path) -> Result<Option<String>, StorageError> {
     // A file system mounted at the path has `lost+found`. A crash early in initialization can leave the other
     // two.
-    let ours = ["lost+found", lock::FILE, identity::TEMPORARY_FILE];
-    Ok(names(path)?.into_iter().find(|name| !ours.contains(&name.as_str())))
+    let ours = ["lost+found", lock::LOCK_FILE, identity::TEMPORARY_FILE];
+    Ok(list_names(path)?.into_iter().find(|name| !ours.contains(&name.as_str())))
 }

@@ -3,7 +3,7 @@
 //! records of another.
 
 use super::DataFolder;
-use crate::{StorageError, disk::create_folder};
+use crate::{StorageError, disk::create_directory};
 use prost::Message;
 use quorate_proto::storage::v1 as wire;
 use quorate_types::{Refusal, TokenId};
@@ -51,7 +51,7 @@ impl DataFolder {
     /// # Errors
     /// If the records cannot be written.
     pub fn append_refusals(&self, of: RefusalsOf, refusals: &[Refusal]) -> Result<(), StorageError> {
-        create_folder(&self.path.join(FOLDER))?;
+        create_directory(&self.path.join(FOLDER))?;
         let [old, current] = self.refusal_files(of);
         let mut bytes = Vec::new();
         for refusal in refusals {

@@ -16,7 +16,7 @@ impl DataFolder {
         let cluster = self.identity.cluster.clone();
         if joined.is_some() || self.raft.replica(GroupId::CATALOG)?.is_some() {
             let (path, found) = (self.path.clone(), self.identity.node);
-            return Err(StorageError::OtherNode { path, cluster, found, expected: node });
+            return Err(StorageError::NodeMismatch { path, cluster, found, expected: node });
         }
         NodeIdentity { cluster, node }.write(&self.path, self.id, true, None, self.level())
     }
@@ -34,13 +34,13 @@ mod tests {
             DataFolder::open(path.path(), NodeIdentity { cluster: "c".to_owned(), node: NodeId(node) })
         };
         open(1).expect("new").renumber(NodeId(1_001)).expect("the directory has not joined a cluster");
-        assert!(matches!(open(1), Err(StorageError::OtherNode { found: NodeId(1_001), .. })));
+        assert!(matches!(open(1), Err(StorageError::NodeMismatch { found: NodeId(1_001), .. })));
 
-        let folder = open(1_001).expect("renumbered");
-        let founders = [(NodeId(2), folder.id())].into();
-        folder.join(&ClusterIdentity { id: ClusterId::of("c", &founders), founders }).expect("written");
-        folder.renumber(NodeId(2_001)).expect_err("the directory has joined a cluster");
-        drop(folder);
+        let directory = open(1_001).expect("renumbered");
+        let founders = [(NodeId(2), directory.id())].into();
+        directory.join(&ClusterIdentity { id: ClusterId::of("c", &founders), founders }).expect("written");
+        directory.renumber(NodeId(2_001)).expect_err("the directory has joined a cluster");
+        drop(directory);
         open(1_001).expect("unchanged");
     }
 }

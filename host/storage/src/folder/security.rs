@@ -6,9 +6,9 @@ use crate::{StorageError, disk::write_file_atomically};
 use quorate_types::Security;
 use std::{fs, io};
 
-const FILE: &str = "security";
+const SECURITY_FILE: &str = "security";
 /// The file's content until the node has learned the policy.
-const UNHEARD: &str = "unheard";
+const UNKNOWN_POLICY: &str = "unheard";
 
 impl DataFolder {
     /// Reads the stored policy, or `None` if the node has not learned it yet. A missing file means that the
@@ -17,30 +17,30 @@ impl DataFolder {
     /// # Errors
     /// If the file cannot be read or is invalid.
     pub fn security(&self) -> Result<Option<Security>, StorageError> {
-        let path = self.path.join(FILE);
+        let path = self.path.join(SECURITY_FILE);
         let text = match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Some(Security::default())),
             read => read.map_err(StorageError::io("read", &path))?,
         };
-        if text.trim_end() == UNHEARD {
+        if text.trim_end() == UNKNOWN_POLICY {
             return Ok(None);
         }
         let read = text.trim_end().split_once(' ').and_then(|(changes, step)| {
             Some(Security { changes: changes.parse().ok()?, step: step.parse().ok()? })
         });
-        let why = "the policy for clients without a token is missing or invalid".to_owned();
-        read.map(Some).ok_or(StorageError::DamagedIdentity { path, why })
+        let reason = "the policy for clients without a token is missing or invalid".to_owned();
+        read.map(Some).ok_or(StorageError::DamagedIdentity { path, reason })
     }
 
     /// Stores the policy. `None` records that the node has not learned it yet.
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn keep_security(&self, security: Option<Security>) -> Result<(), StorageError> {
+    pub fn save_security(&self, security: Option<Security>) -> Result<(), StorageError> {
         let text = match security {
-            Some(Security { changes, step }) => format!("{changes} {step}\n"),
-            None => format!("{UNHEARD}\n"),
+            Some(Security { changes: version, step }) => format!("{version} {step}\n"),
+            None => format!("{UNKNOWN_POLICY}\n"),
         };
-        write_file_atomically(&self.path.join(FILE), text.as_bytes())
+        write_file_atomically(&self.path.join(SECURITY_FILE), text.as_bytes())
     }
 }

@@ -14,24 +14,24 @@ fn identity_file(disk: &Disk) -> PathBuf {
     disk.path().join("identity")
 }
 
-fn rewrite(disk: &Disk, from: &str, to: &str) {
+fn edit_identity(disk: &Disk, from: &str, to: &str) {
     let text = fs::read_to_string(identity_file(disk)).unwrap();
     assert!(text.contains(from));
     fs::write(identity_file(disk), text.replace(from, to)).unwrap();
 }
 
 #[test]
-fn an_empty_folder_becomes_the_nodes_and_opens_again() {
+fn empty_directory_is_initialized_and_reopens() {
     let disk = Disk::new();
     fs::create_dir(disk.path()).unwrap();
     drop(disk.open());
-    let folder = disk.open();
-    assert_eq!(folder.identity(), &identity());
-    assert_eq!(folder.path(), disk.path());
+    let directory = disk.open();
+    assert_eq!(directory.identity(), &identity());
+    assert_eq!(directory.path(), disk.path());
 }
 
 #[test]
-fn a_folder_keeps_its_number_and_no_other_has_it() {
+fn directory_id_is_stable_and_unique() {
     let disk = Disk::new();
     let first = disk.open().id();
     assert_eq!(disk.open().id(), first);
@@ -42,7 +42,7 @@ fn a_folder_keeps_its_number_and_no_other_has_it() {
 }
 
 #[test]
-fn a_folder_belongs_to_a_cluster_for_good() {
+fn joining_a_cluster_is_permanent() {
     for cluster in [founded(), ClusterIdentity { founders: BTreeMap::new(), ..founded() }] {
         let disk = Disk::new();
         assert_eq!(disk.open().cluster(), None);
@@ -52,17 +52,17 @@ fn a_folder_belongs_to_a_cluster_for_good() {
         disk.open().join(&cluster).unwrap();
         let after = fs::read_to_string(identity_file(&disk)).unwrap();
         assert!(after.contains("\nformat = 3\n"), "older releases would ignore the log segments: {after}");
-        let folder = disk.open();
-        assert_eq!(folder.cluster(), Some(cluster.clone()));
-        folder.join(&cluster).unwrap();
+        let directory = disk.open();
+        assert_eq!(directory.cluster(), Some(cluster.clone()));
+        directory.join(&cluster).unwrap();
         let other = ClusterIdentity { id: ClusterId::of("test", &BTreeMap::new()), ..founded() };
-        assert!(matches!(folder.join(&other), Err(StorageError::OtherCluster { .. })));
-        assert_eq!(folder.cluster(), Some(cluster));
+        assert!(matches!(directory.join(&other), Err(StorageError::ClusterMismatch { .. })));
+        assert_eq!(directory.cluster(), Some(cluster));
     }
 }
 
 #[test]
-fn a_folder_of_format_2_keeps_its_replicas_and_gets_segments() {
+fn format_2_upgrade_keeps_replicas_and_adds_segments() {
     let (disk, joined) = (Disk::new(), Disk::new());
     let mut batch = RaftBatch::new();
     batch.create(NewReplica::bootstrap(G, R, members(&[71, 72, 73])));
@@ -70,14 +70,14 @@ fn a_folder_of_format_2_keeps_its_replicas_and_gets_segments() {
     let before = disk.open().raft().load_replica(G).unwrap();
     joined.open().join(&founded()).unwrap();
     fs::copy(identity_file(&joined), identity_file(&disk)).unwrap();
-    rewrite(&disk, "format = 3", "format = 2");
+    edit_identity(&disk, "format = 3", "format = 2");
     assert_eq!(disk.open().raft().load_replica(G).unwrap(), before);
     assert!(fs::read_to_string(identity_file(&disk)).unwrap().contains("\nformat = 3\n"));
     assert!(disk.path().join("raft/segments").is_dir());
 }
 
 #[test]
-fn a_folder_that_does_not_exist_is_created_with_those_above_it() {
+fn missing_directory_is_created_with_parents() {
     let disk = Disk::new();
     let path = disk.path().join("deep").join("er");
     DataFolder::open(&path, identity()).unwrap();
@@ -85,25 +85,25 @@ fn a_folder_that_does_not_exist_is_created_with_those_above_it() {
 }
 
 #[test]
-fn a_folder_that_could_not_be_made_durable_is_not_taken_for_that() {
+fn directory_creation_fails_until_sync_succeeds() {
     let disk = Disk::new();
     let path = disk.path().join("deep").join("er");
     for attempt in 0..3 {
         disk.fail_sync(0);
-        assert!(create_folder(&path).is_err(), "{attempt}");
+        assert!(create_directory(&path).is_err(), "{attempt}");
     }
-    create_folder(&path).unwrap();
+    create_directory(&path).unwrap();
 }
 
 #[test]
-fn an_empty_file_system_with_its_own_folder_is_taken_for_empty() {
+fn directory_with_only_lost_and_found_counts_as_empty() {
     let disk = Disk::new();
     fs::create_dir_all(disk.path().join("lost+found")).unwrap();
     disk.open();
 }
 
 #[test]
-fn the_format_rises_only_when_the_cluster_is_finalized() {
+fn format_increases_only_on_finalization() {
     let disk = Disk::new();
     let has_format = |format: u32| {
         assert!(fs::read_to_string(identity_file(&disk)).unwrap().contains(&format!("format = {format}\n")));
@@ -120,13 +120,13 @@ fn the_format_rises_only_when_the_cluster_is_finalized() {
 }
 
 #[test]
-fn the_folder_of_another_node_is_refused() {
+fn directory_of_another_node_is_refused() {
     let disk = Disk::new();
     drop(disk.open());
     let other = NodeIdentity { node: NodeId(2), ..identity() };
     let error = DataFolder::open(disk.path(), other).unwrap_err();
     assert!(
-        matches!(error, StorageError::OtherNode { found: NodeId(1), expected: NodeId(2), .. }),
+        matches!(error, StorageError::NodeMismatch { found: NodeId(1), expected: NodeId(2), .. }),
         "{error}"
     );
     assert!(
@@ -140,38 +140,38 @@ fn the_folder_of_another_node_is_refused() {
 }
 
 #[test]
-fn the_folder_of_another_cluster_is_refused() {
+fn directory_of_another_cluster_is_refused() {
     let disk = Disk::new();
     drop(disk.open());
     let other = NodeIdentity { cluster: "production".into(), ..identity() };
     let error = DataFolder::open(disk.path(), other).unwrap_err();
-    assert!(matches!(&error, StorageError::OtherCluster { found, .. } if found == "test"), "{error}");
+    assert!(matches!(&error, StorageError::ClusterMismatch { found, .. } if found == "test"), "{error}");
 }
 
 #[test]
-fn the_folder_of_a_later_format_is_refused_whatever_else_it_says() {
+fn newer_format_is_refused_regardless_of_other_fields() {
     let disk = Disk::new();
     drop(disk.open());
     fs::write(identity_file(&disk), "quorate data folder\nformat = 99\nzone = moon\n").unwrap();
     let error = disk.try_open().unwrap_err();
     assert!(
-        matches!(error, StorageError::OtherFormat { found: 99, supported: FOLDER_FORMAT, .. }),
+        matches!(error, StorageError::UnsupportedFormat { found: 99, supported: DIRECTORY_FORMAT, .. }),
         "{error}"
     );
 }
 
 #[test]
-fn a_refused_folder_is_not_touched() {
+fn foreign_directory_is_left_unchanged() {
     let disk = Disk::new();
     fs::create_dir(disk.path()).unwrap();
     fs::write(disk.path().join("thesis.tex"), "years of work").unwrap();
     let error = disk.try_open().unwrap_err();
     assert!(matches!(&error, StorageError::ForeignContent { found, .. } if found == "thesis.tex"), "{error}");
-    assert_eq!(names(&disk.path()).unwrap(), ["thesis.tex"]);
+    assert_eq!(list_names(&disk.path()).unwrap(), ["thesis.tex"]);
 }
 
 #[test]
-fn a_folder_whose_identity_is_lost_is_refused() {
+fn directory_without_identity_file_is_refused() {
     let disk = Disk::new();
     drop(disk.open());
     fs::remove_file(identity_file(&disk)).unwrap();
@@ -180,26 +180,26 @@ fn a_folder_whose_identity_is_lost_is_refused() {
 }
 
 #[test]
-fn a_file_in_place_of_the_folder_is_refused() {
+fn regular_file_is_refused_as_data_directory() {
     let disk = Disk::new();
     fs::write(disk.path(), "").unwrap();
     let error = disk.try_open().unwrap_err();
-    assert!(matches!(error, StorageError::NotAFolder { .. }), "{error}");
+    assert!(matches!(error, StorageError::NotADirectory { .. }), "{error}");
 }
 
 #[test]
-fn a_folder_in_use_is_refused_and_names_the_process() {
+fn locked_directory_is_refused_with_holder_pid() {
     let disk = Disk::new();
-    let folder = disk.open();
+    let directory = disk.open();
     let error = disk.try_open().unwrap_err();
-    let this = std::process::id();
-    assert!(matches!(error, StorageError::InUse { holder: Some(pid), .. } if pid == this), "{error}");
-    drop(folder);
+    let own_pid = std::process::id();
+    assert!(matches!(error, StorageError::InUse { holder_pid: Some(pid), .. } if pid == own_pid), "{error}");
+    drop(directory);
     disk.open();
 }
 
 #[test]
-fn a_folder_stays_in_use_as_long_as_anything_opened_from_it() {
+fn open_stores_keep_the_directory_locked() {
     let disk = Disk::new();
     let raft = disk.open().raft();
     assert!(matches!(disk.try_open(), Err(StorageError::InUse { .. })));
@@ -217,24 +217,24 @@ fn a_folder_stays_in_use_as_long_as_anything_opened_from_it() {
 }
 
 #[test]
-fn an_identity_that_is_cut_short_or_changed_is_damaged() {
+fn truncated_or_corrupt_identity_file_is_refused() {
     let disk = Disk::new();
     disk.open().join(&founded()).unwrap();
-    let whole = fs::read(identity_file(&disk)).unwrap();
-    for length in 0..whole.len() {
-        fs::write(identity_file(&disk), &whole[..length]).unwrap();
+    let intact = fs::read(identity_file(&disk)).unwrap();
+    for length in 0..intact.len() {
+        fs::write(identity_file(&disk), &intact[..length]).unwrap();
         let error = disk.try_open().unwrap_err();
         // A file truncated within a name or ID may parse as another node's or cluster's.
-        let typed = matches!(
+        let is_expected = matches!(
             error,
             StorageError::DamagedIdentity { .. }
-                | StorageError::OtherCluster { .. }
-                | StorageError::OtherNode { .. }
+                | StorageError::ClusterMismatch { .. }
+                | StorageError::NodeMismatch { .. }
         );
-        assert!(typed, "{length}: {error}");
+        assert!(is_expected, "{length}: {error}");
     }
-    for byte in 0..whole.len() {
-        let mut flipped = whole.clone();
+    for byte in 0..intact.len() {
+        let mut flipped = intact.clone();
         flipped[byte] ^= 0xFF;
         fs::write(identity_file(&disk), flipped).unwrap();
         let error = disk.try_open().unwrap_err();
@@ -242,12 +242,12 @@ fn an_identity_that_is_cut_short_or_changed_is_damaged() {
     }
     fs::write(identity_file(&disk), vec![b'x'; 1 << 20]).unwrap();
     assert!(matches!(disk.try_open(), Err(StorageError::DamagedIdentity { .. })));
-    fs::write(identity_file(&disk), whole).unwrap();
+    fs::write(identity_file(&disk), intact).unwrap();
     disk.open();
 }
 
 #[test]
-fn a_lost_database_is_never_created_anew() {
+fn lost_raft_or_snapshot_directory_is_not_recreated() {
     for lost in ["raft", "snapshots"] {
         let disk = Disk::new();
         drop(disk.open());
@@ -259,27 +259,27 @@ fn a_lost_database_is_never_created_anew() {
 }
 
 #[test]
-fn states_that_are_lost_or_noted_as_damaged_are_made_anew_and_what_was_there_is_kept() {
+fn lost_or_damaged_state_database_is_recreated() {
     let disk = Disk::new();
     drop(disk.open());
-    let (states, aside) = (disk.path().join("state"), disk.path().join("state.damaged"));
+    let (states, quarantined) = (disk.path().join("state"), disk.path().join("state.damaged"));
     fs::remove_dir_all(&states).unwrap();
     drop(disk.open());
-    assert!(states.join("CURRENT").exists() && !aside.exists());
+    assert!(states.join("CURRENT").exists() && !quarantined.exists());
     for round in ["first", "second"] {
         fs::write(states.join("DAMAGED"), round).unwrap();
         drop(disk.open());
         assert!(states.join("CURRENT").exists() && !states.join("DAMAGED").exists());
-        assert_eq!(fs::read_to_string(aside.join("DAMAGED")).unwrap(), round);
+        assert_eq!(fs::read_to_string(quarantined.join("DAMAGED")).unwrap(), round);
     }
 }
 
 #[test]
-fn a_folder_whose_creation_was_broken_off_is_created_to_the_end() {
+fn interrupted_initialization_is_completed() {
     for lost in [&["raft", "state", "snapshots"][..], &["state", "snapshots"], &[]] {
         let disk = Disk::new();
         drop(disk.open());
-        rewrite(&disk, "complete = true", "complete = false");
+        edit_identity(&disk, "complete = true", "complete = false");
         for lost in lost {
             fs::remove_dir_all(disk.path().join(lost)).unwrap();
         }
@@ -289,7 +289,7 @@ fn a_folder_whose_creation_was_broken_off_is_created_to_the_end() {
 }
 
 #[test]
-fn a_crash_while_the_identity_was_first_written_leaves_an_empty_folder() {
+fn directory_opens_after_crash_during_first_identity_write() {
     let disk = Disk::new();
     fs::create_dir(disk.path()).unwrap();
     fs::write(disk.path().join("lock"), "123\n").unwrap();
@@ -298,11 +298,11 @@ fn a_crash_while_the_identity_was_first_written_leaves_an_empty_folder() {
 }
 
 #[test]
-fn a_cluster_name_that_cannot_be_kept_is_refused() {
+fn invalid_cluster_name_is_refused() {
     let disk = Disk::new();
     for cluster in [String::new(), "a\nnode = 2".into(), "x".repeat(CLUSTER_NAME_BYTES_MAX + 1)] {
         let error = DataFolder::open(disk.path(), NodeIdentity { cluster, ..identity() }).unwrap_err();
-        assert!(matches!(error, StorageError::ClusterName { .. }), "{error}");
+        assert!(matches!(error, StorageError::InvalidClusterName { .. }), "{error}");
     }
     assert!(!disk.path().exists());
     let longest = NodeIdentity { cluster: "ü ".repeat(CLUSTER_NAME_BYTES_MAX / 3), ..identity() };
@@ -311,53 +311,53 @@ fn a_cluster_name_that_cannot_be_kept_is_refused() {
 }
 
 #[test]
-fn what_a_removed_group_left_is_found_and_destroyed() {
+fn orphaned_states_and_snapshots_are_destroyed() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let (kept, stray) = (GroupId(8), G);
-    for group in [kept, stray] {
-        folder.state(group, R).unwrap().commit(StoreChanges::default(), &point(5)).unwrap();
+    let directory = disk.open();
+    let (live, orphan) = (GroupId(8), G);
+    for group in [live, orphan] {
+        directory.state(group, R).unwrap().commit(StoreChanges::default(), &point(5)).unwrap();
         fs::create_dir_all(disk.path().join("snapshots").join(group.to_string())).unwrap();
     }
-    assert_eq!(folder.destroy_strays(&BTreeSet::from([kept])).unwrap(), [stray]);
-    assert_eq!(folder.destroy_strays(&BTreeSet::from([kept])).unwrap(), []);
-    assert_eq!(names(&disk.path().join("snapshots")).unwrap(), ["8"]);
-    assert_eq!(folder.state(kept, R).unwrap().applied().unwrap(), Some(point(5)));
-    assert_eq!(folder.state(stray, R).unwrap().applied().unwrap(), None);
+    assert_eq!(directory.destroy_strays(&BTreeSet::from([live])).unwrap(), [orphan]);
+    assert_eq!(directory.destroy_strays(&BTreeSet::from([live])).unwrap(), []);
+    assert_eq!(list_names(&disk.path().join("snapshots")).unwrap(), ["8"]);
+    assert_eq!(directory.state(live, R).unwrap().applied().unwrap(), Some(point(5)));
+    assert_eq!(directory.state(orphan, R).unwrap().applied().unwrap(), None);
 }
 
 #[test]
-fn the_same_store_is_given_to_all_who_ask() {
+fn callers_share_one_state_store() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let (one, other) = (folder.state(G, R).unwrap(), folder.state(G, R).unwrap());
-    let mut load = one.begin_load().unwrap();
+    let directory = disk.open();
+    let (first_handle, second_handle) = (directory.state(G, R).unwrap(), directory.state(G, R).unwrap());
+    let mut load = first_handle.begin_load().unwrap();
     load.put(vec![("k".into(), "v".into())]).unwrap();
     load.finish(&point(3)).unwrap();
-    assert_eq!(other.applied().unwrap(), Some(point(3)));
-    assert_eq!(other.view().unwrap().get(b"k").unwrap(), Some("v".into()));
+    assert_eq!(second_handle.applied().unwrap(), Some(point(3)));
+    assert_eq!(second_handle.view().unwrap().get(b"k").unwrap(), Some("v".into()));
 }
 
 #[test]
-fn everything_is_there_after_a_crash_that_was_written_before_it() {
+fn written_data_survives_a_crash() {
     let disk = Disk::new();
-    let folder = disk.open();
+    let directory = disk.open();
     let mut batch = RaftBatch::new();
     batch.create(NewReplica::bootstrap(G, R, members(&[71, 72, 73])));
-    folder.raft().write(batch).unwrap();
-    folder.state(G, R).unwrap().commit(StoreChanges::default(), &point(5)).unwrap();
+    directory.raft().write(batch).unwrap();
+    directory.state(G, R).unwrap().commit(StoreChanges::default(), &point(5)).unwrap();
 
     let after = disk.crash();
-    let folder = after.open();
-    assert_eq!(folder.raft().replica(G).unwrap(), Some(R));
-    assert_eq!(folder.state(G, R).unwrap().applied().unwrap(), Some(point(5)));
+    let directory = after.open();
+    assert_eq!(directory.raft().replica(G).unwrap(), Some(R));
+    assert_eq!(directory.state(G, R).unwrap().applied().unwrap(), Some(point(5)));
 }
 
 #[test]
-fn what_is_left_of_broken_replicas_is_moved_aside_and_bounded() {
+fn evidence_of_faulty_replicas_is_preserved_and_bounded() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let store = folder.snapshots(G).unwrap();
+    let directory = disk.open();
+    let store = directory.snapshots(G).unwrap();
     let header = quorate_replica::ports::SnapshotHeader {
         point: point(5),
         kind: quorate_types::MachineKind::Store,
@@ -366,24 +366,24 @@ fn what_is_left_of_broken_replicas_is_moved_aside_and_bounded() {
         tail: None,
     };
     store.begin(&header).unwrap().finish().unwrap();
-    let kept = folder.keep_evidence(G, ReplicaId(1), "it has diverged").unwrap();
-    assert_eq!(fs::read_to_string(kept.join("why.txt")).unwrap(), "it has diverged\n");
-    assert_eq!(fs::read_dir(&kept).unwrap().count(), 2, "the snapshot and the reason");
+    let evidence = directory.keep_evidence(G, ReplicaId(1), "it has diverged").unwrap();
+    assert_eq!(fs::read_to_string(evidence.join("why.txt")).unwrap(), "it has diverged\n");
+    assert_eq!(fs::read_dir(&evidence).unwrap().count(), 2, "the snapshot and the reason");
     assert!(store.begin(&header).is_err(), "open handles are invalidated");
-    assert!(folder.snapshots(G).unwrap().list().is_empty(), "a new replica starts without snapshots");
-    folder.keep_evidence(G, ReplicaId(1), "it has no snapshots").unwrap();
-    assert_eq!(fs::read_dir(&kept).unwrap().count(), 3, "the original evidence is preserved");
-    assert_eq!(fs::read_to_string(kept.join("why.txt")).unwrap(), "it has diverged\n");
-    assert_eq!(folder.evidence(G), [kept]);
-    assert_eq!(folder.evidence(GroupId(99)), Vec::<PathBuf>::new());
+    assert!(directory.snapshots(G).unwrap().list().is_empty(), "a new replica starts without snapshots");
+    directory.keep_evidence(G, ReplicaId(1), "it has no snapshots").unwrap();
+    assert_eq!(fs::read_dir(&evidence).unwrap().count(), 3, "the original evidence is preserved");
+    assert_eq!(fs::read_to_string(evidence.join("why.txt")).unwrap(), "it has diverged\n");
+    assert_eq!(directory.evidence(G), [evidence]);
+    assert_eq!(directory.evidence(GroupId(99)), Vec::<PathBuf>::new());
     for replica in 2..=12 {
-        folder.keep_evidence(G, ReplicaId(replica), "it has no snapshots").unwrap();
+        directory.keep_evidence(G, ReplicaId(replica), "it has no snapshots").unwrap();
     }
-    let mut names: Vec<_> = folder
+    let mut names: Vec<_> = directory
         .evidence(G)
         .iter()
         .map(|path| path.file_name().unwrap().to_string_lossy().into_owned())
         .collect();
     names.sort_by_key(String::len);
-    assert_eq!((names.len(), names[0].as_str()), (EVIDENCE_KEPT_MAX, format!("{G}-5").as_str()));
+    assert_eq!((names.len(), names[0].as_str()), (EVIDENCE_REPLICAS_MAX, format!("{G}-5").as_str()));
 }

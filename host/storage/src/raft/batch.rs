@@ -53,7 +53,7 @@ pub(super) enum Change {
     Restore { group: GroupId, truncated: LogPoint, configuration: Configuration },
     Append { group: GroupId, entries: Vec<LogEntry> },
     HardState { group: GroupId, hard_state: HardState },
-    Cut { group: GroupId, truncated: LogPoint, configuration: Configuration },
+    Compact { group: GroupId, truncated: LogPoint, configuration: Configuration },
     Remove { group: GroupId, replica: ReplicaId },
 }
 
@@ -64,7 +64,7 @@ impl Change {
             Self::Restore { group, .. }
             | Self::Append { group, .. }
             | Self::HardState { group, .. }
-            | Self::Cut { group, .. }
+            | Self::Compact { group, .. }
             | Self::Remove { group, .. } => *group,
         }
     }
@@ -119,8 +119,8 @@ impl RaftBatch {
 
     /// Compacts a group's log through `truncated`, which a durable snapshot must cover, and records the
     /// membership at that point. Does nothing if the log is already compacted that far.
-    pub fn cut(&mut self, group: GroupId, truncated: LogPoint, configuration: Configuration) {
-        self.changes.push(Change::Cut { group, truncated, configuration });
+    pub fn compact(&mut self, group: GroupId, truncated: LogPoint, configuration: Configuration) {
+        self.changes.push(Change::Compact { group, truncated, configuration });
     }
 
     /// Removes a replica and its log, even if it is damaged or never existed here. A tombstone prevents it

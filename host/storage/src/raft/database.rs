@@ -3,7 +3,7 @@
 use super::{KeyAndRecord, keys, recent::Recent};
 use crate::{
     StorageError,
-    database::{self, Content, DatabaseBudget, Recovery},
+    database::{self, FamilyKind, DatabaseBudget, WalRecovery},
 };
 use rocksdb::{ColumnFamily, DB, IteratorMode, ReadOptions, WriteBatch, WriteOptions};
 use std::{
@@ -16,23 +16,23 @@ use std::{
 pub(super) struct RaftDatabase {
     pub(super) db: DB,
     pub(super) path: PathBuf,
-    recent: RwLock<Recent>,
+    overlay: RwLock<Recent>,
 }
 
 impl RaftDatabase {
     pub(super) fn open(path: &Path, may_create: bool, budget: &DatabaseBudget) -> Result<Self, StorageError> {
         let families =
-            [(keys::RECORDS, Content::Records), (keys::LOG, Content::Log), (keys::PLUGINS, Content::Blobs)];
-        let db = database::open(path, may_create, Recovery::Strict, &families, budget)?;
-        Ok(Self { db, path: path.to_owned(), recent: RwLock::default() })
+            [(keys::RECORDS, FamilyKind::Records), (keys::LOG, FamilyKind::Log), (keys::PLUGINS, FamilyKind::Blobs)];
+        let db = database::open(path, may_create, WalRecovery::Strict, &families, budget)?;
+        Ok(Self { db, path: path.to_owned(), overlay: RwLock::default() })
     }
 
-    pub(super) fn recent(&self) -> RwLockReadGuard<'_, Recent> {
-        self.recent.read().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn overlay(&self) -> RwLockReadGuard<'_, Recent> {
+        self.overlay.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn recent_mut(&self) -> RwLockWriteGuard<'_, Recent> {
-        self.recent.write().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn overlay_mut(&self) -> RwLockWriteGuard<'_, Recent> {
+        self.overlay.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn family(&self, name: &str) -> &ColumnFamily {
@@ -58,7 +58,7 @@ impl RaftDatabase {
         records.map(|record| record.map_err(StorageError::database("be read", &self.path)))
     }
 
-    pub(super) fn damaged_record(&self, what: impl Into<String>) -> StorageError {
-        StorageError::DamagedRecord { path: self.path.clone(), what: what.into() }
+    pub(super) fn damaged_record(&self, detail: impl Into<String>) -> StorageError {
+        StorageError::DamagedRecord { path: self.path.clone(), detail: detail.into() }
     }
 }

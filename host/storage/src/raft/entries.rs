@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    damage::{corruption, read_failed},
+    damage::{corruption, read_error},
 };
 use bytes::Bytes;
 use quorate_consensus::LogEntry;
@@ -31,24 +31,24 @@ impl RaftStore {
         last: u64,
         bytes_max: usize,
     ) -> Result<Vec<LogEntry>, StorageError> {
-        let held = self.held(group)?;
-        if first <= held.facts.truncated.index {
-            let truncated = held.facts.truncated.index;
+        let replica = self.held(group)?;
+        if first <= replica.facts.truncated.index {
+            let truncated = replica.facts.truncated.index;
             return Err(StorageError::Compacted { group, index: first, truncated });
         }
-        if last < first || last > held.last.index {
-            return Err(StorageError::LogOrder {
+        if last < first || last > replica.last.index {
+            return Err(StorageError::InvalidLogOperation {
                 group,
-                what: format!(
+                detail: format!(
                     "entries {first} to {last} were requested, but the log ends at index {}",
-                    held.last.index
+                    replica.last.index
                 ),
             });
         }
         let mut entries = Vec::new();
         let mut bytes = 0_usize;
         for entry in self.scan(group, first, last) {
-            let entry = entry.map_err(|error| self.unless_cut(group, first, error))?;
+            let entry = entry.map_err(|error| self.refine_read_error(group, first, error))?;
             bytes = bytes.saturating_add(entry.data.len());
             if !entries.is_empty() && bytes > bytes_max {
                 break;
@@ -56,18 +56,18 @@ impl RaftStore {
             entries.push(entry);
         }
         if entries.is_empty() {
-            return Err(self.unless_cut(group, first, missing(group, first)));
+            return Err(self.refine_read_error(group, first, missing_entry(group, first)));
         }
         Ok(entries)
     }
 
     /// Refines the error of a read from `first`, because the log may have been compacted or removed
     /// concurrently.
-    fn unless_cut(&self, group: GroupId, first: u64, error: StorageError) -> StorageError {
-        match self.held(group).map(|held| held.facts.truncated.index) {
+    fn refine_read_error(&self, group: GroupId, first: u64, error: StorageError) -> StorageError {
+        match self.held(group).map(|replica| replica.facts.truncated.index) {
             Ok(truncated) if first <= truncated => StorageError::Compacted { group, index: first, truncated },
             Ok(_) => error,
-            Err(gone) => gone,
+            Err(lookup_error) => lookup_error,
         }
     }
 
@@ -77,9 +77,9 @@ impl RaftStore {
     /// # Errors
     /// If this node does not hold the group, or the log is damaged.
     pub fn log_bytes(&self, group: GroupId) -> Result<u64, StorageError> {
-        let held = self.held(group)?;
+        let replica = self.held(group)?;
         let mut bytes = 0_u64;
-        for entry in self.scan(group, held.facts.truncated.index.saturating_add(1), held.last.index) {
+        for entry in self.scan(group, replica.facts.truncated.index.saturating_add(1), replica.last.index) {
             bytes = bytes.saturating_add(u64::try_from(entry?.data.len()).unwrap_or(u64::MAX));
         }
         Ok(bytes)
@@ -90,11 +90,11 @@ impl RaftStore {
     pub(super) fn scan(&self, group: GroupId, first: u64, last: u64) -> Scan<'_> {
         let (database, end) = (&*self.database, last.saturating_add(1));
         // Hold the lock until the database iterator exists, so that both show the same moment.
-        let recent = database.recent();
-        let of_group = recent.group(group);
-        let places = of_group.map(|recent| recent.places(first, end)).unwrap_or_default();
+        let overlay = database.overlay();
+        let group_overlay = overlay.group(group);
+        let locations = group_overlay.map(|overlay| overlay.places(first, end)).unwrap_or_default();
         let stored_end =
-            of_group.and_then(RecentGroup::stored_end).map_or(end, |stored_end| stored_end.min(end));
+            group_overlay.and_then(RecentGroup::stored_end).map_or(end, |stored_end| stored_end.min(end));
         let stored = (first < stored_end).then(|| {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(keys::entry(group, stored_end));
@@ -102,13 +102,13 @@ impl RaftStore {
             options.fill_cache(false);
             database.db.raw_iterator_cf_opt(database.family(keys::LOG), options)
         });
-        drop(recent);
+        drop(overlay);
         let stored = stored.map(|mut stored| {
             stored.seek(keys::entry(group, first));
             stored
         });
-        let (places, reader) = (places.into_iter(), RecordReader::default());
-        Scan { database, group, indexes: first..end, stored, stored_end, places, reader }
+        let (locations, reader) = (locations.into_iter(), RecordReader::default());
+        Scan { database, group, indexes: first..end, stored, stored_end, locations, reader }
     }
 }
 
@@ -121,7 +121,7 @@ pub(super) struct Scan<'a> {
     stored: Option<DBRawIterator<'a>>,
     /// Entries from this index onward are in segments.
     stored_end: u64,
-    places: vec::IntoIter<Place>,
+    locations: vec::IntoIter<Place>,
     reader: RecordReader,
 }
 
@@ -132,15 +132,15 @@ impl Scan<'_> {
             let entry = read_entry(self.database, stored, group, Some(index))?;
             if entry.is_some() {
                 stored.next();
-            } else if self.places.len() > 0 {
-                return Err(missing(group, index));
+            } else if self.locations.len() > 0 {
+                return Err(missing_entry(group, index));
             }
             return Ok(entry);
         }
-        let Some(place) = self.places.next() else { return Ok(None) };
+        let Some(location) = self.locations.next() else { return Ok(None) };
         // After a concurrent compaction, this is the location of a later entry, and the checksum fails.
-        let entry = unseal_entry(&keys::entry(group, index), index, &self.reader.read(&place)?);
-        entry.map(Some).map_err(|what| corruption(group, Some(index), what))
+        let entry = unseal_entry(&keys::entry(group, index), index, &self.reader.read(&location)?);
+        entry.map(Some).map_err(|detail| corruption(group, Some(index), detail))
     }
 }
 
@@ -157,7 +157,7 @@ impl Iterator for Scan<'_> {
     }
 }
 
-fn missing(group: GroupId, index: u64) -> StorageError {
+fn missing_entry(group: GroupId, index: u64) -> StorageError {
     corruption(group, Some(index), "the entry is missing")
 }
 
@@ -172,7 +172,7 @@ pub(super) fn read_entry(
         return stored
             .status()
             .map(|()| None)
-            .map_err(|error| read_failed(group, expected, &database.path, error));
+            .map_err(|error| read_error(group, expected, &database.path, error));
     };
     let index = keys::entry_index(group, key)
         .ok_or_else(|| corruption(group, expected, "the key of an entry is damaged"))?;
@@ -186,5 +186,5 @@ pub(super) fn read_entry(
         ));
     }
     let entry = unseal_entry(key, index, &Bytes::copy_from_slice(record));
-    entry.map(Some).map_err(|what| corruption(group, Some(index), what))
+    entry.map(Some).map_err(|detail| corruption(group, Some(index), detail))
 }

@@ -19,7 +19,7 @@ use std::{
 pub struct GroupHistory {
     store: Arc<RaftStore>,
     group: GroupId,
-    committed: AtomicU64,
+    committed_through: AtomicU64,
 }
 
 impl GroupHistory {
@@ -28,21 +28,21 @@ impl GroupHistory {
     /// # Errors
     /// If this node does not hold the group, or its hard state is damaged.
     pub fn open(store: Arc<RaftStore>, group: GroupId) -> Result<Self, StorageError> {
-        let committed = AtomicU64::new(store.hard_state(group)?.commit);
-        Ok(Self { store, group, committed })
+        let committed_through = AtomicU64::new(store.hard_state(group)?.commit);
+        Ok(Self { store, group, committed_through })
     }
 
     /// Advances the commit index. Call this before applying entries, because the stored hard state may lag
     /// behind.
-    pub fn committed(&self, index: u64) {
-        self.committed.fetch_max(index, Ordering::AcqRel);
+    pub fn committed_through(&self, index: u64) {
+        self.committed_through.fetch_max(index, Ordering::AcqRel);
     }
 }
 
 impl History for GroupHistory {
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault> {
         let group = self.group;
-        let committed = self.committed.load(Ordering::Acquire);
+        let committed = self.committed_through.load(Ordering::Acquire);
         if last > committed {
             return Err(HostFault::because(format!(
                 "entry {last} of group {group} was requested, but the known commit index is {committed}"

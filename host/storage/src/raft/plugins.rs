@@ -36,14 +36,14 @@ impl RaftStore {
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         if size > PLUGIN_BYTES_MAX {
             return Err(StorageError::TooLarge {
-                what: "a plugin",
+                subject: "a plugin",
                 bytes: size,
                 bytes_max: PLUGIN_BYTES_MAX,
             });
         }
         let found = PluginDigest::of(bytes);
         if found != digest {
-            return Err(StorageError::OtherDigest { expected: digest, found });
+            return Err(StorageError::DigestMismatch { expected: digest, found });
         }
         if self.has_plugin(digest) && matches!(self.plugin(digest), Ok(Some(_))) {
             return Ok(());
@@ -63,7 +63,7 @@ impl RaftStore {
     /// # Errors
     /// If the plugin is damaged, or the database fails.
     pub fn plugin(&self, digest: PluginDigest) -> Result<Option<Bytes>, StorageError> {
-        let damaged = |what: String| StorageError::DamagedPlugin { digest, what };
+        let damaged = |detail: String| StorageError::DamagedPlugin { digest, detail };
         let key = digest.as_bytes();
         let record =
             self.database.db.get_cf(self.database.family(keys::PLUGINS), key).map_err(|error| match error

@@ -162,12 +162,12 @@ impl Shared {
             let Some(oldest) = queue.ended.front().map(|oldest| oldest.number) else { continue };
             let are_too_many = queue.ended.len() > SEGMENTS_MAX || queue.wants_all;
             drop(queue);
-            let recent = self.database.recent();
+            let recent = self.database.overlay();
             if are_too_many || recent.entries() > ENTRIES_MAX || recent.bytes_in_oldest(oldest) <= FEW_BYTES {
                 let needed = recent.needed(oldest);
                 drop(recent);
                 self.store(oldest, needed)?;
-                self.database.recent_mut().forget(oldest);
+                self.database.overlay_mut().forget(oldest);
                 self.free_oldest()?;
             }
         }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{create_folder, sync, sync_folder},
+    disk::{create_directory, sync, sync_directory},
 };
 use quorate_consensus::RaftState;
 use quorate_proto::storage::v1::replica_update::Update;
@@ -44,9 +44,9 @@ impl SegmentedLog {
         let purged = match database.get(keys::PURGED)? {
             Some(record) => unseal_purged(&record).map_err(|what| database.damaged_record(what))?,
             None => {
-                create_folder(&folder)?;
+                create_directory(&folder)?;
                 SegmentWriter::begin(Arc::new(Segment::in_folder(&folder, 1)))?;
-                sync_folder(&folder)?;
+                sync_directory(&folder)?;
                 // From now on, a missing segment counts as lost.
                 let mut writes = WriteBatch::default();
                 writes.put(keys::PURGED, seal_purged(0));
@@ -56,7 +56,7 @@ impl SegmentedLog {
         let mut ended = VecDeque::new();
         let (newest, offset) = loop {
             let segment = Arc::new(Segment::in_folder(&folder, purged + 1 + ended.len() as u64));
-            match replay(&segment, |write, entries| database.recent_mut().add(&segment, write, entries))? {
+            match replay(&segment, |write, entries| database.overlay_mut().add(&segment, write, entries))? {
                 Replayed::Ended => ended.push_back(segment),
                 Replayed::Open { offset } => break (segment, offset),
             }
@@ -77,7 +77,7 @@ impl SegmentedLog {
             synced.map_err(StorageError::io("sync", &last.path))?;
         }
         others.iter().try_for_each(Segment::remove)?;
-        sync_folder(&folder)?;
+        sync_directory(&folder)?;
         let newest = SegmentWriter::resume(newest, offset)?;
         Ok(Self { folder, newest, purge: Purge::start(database.clone(), ended)?, failure: None })
     }
@@ -127,8 +127,8 @@ impl SegmentedLog {
             fs::rename(&spare.path, &next.path).map_err(StorageError::io("rename", &spare.path))?;
         }
         let next = SegmentWriter::begin(Arc::new(next))?;
-        sync_folder(&self.folder)?;
-        self.newest.end()?;
+        sync_directory(&self.folder)?;
+        self.newest.seal()?;
         self.purge.add(self.newest.segment().clone());
         self.newest = next;
         Ok(())

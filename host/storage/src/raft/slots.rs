@@ -44,7 +44,7 @@ impl Slot {
 pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Slot>, StorageError> {
     // Hold the lock throughout, so that a purge cannot drop data that it moves into the database after the
     // read below.
-    let recent = database.recent();
+    let recent = database.overlay();
     let mut records = BTreeMap::new();
     for record in database.records(keys::REPLICA) {
         let (key, record) = record?;
@@ -66,7 +66,7 @@ pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Sl
             .map_or_else(|| last_stored(database, group, facts.truncated, end), Ok)
         {
             Ok(last) => Slot::Held(Held { facts: Arc::new(facts), last }),
-            Err(StorageError::Corruption { index, what, .. }) => {
+            Err(StorageError::Corruption { index, detail: what, .. }) => {
                 Slot::Damaged { replica: Some(facts.replica), index, what }
             }
             Err(error) => {

@@ -42,12 +42,12 @@ impl<'a> Staging<'a> {
             }
             Change::Append { group, entries } => self.append(*group, entries),
             Change::HardState { group, hard_state } => {
-                self.held(*group)?;
+                self.intact_replica(*group)?;
                 self.updates.push(*group, Update::HardState(hard_state_record(*hard_state)));
                 Ok(())
             }
-            Change::Cut { group, truncated, configuration } => {
-                self.cut(*group, *truncated, configuration.clone())
+            Change::Compact { group, truncated, configuration } => {
+                self.compact(*group, *truncated, configuration.clone())
             }
             Change::Remove { group, replica } => {
                 self.remove(*group, *replica);
@@ -65,15 +65,15 @@ impl<'a> Staging<'a> {
             }
             Some(slot) => {
                 let found = slot.held(group)?.facts.replica;
-                return Err(StorageError::OtherReplica { group, found, expected: replica });
+                return Err(StorageError::ReplicaMismatch { group, found, expected: replica });
             }
         }
         if self.removed.contains(&(group, replica)) || self.store.is_removed(group, replica)? {
-            return Err(StorageError::Removed { group, replica });
+            return Err(StorageError::ReplicaRemoved { group, replica });
         }
         self.updates.push(group, Update::HardState(hard_state_record(hard_state)));
-        let facts = ReplicaFacts { replica, truncated, configuration, plugin };
-        self.put_replica(group, facts, truncated, Update::Begun);
+        let metadata = ReplicaFacts { replica, truncated, configuration, plugin };
+        self.put_replica(group, metadata, truncated, Update::Begun);
         Ok(())
     }
 
@@ -83,79 +83,79 @@ impl<'a> Staging<'a> {
         truncated: LogPoint,
         configuration: Configuration,
     ) -> Result<(), StorageError> {
-        let held = self.held(group)?;
-        if truncated.index < held.facts.truncated.index {
-            return Err(StorageError::LogOrder {
+        let current = self.intact_replica(group)?;
+        if truncated.index < current.facts.truncated.index {
+            return Err(StorageError::InvalidLogOperation {
                 group,
-                what: format!(
+                detail: format!(
                     "a snapshot at index {} cannot replace a log that starts after index {}",
-                    truncated.index, held.facts.truncated.index
+                    truncated.index, current.facts.truncated.index
                 ),
             });
         }
-        let facts = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&held.facts) };
-        self.put_replica(group, facts, truncated, Update::Begun);
+        let metadata = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&current.facts) };
+        self.put_replica(group, metadata, truncated, Update::Begun);
         Ok(())
     }
 
     fn append(&mut self, group: GroupId, entries: &'a [LogEntry]) -> Result<(), StorageError> {
-        let Held { facts, last } = self.held(group)?;
-        let disorder = |what: String| Err(StorageError::LogOrder { group, what });
+        let Held { facts: metadata, last } = self.intact_replica(group)?;
+        let invalid = |detail: String| Err(StorageError::InvalidLogOperation { group, detail });
         let (Some(first), Some(new_last)) = (entries.first(), entries.last()) else { return Ok(()) };
-        if first.index <= facts.truncated.index || first.index - 1 > last.index {
-            return disorder(format!(
+        if first.index <= metadata.truncated.index || first.index - 1 > last.index {
+            return invalid(format!(
                 "entries from index {} are not contiguous with a log that starts after index {} and ends at index {}",
-                first.index, facts.truncated.index, last.index
+                first.index, metadata.truncated.index, last.index
             ));
         }
         if let Some([before, after]) = entries.array_windows().find(|[before, after]| {
             before.index.checked_add(1) != Some(after.index) || after.term < before.term
         }) {
-            return disorder(format!("{:?} does not follow {:?}", after.point(), before.point()));
+            return invalid(format!("{:?} does not follow {:?}", after.point(), before.point()));
         }
         // Key ranges have an exclusive end, so `u64::MAX` is reserved as the end of a whole log.
         if new_last.index == u64::MAX {
-            return disorder(format!("invalid log index {}", u64::MAX));
+            return invalid(format!("invalid log index {}", u64::MAX));
         }
         self.updates.append(group, entries);
-        self.slots.insert(group, Some(Slot::Held(Held { facts, last: new_last.point() })));
+        self.slots.insert(group, Some(Slot::Held(Held { facts: metadata, last: new_last.point() })));
         Ok(())
     }
 
-    fn cut(
+    fn compact(
         &mut self,
         group: GroupId,
         truncated: LogPoint,
         configuration: Configuration,
     ) -> Result<(), StorageError> {
-        let Held { facts, last } = self.held(group)?;
-        if truncated.index <= facts.truncated.index {
+        let Held { facts: metadata, last } = self.intact_replica(group)?;
+        if truncated.index <= metadata.truncated.index {
             return Ok(());
         }
         if truncated.index > last.index {
-            return Err(StorageError::LogOrder {
+            return Err(StorageError::InvalidLogOperation {
                 group,
-                what: format!(
+                detail: format!(
                     "cannot compact through index {}, because the log ends at index {}",
                     truncated.index, last.index
                 ),
             });
         }
-        let facts = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&facts) };
+        let metadata = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&metadata) };
         // If the last entry itself is compacted, the compaction point stands in for it.
-        self.put_replica(group, facts, last.max(truncated), Update::Cut);
+        self.put_replica(group, metadata, last.max(truncated), Update::Cut);
         Ok(())
     }
 
     fn remove(&mut self, group: GroupId, replica: ReplicaId) {
-        let here = match self.slot(group) {
-            Some(Slot::Held(held)) => held.facts.replica == replica,
+        let is_present = match self.slot(group) {
+            Some(Slot::Held(current)) => current.facts.replica == replica,
             // Assume that a replica with an unreadable ID is the requested one, because no other could be
             // created while it remains.
             Some(Slot::Damaged { replica: known, .. }) => known.is_none_or(|known| known == replica),
             None => false,
         };
-        if here {
+        if is_present {
             self.updates.push(group, Update::Removed(RemovedReplica {}));
             self.slots.insert(group, None);
         }
@@ -170,18 +170,18 @@ impl<'a> Staging<'a> {
         }
     }
 
-    fn held(&self, group: GroupId) -> Result<Held, StorageError> {
+    fn intact_replica(&self, group: GroupId) -> Result<Held, StorageError> {
         self.slot(group).ok_or(StorageError::NoReplica { group })?.held(group).cloned()
     }
 
     fn put_replica(
         &mut self,
         group: GroupId,
-        facts: ReplicaFacts,
+        metadata: ReplicaFacts,
         last: LogPoint,
         update: fn(ReplicaRecord) -> Update,
     ) {
-        self.updates.push(group, update(facts.record(group)));
-        self.slots.insert(group, Some(Slot::Held(Held { facts: Arc::new(facts), last })));
+        self.updates.push(group, update(metadata.record(group)));
+        self.slots.insert(group, Some(Slot::Held(Held { facts: Arc::new(metadata), last })));
     }
 }

@@ -14,9 +14,9 @@ use super::{
 };
 use crate::{
     StorageError,
-    damage::{corruption, read_failed},
+    damage::{corruption, read_error},
     database::DatabaseBudget,
-    folder::FolderLock,
+    folder::DirectoryLock,
 };
 use quorate_consensus::{HardState, LogPoint};
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
@@ -39,7 +39,7 @@ pub struct RaftStore {
     /// `None` in a data directory of format 1. This lock also serializes writers, because each batch is
     /// validated against the current state.
     pub(super) segments: Mutex<Option<SegmentedLog>>,
-    _lock: Arc<FolderLock>,
+    _lock: Arc<DirectoryLock>,
 }
 
 /// Options for opening a `RaftStore`.
@@ -57,7 +57,7 @@ impl RaftStore {
         path: &Path,
         RaftOpening { may_create, has_segments, load_entries_bytes_max }: RaftOpening,
         budget: &DatabaseBudget,
-        lock: Arc<FolderLock>,
+        lock: Arc<DirectoryLock>,
     ) -> Result<Self, StorageError> {
         let database = Arc::new(RaftDatabase::open(path, may_create, budget)?);
         let segments = has_segments.then(|| SegmentedLog::open(&database)).transpose()?;
@@ -97,7 +97,7 @@ impl RaftStore {
     /// # Errors
     /// If the database fails. The node should then stop, because the contents on disk are unknown.
     pub fn write_by_group(&self, batch: RaftBatch) -> Result<BTreeMap<GroupId, StorageError>, StorageError> {
-        self.write_but_refused(batch, StorageError::is_of_one_group)
+        self.write_but_refused(batch, StorageError::is_group_specific)
     }
 
     fn write_but_refused(
@@ -132,7 +132,7 @@ impl RaftStore {
         // compaction.
         let mut replicas = self.replicas.write().unwrap_or_else(PoisonError::into_inner);
         if let Some((segment, entries)) = written {
-            self.database.recent_mut().add(segment, &updates.write, entries);
+            self.database.overlay_mut().add(segment, &updates.write, entries);
         }
         for (group, slot) in slots {
             match slot {
@@ -156,7 +156,7 @@ impl RaftStore {
     /// # Errors
     /// If the database fails.
     pub fn is_removed(&self, group: GroupId, replica: ReplicaId) -> Result<bool, StorageError> {
-        if self.database.recent().group(group).is_some_and(|recent| recent.tombstones.contains(&replica)) {
+        if self.database.overlay().group(group).is_some_and(|recent| recent.tombstones.contains(&replica)) {
             return Ok(true);
         }
         // A damaged tombstone still counts: recreating a replica that has voted is worse than refusing it.
@@ -185,7 +185,7 @@ impl RaftStore {
     /// # Errors
     /// If this node does not hold the group, or its records are damaged.
     pub fn hard_state(&self, group: GroupId) -> Result<HardState, StorageError> {
-        if let Some(recent) = self.database.recent().group(group) {
+        if let Some(recent) = self.database.overlay().group(group) {
             match (recent.hard_state, &recent.replica) {
                 (Some(hard_state), _) => return Ok(hard_state_of(hard_state)),
                 (None, Some(RecentReplica::Removed)) => return Err(StorageError::NoReplica { group }),
@@ -193,7 +193,7 @@ impl RaftStore {
             }
         }
         let (key, RaftDatabase { db, path, .. }) = (keys::hard_state(group), &*self.database);
-        match db.get(&key).map_err(|error| read_failed(group, None, path, error))? {
+        match db.get(&key).map_err(|error| read_error(group, None, path, error))? {
             Some(record) => {
                 unseal_message(&key, &record).map(hard_state_of).map_err(|what| corruption(group, None, what))
             }

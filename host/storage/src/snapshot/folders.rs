@@ -3,8 +3,8 @@
 use super::{group_folder::GroupFolder, store::SnapshotStore};
 use crate::{
     StorageError,
-    disk::{names, remove_folder, sync_folder},
-    folder::FolderLock,
+    disk::{list_names, remove_directory, sync_directory},
+    folder::DirectoryLock,
 };
 use quorate_types::GroupId;
 use std::{
@@ -20,11 +20,11 @@ pub(crate) struct SnapshotFolders {
     pub(crate) kept: Arc<AtomicUsize>,
     /// The groups that are currently open.
     stores: Mutex<BTreeMap<GroupId, Weak<GroupFolder>>>,
-    lock: Arc<FolderLock>,
+    lock: Arc<DirectoryLock>,
 }
 
 impl SnapshotFolders {
-    pub(crate) fn new(path: PathBuf, kept: usize, lock: Arc<FolderLock>) -> Self {
+    pub(crate) fn new(path: PathBuf, kept: usize, lock: Arc<DirectoryLock>) -> Self {
         Self { path, kept: Arc::new(kept.into()), stores: Mutex::default(), lock }
     }
 
@@ -42,7 +42,7 @@ impl SnapshotFolders {
     /// Lists the groups that have a snapshot directory.
     pub(crate) fn groups(&self) -> Result<BTreeSet<GroupId>, StorageError> {
         // Entries with other names were created externally, and are left alone.
-        Ok(names(&self.path)?.iter().filter_map(|name| name.parse().ok().map(GroupId)).collect())
+        Ok(list_names(&self.path)?.iter().filter_map(|name| name.parse().ok().map(GroupId)).collect())
     }
 
     /// Invalidates the open handles to a group's snapshots, and returns the path of their directory.
@@ -57,8 +57,8 @@ impl SnapshotFolders {
     pub(crate) fn destroy(&self, group: GroupId) -> Result<(), StorageError> {
         let path = self.close(group);
         if path.exists() {
-            remove_folder(&path)?;
-            sync_folder(&self.path)?;
+            remove_directory(&path)?;
+            sync_directory(&self.path)?;
         }
         Ok(())
     }

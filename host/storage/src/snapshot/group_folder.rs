@@ -9,8 +9,8 @@ use super::{
 use crate::{
     StorageError,
     damage::corruption,
-    disk::{create_folder, names, remove_folder, sync_folder},
-    folder::FolderLock,
+    disk::{create_directory, list_names, remove_directory, sync_directory},
+    folder::DirectoryLock,
 };
 use quorate_replica::ports::{SnapshotHeader, SnapshotInfo};
 use quorate_types::GroupId;
@@ -30,7 +30,7 @@ pub(super) struct GroupFolder {
     pub(super) group: GroupId,
     kept: Arc<AtomicUsize>,
     snapshots: Mutex<SnapshotIndex>,
-    folder_lock: Arc<FolderLock>,
+    folder_lock: Arc<DirectoryLock>,
 }
 
 impl GroupFolder {
@@ -38,12 +38,12 @@ impl GroupFolder {
         path: PathBuf,
         group: GroupId,
         kept: Arc<AtomicUsize>,
-        lock: Arc<FolderLock>,
+        lock: Arc<DirectoryLock>,
     ) -> Result<Self, StorageError> {
         let mut snapshots = SnapshotIndex::default();
         let mut superseded = Vec::new();
         if path.is_dir() {
-            for name in names(&path)? {
+            for name in list_names(&path)? {
                 let Some(dir) = SnapshotDir::of(&name) else {
                     tracing::warn!(%group, name, "ignoring an unexpected entry in the snapshot directory");
                     continue;
@@ -54,11 +54,11 @@ impl GroupFolder {
                     | SnapshotDir::Removed { number }
                     | SnapshotDir::Reading { number } => {
                         snapshots.number = snapshots.number.max(number);
-                        remove_folder(&folder)?;
+                        remove_directory(&folder)?;
                     }
                     SnapshotDir::Incoming { .. } => {
                         if read_manifest(&folder, group).is_err() {
-                            remove_folder(&folder)?;
+                            remove_directory(&folder)?;
                         }
                     }
                     SnapshotDir::Finished { index, generation } => {
@@ -115,9 +115,9 @@ impl GroupFolder {
         drop(snapshots);
         if !retired.is_empty() {
             // Otherwise a power failure could undo a rename and keep some deletions, which looks like damage.
-            sync_folder(&self.path)?;
+            sync_directory(&self.path)?;
         }
-        retired.into_iter().try_for_each(|folder| remove_folder(&folder?))
+        retired.into_iter().try_for_each(|folder| remove_directory(&folder?))
     }
 
     pub(super) fn remove_foreign(
@@ -204,10 +204,10 @@ impl GroupFolder {
     /// closed.
     pub(super) fn prepare(&self, snapshots: &mut SnapshotIndex) -> Result<(), StorageError> {
         if snapshots.gone {
-            return Err(StorageError::Gone { group: self.group, what: "snapshots" });
+            return Err(StorageError::StaleHandle { group: self.group, subject: "snapshots" });
         }
         if !snapshots.has_folder || !self.path.is_dir() {
-            create_folder(&self.path)?;
+            create_directory(&self.path)?;
             snapshots.has_folder = true;
         }
         Ok(())
@@ -224,11 +224,11 @@ impl GroupFolder {
         let mut snapshots = self.lock();
         self.prepare(&mut snapshots)?;
         let (index, info) = (manifest.index(), manifest.info.clone());
-        sync_folder(from)?;
+        sync_directory(from)?;
         let dir = SnapshotDir::Finished { index, generation: snapshots.next_number() };
         let to = dir.path(&self.path);
         fs::rename(from, &to).map_err(StorageError::io("install the snapshot", &to))?;
-        if let Err(error) = sync_folder(&self.path) {
+        if let Err(error) = sync_directory(&self.path) {
             // Undo the rename, so that the next process does not rely on a snapshot that a power failure
             // could revert.
             let _ = fs::rename(&to, from);
@@ -253,10 +253,10 @@ impl GroupFolder {
     pub(super) fn incoming_folder(&self, manifest: &Manifest) -> Result<PathBuf, StorageError> {
         let dir = SnapshotDir::Incoming { index: manifest.index(), term: manifest.term() };
         let folder = dir.path(&self.path);
-        for name in names(&self.path)? {
+        for name in list_names(&self.path)? {
             let other = self.path.join(&name);
             if matches!(SnapshotDir::of(&name), Some(SnapshotDir::Incoming { .. })) && other != folder {
-                remove_folder(&other)?;
+                remove_directory(&other)?;
             }
         }
         Ok(folder)
@@ -268,7 +268,7 @@ impl GroupFolder {
         self.prepare(&mut snapshots)?;
         if snapshots.receiving {
             let why = "another snapshot is being received; retry when it is done".into();
-            return Err(StorageError::SnapshotRefused { group: self.group, why });
+            return Err(StorageError::SnapshotRefused { group: self.group, reason: why });
         }
         snapshots.receiving = true;
         Ok(())
@@ -287,18 +287,18 @@ impl GroupFolder {
         SnapshotDir::Reading { number: self.lock().next_number() }.path(&self.path)
     }
 
-    pub(super) fn folder_lock(&self) -> Arc<FolderLock> {
+    pub(super) fn folder_lock(&self) -> Arc<DirectoryLock> {
         self.folder_lock.clone()
     }
 
     /// Finds the interrupted transfers that a snapshot at index `installed` makes obsolete.
     fn outdated_transfers(&self, installed: u64) -> Result<Vec<PathBuf>, StorageError> {
         let outdated = |name: &String| matches!(SnapshotDir::of(name), Some(SnapshotDir::Incoming { index, .. }) if index <= installed);
-        Ok(names(&self.path)?.iter().filter(|name| outdated(name)).map(|name| self.path.join(name)).collect())
+        Ok(list_names(&self.path)?.iter().filter(|name| outdated(name)).map(|name| self.path.join(name)).collect())
     }
 
     pub(super) fn remove(&self, snapshots: &mut SnapshotIndex, folder: &Path) -> Result<(), StorageError> {
-        remove_folder(&self.retire(snapshots, folder)?)
+        remove_directory(&self.retire(snapshots, folder)?)
     }
 
     /// Renames a directory before its deletion, so that a crash cannot leave a partial snapshot under a valid

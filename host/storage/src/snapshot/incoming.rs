@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{create_folder, remove_folder, write_file_atomically},
+    disk::{create_directory, remove_directory, write_file_atomically},
     incremental_sync::IncrementalSyncFile,
     record::{seal, unseal},
 };
@@ -23,9 +23,9 @@ use std::{
 };
 
 /// The checksum key of the progress record.
-const KEY: &[u8] = b"quorate received bytes";
+const PROGRESS_KEY: &[u8] = b"quorate received bytes";
 /// The number of bytes between saves of a transfer's progress. At most this much is resent after a crash.
-const NOTED_BYTES: u64 = 64 << 20;
+const PROGRESS_INTERVAL_BYTES: u64 = 64 << 20;
 
 /// A snapshot that is being received from a peer.
 ///
@@ -41,14 +41,14 @@ pub struct IncomingSnapshot {
 
 /// The part of a snapshot that has been received. Every complete chunk has been verified.
 struct Transfer {
-    folder: PathBuf,
+    directory: PathBuf,
     file: IncrementalSyncFile,
     received: u64,
     /// The received bytes of the current, incomplete chunk.
     chunk: Vec<u8>,
     /// The number of durable bytes, as saved in the progress record. A later transfer resumes there, because
     /// data beyond it may exist only in the page cache.
-    noted: u64,
+    durable_bytes: u64,
 }
 
 impl IncomingSnapshot {
@@ -58,17 +58,17 @@ impl IncomingSnapshot {
         total_bytes: u64,
     ) -> Result<Self, StorageError> {
         let group = store.group;
-        let refused = |why: String| StorageError::SnapshotRefused { group, why };
+        let refused = |reason: String| StorageError::SnapshotRefused { group, reason };
         let manifest = Manifest::read(group, manifest.clone()).map_err(refused)?;
         if manifest.form != Form::Data {
             return Err(refused("expected a file-based snapshot".into()));
         }
         if manifest.info.bytes != total_bytes {
-            let why = format!(
+            let reason = format!(
                 "{total_bytes} bytes were announced, but its manifest declares {}",
                 manifest.info.bytes
             );
-            return Err(refused(why));
+            return Err(refused(reason));
         }
         if store.find(manifest.index()).is_ok_and(|finished| finished.manifest.bytes == manifest.bytes) {
             return Ok(Self { store, manifest, transfer: None });
@@ -107,29 +107,29 @@ impl IncomingSnapshot {
     pub fn write(&mut self, offset: u64, mut bytes: &[u8]) -> Result<(), StorageError> {
         let expected = self.received_bytes();
         if offset != expected {
-            return Err(StorageError::ChunkOffset { expected, found: offset });
+            return Err(StorageError::ChunkOffsetMismatch { expected, found: offset });
         }
         let Some(transfer) = &mut self.transfer else { return Ok(()) };
         while !bytes.is_empty() {
             let Some(chunk) = self.manifest.chunk_at(transfer.received) else {
-                return Err(wrong(
+                return Err(damaged_in_transit(
                     &self.manifest,
                     format!("received more than the expected {} bytes", self.manifest.info.bytes),
                 ));
             };
             let (part, rest) = bytes.split_at(bytes.len().min(chunk.bytes - transfer.chunk.len()));
-            transfer.file.write_all(part).map_err(StorageError::io("write", &transfer.folder.join(DATA)))?;
+            transfer.file.write_all(part).map_err(StorageError::io("write", &transfer.directory.join(DATA)))?;
             transfer.chunk.extend_from_slice(part);
             transfer.received += u64::try_from(part.len()).unwrap_or(0);
             bytes = rest;
             if transfer.chunk.len() == chunk.bytes {
-                if let Err(what) = chunk.check(&transfer.chunk) {
+                if let Err(detail) = chunk.check(&transfer.chunk) {
                     transfer.rewind(chunk.start)?;
-                    return Err(wrong(&self.manifest, what));
+                    return Err(damaged_in_transit(&self.manifest, detail));
                 }
                 transfer.chunk.clear();
-                if transfer.received - transfer.noted >= NOTED_BYTES {
-                    transfer.note()?;
+                if transfer.received - transfer.durable_bytes >= PROGRESS_INTERVAL_BYTES {
+                    transfer.save_progress()?;
                 }
             }
         }
@@ -146,39 +146,39 @@ impl IncomingSnapshot {
             return self.store.deliver_again(self.manifest.index(), &self.manifest.info.header).ok_or_else(
                 || StorageError::SnapshotRefused {
                     group: self.manifest.group,
-                    why: "the local copy was removed during the transfer; send it again".into(),
+                    reason: "the local copy was removed during the transfer; send it again".into(),
                 },
             );
         };
         let (received, total) = (transfer.received, self.manifest.info.bytes);
         if received != total {
-            return Err(wrong(&self.manifest, format!("received only {received} of {total} bytes")));
+            return Err(damaged_in_transit(&self.manifest, format!("received only {received} of {total} bytes")));
         }
-        transfer.file.sync_all().map_err(StorageError::io("sync", &transfer.folder.join(DATA)))?;
+        transfer.file.sync_all().map_err(StorageError::io("sync", &transfer.directory.join(DATA)))?;
         // There is no more progress to save on drop.
-        transfer.noted = received;
-        self.store.install(&transfer.folder, self.manifest.clone(), Origin::Received { deliveries: 1 })
+        transfer.durable_bytes = received;
+        self.store.install(&transfer.directory, self.manifest.clone(), Origin::Received { deliveries: 1 })
     }
 
     /// Resumes an earlier transfer of the same snapshot, or starts a new one. Removes the leftovers of all
     /// other transfers.
     fn open(&self) -> Result<Transfer, StorageError> {
         let store = &self.store;
-        let folder = store.incoming_folder(&self.manifest)?;
-        let same =
-            read_manifest(&folder, store.group).is_ok_and(|manifest| manifest.bytes == self.manifest.bytes);
-        if !same {
-            remove_folder(&folder)?;
-            create_folder(&folder)?;
-            write_file_atomically(&folder.join(MANIFEST), &self.manifest.bytes)?;
+        let directory = store.incoming_folder(&self.manifest)?;
+        let is_same_snapshot =
+            read_manifest(&directory, store.group).is_ok_and(|manifest| manifest.bytes == self.manifest.bytes);
+        if !is_same_snapshot {
+            remove_directory(&directory)?;
+            create_directory(&directory)?;
+            write_file_atomically(&directory.join(MANIFEST), &self.manifest.bytes)?;
         }
-        Transfer::open(folder, &self.manifest)
+        Transfer::open(directory, &self.manifest)
     }
 }
 
 impl Transfer {
-    fn open(folder: PathBuf, manifest: &Manifest) -> Result<Self, StorageError> {
-        let data = folder.join(DATA);
+    fn open(directory: PathBuf, manifest: &Manifest) -> Result<Self, StorageError> {
+        let data = directory.join(DATA);
         let file = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -187,21 +187,21 @@ impl Transfer {
             .open(&data)
             .map_err(StorageError::io("open", &data))?;
         let file = IncrementalSyncFile::new(file);
-        let noted = read_noted(&folder);
-        let mut transfer = Self { folder, file, received: 0, chunk: Vec::new(), noted };
-        let whole = transfer.check_chunks(manifest).map_err(StorageError::io("read", &data))?;
-        transfer.rewind(whole)?;
-        transfer.noted = whole;
+        let durable_bytes = read_progress(&directory);
+        let mut transfer = Self { directory, file, received: 0, chunk: Vec::new(), durable_bytes };
+        let complete_bytes = transfer.check_chunks(manifest).map_err(StorageError::io("read", &data))?;
+        transfer.rewind(complete_bytes)?;
+        transfer.durable_bytes = complete_bytes;
         Ok(transfer)
     }
 
     /// Syncs the complete chunks, and saves their total size in the progress record.
-    fn note(&mut self) -> Result<(), StorageError> {
-        let whole = self.received - u64::try_from(self.chunk.len()).unwrap_or(0);
-        if whole > self.noted {
-            self.file.sync_all().map_err(StorageError::io("sync", &self.folder.join(DATA)))?;
-            write_file_atomically(&self.folder.join(PROGRESS), &seal(KEY, &[&whole.to_be_bytes()]))?;
-            self.noted = whole;
+    fn save_progress(&mut self) -> Result<(), StorageError> {
+        let complete_bytes = self.received - u64::try_from(self.chunk.len()).unwrap_or(0);
+        if complete_bytes > self.durable_bytes {
+            self.file.sync_all().map_err(StorageError::io("sync", &self.directory.join(DATA)))?;
+            write_file_atomically(&self.directory.join(PROGRESS), &seal(PROGRESS_KEY, &[&complete_bytes.to_be_bytes()]))?;
+            self.durable_bytes = complete_bytes;
         }
         Ok(())
     }
@@ -210,7 +210,7 @@ impl Transfer {
     /// chunk.
     fn check_chunks(&mut self, manifest: &Manifest) -> io::Result<u64> {
         let mut offset = 0;
-        while let Some(chunk) = manifest.chunk_at(offset).filter(|_| offset < self.noted) {
+        while let Some(chunk) = manifest.chunk_at(offset).filter(|_| offset < self.durable_bytes) {
             self.chunk.resize(chunk.bytes, 0);
             match self.file.file().read_exact(&mut self.chunk) {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
@@ -228,7 +228,7 @@ impl Transfer {
     fn rewind(&mut self, offset: u64) -> Result<(), StorageError> {
         let file = self.file.file();
         let rewound = file.set_len(offset).and_then(|()| file.seek(SeekFrom::Start(offset)));
-        rewound.map_err(StorageError::io("cut", &self.folder.join(DATA)))?;
+        rewound.map_err(StorageError::io("cut", &self.directory.join(DATA)))?;
         self.received = offset;
         self.chunk.clear();
         Ok(())
@@ -236,20 +236,20 @@ impl Transfer {
 }
 
 /// Reads the progress that an earlier transfer saved. Returns 0 if the record is missing or invalid.
-fn read_noted(folder: &Path) -> u64 {
-    let record = fs::read(folder.join(PROGRESS)).unwrap_or_default();
-    unseal(KEY, &record).ok().and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
+fn read_progress(directory: &Path) -> u64 {
+    let record = fs::read(directory.join(PROGRESS)).unwrap_or_default();
+    unseal(PROGRESS_KEY, &record).ok().and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }
 
-fn wrong(manifest: &Manifest, what: impl Into<String>) -> StorageError {
-    StorageError::SnapshotDamaged { group: manifest.group, index: manifest.index(), what: what.into() }
+fn damaged_in_transit(manifest: &Manifest, detail: impl Into<String>) -> StorageError {
+    StorageError::SnapshotDamaged { group: manifest.group, index: manifest.index(), detail: detail.into() }
 }
 
 impl Drop for IncomingSnapshot {
     fn drop(&mut self) {
         if let Some(transfer) = &mut self.transfer {
             if !transfer.file.has_failed()
-                && let Err(error) = transfer.note()
+                && let Err(error) = transfer.save_progress()
             {
                 tracing::warn!(%error, "failed to keep a partially received snapshot");
             }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{create_folder, names, remove_folder, write_file_atomically},
+    disk::{create_directory, list_names, remove_directory, write_file_atomically},
     record::{seal, unseal},
     state::{DataKeys, GroupState, Table, TableWriter},
 };
@@ -26,7 +26,7 @@ use std::{
 };
 
 /// The checksum key of the progress record.
-const KEY: &[u8] = b"quorate received tables";
+const PROGRESS_KEY: &[u8] = b"quorate received tables";
 /// The checksum key of the sessions file.
 const SESSIONS_KEY: &[u8] = b"quorate received sessions";
 
@@ -45,7 +45,7 @@ pub struct IncomingTables {
 }
 
 struct Transfer {
-    folder: PathBuf,
+    directory: PathBuf,
     decoder: StreamDecoder,
     writer: TableWriter<StreamMark>,
     /// The table files completed by earlier transfers, and the state incarnation that all the files belong
@@ -62,7 +62,7 @@ struct IncomingSessions {
 }
 
 impl IncomingSessions {
-    fn are_here(&self) -> bool {
+    fn is_complete(&self) -> bool {
         self.bytes.len() >= self.total
     }
 }
@@ -74,7 +74,7 @@ impl IncomingTables {
         manifest: &Bytes,
     ) -> Result<Self, StorageError> {
         let group = store.group;
-        let refused = |why: String| StorageError::SnapshotRefused { group, why };
+        let refused = |reason: String| StorageError::SnapshotRefused { group, reason };
         let manifest = Manifest::read(group, manifest.clone()).map_err(refused)?;
         if manifest.form != Form::Stream {
             return Err(refused("expected a streamed snapshot".into()));
@@ -103,7 +103,7 @@ impl IncomingTables {
     /// already stored.
     #[must_use]
     pub fn received_bytes(&self) -> Option<u64> {
-        self.transfer.as_ref().map(Transfer::received)
+        self.transfer.as_ref().map(Transfer::received_bytes)
     }
 
     /// Appends `bytes` at `offset`, which must equal [`received_bytes`](Self::received_bytes).
@@ -113,12 +113,12 @@ impl IncomingTables {
     /// received data is discarded.
     pub fn write(&mut self, offset: u64, bytes: &Bytes) -> Result<(), StorageError> {
         let Some(transfer) = &mut self.transfer else { return Ok(()) };
-        let expected = transfer.received();
+        let expected = transfer.received_bytes();
         if offset != expected {
-            return Err(StorageError::ChunkOffset { expected, found: offset });
+            return Err(StorageError::ChunkOffsetMismatch { expected, found: offset });
         }
         let mut bytes = bytes.clone();
-        transfer.take_sessions(&mut bytes)?;
+        transfer.consume_sessions(&mut bytes)?;
         if bytes.is_empty() {
             return Ok(());
         }
@@ -131,7 +131,7 @@ impl IncomingTables {
                         transfer.writer.close()?;
                     }
                 }
-                Err(fault) => return Err(self.throw_away(fault.to_string())),
+                Err(fault) => return Err(self.discard(fault.to_string())),
             }
         }
     }
@@ -146,7 +146,7 @@ impl IncomingTables {
             return self.store.deliver_again(index, &self.header).ok_or_else(|| {
                 StorageError::SnapshotRefused {
                     group: self.store.group,
-                    why: "the local copy was removed during the transfer; send it again".into(),
+                    reason: "the local copy was removed during the transfer; send it again".into(),
                 }
             });
         };
@@ -157,18 +157,18 @@ impl IncomingTables {
         let mut tables = transfer.tables.clone();
         tables.bytes.extend(written.iter().map(|table| table.bytes));
         let (incarnation, count) = (tables.incarnation, tables.bytes.len());
-        let (folder, stream_bytes) = (transfer.folder.clone(), transfer.received());
+        let (directory, stream_bytes) = (transfer.directory.clone(), transfer.received_bytes());
         let sessions = transfer.sessions.bytes.split().freeze();
         let (group, header) = (self.store.group, self.header.clone());
         let manifest = Manifest::of_tables(group, header, stream_bytes, sessions.len() as u64, tables);
         let mut point = self.header.point.clone();
         if let Err(fault) = point.tables.decode(sessions) {
-            return Err(self.throw_away(fault.to_string()));
+            return Err(self.discard(fault.to_string()));
         }
-        write_file_atomically(&folder.join(MANIFEST), &manifest.bytes)?;
-        let info = self.store.install(&folder, manifest, Origin::Received { deliveries: 1 })?;
-        if let Some((placed, _)) = self.store.tables_at(info.header.point.index) {
-            let paths = (0..count).map(|number| placed.join(table(number))).collect();
+        write_file_atomically(&directory.join(MANIFEST), &manifest.bytes)?;
+        let info = self.store.install(&directory, manifest, Origin::Received { deliveries: 1 })?;
+        if let Some((installed, _)) = self.store.tables_at(info.header.point.index) {
+            let paths = (0..count).map(|number| installed.join(table(number))).collect();
             self.state.prepared(point, incarnation, paths);
         }
         Ok(info)
@@ -176,71 +176,71 @@ impl IncomingTables {
 
     /// Discards the corrupt received data, so that the next transfer starts over. Returns the error to
     /// report.
-    fn throw_away(&mut self, what: String) -> StorageError {
-        let damaged = self.damaged(what);
-        if let Some(Transfer { folder, writer, .. }) = &mut self.transfer {
+    fn discard(&mut self, detail: String) -> StorageError {
+        let damaged = self.damaged(detail);
+        if let Some(Transfer { directory, writer, .. }) = &mut self.transfer {
             // The result is irrelevant, because the files are deleted next.
             let _ = writer.close();
-            if let Err(error) = remove_folder(folder) {
+            if let Err(error) = remove_directory(directory) {
                 return error;
             }
         }
         damaged
     }
 
-    fn damaged(&self, what: String) -> StorageError {
-        StorageError::SnapshotDamaged { group: self.store.group, index: self.header.point.index, what }
+    fn damaged(&self, detail: String) -> StorageError {
+        StorageError::SnapshotDamaged { group: self.store.group, index: self.header.point.index, detail }
     }
 }
 
 impl Transfer {
     /// Resumes an earlier transfer of the same snapshot, or starts a new one.
     fn begin(store: &GroupFolder, state: &GroupState, manifest: &Manifest) -> Result<Self, StorageError> {
-        let folder = store.incoming_folder(manifest)?;
+        let directory = store.incoming_folder(manifest)?;
         let incarnation = state.incarnation_for(manifest.index())?;
-        let same = read_manifest(&folder, store.group)
-            .is_ok_and(|before| before.form == Form::Stream && before.info == manifest.info);
-        let left = if same { read_progress(&folder, incarnation) } else { None };
+        let is_same_snapshot = read_manifest(&directory, store.group)
+            .is_ok_and(|previous| previous.form == Form::Stream && previous.info == manifest.info);
+        let resumable = if is_same_snapshot { read_progress(&directory, incarnation) } else { None };
         let total = usize::try_from(manifest.sessions_bytes).unwrap_or(usize::MAX);
-        let left = left.zip(read_sessions(&folder, total));
-        let (tables, mark, bytes) = match left {
+        let resumable = resumable.zip(read_sessions(&directory, total));
+        let (tables, mark, bytes) = match resumable {
             Some(((tables, mark), sessions)) => {
-                remove_unfinished(&folder, tables.bytes.len())?;
+                remove_unfinished(&directory, tables.bytes.len())?;
                 (tables, mark, sessions)
             }
             None => {
-                remove_folder(&folder)?;
-                create_folder(&folder)?;
-                write_file_atomically(&folder.join(MANIFEST), &manifest.bytes)?;
+                remove_directory(&directory)?;
+                create_directory(&directory)?;
+                write_file_atomically(&directory.join(MANIFEST), &manifest.bytes)?;
                 (TableFiles { incarnation, bytes: Vec::new() }, StreamMark::default(), BytesMut::new())
             }
         };
-        let (mut noted, into) = (tables.clone(), folder.clone());
-        let note = move |table: &Table, mark: StreamMark| {
-            noted.bytes.push(table.bytes);
-            write_file_atomically(&into.join(PROGRESS), &progress(&noted, &mark))
+        let (mut completed, progress_directory) = (tables.clone(), directory.clone());
+        let save_progress = move |table: &Table, mark: StreamMark| {
+            completed.bytes.push(table.bytes);
+            write_file_atomically(&progress_directory.join(PROGRESS), &encode_progress(&completed, &mark))
         };
         let data = DataKeys::new(store.group, incarnation);
-        let writer = TableWriter::begin(state.database(), folder.clone(), data, tables.bytes.len(), note)?;
+        let writer = TableWriter::begin(state.database(), directory.clone(), data, tables.bytes.len(), save_progress)?;
         let sessions = IncomingSessions { bytes, total };
-        Ok(Self { folder, decoder: StreamDecoder::new(mark), writer, tables, sessions })
+        Ok(Self { directory, decoder: StreamDecoder::new(mark), writer, tables, sessions })
     }
 
-    fn received(&self) -> u64 {
+    fn received_bytes(&self) -> u64 {
         self.decoder.received().saturating_add(self.sessions.bytes.len() as u64)
     }
 
     /// Splits the session data off the front of `bytes`. It is made durable before any of the stream is
     /// written.
-    fn take_sessions(&mut self, bytes: &mut Bytes) -> Result<(), StorageError> {
-        let Self { sessions, folder, .. } = self;
-        if sessions.are_here() {
+    fn consume_sessions(&mut self, bytes: &mut Bytes) -> Result<(), StorageError> {
+        let Self { sessions, directory, .. } = self;
+        if sessions.is_complete() {
             return Ok(());
         }
         let missing = sessions.total - sessions.bytes.len();
         sessions.bytes.extend_from_slice(&bytes.split_to(missing.min(bytes.len())));
-        if sessions.are_here() {
-            write_file_atomically(&folder.join(SESSIONS), &seal(SESSIONS_KEY, &[&sessions.bytes]))?;
+        if sessions.is_complete() {
+            write_file_atomically(&directory.join(SESSIONS), &seal(SESSIONS_KEY, &[&sessions.bytes]))?;
         }
         Ok(())
     }
@@ -248,16 +248,16 @@ impl Transfer {
 
 /// Reads the sessions file next to the table files. Returns `None` unless it is intact and holds `total`
 /// bytes.
-pub(super) fn read_sessions(folder: &Path, total: usize) -> Option<BytesMut> {
+pub(super) fn read_sessions(directory: &Path, total: usize) -> Option<BytesMut> {
     if total == 0 {
         return Some(BytesMut::new());
     }
-    let record = fs::read(folder.join(SESSIONS)).ok()?;
+    let record = fs::read(directory.join(SESSIONS)).ok()?;
     let sessions = unseal(SESSIONS_KEY, &record).ok()?;
     (sessions.len() == total).then(|| sessions.into())
 }
 
-fn progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
+fn encode_progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
     let message = ReceivedTables {
         table_bytes: tables.bytes.clone(),
         incarnation: tables.incarnation,
@@ -266,25 +266,25 @@ fn progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
         checksum: mark.checksum,
         last_key: mark.last_key.clone(),
     };
-    seal(KEY, &[&message.encode_to_vec()])
+    seal(PROGRESS_KEY, &[&message.encode_to_vec()])
 }
 
 /// Reads an earlier transfer's progress. Returns `None` if that transfer cannot be resumed.
-fn read_progress(folder: &Path, incarnation: u64) -> Option<(TableFiles, StreamMark)> {
-    let record = fs::read(folder.join(PROGRESS)).ok()?;
-    let message = ReceivedTables::decode(unseal(KEY, &record).ok()?).ok()?;
+fn read_progress(directory: &Path, incarnation: u64) -> Option<(TableFiles, StreamMark)> {
+    let record = fs::read(directory.join(PROGRESS)).ok()?;
+    let message = ReceivedTables::decode(unseal(PROGRESS_KEY, &record).ok()?).ok()?;
     let tables = TableFiles { incarnation: message.incarnation, bytes: message.table_bytes };
-    let is_of_use = tables.incarnation == incarnation && check_tables(folder, &tables.bytes).is_ok();
+    let is_resumable = tables.incarnation == incarnation && check_tables(directory, &tables.bytes).is_ok();
     let ReceivedTables { offset, pairs, checksum, last_key, .. } = message;
-    is_of_use.then_some((tables, StreamMark { offset, pairs, checksum, last_key }))
+    is_resumable.then_some((tables, StreamMark { offset, pairs, checksum, last_key }))
 }
 
 /// Removes the files that an earlier transfer wrote after its last complete table.
-fn remove_unfinished(folder: &Path, tables: usize) -> Result<(), StorageError> {
-    let whole: Vec<String> = (0..tables).map(table).collect();
-    for name in names(folder)? {
-        let path = folder.join(&name);
-        if ![MANIFEST, PROGRESS, SESSIONS].contains(&&*name) && !whole.contains(&name) {
+fn remove_unfinished(directory: &Path, tables: usize) -> Result<(), StorageError> {
+    let complete_files: Vec<String> = (0..tables).map(table).collect();
+    for name in list_names(directory)? {
+        let path = directory.join(&name);
+        if ![MANIFEST, PROGRESS, SESSIONS].contains(&&*name) && !complete_files.contains(&name) {
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
     }

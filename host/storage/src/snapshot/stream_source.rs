@@ -31,22 +31,22 @@ impl StreamSource {
         let failed = |fault: HostFault| StorageError::SnapshotUnreadable {
             group: store.group,
             index: header.point.index,
-            why: fault.to_string(),
+            reason: fault.to_string(),
         };
         let sessions = header.point.tables.encode();
         let sessions_bytes = sessions.len() as u64;
         let mut small = Vec::new();
         let bytes_max = usize::try_from(SNAPSHOT_CHUNK_BYTES).unwrap_or(usize::MAX);
         loop {
-            let part = stream.read_at(small.len() as u64, bytes_max).map_err(failed)?;
-            if part.is_empty() {
+            let chunk = stream.read_at(small.len() as u64, bytes_max).map_err(failed)?;
+            if chunk.is_empty() {
                 break;
             }
-            if small.len() + part.len() > bytes_max {
+            if small.len() + chunk.len() > bytes_max {
                 let manifest = Manifest::of_stream(store.group, header, sessions_bytes).bytes;
                 return Ok(Self { manifest, sessions, content: Content::Stream(Box::new(stream)) });
             }
-            small.extend_from_slice(&part);
+            small.extend_from_slice(&chunk);
         }
         // The session data comes last, as in a snapshot file.
         small.extend_from_slice(&sessions);
@@ -79,14 +79,14 @@ impl StreamSource {
         match &mut self.content {
             Content::Stream(stream) => match offset.checked_sub(self.sessions.len() as u64) {
                 Some(offset) => stream.read_at(offset, bytes_max),
-                None => Ok(part(&self.sessions, offset, bytes_max)),
+                None => Ok(slice_at(&self.sessions, offset, bytes_max)),
             },
-            Content::Small(content) => Ok(part(content, offset, bytes_max)),
+            Content::Small(content) => Ok(slice_at(content, offset, bytes_max)),
         }
     }
 }
 
-fn part(content: &Bytes, offset: u64, bytes_max: usize) -> Bytes {
+fn slice_at(content: &Bytes, offset: u64, bytes_max: usize) -> Bytes {
     let from = usize::try_from(offset).unwrap_or(usize::MAX).min(content.len());
     content.slice(from..content.len().min(from.saturating_add(bytes_max)))
 }

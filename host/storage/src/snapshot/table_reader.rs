@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{create_folder, remove_folder},
+    disk::{create_directory, remove_directory},
     state::{DataKeys, OpenDatabase, View, ingest},
 };
 use bytes::Bytes;
@@ -23,7 +23,7 @@ use std::{
 /// The size of the block cache, which is small because each block is read only once.
 const CACHE_BYTES: usize = 4 << 20;
 /// The number of bytes read from the stream at a time.
-const PART_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 
 /// Reads a snapshot that is stored as table files, in the stream format in which it was received. It holds
 /// hard links to the files, so reading continues to work if the snapshot is removed.
@@ -32,9 +32,9 @@ pub(super) struct TableReader {
     /// Opened on the first read, because most callers only need the snapshot's header.
     stream: Option<StoreStream>,
     store: Arc<GroupFolder>,
-    folder: PathBuf,
+    directory: PathBuf,
     offset: u64,
-    part: Bytes,
+    buffered: Bytes,
 }
 
 impl TableReader {
@@ -44,36 +44,36 @@ impl TableReader {
         from: &Path,
         tables: &TableFiles,
     ) -> Result<Self, StorageError> {
-        let folder = store.reading_folder();
+        let directory = store.reading_folder();
         let reader =
-            Self { manifest, stream: None, store: store.clone(), folder, offset: 0, part: Bytes::new() };
-        create_folder(&reader.folder)?;
+            Self { manifest, stream: None, store: store.clone(), directory, offset: 0, buffered: Bytes::new() };
+        create_directory(&reader.directory)?;
         for number in 0..tables.bytes.len() {
-            let (from, to) = (from.join(table(number)), reader.folder.join(table(number)));
+            let (from, to) = (from.join(table(number)), reader.directory.join(table(number)));
             fs::hard_link(&from, to).map_err(StorageError::io("link", &from))?;
         }
         Ok(reader)
     }
 
-    fn next_part(&mut self) -> Result<(), HostFault> {
+    fn fill_buffer(&mut self) -> Result<(), HostFault> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
-            None => self.begin()?,
+            None => self.open_stream()?,
         };
-        self.part = stream.read_at(self.offset, PART_BYTES)?;
-        self.offset = self.offset.saturating_add(u64::try_from(self.part.len()).unwrap_or(u64::MAX));
+        self.buffered = stream.read_at(self.offset, READ_BYTES)?;
+        self.offset = self.offset.saturating_add(u64::try_from(self.buffered.len()).unwrap_or(u64::MAX));
         self.stream = Some(stream);
         Ok(())
     }
 
-    fn begin(&self) -> Result<StoreStream, StorageError> {
+    fn open_stream(&self) -> Result<StoreStream, StorageError> {
         let super::manifest::Form::Tables(tables) = &self.manifest.form else {
             return Err(damaged(&self.manifest, "it is not stored as tables"));
         };
         let cache = Cache::new_lru_cache(CACHE_BYTES);
         let lock = self.store.folder_lock();
-        let database = Arc::new(OpenDatabase::to_look_into(&self.folder.join("database"), &cache, lock)?);
-        let paths = (0..tables.bytes.len()).map(|number| self.folder.join(table(number))).collect();
+        let database = Arc::new(OpenDatabase::to_look_into(&self.directory.join("database"), &cache, lock)?);
+        let paths = (0..tables.bytes.len()).map(|number| self.directory.join(table(number))).collect();
         ingest(&database, paths)?;
         let group = self.store.group;
         let view = View::of_now(database, group, DataKeys::new(group, tables.incarnation));
@@ -83,24 +83,24 @@ impl TableReader {
 
 impl Read for TableReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.part.is_empty() && !buffer.is_empty() {
-            self.next_part().map_err(|fault| {
+        if self.buffered.is_empty() && !buffer.is_empty() {
+            self.fill_buffer().map_err(|fault| {
                 // Callers detect a damaged snapshot by this kind of fault, so use it for every database
                 // error.
                 let damage = HostFault::from(damaged(&self.manifest, fault.to_string()));
                 io::Error::new(io::ErrorKind::InvalidData, damage)
             })?;
         }
-        let given = self.part.split_to(self.part.len().min(buffer.len()));
-        buffer[..given.len()].copy_from_slice(&given);
-        Ok(given.len())
+        let bytes = self.buffered.split_to(self.buffered.len().min(buffer.len()));
+        buffer[..bytes.len()].copy_from_slice(&bytes);
+        Ok(bytes.len())
     }
 }
 
 impl Drop for TableReader {
     fn drop(&mut self) {
         self.stream = None;
-        if let Err(error) = remove_folder(&self.folder) {
+        if let Err(error) = remove_directory(&self.directory) {
             tracing::warn!(%error, "failed to remove temporary snapshot files; they will be removed at the next \
                 start");
         }
@@ -109,6 +109,6 @@ impl Drop for TableReader {
 
 impl fmt::Debug for TableReader {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("TableReader").field("folder", &self.folder).finish_non_exhaustive()
+        formatter.debug_struct("TableReader").field("folder", &self.directory).finish_non_exhaustive()
     }
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{remove_folder, write_file_atomically},
+    disk::{remove_directory, write_file_atomically},
     incremental_sync::IncrementalSyncFile,
 };
 use quorate_replica::ports::{HostFault, SnapshotHeader, SnapshotInfo, SnapshotWriter};
@@ -23,7 +23,7 @@ use std::{
 pub(super) struct Writer {
     store: Arc<GroupFolder>,
     header: SnapshotHeader,
-    folder: PathBuf,
+    directory: PathBuf,
     file: IncrementalSyncFile,
     /// The current, partially filled chunk.
     chunk: Vec<u8>,
@@ -33,20 +33,20 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn begin(store: Arc<GroupFolder>, header: &SnapshotHeader) -> Result<Self, StorageError> {
-        let folder = {
+        let directory = {
             let mut snapshots = store.lock();
             store.prepare(&mut snapshots)?;
             SnapshotDir::Taking { number: snapshots.next_number() }.path(&store.path)
         };
         // The parent is not synced: the directory must survive a power failure only once it is complete and
         // renamed.
-        fs::create_dir(&folder).map_err(StorageError::io("create the directory", &folder))?;
-        let data = folder.join(DATA);
+        fs::create_dir(&directory).map_err(StorageError::io("create the directory", &directory))?;
+        let data = directory.join(DATA);
         let file = File::create(&data).map_err(StorageError::io("create", &data))?;
         Ok(Self {
             store,
             header: header.clone(),
-            folder,
+            directory,
             file: IncrementalSyncFile::new(file),
             chunk: Vec::with_capacity(CHUNK_BYTES),
             chunk_crc32c: Vec::new(),
@@ -63,7 +63,7 @@ impl Writer {
     }
 
     fn complete(mut self) -> Result<SnapshotInfo, StorageError> {
-        let data = self.folder.join(DATA);
+        let data = self.directory.join(DATA);
         // The sessions are written last, because the snapshot's log position is not known until now.
         let sessions = self.header.point.tables.encode();
         self.header.point.tables = self.header.point.tables.without_rows();
@@ -76,9 +76,9 @@ impl Writer {
         let checksums = std::mem::take(&mut self.chunk_crc32c);
         let (group, header) = (self.store.group, self.header.clone());
         let manifest = Manifest::new(group, header, self.bytes, sessions_bytes, checksums);
-        write_file_atomically(&self.folder.join(MANIFEST), &manifest.bytes)?;
+        write_file_atomically(&self.directory.join(MANIFEST), &manifest.bytes)?;
         // After a successful install, `drop` finds no directory. After a failed one, it removes the files.
-        self.store.install(&self.folder, manifest, Origin::Own)
+        self.store.install(&self.directory, manifest, Origin::Own)
     }
 }
 
@@ -90,9 +90,9 @@ impl Write for Writer {
         if self.chunk.len() == CHUNK_BYTES {
             self.write_chunk()?;
         }
-        let taken = bytes.len().min(CHUNK_BYTES - self.chunk.len());
-        self.chunk.extend_from_slice(&bytes[..taken]);
-        Ok(taken)
+        let accepted = bytes.len().min(CHUNK_BYTES - self.chunk.len());
+        self.chunk.extend_from_slice(&bytes[..accepted]);
+        Ok(accepted)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -103,7 +103,7 @@ impl Write for Writer {
 
 impl SnapshotWriter for Writer {
     fn read_back(&mut self) -> Result<Box<dyn Read + Send>, HostFault> {
-        let data = self.folder.join(DATA);
+        let data = self.directory.join(DATA);
         let file = File::open(&data).map_err(StorageError::io("open", &data))?;
         let written = file.take(self.bytes);
         Ok(Box::new(written.chain(Cursor::new(self.chunk.clone()))))
@@ -120,7 +120,7 @@ impl SnapshotWriter for Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        if let Err(error) = remove_folder(&self.folder) {
+        if let Err(error) = remove_directory(&self.directory) {
             tracing::warn!(%error, "failed to remove an incomplete snapshot; it will be removed at the next start");
         }
     }

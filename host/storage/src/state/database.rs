@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{
     StorageError,
-    damage::read_failed,
-    database::{self, Content, DatabaseBudget, Recovery},
-    disk::{remove_folder, sync_folder, write_file_atomically},
-    folder::FolderLock,
+    damage::read_error,
+    database::{self, FamilyKind, DatabaseBudget, WalRecovery},
+    disk::{remove_directory, sync_directory, write_file_atomically},
+    folder::DirectoryLock,
 };
 use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{
@@ -53,12 +53,12 @@ fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
     let aside = path.with_extension(ASIDE);
     if path.exists() {
         if aside.exists() {
-            remove_folder(&aside)?;
+            remove_directory(&aside)?;
         }
         fs::rename(path, &aside).map_err(StorageError::io("set aside", path))?;
     }
     if let Some(parent) = path.parent() {
-        sync_folder(parent)?;
+        sync_directory(parent)?;
     }
     Ok(aside)
 }
@@ -78,18 +78,18 @@ pub(crate) struct OpenDatabase {
     /// logged commit would be recovered without the unlogged ones before it.
     unlogged: Mutex<BTreeSet<GroupId>>,
     is_damaged: AtomicBool,
-    _lock: Arc<FolderLock>,
+    _lock: Arc<DirectoryLock>,
 }
 
 impl OpenDatabase {
-    fn new(db: DB, path: &Path, cache: &Cache, lock: Arc<FolderLock>) -> Self {
-        let table_options = database::family_options(Content::Store, cache);
+    fn new(db: DB, path: &Path, cache: &Cache, lock: Arc<DirectoryLock>) -> Self {
+        let table_options = database::family_options(FamilyKind::Store, cache);
         Self {
             db,
             path: path.to_owned(),
             table_options,
             values: ValueCache::new(VALUE_CACHE_BYTES_MAX),
-            memtable_bytes: AtomicUsize::new(database::STATE_BUFFER_BYTES),
+            memtable_bytes: AtomicUsize::new(database::STATE_MEMTABLE_BYTES),
             tombstones: Tombstones::default(),
             syncs: SharedSync::default(),
             flushes: SharedSync::default(),
@@ -103,11 +103,11 @@ impl OpenDatabase {
     pub(crate) fn to_look_into(
         path: &Path,
         cache: &Cache,
-        lock: Arc<FolderLock>,
+        lock: Arc<DirectoryLock>,
     ) -> Result<Self, StorageError> {
-        let families = [("default", Content::Store)];
+        let families = [("default", FamilyKind::Store)];
         let budget = DatabaseBudget { cache: cache.clone(), table_files_max: LOOKED_INTO_FILES_MAX };
-        let db = database::open(path, true, Recovery::Prefix, &families, &budget)?;
+        let db = database::open(path, true, WalRecovery::Prefix, &families, &budget)?;
         Ok(Self::new(db, path, cache, lock))
     }
 
@@ -193,7 +193,7 @@ impl OpenDatabase {
 
     /// Adapts the memtables and compactions to the table files. A failure affects only performance and disk usage.
     fn adapt(&self) {
-        let fitted = database::fit_memtables(&self.db, &self.memtable_bytes);
+        let fitted = database::resize_memtables(&self.db, &self.memtable_bytes);
         if let Err(error) = fitted.and_then(|()| self.tombstones.review(&self.db)) {
             tracing::warn!(path = %self.path.display(), %error, "failed to adapt the database options to its size");
         }
@@ -217,13 +217,13 @@ impl OpenDatabase {
             return StorageError::database(action, &self.path)(error);
         }
         self.note_damage();
-        StorageError::DamagedStates { path: self.path.clone(), message: error.into_string() }
+        StorageError::DamagedStateDatabase { path: self.path.clone(), message: error.into_string() }
     }
 
     /// Converts the error of a failed read of `group`'s state.
     pub(super) fn read_failed(&self, group: GroupId, error: rocksdb::Error) -> StorageError {
         if error.kind() != ErrorKind::Corruption {
-            return read_failed(group, None, &self.path, error);
+            return read_error(group, None, &self.path, error);
         }
         self.failed("be read", error)
     }
@@ -259,10 +259,10 @@ impl StateDatabase {
         path: &Path,
         may_create: bool,
         budget: &DatabaseBudget,
-        lock: Arc<FolderLock>,
+        lock: Arc<DirectoryLock>,
     ) -> Result<Self, StorageError> {
-        let families = [("default", Content::Store)];
-        let open = |may_create| database::open(path, may_create, Recovery::Prefix, &families, budget);
+        let families = [("default", FamilyKind::Store)];
+        let open = |may_create| database::open(path, may_create, WalRecovery::Prefix, &families, budget);
         let noted = path.join(DAMAGED).exists();
         let opened = if noted { None } else { Some(open(may_create)) };
         let db = match opened {
@@ -278,11 +278,11 @@ impl StateDatabase {
             }
             Some(opened) => opened?,
         };
-        database::clear_scanned_removals(&db, path)?;
+        database::flush_on_tombstone_scans(&db, path)?;
         let database = OpenDatabase::new(db, path, &budget.cache, lock);
         database.adapt();
         // Loads that a crash interrupted start over.
-        remove_folder(&database.loading_folder())?;
+        remove_directory(&database.loading_folder())?;
         let database = Arc::new(database);
         Ok(Self { database, handles: Mutex::default() })
     }
@@ -321,7 +321,7 @@ impl StateDatabase {
             let (key, _) = record.map_err(|error| self.database.failed("be read", error))?;
             keys::group_of(&key).ok_or_else(|| StorageError::DamagedRecord {
                 path: path.clone(),
-                what: "the key of a group's state".into(),
+                detail: "the key of a group's state".into(),
             })
         });
         groups.collect()

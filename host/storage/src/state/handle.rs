@@ -73,7 +73,7 @@ impl Handle {
     }
 
     pub(super) fn alive(&self, incarnation: Option<Incarnation>) -> Result<Incarnation, StorageError> {
-        incarnation.ok_or(StorageError::Gone { group: self.group, what: "keys" })
+        incarnation.ok_or(StorageError::StaleHandle { group: self.group, subject: "keys" })
     }
 
     pub(super) fn is_alive(&self) -> bool {
@@ -90,7 +90,7 @@ impl Handle {
         let incarnation = self.lock();
         let current = self.alive(*incarnation)?;
         if current.loading {
-            return Err(StorageError::Loading { group: self.group });
+            return Err(StorageError::IncompleteLoad { group: self.group });
         }
         let mut gathered = self.gathered();
         if gathered.takes(changes) {

@@ -8,7 +8,7 @@ use rocksdb::WriteBatch;
 use std::{mem, sync::Arc};
 
 /// A loaded state up to this size is written as an ordinary batch, to avoid tiny table files.
-const WRITTEN_BYTES_MAX: u64 = 1 << 20;
+const BATCH_LOAD_BYTES_MAX: u64 = 1 << 20;
 
 /// A load of a new state in progress.
 ///
@@ -18,71 +18,71 @@ pub(super) struct Loader {
     handle: Arc<Handle>,
     incarnation: Incarnation,
     data: DataKeys,
-    pairs: Pairs,
+    pairs: StagedPairs,
 }
 
 /// The pairs received so far.
-enum Pairs {
-    Few(Vec<(Bytes, Bytes)>, u64),
-    Many(Tables),
+enum StagedPairs {
+    InMemory(Vec<(Bytes, Bytes)>, u64),
+    InTables(Tables),
 }
 
 impl Loader {
     pub(super) fn new(handle: Arc<Handle>, incarnation: Incarnation) -> Self {
         let data = DataKeys::new(handle.group, incarnation.number);
-        Self { handle, incarnation, data, pairs: Pairs::Few(Vec::new(), 0) }
+        Self { handle, incarnation, data, pairs: StagedPairs::InMemory(Vec::new(), 0) }
     }
 
     /// Fails if another load has started, or the state has been destroyed.
-    fn check(&self, current: Option<Incarnation>) -> Result<(), StorageError> {
+    fn check_current(&self, current: Option<Incarnation>) -> Result<(), StorageError> {
         if self.handle.alive(current)? == self.incarnation {
             return Ok(());
         }
-        Err(StorageError::Gone { group: self.handle.group, what: "keys of an unfinished load" })
+        Err(StorageError::StaleHandle { group: self.handle.group, subject: "keys of an unfinished load" })
     }
 
     fn add(&mut self, mut added: Vec<(Bytes, Bytes)>) -> Result<(), StorageError> {
-        self.check(*self.handle.lock())?;
+        self.check_current(*self.handle.lock())?;
         match &mut self.pairs {
-            Pairs::Many(tables) => tables.put(added),
-            Pairs::Few(pairs, bytes) => {
+            StagedPairs::InTables(tables) => tables.put(added),
+            StagedPairs::InMemory(pairs, bytes) => {
                 let size = |(key, value): &(Bytes, Bytes)| key.len().saturating_add(value.len());
-                let more = u64::try_from(added.iter().map(size).sum::<usize>()).unwrap_or(u64::MAX);
+                let added_bytes = u64::try_from(added.iter().map(size).sum::<usize>()).unwrap_or(u64::MAX);
                 pairs.append(&mut added);
-                *bytes = bytes.saturating_add(more);
-                if *bytes <= WRITTEN_BYTES_MAX {
+                *bytes = bytes.saturating_add(added_bytes);
+                if *bytes <= BATCH_LOAD_BYTES_MAX {
                     return Ok(());
                 }
                 let pairs = mem::take(pairs);
                 let Handle { database, group, .. } = &*self.handle;
-                let folder = database.loading_folder().join(format!("{group}-{}", self.incarnation.number));
-                let mut tables = Tables::begin(database, folder, self.data.clone())?;
+                let directory = database.loading_folder().join(format!("{group}-{}", self.incarnation.number));
+                let mut tables = Tables::begin(database, directory, self.data.clone())?;
                 tables.put(pairs)?;
-                self.pairs = Pairs::Many(tables);
+                self.pairs = StagedPairs::InTables(tables);
                 Ok(())
             }
         }
     }
 
     fn complete(mut self, point: &AppliedPoint) -> Result<(), StorageError> {
-        if let Pairs::Many(tables) = &mut self.pairs {
+        if let StagedPairs::InTables(tables) = &mut self.pairs {
             tables.close()?;
         }
         let mut current = self.handle.lock();
-        self.check(*current)?;
+        self.check_current(*current)?;
         let Handle { database, group, replica, .. } = &*self.handle;
         let mut writes = WriteBatch::default();
-        let mut lasts = true;
+        let mut needs_sync = true;
         match self.pairs {
-            Pairs::Few(pairs, _) => {
+            StagedPairs::InMemory(pairs, _) => {
                 // An empty state needs no sync: if a crash loses it, the replica starts from an empty state
                 // again.
-                lasts = !pairs.is_empty();
+                needs_sync = !pairs.is_empty();
                 for (key, value) in &pairs {
                     writes.put(self.data.key(key), value);
                 }
             }
-            Pairs::Many(tables) => {
+            StagedPairs::InTables(tables) => {
                 // Sync the incarnation record first. If a crash lost it but kept the tables, the next load
                 // would reuse the number and inherit their keys.
                 database.sync()?;
@@ -92,12 +92,12 @@ impl Loader {
         let complete = Incarnation { loading: false, ..self.incarnation };
         complete.put(&mut writes, *group, *replica);
         let sessions = point.tables.rows();
-        lasts |= !sessions.is_empty();
+        needs_sync |= !sessions.is_empty();
         let sessions = sessions.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         self.handle.put_sessions(&mut writes, complete, sessions);
         self.handle.put_point(&mut writes, complete, &point.encode());
         database.write(writes)?;
-        if lasts {
+        if needs_sync {
             database.sync()?;
         }
         *current = Some(complete);

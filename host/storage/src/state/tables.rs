@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{create_folder, remove_folder},
+    disk::{create_directory, remove_directory},
 };
 use std::{
     fs, mem,
@@ -52,8 +52,8 @@ impl Tables {
     }
 
     fn empty(folder: PathBuf) -> Result<Self, StorageError> {
-        remove_folder(&folder)?;
-        create_folder(&folder)?;
+        remove_directory(&folder)?;
+        create_directory(&folder)?;
         Ok(Self { folder, writer: None, paths: Vec::new() })
     }
 
@@ -80,7 +80,7 @@ impl Tables {
 impl Drop for Tables {
     fn drop(&mut self) {
         self.writer = None;
-        if let Err(error) = remove_folder(&self.folder) {
+        if let Err(error) = remove_directory(&self.folder) {
             tracing::warn!(%error, "failed to remove the temporary files of a load; they will be removed at the \
                 next start");
         }

@@ -3,7 +3,7 @@
 //! RocksDB can instead compact every file that has many tombstones. But sessions delete a row for each command, so each
 //! memtable flush would then rewrite the whole database.
 
-use crate::database::{STATE_BUFFER_BYTES, UNMERGED_BYTES};
+use crate::database::{STATE_MEMTABLE_BYTES, L0_COMPACTION_BYTES};
 use rocksdb::{
     AsRawPtr, DB, Range,
     perf::{PerfContext, PerfMetric},
@@ -103,7 +103,7 @@ impl Tombstones {
     fn set_eager(&self, db: &DB, wanted: bool) -> Result<(), rocksdb::Error> {
         let mut is_eager = self.is_eager.lock().unwrap_or_else(PoisonError::into_inner);
         if *is_eager != wanted {
-            let files = if wanted { 1 } else { UNMERGED_BYTES / STATE_BUFFER_BYTES };
+            let files = if wanted { 1 } else { L0_COMPACTION_BYTES / STATE_MEMTABLE_BYTES };
             db.set_options(&[("level0_file_num_compaction_trigger", &files.to_string())])?;
             *is_eager = wanted;
         }

@@ -22,7 +22,7 @@ mod writer;
 pub(super) use replay::{Replayed, replay};
 pub(super) use writer::SegmentWriter;
 
-use crate::{StorageError, disk::names, record};
+use crate::{StorageError, disk::list_names, record};
 use bytes::Bytes;
 use std::{
     fs::{self, File},
@@ -53,7 +53,7 @@ impl Segment {
     /// Lists the segments in a directory, oldest first.
     pub(super) fn all_in(folder: &Path) -> Result<Vec<Self>, StorageError> {
         let number = |name: &String| name.strip_suffix(EXTENSION)?.parse::<u64>().ok();
-        let mut numbers: Vec<_> = names(folder)?.iter().filter_map(number).collect();
+        let mut numbers: Vec<_> = list_names(folder)?.iter().filter_map(number).collect();
         numbers.sort_unstable();
         Ok(numbers.into_iter().map(|number| Self::in_folder(folder, number)).collect())
     }

@@ -19,7 +19,7 @@ use std::{fs::File, sync::Arc};
 
 /// Syncing a file that has grown also waits for its metadata. A small write that extends the file therefore
 /// appends this many zeros, which later writes overwrite.
-const ZEROS_BYTES: usize = 512 << 10;
+const PREALLOCATION_BYTES: usize = 512 << 10;
 /// Larger writes do not preallocate, because writing their bytes twice costs more than it saves.
 const SMALL_WRITE_BYTES_MAX: usize = 32 << 10;
 /// The size limit of a write. Offsets within a segment must fit into 32 bits.
@@ -71,7 +71,7 @@ impl SegmentWriter {
     }
 
     /// Seals the segment by writing its end marker.
-    pub(in crate::raft) fn end(&mut self) -> Result<(), StorageError> {
+    pub(in crate::raft) fn seal(&mut self) -> Result<(), StorageError> {
         let write = SegmentWrite { is_last: true, ..SegmentWrite::default() };
         self.write(&Updates { write, ..Updates::default() }).map(|_| ())
     }
@@ -86,15 +86,15 @@ impl SegmentWriter {
             before_entries + updates.entries().map(|(_, entry)| entry_record_bytes(entry)).sum::<usize>();
         if content > WRITE_BYTES_MAX {
             let (bytes, bytes_max) = (content as u64, WRITE_BYTES_MAX as u64);
-            return Err(StorageError::TooLarge { what: "a write to the log", bytes, bytes_max });
+            return Err(StorageError::TooLarge { subject: "a write to the log", bytes, bytes_max });
         }
         let bytes = sectors::bytes_with(content).next_multiple_of(BLOCK_BYTES);
         let end = self.offset + bytes as u64;
-        let is_followed = end < SEGMENT_BYTES && bytes <= SMALL_WRITE_BYTES_MAX;
-        let zeros = if end > self.length && is_followed { ZEROS_BYTES } else { 0 };
+        let should_preallocate = end < SEGMENT_BYTES && bytes <= SMALL_WRITE_BYTES_MAX;
+        let zeros = if end > self.length && should_preallocate { PREALLOCATION_BYTES } else { 0 };
 
         self.sectors.begin(self.segment.number, bytes + zeros);
-        self.sectors.put(&seal(&key, &[&short(content).to_le_bytes(), &short(changes.len()).to_le_bytes()]));
+        self.sectors.put(&seal(&key, &[&to_u32(content).to_le_bytes(), &to_u32(changes.len()).to_le_bytes()]));
         self.sectors.put(&changes);
         for (group, entry) in updates.entries() {
             self.sectors.put(&entry_header(group, entry));
@@ -108,10 +108,10 @@ impl SegmentWriter {
         let start =
             usize::try_from(self.offset).expect("a segment is only a few MiB before its last write");
         (self.offset, self.length) = (end, self.length.max(end + zeros as u64));
-        Ok(short(sectors::content_before(start) + before_entries))
+        Ok(to_u32(sectors::content_before(start) + before_entries))
     }
 }
 
-fn short(bytes: usize) -> u32 {
+fn to_u32(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("the size of a write is limited")
 }

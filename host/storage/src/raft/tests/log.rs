@@ -6,14 +6,14 @@ use quorate_consensus::{Configuration, EntryBody, HardState, LogIndex, Persist, 
 use quorate_replica::ports::History;
 use quorate_types::ReplicaId;
 
-fn cut(raft: &RaftStore, group: GroupId, point: LogPoint) -> Result<(), StorageError> {
+fn compact(raft: &RaftStore, group: GroupId, point: LogPoint) -> Result<(), StorageError> {
     let mut batch = RaftBatch::new();
-    batch.cut(group, point, Configuration::new(members(&[71, 72])));
+    batch.compact(group, point, Configuration::new(members(&[71, 72])));
     raft.write(batch)
 }
 
 #[test]
-fn what_was_appended_is_there_after_opening_again() {
+fn appended_entries_survive_reopening() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=5, 1)).unwrap();
@@ -26,21 +26,21 @@ fn what_was_appended_is_there_after_opening_again() {
 }
 
 #[test]
-fn the_size_of_a_log_is_that_of_the_entries_it_still_has() {
+fn log_bytes_counts_only_live_entries() {
     let disk = Disk::new();
     let raft = created(&disk, &[G, GroupId(8)]);
     assert_eq!(raft.log_bytes(G).unwrap(), 0);
     append(&raft, G, entries(2..=9, 1)).unwrap();
     append(&raft, GroupId(8), entries(2..=3, 1)).unwrap();
     assert_eq!(raft.log_bytes(G).unwrap(), 8 * 3);
-    cut(&raft, G, at(5, 1)).unwrap();
+    compact(&raft, G, at(5, 1)).unwrap();
     append(&raft, G, entries(8..=8, 2)).unwrap();
     assert_eq!(raft.log_bytes(G).unwrap(), 3 * 3, "entries 6 and 7, and the replaced entry 8");
     assert!(matches!(raft.log_bytes(GroupId(9)), Err(StorageError::NoReplica { .. })));
 }
 
 #[test]
-fn a_write_is_on_disk_when_it_returns() {
+fn completed_write_survives_a_crash() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=50, 1)).unwrap();
@@ -49,7 +49,7 @@ fn a_write_is_on_disk_when_it_returns() {
 }
 
 #[test]
-fn a_conflicting_tail_is_replaced_and_what_was_behind_it_is_gone() {
+fn conflicting_append_replaces_the_whole_tail() {
     for (old_last, is_purged) in [(20, false), (500, true)] {
         let disk = Disk::new();
         let raft = created(&disk, &[G, GroupId(8)]);
@@ -72,12 +72,12 @@ fn a_conflicting_tail_is_replaced_and_what_was_behind_it_is_gone() {
 }
 
 #[test]
-fn entries_that_do_not_follow_are_refused() {
+fn non_contiguous_entries_are_refused() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=5, 2)).unwrap();
-    cut(&raft, G, at(3, 2)).unwrap();
-    let disorder = [
+    compact(&raft, G, at(3, 2)).unwrap();
+    let invalid = [
         entries([7], 2),
         entries([3], 2),
         entries([1], 2),
@@ -86,34 +86,34 @@ fn entries_that_do_not_follow_are_refused() {
         entries([6, 6], 2),
         [entries([6], 3), entries([7], 2)].concat(),
     ];
-    for entries in disorder {
+    for entries in invalid {
         let error = append(&raft, G, entries.clone()).unwrap_err();
-        assert!(matches!(error, StorageError::LogOrder { group: G, .. }), "{entries:?}: {error}");
+        assert!(matches!(error, StorageError::InvalidLogOperation { group: G, .. }), "{entries:?}: {error}");
     }
     assert_eq!(all(&raft, G), entries(4..=5, 2));
 }
 
 #[test]
-fn there_is_no_entry_at_the_highest_index() {
+fn maximum_index_is_refused() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let mut batch = RaftBatch::new();
     batch.restore(G, at(u64::MAX - 2, 5), Configuration::default());
     raft.write(batch).unwrap();
     append(&raft, G, entries([u64::MAX - 1], 5)).unwrap();
-    assert!(matches!(append(&raft, G, entries([u64::MAX], 5)), Err(StorageError::LogOrder { .. })));
+    assert!(matches!(append(&raft, G, entries([u64::MAX], 5)), Err(StorageError::InvalidLogOperation { .. })));
     assert_eq!(all(&raft, G), entries([u64::MAX - 1], 5));
 }
 
 #[test]
-fn a_cut_log_begins_behind_the_point() {
+fn compacted_log_starts_after_compaction_point() {
     for last in [20, 500] {
         let disk = Disk::new();
         let raft = created(&disk, &[G, GroupId(6), GroupId(8)]);
         for group in [G, GroupId(6), GroupId(8)] {
             append(&raft, group, entries(2..=last, 1)).unwrap();
         }
-        cut(&raft, G, at(last - 5, 1)).unwrap();
+        compact(&raft, G, at(last - 5, 1)).unwrap();
         drop(raft);
         let raft = disk.open().raft();
         assert_eq!(raft.extent(G).unwrap(), (at(last - 5, 1), at(last, 1)));
@@ -131,7 +131,7 @@ fn a_cut_log_begins_behind_the_point() {
 }
 
 #[test]
-fn what_leaves_a_log_leaves_the_disk() {
+fn dropped_entries_are_deleted_from_the_database() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let stored = || {
@@ -141,9 +141,9 @@ fn what_leaves_a_log_leaves_the_disk() {
         records.map(|record| keys::entry_index(G, &record.unwrap().0).unwrap()).collect::<Vec<_>>()
     };
     append(&raft, G, entries(2..=300, 1)).unwrap();
-    cut(&raft, G, at(290, 1)).unwrap();
+    compact(&raft, G, at(290, 1)).unwrap();
     assert_eq!(stored(), (291..=300).collect::<Vec<_>>());
-    cut(&raft, G, at(298, 1)).unwrap();
+    compact(&raft, G, at(298, 1)).unwrap();
     assert_eq!(stored(), [299, 300]);
     append(&raft, G, entries([299], 2)).unwrap();
     assert_eq!(stored(), [299]);
@@ -154,11 +154,11 @@ fn what_leaves_a_log_leaves_the_disk() {
 }
 
 #[test]
-fn a_log_can_be_cut_to_its_end_and_goes_on_from_there() {
+fn fully_compacted_log_accepts_new_entries() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=9, 4)).unwrap();
-    cut(&raft, G, at(9, 4)).unwrap();
+    compact(&raft, G, at(9, 4)).unwrap();
     drop(raft);
     let raft = disk.open().raft();
     assert_eq!(raft.extent(G).unwrap(), (at(9, 4), at(9, 4)));
@@ -167,19 +167,19 @@ fn a_log_can_be_cut_to_its_end_and_goes_on_from_there() {
 }
 
 #[test]
-fn a_cut_behind_the_last_one_changes_nothing_and_one_beyond_the_end_is_refused() {
+fn stale_compaction_is_ignored_and_one_past_the_end_refused() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    cut(&raft, G, at(6, 1)).unwrap();
-    cut(&raft, G, at(4, 1)).unwrap();
+    compact(&raft, G, at(6, 1)).unwrap();
+    compact(&raft, G, at(4, 1)).unwrap();
     assert_eq!(raft.extent(G).unwrap().0, at(6, 1));
-    assert!(matches!(cut(&raft, G, at(10, 1)), Err(StorageError::LogOrder { .. })));
+    assert!(matches!(compact(&raft, G, at(10, 1)), Err(StorageError::InvalidLogOperation { .. })));
     assert_eq!(all(&raft, G), entries(7..=9, 1));
 }
 
 #[test]
-fn a_received_snapshot_replaces_the_log_and_entries_follow_it() {
+fn restored_snapshot_replaces_the_log() {
     for index in [5, 100] {
         let disk = Disk::new();
         let raft = created(&disk, &[G]);
@@ -205,26 +205,26 @@ fn a_received_snapshot_replaces_the_log_and_entries_follow_it() {
 }
 
 #[test]
-fn a_snapshot_behind_the_beginning_of_the_log_is_refused() {
+fn snapshot_before_log_start_is_refused() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    cut(&raft, G, at(6, 1)).unwrap();
+    compact(&raft, G, at(6, 1)).unwrap();
     let mut batch = RaftBatch::new();
     batch.restore(G, at(5, 1), Configuration::default());
-    assert!(matches!(raft.write(batch), Err(StorageError::LogOrder { .. })));
+    assert!(matches!(raft.write(batch), Err(StorageError::InvalidLogOperation { .. })));
     assert_eq!(all(&raft, G), entries(7..=9, 1));
 }
 
 #[test]
-fn a_batch_is_written_whole_or_not_at_all() {
+fn batch_is_written_atomically() {
     let disk = Disk::new();
     let raft = created(&disk, &[G, GroupId(8)]);
     let mut batch = RaftBatch::new();
     batch.append(G, entries(2..=3, 1));
     batch.set_hard_state(G, HardState { term: 9, vote: None, commit: 3 });
     batch.append(GroupId(8), entries([5], 1));
-    assert!(matches!(raft.write(batch), Err(StorageError::LogOrder { group: GroupId(8), .. })));
+    assert!(matches!(raft.write(batch), Err(StorageError::InvalidLogOperation { group: GroupId(8), .. })));
     assert_eq!(raft.extent(G).unwrap(), (at(1, 1), at(1, 1)));
     append(&raft, G, entries([2], 1)).unwrap();
     drop(raft);
@@ -234,7 +234,7 @@ fn a_batch_is_written_whole_or_not_at_all() {
 }
 
 #[test]
-fn entries_are_given_up_to_a_size_but_at_least_one() {
+fn read_respects_size_limit_but_returns_one_entry() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
@@ -245,12 +245,12 @@ fn entries_are_given_up_to_a_size_but_at_least_one() {
     assert_eq!(raft.entries(G, 3, 4, 100).unwrap(), entries(3..=4, 1));
     for (first, last) in [(9, 10), (10, 10), (5, 4)] {
         let error = raft.entries(G, first, last, 100).unwrap_err();
-        assert!(matches!(error, StorageError::LogOrder { .. }), "{error}");
+        assert!(matches!(error, StorageError::InvalidLogOperation { .. }), "{error}");
     }
 }
 
 #[test]
-fn what_is_loaded_is_bounded_and_says_of_the_rest_what_it_is() {
+fn load_returns_newest_entries_and_full_index() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let configuration = EntryBody::Configuration(Configuration::new(members(&[71, 79]))).encode();
@@ -269,7 +269,7 @@ fn what_is_loaded_is_bounded_and_says_of_the_rest_what_it_is() {
 }
 
 #[test]
-fn history_gives_entries_that_are_known_to_be_committed() {
+fn history_returns_only_committed_entries() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let body = |index| EntryBody::commands(index, [Bytes::from_static(b"command")]);
@@ -284,20 +284,20 @@ fn history_gives_entries_that_are_known_to_be_committed() {
     assert_eq!(read.iter().map(|entry| entry.index).collect::<Vec<_>>(), [2, 3, 4]);
     assert_eq!(read[0].body, body(2));
     assert!(history.entries(2, 5, u64::MAX).unwrap_err().to_string().contains("the known commit index is 4"));
-    history.committed(7);
-    history.committed(6);
+    history.committed_through(7);
+    history.committed_through(6);
     assert_eq!(history.entries(5, 7, 0).unwrap().len(), 1);
     assert!(history.entries(5, 8, 0).is_err());
     assert!(history.entries(1, 2, 0).is_err());
 }
 
 #[test]
-fn history_says_which_entry_cannot_be_read() {
+fn history_error_names_the_undecodable_entry() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, vec![LogEntry { index: 2, term: 1, data: Bytes::from_static(&[9, 9]) }]).unwrap();
     let history = GroupHistory::open(raft, G).unwrap();
-    history.committed(2);
+    history.committed_through(2);
     let fault = history.entries(2, 2, 0).unwrap_err().to_string();
     assert!(fault.contains("entry 2 of group 7"), "{fault}");
 }

@@ -6,7 +6,7 @@ use quorate_types::ReplicaId;
 use std::collections::BTreeMap;
 
 #[derive(Clone)]
-struct Plain {
+struct ModelLog {
     truncated: LogPoint,
     entries: Vec<LogEntry>,
     hard_state: HardState,
@@ -14,7 +14,7 @@ struct Plain {
     replica: ReplicaId,
 }
 
-impl Plain {
+impl ModelLog {
     fn new(replica: ReplicaId) -> Self {
         let hard_state = HardState { term: 1, vote: None, commit: 1 };
         Self { truncated: at(1, 1), entries: Vec::new(), hard_state, term: 1, replica }
@@ -25,77 +25,77 @@ impl Plain {
     }
 }
 
-const ROUNDS_OF_FORMAT_1: u32 = 30;
+const FORMAT_1_ROUNDS: u32 = 30;
 
 /// Applies one random change to the model, and adds it to the batch.
-fn change(numbers: &mut Numbers, group: GroupId, plain: &mut Plain, batch: &mut RaftBatch) {
-    let (first, last) = (plain.truncated.index + 1, plain.last().index);
-    match numbers.below(10) {
+fn random_change(rng: &mut Numbers, group: GroupId, model: &mut ModelLog, batch: &mut RaftBatch) {
+    let (first, last) = (model.truncated.index + 1, model.last().index);
+    match rng.below(10) {
         0..=4 => {
             // Usually append at the end, but sometimes overwrite the tail.
-            let from = if numbers.below(3) == 0 { first + numbers.below(last + 2 - first) } else { last + 1 };
-            plain.term += numbers.below(2);
-            let most = if numbers.below(10) == 0 { 200 } else { 5 };
-            let count = 1 + numbers.below(most);
-            let made: Vec<_> = (from..from + count)
+            let from = if rng.below(3) == 0 { first + rng.below(last + 2 - first) } else { last + 1 };
+            model.term += rng.below(2);
+            let count_max = if rng.below(10) == 0 { 200 } else { 5 };
+            let count = 1 + rng.below(count_max);
+            let new_entries: Vec<_> = (from..from + count)
                 .map(|index| {
-                    let length = usize::try_from(numbers.below(40)).unwrap();
+                    let length = usize::try_from(rng.below(40)).unwrap();
                     // Two leading zeros keep the random data from being parsed as a configuration entry.
-                    let data = [vec![0, 0], numbers.bytes(length)].concat().into();
-                    LogEntry { index, term: plain.term, data }
+                    let data = [vec![0, 0], rng.bytes(length)].concat().into();
+                    LogEntry { index, term: model.term, data }
                 })
                 .collect();
-            plain.entries.truncate(usize::try_from(from - first).unwrap());
-            plain.entries.extend(made.clone());
-            batch.append(group, made);
+            model.entries.truncate(usize::try_from(from - first).unwrap());
+            model.entries.extend(new_entries.clone());
+            batch.append(group, new_entries);
         }
         5..=6 if last >= first => {
-            let through = numbers.below(last + 1 - first);
-            let point = plain.entries[usize::try_from(through).unwrap()].point();
-            plain.entries.drain(..=usize::try_from(through).unwrap());
-            plain.truncated = point;
-            batch.cut(group, point, Configuration::default());
+            let through = rng.below(last + 1 - first);
+            let point = model.entries[usize::try_from(through).unwrap()].point();
+            model.entries.drain(..=usize::try_from(through).unwrap());
+            model.truncated = point;
+            batch.compact(group, point, Configuration::default());
         }
-        7 if numbers.below(3) == 0 => {
-            plain.term += 1;
-            plain.truncated = LogPoint { index: plain.truncated.index + numbers.below(50), term: plain.term };
-            plain.entries.clear();
-            batch.restore(group, plain.truncated, Configuration::default());
+        7 if rng.below(3) == 0 => {
+            model.term += 1;
+            model.truncated = LogPoint { index: model.truncated.index + rng.below(50), term: model.term };
+            model.entries.clear();
+            batch.restore(group, model.truncated, Configuration::default());
         }
-        8 if numbers.below(3) == 0 => {
-            batch.remove(group, plain.replica);
-            *plain = Plain::new(ReplicaId(plain.replica.0 + 1));
-            batch.create(NewReplica::bootstrap(group, plain.replica, members(&[71])));
+        8 if rng.below(3) == 0 => {
+            batch.remove(group, model.replica);
+            *model = ModelLog::new(ReplicaId(model.replica.0 + 1));
+            batch.create(NewReplica::bootstrap(group, model.replica, members(&[71])));
         }
         _ => {
-            plain.hard_state = HardState { term: plain.term, vote: None, commit: numbers.below(1000) };
-            batch.set_hard_state(group, plain.hard_state);
+            model.hard_state = HardState { term: model.term, vote: None, commit: rng.below(1000) };
+            batch.set_hard_state(group, model.hard_state);
         }
     }
 }
 
 #[test]
-fn random_histories_read_back_as_they_were_written() {
+fn random_histories_match_the_model() {
     for seed in 1..=3 {
-        let mut numbers = Numbers(seed);
+        let mut rng = Numbers(seed);
         let mut disk = Disk::new();
         let groups = [GroupId(0), GroupId(1), GroupId(255), GroupId(256), GroupId(u64::MAX)];
         let mut raft = created_as_it_is(&disk, &groups);
-        let mut plains: BTreeMap<_, _> = groups.iter().map(|group| (*group, Plain::new(R))).collect();
+        let mut models: BTreeMap<_, _> = groups.iter().map(|group| (*group, ModelLog::new(R))).collect();
         for round in 0..150 {
-            if round == ROUNDS_OF_FORMAT_1 {
+            if round == FORMAT_1_ROUNDS {
                 drop(raft);
-                let folder = disk.open();
-                folder.join(&founded()).unwrap();
-                raft = folder.raft();
+                let directory = disk.open();
+                directory.join(&founded()).unwrap();
+                raft = directory.raft();
             }
             let mut batch = RaftBatch::new();
-            for _ in 0..=numbers.below(6) {
-                let group = groups[usize::try_from(numbers.below(5)).unwrap()];
-                change(&mut numbers, group, plains.get_mut(&group).unwrap(), &mut batch);
+            for _ in 0..=rng.below(6) {
+                let group = groups[usize::try_from(rng.below(5)).unwrap()];
+                random_change(&mut rng, group, models.get_mut(&group).unwrap(), &mut batch);
             }
             raft.write(batch).unwrap();
-            match numbers.below(16) {
+            match rng.below(16) {
                 0 => {
                     let after = disk.crash();
                     drop(raft);
@@ -107,34 +107,34 @@ fn random_histories_read_back_as_they_were_written() {
                     raft = disk.open().raft();
                 }
                 // The oldest segment is purged concurrently, together with updates from later segments.
-                2..=6 if round >= ROUNDS_OF_FORMAT_1 => begin_segment(&raft),
-                7 if round >= ROUNDS_OF_FORMAT_1 => purge_all(&raft),
+                2..=6 if round >= FORMAT_1_ROUNDS => begin_segment(&raft),
+                7 if round >= FORMAT_1_ROUNDS => purge_all(&raft),
                 _ => {}
             }
             // Read the replicas as a restart would, however far the purge has progressed.
             let found = slots::read_slots(&raft.database).unwrap();
-            for (group, plain) in &plains {
+            for (group, model) in &models {
                 assert_eq!(
                     found[group].held(*group).unwrap().last,
-                    plain.last(),
+                    model.last(),
                     "seed {seed}, round {round}"
                 );
                 assert_eq!(
                     raft.extent(*group).unwrap(),
-                    (plain.truncated, plain.last()),
+                    (model.truncated, model.last()),
                     "seed {seed}, round {round}"
                 );
-                assert_eq!(all(&raft, *group), plain.entries, "seed {seed}, round {round}, group {group}");
-                assert_eq!(raft.hard_state(*group).unwrap(), plain.hard_state, "seed {seed}, round {round}");
+                assert_eq!(all(&raft, *group), model.entries, "seed {seed}, round {round}, group {group}");
+                assert_eq!(raft.hard_state(*group).unwrap(), model.hard_state, "seed {seed}, round {round}");
                 let is_removed = |replica| raft.is_removed(*group, ReplicaId(replica)).unwrap();
-                assert!((R.0..plain.replica.0).all(is_removed) && !is_removed(plain.replica.0));
+                assert!((R.0..model.replica.0).all(is_removed) && !is_removed(model.replica.0));
             }
         }
         let loaded = raft.load().unwrap();
         assert!(loaded.damaged.is_empty(), "seed {seed}: {:?}", loaded.damaged);
-        for (replica, (group, plain)) in loaded.replicas.iter().zip(&plains) {
-            assert_eq!((replica.group, replica.hard_state), (*group, plain.hard_state), "seed {seed}");
-            assert_eq!(replica.log, LogIndex::from_entries(&plain.entries).unwrap(), "seed {seed}");
+        for (replica, (group, model)) in loaded.replicas.iter().zip(&models) {
+            assert_eq!((replica.group, replica.hard_state), (*group, model.hard_state), "seed {seed}");
+            assert_eq!(replica.log, LogIndex::from_entries(&model.entries).unwrap(), "seed {seed}");
         }
     }
 }

@@ -16,7 +16,7 @@ fn plugin() -> (PluginDigest, Bytes) {
 }
 
 #[test]
-fn a_plugin_is_there_after_a_crash() {
+fn plugin_survives_a_crash() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
@@ -34,17 +34,17 @@ fn a_plugin_is_there_after_a_crash() {
 }
 
 #[test]
-fn bytes_of_another_digest_are_refused() {
+fn digest_mismatch_is_refused() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let (digest, _) = plugin();
     let error = raft.put_plugin(digest, &Bytes::from_static(b"other")).unwrap_err();
-    assert!(matches!(error, StorageError::OtherDigest { expected, .. } if expected == digest), "{error}");
+    assert!(matches!(error, StorageError::DigestMismatch { expected, .. } if expected == digest), "{error}");
     assert!(!raft.has_plugin(digest));
 }
 
 #[test]
-fn a_removed_plugin_is_gone() {
+fn removed_plugin_stays_removed() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
@@ -59,7 +59,7 @@ fn a_removed_plugin_is_gone() {
 }
 
 #[test]
-fn the_file_of_a_removed_plugin_is_gone() {
+fn blob_file_of_removed_plugin_is_deleted() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
@@ -76,7 +76,7 @@ fn the_file_of_a_removed_plugin_is_gone() {
 }
 
 #[test]
-fn damaged_bytes_are_seen_and_can_be_stored_again() {
+fn damaged_plugin_is_detected_and_can_be_replaced() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
@@ -99,7 +99,7 @@ fn damaged_bytes_are_seen_and_can_be_stored_again() {
 }
 
 #[test]
-fn a_plugin_whose_record_is_damaged_is_as_if_it_were_not_there() {
+fn plugin_with_damaged_record_counts_as_absent() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
@@ -114,7 +114,7 @@ fn a_plugin_whose_record_is_damaged_is_as_if_it_were_not_there() {
 }
 
 #[test]
-fn damage_in_the_file_of_a_large_plugin_is_seen() {
+fn damaged_blob_file_is_detected() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();

@@ -18,7 +18,7 @@ fn remove(raft: &RaftStore, group: GroupId, replica: ReplicaId) {
 }
 
 #[test]
-fn replicas_are_found_as_they_were_created() {
+fn created_replicas_survive_reopening() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let plugin = PluginDigest::of(b"plugin");
@@ -41,18 +41,18 @@ fn replicas_are_found_as_they_were_created() {
 }
 
 #[test]
-fn a_group_has_one_replica_here_and_it_is_created_once() {
+fn second_replica_of_a_group_is_refused() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=5, 1)).unwrap();
     assert!(matches!(create(&raft, G, R), Err(StorageError::ReplicaExists { .. })));
     let error = create(&raft, G, ReplicaId(79)).unwrap_err();
-    assert!(matches!(error, StorageError::OtherReplica { found: R, .. }), "{error}");
+    assert!(matches!(error, StorageError::ReplicaMismatch { found: R, .. }), "{error}");
     assert_eq!(all(&raft, G), entries(2..=5, 1));
 }
 
 #[test]
-fn a_removed_replica_is_gone_with_its_log_and_never_comes_back() {
+fn removed_replica_cannot_be_recreated() {
     let disk = Disk::new();
     let raft = created(&disk, &[G, GroupId(8)]);
     append(&raft, G, entries(2..=5, 1)).unwrap();
@@ -60,11 +60,11 @@ fn a_removed_replica_is_gone_with_its_log_and_never_comes_back() {
     remove(&raft, G, R);
     for _ in 0..2 {
         assert!(raft.is_removed(G, R).unwrap());
-        assert!(matches!(create(&raft, G, R), Err(StorageError::Removed { .. })));
+        assert!(matches!(create(&raft, G, R), Err(StorageError::ReplicaRemoved { .. })));
     }
     drop(raft);
     let raft = disk.open().raft();
-    assert!(matches!(create(&raft, G, R), Err(StorageError::Removed { group: G, replica: R })));
+    assert!(matches!(create(&raft, G, R), Err(StorageError::ReplicaRemoved { group: G, replica: R })));
     assert!(matches!(raft.extent(G), Err(StorageError::NoReplica { group: G })));
     assert!(matches!(raft.hard_state(G), Err(StorageError::NoReplica { .. })));
     assert_eq!(all(&raft, GroupId(8)), entries(2..=5, 1));
@@ -78,7 +78,7 @@ fn a_removed_replica_is_gone_with_its_log_and_never_comes_back() {
 }
 
 #[test]
-fn a_replica_that_was_never_here_can_be_kept_from_coming() {
+fn removing_unknown_replica_leaves_a_tombstone() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     remove(&raft, G, ReplicaId(70));
@@ -88,14 +88,14 @@ fn a_replica_that_was_never_here_can_be_kept_from_coming() {
 }
 
 #[test]
-fn one_batch_may_replace_a_replica_but_not_bring_it_back() {
+fn batch_can_replace_but_not_recreate_a_replica() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=5, 1)).unwrap();
     let mut batch = RaftBatch::new();
     batch.remove(G, R);
     batch.create(NewReplica::joining(G, R));
-    assert!(matches!(raft.write(batch), Err(StorageError::Removed { .. })));
+    assert!(matches!(raft.write(batch), Err(StorageError::ReplicaRemoved { .. })));
     assert_eq!(all(&raft, G), entries(2..=5, 1));
 
     let mut batch = RaftBatch::new();
@@ -110,13 +110,13 @@ fn one_batch_may_replace_a_replica_but_not_bring_it_back() {
 }
 
 #[test]
-fn nothing_is_written_for_a_group_that_is_not_here() {
+fn changes_to_unknown_group_are_refused() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let mut changes: [RaftBatch; 4] = Default::default();
     changes[0].append(G, entries([2], 1));
     changes[1].set_hard_state(G, HardState::default());
-    changes[2].cut(G, at(2, 1), Configuration::default());
+    changes[2].compact(G, at(2, 1), Configuration::default());
     changes[3].restore(G, at(2, 1), Configuration::default());
     for batch in changes {
         assert!(matches!(raft.write(batch), Err(StorageError::NoReplica { group: G })));
@@ -125,7 +125,7 @@ fn nothing_is_written_for_a_group_that_is_not_here() {
 }
 
 #[test]
-fn the_plugin_of_a_replica_survives_what_happens_to_the_log() {
+fn plugin_digest_survives_compaction_and_restore() {
     let disk = Disk::new();
     let raft = created(&disk, &[]);
     let plugin = PluginDigest::of(b"version 2");
@@ -133,7 +133,7 @@ fn the_plugin_of_a_replica_survives_what_happens_to_the_log() {
     let replica = NewReplica::bootstrap(G, R, members(&[71, 72, 73]));
     batch.create(NewReplica { plugin: Some(plugin), ..replica });
     batch.append(G, entries(2..=9, 1));
-    batch.cut(G, at(5, 1), Configuration::new(members(&[71])));
+    batch.compact(G, at(5, 1), Configuration::new(members(&[71])));
     batch.restore(G, at(20, 2), Configuration::new(members(&[71, 72])));
     raft.write(batch).unwrap();
     drop(raft);
@@ -144,7 +144,7 @@ fn the_plugin_of_a_replica_survives_what_happens_to_the_log() {
 }
 
 #[test]
-fn a_joint_configuration_comes_back() {
+fn joint_configuration_survives_reopening() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let joint = Configuration { outgoing: members(&[73]), ..Configuration::new(members(&[71, 72])) };
@@ -156,7 +156,7 @@ fn a_joint_configuration_comes_back() {
 }
 
 #[test]
-fn a_vote_survives_a_crash() {
+fn vote_survives_a_crash() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let voted = HardState { term: 8, vote: Some(ReplicaId(0)), commit: 1 };
@@ -168,7 +168,7 @@ fn a_vote_survives_a_crash() {
 }
 
 #[test]
-fn a_change_that_does_not_fit_can_be_kept_to_its_own_group() {
+fn write_by_group_isolates_invalid_changes() {
     let disk = Disk::new();
     let raft = created(&disk, &[G, GroupId(8), GroupId(9)]);
     let mut batch = RaftBatch::new();
@@ -181,7 +181,7 @@ fn a_change_that_does_not_fit_can_be_kept_to_its_own_group() {
     let refused = raft.write_by_group(batch).unwrap();
     assert_eq!(refused.keys().copied().collect::<Vec<_>>(), [GroupId(1), GroupId(8), GroupId(9)]);
     assert!(matches!(refused[&GroupId(1)], StorageError::NoReplica { .. }));
-    assert!(matches!(refused[&GroupId(8)], StorageError::LogOrder { .. }));
+    assert!(matches!(refused[&GroupId(8)], StorageError::InvalidLogOperation { .. }));
     drop(raft);
     let raft = disk.open().raft();
     assert_eq!(all(&raft, G), entries(2..=3, 1));

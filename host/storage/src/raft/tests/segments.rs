@@ -24,13 +24,13 @@ fn segments(disk: &Disk) -> Vec<PathBuf> {
     files(&disk.path().join("raft/segments"), ".segment")
 }
 
-fn newest(disk: &Disk) -> PathBuf {
+fn newest_segment(disk: &Disk) -> PathBuf {
     segments(disk).pop().unwrap()
 }
 
-fn cut(raft: &RaftStore, group: GroupId, point: LogPoint) {
+fn compact(raft: &RaftStore, group: GroupId, point: LogPoint) {
     let mut batch = RaftBatch::new();
-    batch.cut(group, point, Configuration::default());
+    batch.compact(group, point, Configuration::default());
     raft.write(batch).unwrap();
 }
 
@@ -38,101 +38,101 @@ fn cut(raft: &RaftStore, group: GroupId, point: LogPoint) {
 struct LastWrite {
     raft: Arc<RaftStore>,
     /// The log before the write.
-    kept: Vec<LogEntry>,
-    before: Vec<u8>,
+    previous_log: Vec<LogEntry>,
+    file_before: Vec<u8>,
     sectors: Vec<usize>,
 }
 
 impl LastWrite {
     /// Writes an entry of `bytes` bytes, into a reused segment file if `is_reused` is set.
-    fn of(disk: &Disk, bytes: usize, is_reused: bool) -> Self {
+    fn perform(disk: &Disk, bytes: usize, is_reused: bool) -> Self {
         let raft = created(disk, &[G, OTHER]);
         if is_reused {
             (2..40).for_each(|index| append(&raft, OTHER, vec![large(index, 3_000)]).unwrap());
-            let file = fs::metadata(newest(disk)).unwrap().ino();
+            let file = fs::metadata(newest_segment(disk)).unwrap().ino();
             purge_all(&raft);
             begin_segment(&raft);
-            assert_eq!(fs::metadata(newest(disk)).unwrap().ino(), file);
+            assert_eq!(fs::metadata(newest_segment(disk)).unwrap().ino(), file);
         }
         append(&raft, G, entries(2..=9, 1)).unwrap();
-        let (kept, before) = (all(&raft, G), fs::read(newest(disk)).unwrap());
+        let (previous_log, before) = (all(&raft, G), fs::read(newest_segment(disk)).unwrap());
         let mut batch = RaftBatch::new();
         batch.append(G, vec![large(10, bytes)]);
         batch.set_hard_state(G, HardState { term: 2, vote: None, commit: 5 });
         raft.write(batch).unwrap();
-        let after = fs::read(newest(disk)).unwrap();
+        let after = fs::read(newest_segment(disk)).unwrap();
         let sectors = after.chunks(SECTOR).zip(before.chunks(SECTOR)).zip((0..).step_by(SECTOR));
         let has_content = |sector: &[u8]| sector.iter().any(|byte| *byte != 0);
         let changed = sectors.filter(|((after, before), _)| after != before && has_content(after));
         let sectors: Vec<usize> = changed.map(|(_, offset)| offset).collect();
         assert!(sectors.len() > bytes / SECTOR && sectors[0].is_multiple_of(BLOCK), "{sectors:?}");
-        Self { raft, kept, before, sectors }
+        Self { raft, previous_log, file_before: before, sectors }
     }
 
     /// Asserts that the disk opens without this write, accepts a shorter one instead, and retains that after
     /// reopening.
-    fn assert_left_out(&self, disk: &Disk, how: &str) {
-        let raft = disk.try_open().unwrap_or_else(|error| panic!("{how}: {error}")).raft();
-        assert_eq!((all(&raft, G), raft.hard_state(G).unwrap().term), (self.kept.clone(), 1), "{how}");
+    fn assert_dropped(&self, disk: &Disk, context: &str) {
+        let raft = disk.try_open().unwrap_or_else(|error| panic!("{context}: {error}")).raft();
+        assert_eq!((all(&raft, G), raft.hard_state(G).unwrap().term), (self.previous_log.clone(), 1), "{context}");
         append(&raft, G, entries([10], 3)).unwrap();
         drop(raft);
-        assert_eq!(all(&disk.open().raft(), G), [self.kept.clone(), entries([10], 3)].concat(), "{how}");
+        assert_eq!(all(&disk.open().raft(), G), [self.previous_log.clone(), entries([10], 3)].concat(), "{context}");
     }
 }
 
 #[test]
-fn a_last_write_that_lacks_any_sector_is_left_out_whatever_the_file_had_there() {
+fn last_write_with_a_missing_sector_is_dropped() {
     for is_reused in [false, true] {
         let disk = Disk::new();
-        let write = LastWrite::of(&disk, 4_500, is_reused);
+        let write = LastWrite::perform(&disk, 4_500, is_reused);
         for sector in &write.sectors {
             let torn = disk.crash();
-            let file = File::options().write(true).open(newest(&torn)).unwrap();
-            file.write_all_at(&write.before[*sector..][..SECTOR], *sector as u64).unwrap();
-            write.assert_left_out(&torn, &format!("reused: {is_reused}, without the sector at {sector}"));
+            let file = File::options().write(true).open(newest_segment(&torn)).unwrap();
+            file.write_all_at(&write.file_before[*sector..][..SECTOR], *sector as u64).unwrap();
+            write.assert_dropped(&torn, &format!("reused: {is_reused}, without the sector at {sector}"));
         }
     }
 }
 
 #[test]
-fn a_last_write_in_which_the_file_ends_is_left_out() {
+fn truncated_last_write_is_dropped() {
     let disk = Disk::new();
-    let write = LastWrite::of(&disk, 1_000, false);
+    let write = LastWrite::perform(&disk, 1_000, false);
     for length in write.sectors.iter().flat_map(|sector| [0, 3, SECTOR - 1].map(|within| sector + within)) {
         let torn = disk.crash();
-        File::options().write(true).open(newest(&torn)).unwrap().set_len(length as u64).unwrap();
-        write.assert_left_out(&torn, &format!("{length} bytes"));
+        File::options().write(true).open(newest_segment(&torn)).unwrap().set_len(length as u64).unwrap();
+        write.assert_dropped(&torn, &format!("{length} bytes"));
     }
 }
 
 #[test]
-fn the_sectors_of_an_unfinished_write_never_complete_the_next_one() {
+fn sectors_of_torn_write_never_complete_the_next_write() {
     let disk = Disk::new();
-    let write = LastWrite::of(&disk, 1_000, false);
+    let write = LastWrite::perform(&disk, 1_000, false);
     let torn = disk.crash();
-    clear(&newest(&torn), write.sectors[0] as u64, write.sectors[1] as u64);
+    clear(&newest_segment(&torn), write.sectors[0] as u64, write.sectors[1] as u64);
     let raft = torn.open().raft();
-    let mut before = fs::read(newest(&torn)).unwrap();
+    let mut before = fs::read(newest_segment(&torn)).unwrap();
     before.resize(before.len().max(write.sectors[0] + BLOCK), 0);
     append(&raft, G, vec![LogEntry { term: 3, ..large(10, 900) }]).unwrap();
     drop(raft);
-    let file = File::options().write(true).open(newest(&torn)).unwrap();
+    let file = File::options().write(true).open(newest_segment(&torn)).unwrap();
     file.write_all_at(&before[write.sectors[1]..][..SECTOR], write.sectors[1] as u64).unwrap();
-    write.assert_left_out(&torn, "torn twice");
+    write.assert_dropped(&torn, "torn twice");
 }
 
 #[test]
-fn a_flipped_byte_never_shortens_a_log_and_in_an_entry_hurts_only_its_group() {
+fn flipped_byte_is_refused_or_confined_to_its_group() {
     let disk = Disk::new();
-    let write = LastWrite::of(&disk, 1_000, false);
-    let (mut refused, mut of_group) = (0, 0);
+    let write = LastWrite::perform(&disk, 1_000, false);
+    let (mut refused, mut confined) = (0, 0);
     let first = write.sectors[0];
     for offset in (first..first + 80).step_by(3).chain((first + SECTOR..first + 2 * SECTOR).step_by(170)) {
         let damaged = disk.crash();
-        flip(&newest(&damaged), offset);
+        flip(&newest_segment(&damaged), offset);
         let raft = match damaged.try_open() {
-            Ok(folder) => folder.raft(),
-            Err(StorageError::DamagedDatabase { path, .. }) if path == newest(&damaged) => {
+            Ok(directory) => directory.raft(),
+            Err(StorageError::DamagedDatabase { path, .. }) if path == newest_segment(&damaged) => {
                 refused += 1;
                 continue;
             }
@@ -143,23 +143,23 @@ fn a_flipped_byte_never_shortens_a_log_and_in_an_entry_hurts_only_its_group() {
             assert!(raft.load_replica(OTHER).is_ok(), "{offset}");
             match raft.load_replica(G) {
                 Ok(replica) => assert_eq!(replica.entries, all(&write.raft, G), "{offset}"),
-                Err(StorageError::Corruption { group: G, index: Some(10), .. }) => of_group += 1,
+                Err(StorageError::Corruption { group: G, index: Some(10), .. }) => confined += 1,
                 Err(error) => panic!("{offset}: {error}"),
             }
             purge_all(&raft);
         }
     }
-    assert!(refused > 10 && of_group > 10, "{refused}, {of_group}");
+    assert!(refused > 10 && confined > 10, "{refused}, {confined}");
 }
 
 #[test]
-fn a_sector_that_went_missing_before_the_last_write_is_refused() {
+fn missing_sector_before_last_write_is_refused() {
     let disk = Disk::new();
-    let write = LastWrite::of(&disk, 1_000, false);
+    let write = LastWrite::perform(&disk, 1_000, false);
     append(&write.raft, G, entries([11], 2)).unwrap();
     for sector in &write.sectors {
         let damaged = disk.crash();
-        clear(&newest(&damaged), *sector as u64, (sector + SECTOR) as u64);
+        clear(&newest_segment(&damaged), *sector as u64, (sector + SECTOR) as u64);
         let error = damaged.try_open().unwrap_err();
         assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{sector}: {error}");
     }
@@ -178,7 +178,7 @@ fn three_segments(disk: &Disk) -> Arc<RaftStore> {
 }
 
 #[test]
-fn a_segment_that_is_missing_or_has_lost_its_end_is_refused() {
+fn missing_or_truncated_segment_is_refused() {
     let disk = Disk::new();
     let _raft = three_segments(&disk);
     for lost in 0..3 {
@@ -186,7 +186,7 @@ fn a_segment_that_is_missing_or_has_lost_its_end_is_refused() {
         let path = segments(&damaged).remove(lost);
         fs::remove_file(&path).unwrap();
         let error = damaged.try_open().unwrap_err();
-        assert!(matches!(&error, StorageError::Missing { path: named } if *named == path), "{error}");
+        assert!(matches!(&error, StorageError::Missing { path: reported } if *reported == path), "{error}");
     }
     for length in [0, BLOCK] {
         let damaged = disk.crash();
@@ -197,28 +197,28 @@ fn a_segment_that_is_missing_or_has_lost_its_end_is_refused() {
 }
 
 #[test]
-fn a_sync_that_fails_ends_all_writes_and_loses_none_before_it() {
+fn failed_sync_stops_writes_and_keeps_earlier_ones() {
     // Fail the sync of the directory, of the end marker, and of the write itself.
-    for succeed in 0..3 {
+    for successful_syncs in 0..3 {
         let disk = Disk::new();
         let raft = created(&disk, &[G]);
-        let kept = vec![large(2, usize::try_from(SEGMENT_BYTES).unwrap())];
-        append(&raft, G, kept.clone()).unwrap();
-        disk.fail_sync(succeed);
+        let previous_log = vec![large(2, usize::try_from(SEGMENT_BYTES).unwrap())];
+        append(&raft, G, previous_log.clone()).unwrap();
+        disk.fail_sync(successful_syncs);
         for _ in ["the write", "the next one"] {
             let error = append(&raft, G, entries([3], 2)).unwrap_err();
-            assert!(error.is_disk_full(), "{succeed}: {error}");
+            assert!(error.is_disk_full(), "{successful_syncs}: {error}");
         }
         drop(raft);
         let raft = disk.open().raft();
-        assert!(all(&raft, G).starts_with(&kept), "{succeed}");
+        assert!(all(&raft, G).starts_with(&previous_log), "{successful_syncs}");
         append(&raft, G, entries([3, 4], 2)).unwrap();
-        assert_eq!(disk.crash().open().raft().extent(G).unwrap().1, at(4, 2), "{succeed}");
+        assert_eq!(disk.crash().open().raft().extent(G).unwrap().1, at(4, 2), "{successful_syncs}");
     }
 }
 
 #[test]
-fn a_start_syncs_what_a_killed_process_may_have_written_last() {
+fn startup_syncs_the_last_two_segments() {
     let disk = Disk::new();
     let _raft = three_segments(&disk);
     for last in [1, 2] {
@@ -229,7 +229,7 @@ fn a_start_syncs_what_a_killed_process_may_have_written_last() {
 }
 
 #[test]
-fn a_large_log_that_is_cut_or_removed_leaves_the_database_without_a_purge() {
+fn large_compacted_or_removed_log_is_reclaimed_without_purge() {
     let disk = Disk::new();
     let raft = created(&disk, &[G, OTHER]);
     // Use random data, because the database would compress repetitive data.
@@ -246,7 +246,7 @@ fn a_large_log_that_is_cut_or_removed_leaves_the_database_without_a_purge() {
     let stored =
         || raft.database.db.iterator_cf(raft.database.family(keys::LOG), IteratorMode::Start).count();
     assert_eq!(stored(), 24);
-    cut(&raft, G, at(11, 2));
+    compact(&raft, G, at(11, 2));
     assert_eq!(stored(), 14);
     let mut batch = RaftBatch::new();
     batch.remove(OTHER, R);
@@ -258,29 +258,29 @@ fn a_large_log_that_is_cut_or_removed_leaves_the_database_without_a_purge() {
 }
 
 #[test]
-fn small_writes_do_not_make_the_file_longer() {
+fn small_writes_rarely_extend_the_file() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let mut lengths = std::collections::BTreeSet::new();
     for index in 2..200 {
         append(&raft, G, vec![large(index, 8_000)]).unwrap();
-        lengths.insert(fs::metadata(newest(&disk)).unwrap().len());
+        lengths.insert(fs::metadata(newest_segment(&disk)).unwrap().len());
     }
     assert!((2..=5).contains(&lengths.len()), "{lengths:?}");
 }
 
 #[test]
-fn entries_that_are_cut_in_time_never_reach_the_database() {
+fn entries_compacted_before_purge_never_reach_the_database() {
     let disk = Disk::new();
     let raft = three_segments(&disk);
-    cut(&raft, G, at(4, 2));
+    compact(&raft, G, at(4, 2));
     purge_all(&raft);
     let log = raft.database.family(keys::LOG);
     assert_eq!(raft.database.db.property_int_value_cf(log, "rocksdb.total-sst-files-size"), Ok(Some(0)));
 }
 
 #[test]
-fn a_log_that_is_never_cut_has_only_so_many_segments() {
+fn segment_count_is_bounded_without_compaction() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let log: Vec<_> = (2..2 * SEGMENTS_MAX as u64).map(|index| large(index, 1_100_000)).collect();
@@ -294,7 +294,7 @@ fn a_log_that_is_never_cut_has_only_so_many_segments() {
 }
 
 #[test]
-fn a_reader_meets_no_damage_while_entries_are_cut_and_purged_and_their_files_written_again() {
+fn concurrent_reads_survive_compaction_purge_and_file_reuse() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let is_done = AtomicBool::new(false);
@@ -313,14 +313,14 @@ fn a_reader_meets_no_damage_while_entries_are_cut_and_purged_and_their_files_wri
         for first in (27..1_500).step_by(25) {
             append(&raft, G, (first..first + 25).map(|index| large(index, 600)).collect()).unwrap();
             begin_segment(&raft);
-            (first - 24..=first).for_each(|index| cut(&raft, G, at(index, 2)));
+            (first - 24..=first).for_each(|index| compact(&raft, G, at(index, 2)));
         }
         is_done.store(true, Ordering::Relaxed);
     });
 }
 
 #[test]
-fn a_start_finds_the_end_of_a_log_whose_entries_were_purged_before_its_hard_state() {
+fn startup_finds_log_end_when_purge_precedes_hard_state() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, vec![large(2, 1_500_000)]).unwrap();
@@ -333,7 +333,7 @@ fn a_start_finds_the_end_of_a_log_whose_entries_were_purged_before_its_hard_stat
 }
 
 #[test]
-fn a_file_that_somebody_still_reads_is_not_written_again() {
+fn segment_file_is_not_reused_while_being_read() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
@@ -346,7 +346,7 @@ fn a_file_that_somebody_still_reads_is_not_written_again() {
 }
 
 #[test]
-fn a_replica_whose_record_is_damaged_loses_no_vote_to_a_purge() {
+fn purge_preserves_vote_of_damaged_replica() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     purge_all(&raft);

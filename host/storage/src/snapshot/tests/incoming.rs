@@ -7,7 +7,7 @@ use std::fs;
 /// Another node, with a snapshot that is ready to send.
 struct Peer {
     _disk: Disk,
-    _folder: DataFolder,
+    _directory: DataFolder,
     store: Arc<SnapshotStore>,
     content: Vec<u8>,
 }
@@ -15,10 +15,10 @@ struct Peer {
 impl Peer {
     fn new(length: usize) -> Self {
         let disk = Disk::new();
-        let (folder, store) = snapshots(&disk);
+        let (directory, store) = snapshots(&disk);
         let content = content(9, length);
         take(&store, 9, &content);
-        Self { _disk: disk, _folder: folder, store, content }
+        Self { _disk: disk, _directory: directory, store, content }
     }
 
     fn manifest(&self) -> Bytes {
@@ -35,28 +35,28 @@ impl Peer {
         let end = u64::try_from(end).unwrap();
         while incoming.received_bytes() < end {
             let offset = incoming.received_bytes();
-            let room = usize::try_from(end - offset).unwrap();
-            let bytes = file.read_at(offset, room.min(300_000)).unwrap();
+            let remaining = usize::try_from(end - offset).unwrap();
+            let bytes = file.read_at(offset, remaining.min(300_000)).unwrap();
             incoming.write(offset, &bytes).unwrap();
         }
     }
 }
 
 #[test]
-fn what_a_peer_sends_becomes_a_snapshot_of_this_node() {
+fn received_snapshot_is_installed_durably() {
     for length in [0, 5, CHUNK, 2 * CHUNK + 5] {
         let peer = Peer::new(length);
         let disk = Disk::new();
-        let (folder, store) = snapshots(&disk);
+        let (directory, store) = snapshots(&disk);
         let mut incoming = peer.receive(&store);
         assert_eq!(incoming.info().header, header(9));
         peer.send(&mut incoming, length);
         assert!(store.list().is_empty());
         assert_eq!(incoming.finish().unwrap(), peer.store.latest().unwrap());
         let after = disk.crash();
-        drop((folder, store));
+        drop((directory, store));
         for disk in [disk, after] {
-            let (_folder, store) = snapshots(&disk);
+            let (_directory, store) = snapshots(&disk);
             assert_eq!(read(&store, 9).unwrap(), peer.content);
             assert_eq!(names(&disk).len(), 1);
         }
@@ -64,7 +64,7 @@ fn what_a_peer_sends_becomes_a_snapshot_of_this_node() {
 }
 
 #[test]
-fn a_file_is_read_from_any_offset() {
+fn snapshot_file_is_readable_at_any_offset() {
     let peer = Peer::new(2 * CHUNK + 5);
     let mut file = peer.store.send(9).unwrap();
     assert_eq!(file.total_bytes(), u64::try_from(2 * CHUNK + 5).unwrap());
@@ -82,10 +82,10 @@ fn a_file_is_read_from_any_offset() {
 }
 
 #[test]
-fn a_broken_transfer_goes_on_from_its_last_whole_chunk() {
+fn interrupted_transfer_resumes_after_last_complete_chunk() {
     let peer = Peer::new(3 * CHUNK);
     let disk = Disk::new();
-    let (folder, store) = snapshots(&disk);
+    let (directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, CHUNK + 1000);
     drop(incoming);
@@ -93,9 +93,9 @@ fn a_broken_transfer_goes_on_from_its_last_whole_chunk() {
     assert_eq!(incoming.received_bytes(), u64::try_from(CHUNK).unwrap());
     peer.send(&mut incoming, 2 * CHUNK + 1);
     drop(incoming);
-    drop((folder, store));
+    drop((directory, store));
     // The transfer also resumes after a restart.
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     assert!(store.list().is_empty());
     let mut incoming = peer.receive(&store);
     assert_eq!(incoming.received_bytes(), u64::try_from(2 * CHUNK).unwrap());
@@ -105,15 +105,15 @@ fn a_broken_transfer_goes_on_from_its_last_whole_chunk() {
 }
 
 #[test]
-fn what_a_crash_spoiled_of_a_broken_transfer_is_asked_for_again() {
+fn resumed_transfer_requests_corrupt_chunk_again() {
     let peer = Peer::new(3 * CHUNK);
     let disk = Disk::new();
-    let (folder, store) = snapshots(&disk);
+    let (directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 3 * CHUNK);
-    drop((incoming, folder, store));
+    drop((incoming, directory, store));
     crate::testing::flip(&group_folder(&disk).join(&names(&disk)[0]).join("data"), CHUNK + 9);
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     assert_eq!(incoming.received_bytes(), u64::try_from(CHUNK).unwrap());
     peer.send(&mut incoming, 3 * CHUNK);
@@ -122,7 +122,7 @@ fn what_a_crash_spoiled_of_a_broken_transfer_is_asked_for_again() {
 }
 
 #[test]
-fn what_a_failed_sync_covered_is_asked_for_again() {
+fn data_of_failed_sync_is_requested_again() {
     let peer = Peer::new(5 * CHUNK + 9);
     let total = u64::try_from(peer.content.len()).unwrap();
     let transfer = |store: &SnapshotStore| {
@@ -134,12 +134,12 @@ fn what_a_failed_sync_covered_is_asked_for_again() {
         }
         incoming.finish()
     };
-    for succeed in 0.. {
+    for successful_syncs in 0.. {
         let disk = Disk::new();
-        let (_folder, store) = snapshots(&disk);
-        disk.fail_sync(succeed);
+        let (_directory, store) = snapshots(&disk);
+        disk.fail_sync(successful_syncs);
         let Err(error) = transfer(&store) else {
-            assert!(succeed > 5, "the manifest, the data and their directories must all be synced");
+            assert!(successful_syncs > 5, "the manifest, the data and their directories must all be synced");
             break;
         };
         if error.to_string().contains("/data") {
@@ -151,16 +151,16 @@ fn what_a_failed_sync_covered_is_asked_for_again() {
 }
 
 #[test]
-fn bytes_that_are_not_the_next_ones_are_refused() {
+fn write_at_wrong_offset_is_refused() {
     let peer = Peer::new(1000);
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     incoming.write(0, &peer.content[..10]).unwrap();
     for offset in [0, 9, 11, u64::MAX] {
         let error = incoming.write(offset, b"x").unwrap_err();
         assert!(
-            matches!(error, StorageError::ChunkOffset { expected: 10, found } if found == offset),
+            matches!(error, StorageError::ChunkOffsetMismatch { expected: 10, found } if found == offset),
             "{error}"
         );
     }
@@ -171,10 +171,10 @@ fn bytes_that_are_not_the_next_ones_are_refused() {
 }
 
 #[test]
-fn a_damaged_chunk_is_refused_and_wanted_again() {
+fn damaged_chunk_is_refused_and_requested_again() {
     let peer = Peer::new(2 * CHUNK + 10);
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, CHUNK);
     let mut damaged = peer.content[CHUNK..2 * CHUNK].to_vec();
@@ -193,7 +193,7 @@ fn a_damaged_chunk_is_refused_and_wanted_again() {
 fn more_bytes_than_announced_are_refused() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 100);
     assert!(matches!(incoming.write(100, b"more"), Err(StorageError::SnapshotDamaged { .. })));
@@ -202,10 +202,10 @@ fn more_bytes_than_announced_are_refused() {
 }
 
 #[test]
-fn a_transfer_that_ends_early_is_no_snapshot_and_keeps_what_it_has() {
+fn incomplete_transfer_fails_but_retains_its_data() {
     let peer = Peer::new(2 * CHUNK);
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, CHUNK);
     assert!(matches!(incoming.finish(), Err(StorageError::SnapshotDamaged { .. })));
@@ -214,10 +214,10 @@ fn a_transfer_that_ends_early_is_no_snapshot_and_keeps_what_it_has() {
 }
 
 #[test]
-fn one_is_received_at_a_time() {
+fn only_one_snapshot_is_received_at_a_time() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let first = peer.receive(&store);
     assert!(matches!(store.receive(&peer.manifest(), 100), Err(StorageError::SnapshotRefused { .. })));
     drop(first);
@@ -225,10 +225,10 @@ fn one_is_received_at_a_time() {
 }
 
 #[test]
-fn one_that_is_here_already_is_complete_at_once() {
+fn already_stored_snapshot_completes_immediately() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 100);
     let info = incoming.finish().unwrap();
@@ -239,10 +239,10 @@ fn one_that_is_here_already_is_complete_at_once() {
 }
 
 #[test]
-fn another_snapshot_takes_the_place_of_a_broken_transfer() {
+fn another_snapshot_replaces_an_interrupted_transfer() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 50);
     drop(incoming);
@@ -261,29 +261,29 @@ fn another_snapshot_takes_the_place_of_a_broken_transfer() {
 }
 
 #[test]
-fn an_announcement_that_makes_no_sense_is_refused() {
+fn invalid_manifest_is_refused() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (folder, store) = snapshots(&disk);
-    let refused = |manifest: &Bytes, total_bytes| {
+    let (directory, store) = snapshots(&disk);
+    let assert_refused = |manifest: &Bytes, total_bytes| {
         let error = store.receive(manifest, total_bytes).unwrap_err();
         assert!(matches!(error, StorageError::SnapshotRefused { group: G, .. }), "{error}");
     };
-    refused(&peer.manifest(), 99);
-    refused(&Bytes::new(), 0);
-    refused(&Bytes::from(vec![1; MANIFEST_BYTES_MAX + 1]), 100);
-    refused(&manifest::Manifest::new(G, header(9), 100, 0, vec![]).bytes, 100);
-    refused(&manifest::Manifest::new(G, header(9), u64::MAX, 0, vec![1]).bytes, u64::MAX);
-    let elsewhere = folder.snapshots(quorate_types::GroupId(8)).unwrap();
-    assert!(matches!(elsewhere.receive(&peer.manifest(), 100), Err(StorageError::SnapshotRefused { .. })));
+    assert_refused(&peer.manifest(), 99);
+    assert_refused(&Bytes::new(), 0);
+    assert_refused(&Bytes::from(vec![1; MANIFEST_BYTES_MAX + 1]), 100);
+    assert_refused(&manifest::Manifest::new(G, header(9), 100, 0, vec![]).bytes, 100);
+    assert_refused(&manifest::Manifest::new(G, header(9), u64::MAX, 0, vec![1]).bytes, u64::MAX);
+    let other_group = directory.snapshots(quorate_types::GroupId(8)).unwrap();
+    assert!(matches!(other_group.receive(&peer.manifest(), 100), Err(StorageError::SnapshotRefused { .. })));
     assert!(!group_folder(&disk).exists());
 }
 
 #[test]
-fn a_broken_transfer_without_a_manifest_is_removed_when_opened() {
+fn transfer_without_manifest_is_removed_on_open() {
     let disk = Disk::new();
-    let (folder, store) = snapshots(&disk);
-    drop((folder, store));
+    let (directory, store) = snapshots(&disk);
+    drop((directory, store));
     let leftover = group_folder(&disk).join("incoming-9-2");
     fs::create_dir_all(&leftover).unwrap();
     fs::write(leftover.join("data"), "x").unwrap();

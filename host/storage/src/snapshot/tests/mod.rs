@@ -62,7 +62,7 @@ fn group_folder(disk: &Disk) -> PathBuf {
 }
 
 fn names(disk: &Disk) -> Vec<String> {
-    crate::disk::names(&group_folder(disk)).unwrap()
+    crate::disk::list_names(&group_folder(disk)).unwrap()
 }
 
 fn snapshots(disk: &Disk) -> (DataFolder, Arc<SnapshotStore>) {

@@ -15,30 +15,30 @@ fn a_new_state_is_empty_and_nothing_is_applied() {
 }
 
 #[test]
-fn changes_and_point_are_there_after_opening_again() {
+fn changes_and_point_survive_reopening() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a", "b"]), &point(2)).unwrap();
     first.commit(puts(&["c"]), &point(3)).unwrap();
     drop(first);
-    let again = state(&disk);
-    assert_eq!(again.applied().unwrap(), Some(point(3)));
-    assert_eq!(all_keys(&again), ["a", "b", "c"]);
+    let reopened = state(&disk);
+    assert_eq!(reopened.applied().unwrap(), Some(point(3)));
+    assert_eq!(all_keys(&reopened), ["a", "b", "c"]);
 }
 
 #[test]
-fn changes_and_point_survive_the_process() {
+fn changes_and_point_survive_a_crash() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a"]), &point(2)).unwrap();
     assert_eq!(first.flush().unwrap(), Some(point(2)));
-    let after = disk.crash();
-    let again = state(&after);
-    assert_eq!((again.applied().unwrap(), all_keys(&again)), (Some(point(2)), vec!["a".to_owned()]));
+    let crashed = disk.crash();
+    let reopened = state(&crashed);
+    assert_eq!((reopened.applied().unwrap(), all_keys(&reopened)), (Some(point(2)), vec!["a".to_owned()]));
 }
 
 #[test]
-fn a_point_is_never_newer_or_older_than_the_keys_beside_it() {
+fn applied_point_matches_keys_after_wal_truncation() {
     let disk = Disk::new();
     let first = state(&disk);
     for index in 2..40 {
@@ -53,87 +53,87 @@ fn a_point_is_never_newer_or_older_than_the_keys_beside_it() {
     let length = std::fs::metadata(wal(&disk)).unwrap().len();
     let mut seen = std::collections::BTreeSet::new();
     for cut in (0..length).step_by(501) {
-        let after = disk.crash();
-        std::fs::File::options().write(true).open(wal(&after)).unwrap().set_len(cut).unwrap();
-        let again = state(&after);
-        let applied = again.applied().unwrap().map_or(1, |point| point.index);
+        let crashed = disk.crash();
+        std::fs::File::options().write(true).open(wal(&crashed)).unwrap().set_len(cut).unwrap();
+        let reopened = state(&crashed);
+        let applied = reopened.applied().unwrap().map_or(1, |point| point.index);
         let expected: Vec<_> = (2..=applied).map(|index| format!("{index:03}")).collect();
-        assert_eq!(all_keys(&again), expected, "truncated at {cut}");
+        assert_eq!(all_keys(&reopened), expected, "truncated at {cut}");
         seen.insert(applied);
     }
     assert!(seen.len() > 5, "{seen:?}");
 }
 
 #[test]
-fn another_replica_begins_with_nothing_and_ends_the_one_before() {
+fn new_replica_starts_empty_and_invalidates_the_old_state() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let old = folder.state(G, R).unwrap();
+    let directory = disk.open();
+    let old = directory.state(G, R).unwrap();
     old.commit(puts(&["a"]), &point(2)).unwrap();
     let view = old.view().unwrap();
-    let new = folder.state(G, ReplicaId(79)).unwrap();
+    let new = directory.state(G, ReplicaId(79)).unwrap();
     assert_eq!(new.applied().unwrap(), None);
     assert!(all_keys(&new).is_empty());
     assert!(old.commit(puts(&["b"]), &point(3)).is_err());
-    assert!(matches!(old.flush(), Err(StorageError::Gone { group: G, .. })));
+    assert!(matches!(old.flush(), Err(StorageError::StaleHandle { group: G, .. })));
     assert_eq!(keys_of(&*view, &ScanRange::everything()), ["a"]);
     new.commit(puts(&["n"]), &point(9)).unwrap();
-    drop((folder, old, view, new));
+    drop((directory, old, view, new));
     let new = disk.open().state(G, ReplicaId(79)).unwrap();
     assert_eq!((all_keys(&new), new.applied().unwrap()), (vec!["n".to_owned()], Some(point(9))));
 }
 
 #[test]
-fn a_destroyed_state_is_gone_and_others_stay() {
+fn destroying_a_state_leaves_other_groups_intact() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let neighbours = [GroupId(6), GroupId(8), GroupId(u64::MAX), GroupId(0)];
-    for group in neighbours {
-        folder.state(group, R).unwrap().commit(puts(&["kept"]), &point(2)).unwrap();
+    let directory = disk.open();
+    let neighbors = [GroupId(6), GroupId(8), GroupId(u64::MAX), GroupId(0)];
+    for group in neighbors {
+        directory.state(group, R).unwrap().commit(puts(&["kept"]), &point(2)).unwrap();
     }
-    let destroyed = folder.state(G, R).unwrap();
+    let destroyed = directory.state(G, R).unwrap();
     destroyed.commit(puts(&["a"]), &point(2)).unwrap();
-    folder.destroy(G).unwrap();
+    directory.destroy(G).unwrap();
     assert!(destroyed.view().is_err() && destroyed.applied().is_err() && destroyed.begin_load().is_err());
     assert!(destroyed.commit(puts(&["b"]), &point(3)).is_err());
-    let again = folder.state(G, R).unwrap();
-    assert!(all_keys(&again).is_empty());
-    drop((folder, destroyed, again));
-    let folder = disk.open();
-    assert!(all_keys(&folder.state(G, R).unwrap()).is_empty());
-    for group in neighbours {
-        assert_eq!(all_keys(&folder.state(group, R).unwrap()), ["kept"]);
+    let reopened = directory.state(G, R).unwrap();
+    assert!(all_keys(&reopened).is_empty());
+    drop((directory, destroyed, reopened));
+    let directory = disk.open();
+    assert!(all_keys(&directory.state(G, R).unwrap()).is_empty());
+    for group in neighbors {
+        assert_eq!(all_keys(&directory.state(group, R).unwrap()), ["kept"]);
     }
 }
 
 #[test]
-fn a_damaged_point_is_told_and_never_taken_for_none() {
+fn corrupt_applied_point_is_reported_as_an_error() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a"]), &point(2)).unwrap();
     let database = &state.handle().database;
-    let at = keys::point(G, 1);
-    let whole = database.db.get(&at).unwrap().unwrap();
-    for byte in 0..whole.len() {
-        let mut flipped = whole.clone();
+    let point_key = keys::point(G, 1);
+    let intact = database.db.get(&point_key).unwrap().unwrap();
+    for byte in 0..intact.len() {
+        let mut flipped = intact.clone();
         flipped[byte] ^= 1;
-        database.db.put(&at, flipped).unwrap();
+        database.db.put(&point_key, flipped).unwrap();
         assert!(matches!(state.flush(), Err(StorageError::Corruption { group: G, .. })), "{byte}");
     }
-    database.db.put(&at, whole).unwrap();
+    database.db.put(&point_key, intact).unwrap();
     assert_eq!(state.applied().unwrap(), Some(point(2)));
 }
 
 #[test]
-fn a_damaged_record_of_a_group_hurts_only_that_group() {
+fn corrupt_group_record_affects_only_that_group() {
     let disk = Disk::new();
     let first = state(&disk);
     first.handle().database.db.put(keys::group(G), b"nonsense").unwrap();
     drop(first);
-    let folder = disk.open();
-    assert!(matches!(folder.state(G, R), Err(StorageError::Corruption { group: G, .. })));
-    folder.state(GroupId(8), R).unwrap();
+    let directory = disk.open();
+    assert!(matches!(directory.state(G, R), Err(StorageError::Corruption { group: G, .. })));
+    directory.state(GroupId(8), R).unwrap();
     // The corrupt group's replica can still be removed.
-    folder.destroy(G).unwrap();
-    folder.state(G, R).unwrap();
+    directory.destroy(G).unwrap();
+    directory.state(G, R).unwrap();
 }
