@@ -11,7 +11,7 @@ use quorate_replica::{
     CheckpointResult, CommittedEntry,
     replayer::{ReplayPorts, ReplayedEntry, Replayer},
 };
-use quorate_storage::{DataFolder, NodeIdentity, StorageOptions};
+use quorate_storage::{DataDirectory, NodeIdentity, StorageOptions};
 use quorate_types::{MachineKind, NodeId, ReplicaId};
 use std::{io::Read, sync::Arc};
 
@@ -47,7 +47,7 @@ impl Machine {
             ..StorageOptions::default()
         };
         let node = NodeIdentity { cluster: "replay".to_owned(), node: NodeId(1) };
-        let storage = DataFolder::open_with(scratch.path(), node, &options).map_err(scratch_failed)?;
+        let storage = DataDirectory::open_with(scratch.path(), node, &options).map_err(scratch_failed)?;
         let spool = Arc::new(Spool::new(scratch.path(), header.point.index).map_err(scratch_failed)?);
         let ports = ReplayPorts {
             plugins: context.compiler.clone(),

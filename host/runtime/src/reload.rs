@@ -1,7 +1,7 @@
 //! Applies a changed configuration to a running node, all or nothing.
 
 use crate::{LiveConfig, NodeConfig, controller::ControllerHandle, inbox::RaftInbox, quotas::TenantQuotas};
-use quorate_storage::DataFolder;
+use quorate_storage::DataDirectory;
 use quorate_transport::{PeerServer, PeersHandle};
 use std::{
     fmt,
@@ -70,7 +70,7 @@ pub(crate) struct ReloadTargets {
     pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) control: Arc<ControllerHandle>,
     pub(crate) quotas: Arc<TenantQuotas>,
-    pub(crate) directory: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataDirectory>,
     pub(crate) peers: PeersHandle,
     pub(crate) peer_server: PeerServer,
 }

@@ -18,7 +18,7 @@ mod damage;
 mod database;
 mod disk;
 mod error;
-mod folder;
+mod directory;
 mod incremental_sync;
 mod log_file;
 mod raft;
@@ -30,8 +30,8 @@ mod testing;
 mod torn_write;
 
 pub use error::StorageError;
-pub use folder::{
-    CLUSTER_NAME_BYTES_MAX, DataFolder, EVIDENCE_REPLICAS_MAX, DIRECTORY_FORMAT, NodeIdentity, RefusalsOf,
+pub use directory::{
+    CLUSTER_NAME_BYTES_MAX, DataDirectory, EVIDENCE_REPLICAS_MAX, DIRECTORY_FORMAT, NodeIdentity, AuditCategory,
     SNAPSHOTS_KEPT_MIN, StorageOptions,
 };
 pub use raft::{

@@ -1,6 +1,6 @@
 //! Shared test fixtures: temporary disks, simulated crashes, sync failures and file corruption.
 
-use crate::{DataFolder, NodeIdentity, StorageError, StorageOptions};
+use crate::{DataDirectory, NodeIdentity, StorageError, StorageOptions};
 use quorate_consensus::Configuration;
 use quorate_replica::ports::{AppliedPoint, StateDigest};
 use quorate_types::{ClusterId, ClusterIdentity, FolderId, GroupId, Member, MemberRole, NodeId, ReplicaId};
@@ -63,13 +63,13 @@ impl Disk {
         self.root.path().join("node")
     }
 
-    pub(crate) fn open(&self) -> DataFolder {
+    pub(crate) fn open(&self) -> DataDirectory {
         self.try_open().unwrap()
     }
 
-    pub(crate) fn try_open(&self) -> Result<DataFolder, StorageError> {
+    pub(crate) fn try_open(&self) -> Result<DataDirectory, StorageError> {
         let options = StorageOptions { block_cache_bytes: 1 << 20, ..StorageOptions::default() };
-        DataFolder::open_with(self.path(), identity(), &options)
+        DataDirectory::open_with(self.path(), identity(), &options)
     }
 
     /// Makes one sync of any file on this disk fail, after `successes` syncs have succeeded.

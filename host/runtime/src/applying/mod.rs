@@ -32,7 +32,7 @@ use observe_worker::{ObserveWork, ObserveWorker};
 use observers::{CloseSignal, Observers};
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, LocalSnapshotPolicy, Wake};
 use quorate_replica::{Replica, ports::Plugin};
-use quorate_storage::DataFolder;
+use quorate_storage::DataDirectory;
 use std::{
     collections::BTreeMap,
     mem,
@@ -43,7 +43,7 @@ use tokio::{runtime::Handle, sync::watch, task::AbortHandle};
 
 /// The handles with which apply workers execute their effects. All replicas share one allocation.
 pub(crate) struct ApplyHandles {
-    pub(crate) directory: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataDirectory>,
     pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) attestations: AttestationSender,

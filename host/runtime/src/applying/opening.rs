@@ -17,7 +17,7 @@ use quorate_replica::{
     CheckpointPolicy, Replica, ReplicaFault,
     ports::{History, HostFault, LogSink, NoOtherPlugins, SnapshotInfo, Snapshots, StateStore},
 };
-use quorate_storage::{DataFolder, GroupHistory, NewReplica, RaftBatch, StorageError};
+use quorate_storage::{DataDirectory, GroupHistory, NewReplica, RaftBatch, StorageError};
 use quorate_types::{
     CheckpointMode, ClusterIdentity, GroupId, MachineKind, Member, MemberRole, NodeId, ReplicaId,
 };
@@ -82,7 +82,7 @@ impl ReplicaDisk for ReplicaStores {
 
 /// Opens a group's replica from the data directory.
 pub(crate) fn open_stored(
-    directory: &DataFolder,
+    directory: &DataDirectory,
     spec: ReplicaSpec,
     checkpoints: CheckpointPolicy,
     log_sink: Arc<dyn LogSink>,
@@ -104,7 +104,7 @@ pub(crate) fn open_stored(
 /// Opens stored replicas and registers them with Raft. All methods block.
 pub(crate) struct ReplicaOpener {
     pub(crate) config: Arc<NodeConfig>,
-    pub(crate) directory: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataDirectory>,
     pub(crate) live_config: LiveConfig,
     pub(crate) meters: Arc<Meters>,
     pub(crate) handles: Arc<ApplyHandles>,

@@ -8,7 +8,7 @@ use crate::{RequestError, blocking::run_blocking, clock, counters::Metrics};
 use quorate_catalog::{Act, Caller, CatalogState, Denied, Of, Who};
 use quorate_node::Refusals;
 use quorate_proto::reason;
-use quorate_storage::{DataFolder, RefusalsOf};
+use quorate_storage::{DataDirectory, AuditCategory};
 use quorate_types::Refusal;
 use std::{
     net::SocketAddr,
@@ -30,7 +30,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The audit log of one node.
 pub struct AuditLog {
-    directory: Arc<DataFolder>,
+    directory: Arc<DataDirectory>,
     metrics: Arc<Metrics>,
     denied_with_token: Mutex<Refusals>,
     denied_without_token: Mutex<Refusals>,
@@ -76,24 +76,24 @@ impl PendingAuditRecord {
 impl Drop for PendingAuditRecord {
     fn drop(&mut self) {
         if let Some(record) = self.record.take() {
-            self.audit_log.add(RefusalsOf::Allowed, record);
+            self.audit_log.add(AuditCategory::Allowed, record);
         }
     }
 }
 
 impl AuditLog {
-    pub(crate) fn new(directory: Arc<DataFolder>, metrics: Arc<Metrics>) -> Self {
+    pub(crate) fn new(directory: Arc<DataDirectory>, metrics: Arc<Metrics>) -> Self {
         let [denied_with_token, denied_without_token, allowed] = [(); 3].map(|()| Mutex::default());
         let (subscribers, write_permit) = (broadcast::Sender::new(SUBSCRIBER_LAG_MAX), Arc::new(Semaphore::new(1)));
         let flush_lock = tokio::sync::Mutex::default();
         Self { directory, metrics, denied_with_token, denied_without_token, allowed, subscribers, write_permit, flush_lock }
     }
 
-    fn buffer(&self, category: RefusalsOf) -> &Mutex<Refusals> {
+    fn buffer(&self, category: AuditCategory) -> &Mutex<Refusals> {
         match category {
-            RefusalsOf::Known => &self.denied_with_token,
-            RefusalsOf::Unknown => &self.denied_without_token,
-            RefusalsOf::Allowed => &self.allowed,
+            AuditCategory::Authenticated => &self.denied_with_token,
+            AuditCategory::Unauthenticated => &self.denied_without_token,
+            AuditCategory::Allowed => &self.allowed,
         }
     }
 
@@ -105,7 +105,7 @@ impl AuditLog {
         }
         let reason = RequestError::from(denied.clone()).reason().to_owned();
         let refusal = Refusal { reason, ..new_record(state, caller, action, target) };
-        self.add(if refusal.token.is_some() { RefusalsOf::Known } else { RefusalsOf::Unknown }, refusal);
+        self.add(if refusal.token.is_some() { AuditCategory::Authenticated } else { AuditCategory::Unauthenticated }, refusal);
     }
 
     /// Records a login with an invalid token.
@@ -117,7 +117,7 @@ impl AuditLog {
                 reason: error.reason().to_owned(),
                 ..Refusal::default()
             };
-            self.add(RefusalsOf::Unknown, refusal);
+            self.add(AuditCategory::Unauthenticated, refusal);
         }
     }
 
@@ -135,7 +135,7 @@ impl AuditLog {
         PendingAuditRecord { audit_log: self.clone(), record: Some(action), is_in_catalog: false }
     }
 
-    fn add(&self, category: RefusalsOf, refusal: Refusal) {
+    fn add(&self, category: AuditCategory, refusal: Refusal) {
         let mut buffered = self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner);
         if !buffered.note(clock::now(), refusal) {
             self.metrics.audit_records_lost.add(1);
@@ -145,7 +145,7 @@ impl AuditLog {
     /// Flushes the records periodically, and once more when the node stops.
     pub(crate) async fn run_flush_loop(self: Arc<Self>, stopping: CancellationToken) {
         let directory = self.directory.clone();
-        if let Err(error) = run_blocking(move || directory.mend_refusals()).await {
+        if let Err(error) = run_blocking(move || directory.repair_refusals()).await {
             tracing::warn!(error, "failed to read earlier audit records");
         }
         let flush_loop = async {
@@ -163,7 +163,7 @@ impl AuditLog {
         // Use a timeout, so that a reader that is stuck on the disk delays a flush no longer than the disk
         // itself would.
         let _guard = timeout(WRITE_TIMEOUT, self.flush_lock.lock()).await;
-        for category in RefusalsOf::ALL {
+        for category in AuditCategory::ALL {
             let due = self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner).take_due(now);
             if due.is_empty() {
                 continue;
@@ -185,7 +185,7 @@ impl AuditLog {
         self.subscribers.subscribe()
     }
 
-    async fn append(&self, category: RefusalsOf, due: Vec<Refusal>) -> Result<(), String> {
+    async fn append(&self, category: AuditCategory, due: Vec<Refusal>) -> Result<(), String> {
         let (directory, write_permit) = (self.directory.clone(), self.write_permit.clone());
         let write = async move {
             // At shutdown, an earlier write may still be in progress, and will finish shortly.
@@ -207,11 +207,11 @@ impl AuditLog {
         let _guard = self.flush_lock.lock().await;
         let directory = self.directory.clone();
         let read = run_blocking(move || {
-            let read = RefusalsOf::ALL.map(|category| directory.refusals(category));
+            let read = AuditCategory::ALL.map(|category| directory.refusals(category));
             read.into_iter().collect::<Result<Vec<_>, _>>()
         });
         let mut refusals = read.await.map_err(|why| RequestError::Internal { why })?.concat();
-        for category in RefusalsOf::ALL {
+        for category in AuditCategory::ALL {
             refusals.extend(self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner).waiting());
         }
         refusals.sort_by_key(|refusal| refusal.time_ms);
@@ -267,7 +267,7 @@ mod tests {
 
     fn audit_log(data: &Path) -> (AuditLog, Arc<Metrics>) {
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
-        let directory = Arc::new(DataFolder::open(data, identity).expect("opened"));
+        let directory = Arc::new(DataDirectory::open(data, identity).expect("opened"));
         let metrics = Arc::new(Metrics::new(true));
         (AuditLog::new(directory, metrics.clone()), metrics)
     }

@@ -16,7 +16,7 @@ pub use tenants::{Tenants, TokenSpec};
 use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster};
 use freshness::{CONFIRM_TIMEOUT, CatalogFreshness};
 use quorate_catalog::{Act, Allowed, Anything, At, Caller, CatalogState, Denied, Named, Token, Who};
-use quorate_storage::DataFolder;
+use quorate_storage::DataDirectory;
 use quorate_types::{PluginReference, Security, SecurityStep, TenantName, TokenText};
 use std::{
     net::SocketAddr,
@@ -32,7 +32,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub struct Authorizer {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
-    directory: Arc<DataFolder>,
+    directory: Arc<DataDirectory>,
     /// The authentication mode that is stored in the data directory. `None` until the node has learned it.
     persisted_security: Mutex<Option<Security>>,
     freshness: CatalogFreshness,
@@ -55,7 +55,7 @@ impl Authorizer {
     pub(crate) fn new(
         cluster: Arc<Cluster>,
         catalog: Arc<Catalog>,
-        directory: Arc<DataFolder>,
+        directory: Arc<DataDirectory>,
         audit_log: Arc<AuditLog>,
         persisted_security: Option<Security>,
     ) -> Self {

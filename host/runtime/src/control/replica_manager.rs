@@ -15,7 +15,7 @@ use quorate_node::{
     opening::{NotOpened, ReplicaSpec, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
-use quorate_storage::{DataFolder, NewReplica, RaftBatch};
+use quorate_storage::{DataDirectory, NewReplica, RaftBatch};
 use quorate_types::{CodeId, GroupId, ReplicaId};
 use std::{fmt::Display, sync::Arc};
 use tokio::{
@@ -38,7 +38,7 @@ fn flatten_open_result(joined: Result<Result<(), OpenError>, JoinError>) -> Resu
 
 /// Creates, opens and removes replicas, and reports the results to the controller.
 pub(crate) struct ReplicaManager {
-    directory: Arc<DataFolder>,
+    directory: Arc<DataDirectory>,
     opener: Arc<ReplicaOpener>,
     plugins: Arc<PluginCache>,
     registry: Arc<Registry>,
@@ -164,7 +164,7 @@ impl ReplicaManager {
     /// Preserves the data of an unusable replica for diagnosis.
     pub(super) async fn preserve_evidence(&self, group: GroupId, replica: ReplicaId, why: String) {
         let directory = self.directory.clone();
-        match run_blocking(move || directory.keep_evidence(group, replica, &why)).await {
+        match run_blocking(move || directory.preserve_evidence(group, replica, &why)).await {
             Ok(path) => {
                 tracing::warn!(%group, %replica, path = %path.display(), "preserved the replica's data");
             }

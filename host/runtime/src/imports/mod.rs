@@ -20,7 +20,7 @@ use quorate_catalog::{
     Change, Group, LifecycleChange, NewGroup, NewImport, Phase, Source, limits::IMPORT_STALL_MS_MAX,
 };
 use quorate_machine::Engine;
-use quorate_storage::DataFolder;
+use quorate_storage::DataDirectory;
 use quorate_transport::Background;
 use quorate_types::{ExecutionVersion, GroupName, Level};
 use std::{sync::Arc, thread, time::Duration};
@@ -62,7 +62,7 @@ pub struct Imports {
     pub(crate) groups: Arc<Groups>,
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) control: Arc<ControllerHandle>,
-    pub(crate) directory: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataDirectory>,
     pub(crate) background: Arc<Background>,
     pub(crate) engine: Engine,
     pub(crate) active_uploads: upload::ActiveUploads,

@@ -196,7 +196,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use quorate_replica_testing::NativePlugin;
-    use quorate_storage::{DataFolder, NodeIdentity};
+    use quorate_storage::{DataDirectory, NodeIdentity};
     use quorate_types::{MachineKind, NodeId};
 
     struct Native;
@@ -214,7 +214,7 @@ mod tests {
     async fn unused_plugins_are_evicted() {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
-        let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
+        let store = DataDirectory::open(disk.path().join("data"), identity).expect("opened").raft();
         let [running, ended, refused, next] = [&b"running"[..], b"ended", b"refused", b"next"].map(|bytes| {
             let digest = PluginDigest::of(bytes);
             store.put_plugin(digest, &Bytes::from_static(bytes)).expect("stored");

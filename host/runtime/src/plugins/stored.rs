@@ -78,7 +78,7 @@ impl StoredPlugins {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_storage::{DataFolder, NodeIdentity};
+    use quorate_storage::{DataDirectory, NodeIdentity};
     use quorate_types::NodeId;
     use std::thread;
 
@@ -86,7 +86,7 @@ mod tests {
     fn plugin_is_removed_only_after_long_disuse() {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
-        let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
+        let store = DataDirectory::open(disk.path().join("data"), identity).expect("opened").raft();
         let bytes = Bytes::from_static(b"plugin");
         let digest = PluginDigest::of(&bytes);
         store.put_plugin(digest, &bytes).expect("stored");

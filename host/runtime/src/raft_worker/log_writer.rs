@@ -149,7 +149,7 @@ mod tests {
     use quorate_consensus::{
         Configuration, GroupInput, HardState, Input, LogEntry, LogPoint, Partition, Persist,
     };
-    use quorate_storage::{DataFolder, NewReplica, NodeIdentity};
+    use quorate_storage::{DataDirectory, NewReplica, NodeIdentity};
     use quorate_types::{NodeId, ReplicaId};
 
     const HOSTED: GroupId = GroupId(7);
@@ -166,7 +166,7 @@ mod tests {
     fn write_and_collect(work: Vec<LogWork>) -> (Vec<Input>, bool) {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
-        let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
+        let store = DataDirectory::open(disk.path().join("data"), identity).expect("opened").raft();
         let mut batch = RaftBatch::new();
         for group in [HOSTED, GroupId(8)] {
             batch.create(NewReplica::bootstrap(group, ReplicaId(1), Vec::new()));

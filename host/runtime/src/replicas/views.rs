@@ -12,7 +12,7 @@ use bytes::Bytes;
 use quorate_catalog::Group;
 use quorate_consensus::{MemberProgress, ReplicaStatus, Role};
 use quorate_replica::ports::Poison;
-use quorate_storage::DataFolder;
+use quorate_storage::DataDirectory;
 use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeMap, convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -25,7 +25,7 @@ pub(crate) struct ReplicaViews {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) control: Arc<ControllerHandle>,
-    pub(crate) directory: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataDirectory>,
     pub(crate) health: Arc<StorageHealth>,
 }
 
@@ -93,7 +93,7 @@ impl ReplicaViews {
     /// evidence. Omits unreadable information, because disk failures are reported elsewhere.
     async fn read_disk_info(&self, group: GroupId) -> (Option<u64>, Vec<PathBuf>) {
         let directory = self.directory.clone();
-        let read = move || Ok::<_, Infallible>((directory.raft().log_bytes(group).ok(), directory.evidence(group)));
+        let read = move || Ok::<_, Infallible>((directory.raft().log_bytes(group).ok(), directory.evidence_paths(group)));
         timeout(DISK_READ_TIMEOUT, run_blocking(read)).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 

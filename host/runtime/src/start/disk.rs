@@ -2,19 +2,19 @@
 
 use crate::NodeConfig;
 use quorate_node::{control::HeldReplica, ordinal::is_same_pod};
-use quorate_storage::{DataFolder, NodeIdentity, StorageError, StorageOptions};
+use quorate_storage::{DataDirectory, NodeIdentity, StorageError, StorageOptions};
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Opens the data directory. Each database keeps at most `table_files_max` table files open. A pod adopts the
 /// node ID that it finds there.
-pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> Result<DataFolder, StorageError> {
+pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> Result<DataDirectory, StorageError> {
     let NodeConfig { snapshots_kept, block_cache_bytes, .. } = *config;
     let options =
         StorageOptions { snapshots_kept, block_cache_bytes, table_files_max, ..StorageOptions::default() };
     let open = |config: &NodeConfig| {
         let identity = NodeIdentity { cluster: config.cluster.clone(), node: config.node };
-        DataFolder::open_with(&config.data_directory, identity, &options)
+        DataDirectory::open_with(&config.data_directory, identity, &options)
     };
     let directory = match open(config) {
         Err(StorageError::NodeMismatch { found, expected, .. })
@@ -36,11 +36,11 @@ pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> R
 }
 
 /// Finds the replicas on disk, and deletes the leftovers of removals that a crash interrupted.
-pub(super) fn scan_replicas(directory: &DataFolder) -> Result<BTreeMap<GroupId, HeldReplica>, StorageError> {
+pub(super) fn scan_replicas(directory: &DataDirectory) -> Result<BTreeMap<GroupId, HeldReplica>, StorageError> {
     let loaded = directory.raft().load()?;
     let mut hosted_groups: BTreeSet<GroupId> = loaded.replicas.iter().map(|replica| replica.group).collect();
     hosted_groups.extend(loaded.damaged.iter().map(|damaged| damaged.group));
-    let strays = directory.destroy_strays(&hosted_groups)?;
+    let strays = directory.destroy_orphans(&hosted_groups)?;
     if !strays.is_empty() {
         tracing::info!(?strays, "removed leftover data of groups that are no longer on this node");
     }

@@ -4,7 +4,7 @@ use crate::NodeConfig;
 use quorate_consensus::RaftWorkerConfig;
 use quorate_machine::{CodeCacheConfig, Engine, EngineConfig, EngineError};
 use quorate_replica::ports::COMMAND_BYTES_MAX;
-use quorate_storage::DataFolder;
+use quorate_storage::DataDirectory;
 use quorate_tls::Certificates;
 use quorate_transport::{PeerIdentity, PeersConfig};
 use std::{
@@ -49,7 +49,7 @@ pub(super) fn raft_worker_config(config: &NodeConfig) -> RaftWorkerConfig {
 }
 
 /// Returns the identity that the node presents to its peers.
-pub(super) fn peer_identity(config: &NodeConfig, directory: &DataFolder) -> PeerIdentity {
+pub(super) fn peer_identity(config: &NodeConfig, directory: &DataDirectory) -> PeerIdentity {
     PeerIdentity {
         cluster: config.cluster.clone(),
         node: config.node,
@@ -84,7 +84,7 @@ pub(super) fn peers_config(config: &NodeConfig, certificates: Option<Arc<Certifi
 
 /// Starts the engine with the shared compilation cache if that is usable, and otherwise with the cache in the
 /// data directory.
-pub(super) fn start_engine(config: &NodeConfig, directory: &DataFolder) -> Result<Engine, EngineError> {
+pub(super) fn start_engine(config: &NodeConfig, directory: &DataDirectory) -> Result<Engine, EngineError> {
     let bytes_max = config.compiled_bytes_max;
     if let Some(directory) = config.compiled_directory.clone() {
         match Engine::new(&engine_config(config, CodeCacheConfig { folder: directory, owner: None, bytes_max })) {
@@ -97,7 +97,7 @@ pub(super) fn start_engine(config: &NodeConfig, directory: &DataFolder) -> Resul
     // Tag the cache with its owner, so that a node loads only its own code even if directories are copied or
     // swapped.
     let owner = Some(format!("{} {}", directory.id(), directory.identity().node));
-    Engine::new(&engine_config(config, CodeCacheConfig { folder: directory.compiled_code(), owner, bytes_max }))
+    Engine::new(&engine_config(config, CodeCacheConfig { folder: directory.compiled_code_path(), owner, bytes_max }))
 }
 
 /// The memory in which a development node caches compiled functions.

@@ -19,7 +19,7 @@ use quorate_catalog::CatalogHandle;
 use quorate_machine::Engine;
 use quorate_node::control::{ControlPolicy, Controller, NodeIdentity};
 use quorate_node::placement::Reporter;
-use quorate_storage::{DataFolder, StorageError};
+use quorate_storage::{DataDirectory, StorageError};
 use quorate_tls::Certificates;
 use quorate_transport::{Background, PeerIdentity, PeerServer, PeersHandle};
 use quorate_types::Security;
@@ -30,7 +30,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 /// The handles from which the parts are built. Only `start` sees all of them: each part gets those that it uses.
 pub(super) struct SharedHandles {
     pub(super) config: Arc<NodeConfig>,
-    pub(super) directory: Arc<DataFolder>,
+    pub(super) directory: Arc<DataDirectory>,
     pub(super) engine: Engine,
     pub(super) cluster: Arc<Cluster>,
     pub(super) peer_server: PeerServer,
@@ -61,7 +61,7 @@ pub(super) struct SharedHandles {
 /// Creates the node's controller, with the replicas that are found on disk.
 pub(super) fn new_controller(
     config: &NodeConfig,
-    directory: &DataFolder,
+    directory: &DataDirectory,
     engine: &Engine,
 ) -> Result<Controller, StorageError> {
     let identity = NodeIdentity {

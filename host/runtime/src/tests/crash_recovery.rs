@@ -14,7 +14,7 @@ use quorate_replica::{
     ports::{GroupInfo, NoLogSink, Outcome, Snapshots, StateStore},
 };
 use quorate_replica_testing::NativePlugin;
-use quorate_storage::{DataFolder, IncomingSnapshot, NewReplica, NodeIdentity, RaftBatch};
+use quorate_storage::{DataDirectory, IncomingSnapshot, NewReplica, NodeIdentity, RaftBatch};
 use quorate_types::{
     CheckpointMode, GroupId, MachineKind, Member, MemberRole, NodeId, PluginDigest, ReplicaId,
 };
@@ -71,7 +71,7 @@ struct Recovered {
     inputs: Vec<Input>,
 }
 
-fn recover(directory: &DataFolder, kind: MachineKind) -> Result<Recovered, OpenError> {
+fn recover(directory: &DataDirectory, kind: MachineKind) -> Result<Recovered, OpenError> {
     let (_, stores, opened) =
         open_stored(directory, spec(kind), CheckpointPolicy::default(), Arc::new(NoLogSink))?;
     let OpenedReplica { replica, inputs, .. } = opened;
@@ -86,7 +86,7 @@ struct Disk {
 
 impl Disk {
     /// Creates a disk with a replica whose log has entries at the given `(index, term)` positions.
-    fn with_log(kind: MachineKind, log: &[(u64, u64)]) -> (Self, DataFolder) {
+    fn with_log(kind: MachineKind, log: &[(u64, u64)]) -> (Self, DataDirectory) {
         let disk = Self { root: TempDir::new().expect("a temporary directory"), kind };
         let directory = disk.open();
         let mut batch = RaftBatch::new();
@@ -100,9 +100,9 @@ impl Disk {
         (disk, directory)
     }
 
-    fn open(&self) -> DataFolder {
+    fn open(&self) -> DataDirectory {
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
-        DataFolder::open(self.root.path().join("data"), identity).expect("a data directory")
+        DataDirectory::open(self.root.path().join("data"), identity).expect("a data directory")
     }
 
     /// Returns a copy of the disk as killing the process now would leave it.
@@ -178,7 +178,7 @@ fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Applies `entries`. If `snapshot` is set, a store machine then takes a snapshot.
-fn apply(directory: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapshot: bool) -> Recovered {
+fn apply(directory: &DataDirectory, kind: MachineKind, entries: &[(u64, u64)], snapshot: bool) -> Recovered {
     let mut recovered = recover(directory, kind).expect("the replica opens");
     for (index, term) in entries {
         recovered.stores.history.committed_through(*index);
@@ -192,20 +192,20 @@ fn apply(directory: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snap
 }
 
 /// Creates the disk of another node, which has the committed entries and a snapshot.
-fn sender(kind: MachineKind) -> (Disk, DataFolder) {
+fn sender(kind: MachineKind) -> (Disk, DataDirectory) {
     let log: Vec<_> = (2..=8).map(|index| (index, if index <= 5 { 1 } else { 2 })).collect();
     let (disk, directory) = Disk::with_log(kind, &log);
     drop(apply(&directory, kind, &log, true));
     (disk, directory)
 }
 
-fn start_receiving(to: &DataFolder, from: &DataFolder) -> IncomingSnapshot {
+fn start_receiving(to: &DataDirectory, from: &DataDirectory) -> IncomingSnapshot {
     let file = from.snapshots(GROUP).expect("snapshots").send(SNAPSHOT_POINT.index).expect("the snapshot");
     let snapshots = to.snapshots(GROUP).expect("snapshots");
     snapshots.receive(&file.manifest(), file.total_bytes()).expect("the snapshot is accepted")
 }
 
-fn receive_rest(mut incoming: IncomingSnapshot, from: &DataFolder) {
+fn receive_rest(mut incoming: IncomingSnapshot, from: &DataDirectory) {
     let mut file = from.snapshots(GROUP).expect("snapshots").send(SNAPSHOT_POINT.index).expect("the snapshot");
     let bytes = file.read_at(incoming.received_bytes(), usize::MAX).expect("read");
     incoming.write(incoming.received_bytes(), &bytes).expect("written");
@@ -213,7 +213,7 @@ fn receive_rest(mut incoming: IncomingSnapshot, from: &DataFolder) {
 }
 
 /// Resets the log to start after the snapshot, as Raft requests when it accepts a snapshot.
-fn reset_log_to_snapshot(directory: &DataFolder) {
+fn reset_log_to_snapshot(directory: &DataDirectory) {
     let mut batch = RaftBatch::new();
     batch.restore(GROUP, SNAPSHOT_POINT, Configuration::new(members()));
     batch.set_hard_state(GROUP, HardState { term: 2, vote: None, commit: SNAPSHOT_POINT.index });

@@ -335,7 +335,7 @@ mod tests {
         let link = folder.path().join("data");
         std::os::unix::fs::symlink("/nowhere/at/all", &link).expect("a link");
         let identity = quorate_storage::NodeIdentity { cluster: "c".to_owned(), node: NodeId(1) };
-        let error = quorate_storage::DataFolder::open(&link, identity).expect_err("the link is dangling");
+        let error = quorate_storage::DataDirectory::open(&link, identity).expect_err("the link is dangling");
         let failure = Failure::from(StartError::Storage(error));
         assert!(failure.cure.as_ref().is_some_and(|cure| cure.contains("symbolic link")), "{failure:?}");
 

@@ -1,6 +1,6 @@
 //! The RocksDB database of Raft logs, and the in-memory overlay of newer changes in segments.
 
-use super::{KeyAndRecord, keys, recent::Recent};
+use super::{KeyAndRecord, keys, overlay::Overlay};
 use crate::{
     StorageError,
     database::{self, FamilyKind, DatabaseBudget, WalRecovery},
@@ -16,22 +16,22 @@ use std::{
 pub(super) struct RaftDatabase {
     pub(super) db: DB,
     pub(super) path: PathBuf,
-    overlay: RwLock<Recent>,
+    overlay: RwLock<Overlay>,
 }
 
 impl RaftDatabase {
     pub(super) fn open(path: &Path, may_create: bool, budget: &DatabaseBudget) -> Result<Self, StorageError> {
         let families =
-            [(keys::RECORDS, FamilyKind::Records), (keys::LOG, FamilyKind::Log), (keys::PLUGINS, FamilyKind::Blobs)];
+            [(keys::RECORDS_FAMILY, FamilyKind::Records), (keys::LOG_FAMILY, FamilyKind::Log), (keys::PLUGINS_FAMILY, FamilyKind::Blobs)];
         let db = database::open(path, may_create, WalRecovery::Strict, &families, budget)?;
         Ok(Self { db, path: path.to_owned(), overlay: RwLock::default() })
     }
 
-    pub(super) fn overlay(&self) -> RwLockReadGuard<'_, Recent> {
+    pub(super) fn overlay(&self) -> RwLockReadGuard<'_, Overlay> {
         self.overlay.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn overlay_mut(&self) -> RwLockWriteGuard<'_, Recent> {
+    pub(super) fn overlay_mut(&self) -> RwLockWriteGuard<'_, Overlay> {
         self.overlay.write().unwrap_or_else(PoisonError::into_inner)
     }
 

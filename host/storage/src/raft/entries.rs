@@ -4,7 +4,7 @@ use super::{
     RaftStore,
     database::RaftDatabase,
     keys,
-    recent::RecentGroup,
+    overlay::GroupOverlay,
     records::unseal_entry,
     segments::{Place, RecordReader},
 };
@@ -92,15 +92,15 @@ impl RaftStore {
         // Hold the lock until the database iterator exists, so that both show the same moment.
         let overlay = database.overlay();
         let group_overlay = overlay.group(group);
-        let locations = group_overlay.map(|overlay| overlay.places(first, end)).unwrap_or_default();
+        let locations = group_overlay.map(|overlay| overlay.locations(first, end)).unwrap_or_default();
         let stored_end =
-            group_overlay.and_then(RecentGroup::stored_end).map_or(end, |stored_end| stored_end.min(end));
+            group_overlay.and_then(GroupOverlay::stored_end).map_or(end, |stored_end| stored_end.min(end));
         let stored = (first < stored_end).then(|| {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(keys::entry(group, stored_end));
             // Old entries are read only once, for a lagging follower.
             options.fill_cache(false);
-            database.db.raw_iterator_cf_opt(database.family(keys::LOG), options)
+            database.db.raw_iterator_cf_opt(database.family(keys::LOG_FAMILY), options)
         });
         drop(overlay);
         let stored = stored.map(|mut stored| {

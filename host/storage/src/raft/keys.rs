@@ -3,21 +3,21 @@
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
 
 /// The column family of log entries, keyed by group and index.
-pub(super) const LOG: &str = "log";
+pub(super) const LOG_FAMILY: &str = "log";
 /// The column family of metadata records, keyed by a tag byte and an ID.
-pub(super) const RECORDS: &str = "default";
+pub(super) const RECORDS_FAMILY: &str = "default";
 /// The column family of plugin files, keyed by digest.
-pub(super) const PLUGINS: &str = "plugins";
+pub(super) const PLUGINS_FAMILY: &str = "plugins";
 
 /// The tags, which are the first byte of a record's key.
-pub(super) const REPLICA: u8 = b'R';
-const HARD_STATE: u8 = b'H';
-const TOMBSTONE: u8 = b'T';
+pub(super) const REPLICA_TAG: u8 = b'R';
+const HARD_STATE_TAG: u8 = b'H';
+const TOMBSTONE_TAG: u8 = b'T';
 /// The tag of a plugin record's key.
-pub(super) const PLUGIN: u8 = b'P';
+pub(super) const PLUGIN_TAG: u8 = b'P';
 
 /// The key under which the number of the last purged segment is stored.
-pub(super) const PURGED: &[u8] = b"S";
+pub(super) const LAST_PURGED_SEGMENT: &[u8] = b"S";
 
 const ENTRY_KEY_BYTES: usize = 16;
 
@@ -35,35 +35,35 @@ pub(super) fn entry_index(group: GroupId, key: &[u8]) -> Option<u64> {
 }
 
 pub(super) fn replica(group: GroupId) -> Vec<u8> {
-    tagged(REPLICA, &group.0.to_be_bytes())
+    tagged(REPLICA_TAG, &group.0.to_be_bytes())
 }
 
 /// Extracts the group from a replica record's key.
 pub(super) fn replica_group(key: &[u8]) -> Option<GroupId> {
-    let group = key.strip_prefix(&[REPLICA])?;
+    let group = key.strip_prefix(&[REPLICA_TAG])?;
     group.try_into().ok().map(u64::from_be_bytes).map(GroupId)
 }
 
 pub(super) fn hard_state(group: GroupId) -> Vec<u8> {
-    tagged(HARD_STATE, &group.0.to_be_bytes())
+    tagged(HARD_STATE_TAG, &group.0.to_be_bytes())
 }
 
 pub(super) fn tombstone(group: GroupId, replica: ReplicaId) -> Vec<u8> {
-    tagged(TOMBSTONE, &[group.0.to_be_bytes(), replica.0.to_be_bytes()].concat())
+    tagged(TOMBSTONE_TAG, &[group.0.to_be_bytes(), replica.0.to_be_bytes()].concat())
 }
 
 pub(super) fn plugin(digest: PluginDigest) -> Vec<u8> {
-    tagged(PLUGIN, digest.as_bytes())
+    tagged(PLUGIN_TAG, digest.as_bytes())
 }
 
 /// Extracts the digest from a plugin record's key.
 pub(super) fn plugin_digest(key: &[u8]) -> Option<PluginDigest> {
-    key.strip_prefix(&[PLUGIN])?.try_into().ok()
+    key.strip_prefix(&[PLUGIN_TAG])?.try_into().ok()
 }
 
-fn tagged(tag: u8, about: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(1 + about.len());
+fn tagged(tag: u8, id: &[u8]) -> Vec<u8> {
+    let mut key = Vec::with_capacity(1 + id.len());
     key.push(tag);
-    key.extend_from_slice(about);
+    key.extend_from_slice(id);
     key
 }

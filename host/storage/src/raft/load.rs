@@ -78,7 +78,7 @@ impl RaftStore {
                 Ok(replica) => loaded.replicas.push(replica),
                 Err(error @ StorageError::Corruption { .. }) => {
                     let replica = match slot {
-                        Slot::Held(held) => Some(held.facts.replica),
+                        Slot::Held(cached) => Some(cached.facts.replica),
                         Slot::Damaged { replica, .. } => replica,
                     };
                     loaded.damaged.push(DamagedReplica { group, replica, error });
@@ -94,18 +94,18 @@ impl RaftStore {
     /// # Errors
     /// If this node does not hold the group, or its data is damaged.
     pub fn load_replica(&self, group: GroupId) -> Result<StoredReplica, StorageError> {
-        let held = self.held(group)?;
+        let cached = self.held(group)?;
         let hard_state = self.hard_state(group)?;
-        let truncated = held.facts.truncated;
+        let truncated = cached.facts.truncated;
         let mut log = LogIndex::default();
         let mut last = truncated;
         let mut newest = VecDeque::new();
         let mut newest_bytes = 0;
-        for entry in self.scan(group, truncated.index.saturating_add(1), held.last.index) {
+        for entry in self.scan(group, truncated.index.saturating_add(1), cached.last.index) {
             let entry = entry?;
             if entry.term < last.term {
-                let what = format!("its term {} is lower than the preceding term {}", entry.term, last.term);
-                return Err(corruption(group, Some(entry.index), what));
+                let detail = format!("its term {} is lower than the preceding term {}", entry.term, last.term);
+                return Err(corruption(group, Some(entry.index), detail));
             }
             log.push(&entry).map_err(|error| corruption(group, Some(entry.index), error.to_string()))?;
             last = entry.point();
@@ -118,19 +118,19 @@ impl RaftStore {
                 newest_bytes -= oldest.data.len();
             }
         }
-        if last != held.last {
+        if last != cached.last {
             return Err(corruption(group, Some(last.index.saturating_add(1)), "the entry is missing"));
         }
         Ok(StoredReplica {
             group,
-            replica: held.facts.replica,
+            replica: cached.facts.replica,
             hard_state,
             truncated,
-            configuration: held.facts.configuration.clone(),
+            configuration: cached.facts.configuration.clone(),
             last,
             log,
             entries: newest.into(),
-            plugin: held.facts.plugin,
+            plugin: cached.facts.plugin,
         })
     }
 }

@@ -50,7 +50,7 @@ impl RaftStore {
         }
         let mut writes = WriteBatch::default();
         let key = digest.as_bytes();
-        writes.put_cf(self.database.family(keys::PLUGINS), key, seal(key, &[bytes]));
+        writes.put_cf(self.database.family(keys::PLUGINS_FAMILY), key, seal(key, &[bytes]));
         let (key, record) = seal_plugin(digest, size);
         writes.put(key, record);
         self.database.write_synced(writes)?;
@@ -66,7 +66,7 @@ impl RaftStore {
         let damaged = |detail: String| StorageError::DamagedPlugin { digest, detail };
         let key = digest.as_bytes();
         let record =
-            self.database.db.get_cf(self.database.family(keys::PLUGINS), key).map_err(|error| match error
+            self.database.db.get_cf(self.database.family(keys::PLUGINS_FAMILY), key).map_err(|error| match error
                 .kind()
             {
                 ErrorKind::Corruption => damaged(error.into_string()),
@@ -105,7 +105,7 @@ impl RaftStore {
     /// If the database fails.
     pub fn remove_plugin(&self, digest: PluginDigest) -> Result<(), StorageError> {
         let mut writes = WriteBatch::default();
-        writes.delete_cf(self.database.family(keys::PLUGINS), digest.as_bytes());
+        writes.delete_cf(self.database.family(keys::PLUGINS_FAMILY), digest.as_bytes());
         writes.delete(keys::plugin(digest));
         self.database.write_synced(writes)?;
         self.plugins.write().unwrap_or_else(PoisonError::into_inner).remove(&digest);
@@ -119,7 +119,7 @@ impl RaftStore {
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         self.database.db.compact_range_cf_opt(
-            self.database.family(keys::PLUGINS),
+            self.database.family(keys::PLUGINS_FAMILY),
             None::<&[u8]>,
             None::<&[u8]>,
             &options,
@@ -130,7 +130,7 @@ impl RaftStore {
 /// Reads the digests and sizes of the plugins in the database.
 pub(super) fn read_plugins(database: &RaftDatabase) -> Result<BTreeMap<PluginDigest, u64>, StorageError> {
     let mut plugins = BTreeMap::new();
-    for record in database.records(keys::PLUGIN) {
+    for record in database.records(keys::PLUGIN_TAG) {
         let (key, record) = record?;
         let digest = keys::plugin_digest(&key).ok_or_else(|| database.damaged_record("a plugin's key"))?;
         match unseal_plugin(&key, &record) {

@@ -5,8 +5,8 @@
 use super::{
     database::RaftDatabase,
     keys,
-    recent::Needed,
-    records::seal_purged,
+    overlay::LiveData,
+    records::seal_purged_segment,
     segments::{RecordReader, Segment},
 };
 use crate::StorageError;
@@ -23,12 +23,12 @@ use std::{
 /// state needs up to half as many, because its log reaches back to its second newest snapshot.
 pub(super) const SEGMENTS_MAX: usize = 32;
 /// At this many sealed segments, writes block until one is purged.
-const SEGMENTS_WAITING_MAX: usize = SEGMENTS_MAX + 8;
+const SEGMENTS_STALL_THRESHOLD: usize = SEGMENTS_MAX + 8;
 /// Beyond this many live entries in segments, the oldest segment is purged, because each entry's location is
 /// held in memory.
 const ENTRIES_MAX: usize = 128 << 10;
 /// The oldest segment is purged immediately if its live entries have at most this size.
-const FEW_BYTES: u64 = 1 << 20;
+const EAGER_PURGE_BYTES_MAX: u64 = 1 << 20;
 /// The maximum number of purged files that are retained for reuse. This is more than one log compaction
 /// frees.
 const SPARE_FILES_MAX: usize = 12;
@@ -36,7 +36,7 @@ const SPARE_FILES_MAX: usize = 12;
 const BATCH_BYTES: usize = 256 << 10;
 
 /// The handle of the purge thread. Dropping it stops the thread.
-pub(super) struct Purge {
+pub(super) struct Purger {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
 }
@@ -50,13 +50,13 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     /// The sealed segments that are not purged yet, oldest first.
-    ended: VecDeque<Arc<Segment>>,
+    sealed: VecDeque<Arc<Segment>>,
     /// Purged segments whose files are retained for reuse.
     spares: Vec<Arc<Segment>>,
     /// Whether the thread should check if a purge is due.
-    is_asked: bool,
+    needs_check: bool,
     /// Whether to purge all sealed segments, regardless of their contents.
-    wants_all: bool,
+    purges_all: bool,
     is_stopped: bool,
     /// The error that stopped the thread, until it is reported to the writer.
     failure: Option<StorageError>,
@@ -65,64 +65,64 @@ struct Queue {
 impl Queue {
     /// Takes a spare file that no reader still references.
     fn take_spare(&mut self) -> Option<Arc<Segment>> {
-        let place = self.spares.iter().rposition(|spare| Arc::strong_count(spare) == 1)?;
-        Some(self.spares.remove(place))
+        let position = self.spares.iter().rposition(|spare| Arc::strong_count(spare) == 1)?;
+        Some(self.spares.remove(position))
     }
 }
 
-impl Purge {
+impl Purger {
     pub(super) fn start(
         database: Arc<RaftDatabase>,
-        ended: VecDeque<Arc<Segment>>,
+        sealed: VecDeque<Arc<Segment>>,
     ) -> Result<Self, StorageError> {
-        let queue = Mutex::new(Queue { ended, is_asked: true, ..Queue::default() });
+        let queue = Mutex::new(Queue { sealed, needs_check: true, ..Queue::default() });
         let shared = Arc::new(Shared { database, queue, changed: Condvar::new() });
-        let of_thread = shared.clone();
-        let thread = thread::Builder::new().name("log-purge".to_owned()).spawn(move || of_thread.run());
+        let thread_shared = shared.clone();
+        let thread = thread::Builder::new().name("log-purge".to_owned()).spawn(move || thread_shared.run());
         let thread = thread.map_err(StorageError::io("start a thread for", &shared.database.path))?;
         Ok(Self { shared, thread: Some(thread) })
     }
 
     /// Queues a sealed segment for purging.
-    pub(super) fn add(&self, ended: Arc<Segment>) {
-        self.shared.lock().ended.push_back(ended);
-        self.look();
+    pub(super) fn add(&self, sealed: Arc<Segment>) {
+        self.shared.lock().sealed.push_back(sealed);
+        self.wake();
     }
 
     /// Wakes the thread to check whether a purge is due.
-    pub(super) fn look(&self) {
-        self.shared.lock().is_asked = true;
+    pub(super) fn wake(&self) {
+        self.shared.lock().needs_check = true;
         self.shared.changed.notify_all();
     }
 
     /// Returns the error of a failed purge, if any.
-    pub(super) fn check(&self) -> Result<(), StorageError> {
+    pub(super) fn check_failure(&self) -> Result<(), StorageError> {
         self.shared.lock().failure.take().map_or(Ok(()), Err)
     }
 
     /// Blocks until the segment limit allows another segment. Returns a spare file for it, if there is one.
-    pub(super) fn make_room(&self) -> Result<Option<Arc<Segment>>, StorageError> {
-        let spare = self.wait_while(|queue| queue.ended.len() >= SEGMENTS_WAITING_MAX).take_spare();
-        self.check().map(|()| spare)
+    pub(super) fn wait_for_capacity(&self) -> Result<Option<Arc<Segment>>, StorageError> {
+        let spare = self.wait_while(|queue| queue.sealed.len() >= SEGMENTS_STALL_THRESHOLD).take_spare();
+        self.check_failure().map(|()| spare)
     }
 
     /// Purges all sealed segments, and waits until that is done.
     #[cfg(test)]
-    pub(super) fn all(&self) -> Result<(), StorageError> {
-        self.shared.lock().wants_all = true;
-        self.look();
-        self.wait_while(|queue| !queue.ended.is_empty()).wants_all = false;
-        self.check()
+    pub(super) fn purge_all(&self) -> Result<(), StorageError> {
+        self.shared.lock().purges_all = true;
+        self.wake();
+        self.wait_while(|queue| !queue.sealed.is_empty()).purges_all = false;
+        self.check_failure()
     }
 
-    fn wait_while(&self, waits: impl Fn(&Queue) -> bool) -> MutexGuard<'_, Queue> {
+    fn wait_while(&self, condition: impl Fn(&Queue) -> bool) -> MutexGuard<'_, Queue> {
         let waited =
-            self.shared.changed.wait_while(self.shared.lock(), |queue| waits(queue) && !queue.is_stopped);
+            self.shared.changed.wait_while(self.shared.lock(), |queue| condition(queue) && !queue.is_stopped);
         waited.unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Purge {
+impl Drop for Purger {
     fn drop(&mut self) {
         self.shared.stop(None);
         if let Some(thread) = self.thread.take() {
@@ -144,37 +144,37 @@ impl Shared {
     }
 
     fn run(&self) {
-        let ended = catch_unwind(AssertUnwindSafe(|| self.purge_when_due())).unwrap_or_else(|_| {
+        let result = catch_unwind(AssertUnwindSafe(|| self.purge_when_due())).unwrap_or_else(|_| {
             let (path, message) = (self.database.path.clone(), "the purge thread panicked".to_owned());
             Err(StorageError::Database { path, action: "import entries from segments", message })
         });
-        self.stop(ended.err());
+        self.stop(result.err());
     }
 
     fn purge_when_due(&self) -> Result<(), StorageError> {
         loop {
-            let waited = self.changed.wait_while(self.lock(), |queue| !queue.is_asked && !queue.is_stopped);
+            let waited = self.changed.wait_while(self.lock(), |queue| !queue.needs_check && !queue.is_stopped);
             let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
             if queue.is_stopped {
                 return Ok(());
             }
-            queue.is_asked = false;
-            let Some(oldest) = queue.ended.front().map(|oldest| oldest.number) else { continue };
-            let are_too_many = queue.ended.len() > SEGMENTS_MAX || queue.wants_all;
+            queue.needs_check = false;
+            let Some(oldest) = queue.sealed.front().map(|oldest| oldest.number) else { continue };
+            let must_purge = queue.sealed.len() > SEGMENTS_MAX || queue.purges_all;
             drop(queue);
-            let recent = self.database.overlay();
-            if are_too_many || recent.entries() > ENTRIES_MAX || recent.bytes_in_oldest(oldest) <= FEW_BYTES {
-                let needed = recent.needed(oldest);
-                drop(recent);
-                self.store(oldest, needed)?;
-                self.database.overlay_mut().forget(oldest);
+            let overlay = self.database.overlay();
+            if must_purge || overlay.entry_count() > ENTRIES_MAX || overlay.bytes_in_oldest(oldest) <= EAGER_PURGE_BYTES_MAX {
+                let live = overlay.live_data(oldest);
+                drop(overlay);
+                self.move_to_database(oldest, live)?;
+                self.database.overlay_mut().drop_segment(oldest);
                 self.free_oldest()?;
             }
         }
     }
 
     /// Writes a segment's live data to the database, and records that the segment is purged.
-    fn store(&self, segment: u64, Needed { entries, updates }: Needed) -> Result<(), StorageError> {
+    fn move_to_database(&self, segment: u64, LiveData { entries, updates }: LiveData) -> Result<(), StorageError> {
         let RaftDatabase { db, path, .. } = &*self.database;
         if !entries.is_empty() {
             // Skip the WAL, which would be a third copy: the segment holds the entries until they are
@@ -184,10 +184,10 @@ impl Shared {
             let write =
                 |batch| db.write_opt(batch, &options).map_err(StorageError::database("be written", path));
             let (log, mut reader, mut batch) =
-                (self.database.family(keys::LOG), RecordReader::default(), WriteBatch::default());
-            for (group, index, place) in entries {
+                (self.database.family(keys::LOG_FAMILY), RecordReader::default(), WriteBatch::default());
+            for (group, index, location) in entries {
                 // Copy without validation: a damaged entry stays damaged, and affects only its group.
-                batch.put_cf(log, keys::entry(group, index), reader.read(&place)?);
+                batch.put_cf(log, keys::entry(group, index), reader.read(&location)?);
                 if batch.size_in_bytes() >= BATCH_BYTES {
                     write(mem::take(&mut batch))?;
                 }
@@ -195,16 +195,16 @@ impl Shared {
             write(batch)?;
             db.flush_cf(log).map_err(StorageError::database("be written", path))?;
         }
-        let mut batch = updates.for_database(&self.database);
-        batch.put(keys::PURGED, seal_purged(segment));
+        let mut batch = updates.to_write_batch(&self.database);
+        batch.put(keys::LAST_PURGED_SEGMENT, seal_purged_segment(segment));
         self.database.write_synced(batch)
     }
 
     fn free_oldest(&self) -> Result<(), StorageError> {
         let mut queue = self.lock();
-        let purged = queue.ended.pop_front();
+        let purged = queue.sealed.pop_front();
         queue.spares.extend(purged);
-        queue.is_asked = true;
+        queue.needs_check = true;
         let surplus = if queue.spares.len() > SPARE_FILES_MAX { queue.take_spare() } else { None };
         drop(queue);
         self.changed.notify_all();

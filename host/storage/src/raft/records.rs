@@ -13,15 +13,15 @@ const ENTRY_HEADER_BYTES: usize = HEADER_BYTES + TERM_BYTES;
 
 /// A replica's stored metadata, apart from its log entries and hard state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ReplicaFacts {
+pub(super) struct ReplicaMetadata {
     pub(super) replica: ReplicaId,
     pub(super) truncated: LogPoint,
     pub(super) configuration: Configuration,
     pub(super) plugin: Option<PluginDigest>,
 }
 
-impl ReplicaFacts {
-    pub(super) fn record(&self, group: GroupId) -> ReplicaRecord {
+impl ReplicaMetadata {
+    pub(super) fn to_record(&self, group: GroupId) -> ReplicaRecord {
         ReplicaRecord {
             group: group.0,
             replica: self.replica.0,
@@ -34,7 +34,7 @@ impl ReplicaFacts {
         }
     }
 
-    pub(super) fn of(message: ReplicaRecord) -> Result<Self, String> {
+    pub(super) fn from_record(message: ReplicaRecord) -> Result<Self, String> {
         let plugin = match message.plugin.as_ref() {
             [] => None,
             digest => Some(PluginDigest::try_from(digest).map_err(|error| error.to_string())?),
@@ -53,7 +53,7 @@ pub(super) fn hard_state_record(HardState { term, vote, commit }: HardState) -> 
     HardStateRecord { term, vote: vote.map(|vote| vote.0), commit }
 }
 
-pub(super) fn hard_state_of(HardStateRecord { term, vote, commit }: HardStateRecord) -> HardState {
+pub(super) fn hard_state_from_record(HardStateRecord { term, vote, commit }: HardStateRecord) -> HardState {
     HardState { term, vote: vote.map(ReplicaId), commit }
 }
 
@@ -93,12 +93,12 @@ pub(super) fn unseal_plugin(key: &[u8], record: &[u8]) -> Result<u64, String> {
     unseal_message(key, record).map(|PluginRecord { bytes }| bytes)
 }
 
-pub(super) fn seal_purged(segment: u64) -> Vec<u8> {
-    seal_message(keys::PURGED, &segment)
+pub(super) fn seal_purged_segment(segment: u64) -> Vec<u8> {
+    seal_message(keys::LAST_PURGED_SEGMENT, &segment)
 }
 
-pub(super) fn unseal_purged(record: &[u8]) -> Result<u64, String> {
-    unseal_message(keys::PURGED, record)
+pub(super) fn unseal_purged_segment(record: &[u8]) -> Result<u64, String> {
+    unseal_message(keys::LAST_PURGED_SEGMENT, record)
 }
 
 pub(super) fn seal_message(key: &[u8], message: &impl Message) -> Vec<u8> {

@@ -4,10 +4,10 @@
 use super::{
     database::RaftDatabase,
     keys,
-    purge::Purge,
-    records::{seal_purged, unseal_purged},
+    purge::Purger,
+    records::{seal_purged_segment, unseal_purged_segment},
     segments::{Replayed, Segment, SegmentWriter, replay},
-    updates::{Updates, each_update, removed_before},
+    updates::{Updates, each_update, removed_prefix_end},
 };
 use crate::{
     StorageError,
@@ -25,12 +25,12 @@ use std::{
 };
 
 /// The subdirectory of the database that holds the segments.
-const FOLDER: &str = "segments";
+const SEGMENTS_DIRECTORY: &str = "segments";
 
 pub(super) struct SegmentedLog {
-    folder: PathBuf,
+    directory: PathBuf,
     newest: SegmentWriter,
-    purge: Purge,
+    purger: Purger,
     /// The kind of an earlier write failure, after which the newest segment's contents are unknown. Every
     /// later write reports the same kind, because a node recovers automatically only from a full disk.
     failure: Option<ErrorKind>,
@@ -40,28 +40,28 @@ impl SegmentedLog {
     /// Replays the segments into the database's overlay. Creates the first segment if there has never been
     /// one.
     pub(super) fn open(database: &Arc<RaftDatabase>) -> Result<Self, StorageError> {
-        let folder = database.path.join(FOLDER);
-        let purged = match database.get(keys::PURGED)? {
-            Some(record) => unseal_purged(&record).map_err(|what| database.damaged_record(what))?,
+        let directory = database.path.join(SEGMENTS_DIRECTORY);
+        let purged = match database.get(keys::LAST_PURGED_SEGMENT)? {
+            Some(record) => unseal_purged_segment(&record).map_err(|detail| database.damaged_record(detail))?,
             None => {
-                create_directory(&folder)?;
-                SegmentWriter::begin(Arc::new(Segment::in_folder(&folder, 1)))?;
-                sync_directory(&folder)?;
+                create_directory(&directory)?;
+                SegmentWriter::begin(Arc::new(Segment::in_folder(&directory, 1)))?;
+                sync_directory(&directory)?;
                 // From now on, a missing segment counts as lost.
                 let mut writes = WriteBatch::default();
-                writes.put(keys::PURGED, seal_purged(0));
+                writes.put(keys::LAST_PURGED_SEGMENT, seal_purged_segment(0));
                 database.write_synced(writes).map(|()| 0)?
             }
         };
-        let mut ended = VecDeque::new();
+        let mut sealed = VecDeque::new();
         let (newest, offset) = loop {
-            let segment = Arc::new(Segment::in_folder(&folder, purged + 1 + ended.len() as u64));
-            match replay(&segment, |write, entries| database.overlay_mut().add(&segment, write, entries))? {
-                Replayed::Ended => ended.push_back(segment),
+            let segment = Arc::new(Segment::in_folder(&directory, purged + 1 + sealed.len() as u64));
+            match replay(&segment, |write, entries| database.overlay_mut().add_write(&segment, write, entries))? {
+                Replayed::Ended => sealed.push_back(segment),
                 Replayed::Open { offset } => break (segment, offset),
             }
         };
-        let mut others = Segment::all_in(&folder)?;
+        let mut others = Segment::all_in(&directory)?;
         others.retain(|other| other.number <= purged || other.number > newest.number);
         // A crash between creating the next segment and sealing the newest one can leave an extra segment,
         // but it must have no writes.
@@ -70,16 +70,16 @@ impl SegmentedLog {
                 return Err(newest.damaged(format!("byte {offset}: the segment is truncated")));
             }
         }
-        if let Some(last) = ended.back() {
+        if let Some(last) = sealed.back() {
             // The previous process may have stopped before syncing this segment's end marker, on which later
             // writes depend.
             let synced = File::open(&last.path).and_then(|file| sync(&file));
             synced.map_err(StorageError::io("sync", &last.path))?;
         }
         others.iter().try_for_each(Segment::remove)?;
-        sync_directory(&folder)?;
+        sync_directory(&directory)?;
         let newest = SegmentWriter::resume(newest, offset)?;
-        Ok(Self { folder, newest, purge: Purge::start(database.clone(), ended)?, failure: None })
+        Ok(Self { directory, newest, purger: Purger::start(database.clone(), sealed)?, failure: None })
     }
 
     /// Writes and syncs the updates. Returns the segment, and the offset of the first entry's record in it.
@@ -89,7 +89,7 @@ impl SegmentedLog {
     pub(super) fn write(&mut self, updates: &Updates<'_>) -> Result<(&Arc<Segment>, u32), StorageError> {
         if let Some(kind) = self.failure {
             let cause = io::Error::new(kind, format!("an earlier write has failed ({kind})"));
-            return Err(StorageError::io("write", &self.folder)(cause));
+            return Err(StorageError::io("write", &self.directory)(cause));
         }
         // Set in advance, in case the write panics.
         self.failure = Some(ErrorKind::Other);
@@ -102,40 +102,40 @@ impl SegmentedLog {
     }
 
     fn write_next(&mut self, updates: &Updates<'_>) -> Result<u32, StorageError> {
-        self.purge.check()?;
+        self.purger.check_failure()?;
         if self.newest.is_full() {
-            self.begin_next()?;
+            self.rotate()?;
         }
         self.newest.write(updates)
     }
 
     /// Wakes the purge thread if `updates` freed entries. The updates must already be visible to readers.
-    pub(super) fn purge_after(&self, updates: &Updates<'_>) {
+    pub(super) fn trigger_purge(&self, updates: &Updates<'_>) {
         let frees_entries = |update: &Update| match update {
             // A new replica has had no entries, and the check visits every group.
             Update::Begun(replica) => replica.truncated_index > RaftState::BOOTSTRAP.index,
-            update => removed_before(update).is_some(),
+            update => removed_prefix_end(update).is_some(),
         };
         if each_update(&updates.write).any(|(_, update)| frees_entries(update)) {
-            self.purge.look();
+            self.purger.wake();
         }
     }
 
-    pub(super) fn begin_next(&mut self) -> Result<(), StorageError> {
-        let next = Segment::in_folder(&self.folder, self.newest.segment().number + 1);
-        if let Some(spare) = self.purge.make_room()? {
+    pub(super) fn rotate(&mut self) -> Result<(), StorageError> {
+        let next = Segment::in_folder(&self.directory, self.newest.segment().number + 1);
+        if let Some(spare) = self.purger.wait_for_capacity()? {
             fs::rename(&spare.path, &next.path).map_err(StorageError::io("rename", &spare.path))?;
         }
         let next = SegmentWriter::begin(Arc::new(next))?;
-        sync_directory(&self.folder)?;
+        sync_directory(&self.directory)?;
         self.newest.seal()?;
-        self.purge.add(self.newest.segment().clone());
+        self.purger.add(self.newest.segment().clone());
         self.newest = next;
         Ok(())
     }
 
     #[cfg(test)]
-    pub(super) fn purge(&self) -> &Purge {
-        &self.purge
+    pub(super) fn purger(&self) -> &Purger {
+        &self.purger
     }
 }

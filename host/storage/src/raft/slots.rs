@@ -4,8 +4,8 @@ use super::{
     database::RaftDatabase,
     entries::read_entry,
     keys,
-    recent::{RecentGroup, RecentReplica},
-    records::{ReplicaFacts, unseal_message},
+    overlay::{GroupOverlay, ReplicaOverlay},
+    records::{ReplicaMetadata, unseal_message},
 };
 use crate::{StorageError, damage::corruption};
 use quorate_consensus::LogPoint;
@@ -27,7 +27,7 @@ pub(super) enum Slot {
 
 #[derive(Clone, Debug)]
 pub(super) struct Held {
-    pub(super) facts: Arc<ReplicaFacts>,
+    pub(super) facts: Arc<ReplicaMetadata>,
     /// The last entry, or the compaction point if the log is empty.
     pub(super) last: LogPoint,
 }
@@ -46,23 +46,23 @@ pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Sl
     // read below.
     let recent = database.overlay();
     let mut records = BTreeMap::new();
-    for record in database.records(keys::REPLICA) {
+    for record in database.records(keys::REPLICA_TAG) {
         let (key, record) = record?;
         let group = keys::replica_group(&key).ok_or_else(|| database.damaged_record("a replica's key"))?;
         records.insert(group, unseal_message(&key, &record));
     }
     for (group, recent) in recent.groups() {
         match &recent.replica {
-            Some(RecentReplica::Held(record)) => records.insert(group, Ok(record.as_ref().clone())),
-            Some(RecentReplica::Removed) => records.remove(&group),
+            Some(ReplicaOverlay::Present(record)) => records.insert(group, Ok(record.as_ref().clone())),
+            Some(ReplicaOverlay::Removed) => records.remove(&group),
             None => continue,
         };
     }
-    let slot = |group, facts: ReplicaFacts| {
+    let slot = |group, facts: ReplicaMetadata| {
         let recent = recent.group(group);
-        let end = recent.and_then(RecentGroup::stored_end).unwrap_or(u64::MAX);
+        let end = recent.and_then(GroupOverlay::stored_end).unwrap_or(u64::MAX);
         match recent
-            .and_then(RecentGroup::last)
+            .and_then(GroupOverlay::last)
             .map_or_else(|| last_stored(database, group, facts.truncated, end), Ok)
         {
             Ok(last) => Slot::Held(Held { facts: Arc::new(facts), last }),
@@ -74,7 +74,7 @@ pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Sl
             }
         }
     };
-    let slots = records.into_iter().map(|(group, record)| match record.and_then(ReplicaFacts::of) {
+    let slots = records.into_iter().map(|(group, record)| match record.and_then(ReplicaMetadata::from_record) {
         Ok(facts) => (group, slot(group, facts)),
         Err(what) => (group, Slot::Damaged { replica: None, index: None, what }),
     });
@@ -90,7 +90,7 @@ fn last_stored(
 ) -> Result<LogPoint, StorageError> {
     let mut options = ReadOptions::default();
     options.set_iterate_lower_bound(keys::entry(group, truncated.index.saturating_add(1)));
-    let mut stored = database.db.raw_iterator_cf_opt(database.family(keys::LOG), options);
+    let mut stored = database.db.raw_iterator_cf_opt(database.family(keys::LOG_FAMILY), options);
     stored.seek_for_prev(keys::entry(group, end.saturating_sub(1)));
     Ok(read_entry(database, &stored, group, None)?.map_or(truncated, |entry| entry.point()))
 }

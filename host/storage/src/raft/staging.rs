@@ -3,7 +3,7 @@
 use super::{
     RaftStore,
     batch::{Change, NewReplica},
-    records::{ReplicaFacts, hard_state_record},
+    records::{ReplicaMetadata, hard_state_record},
     slots::{Held, Slot},
     updates::Updates,
 };
@@ -72,7 +72,7 @@ impl<'a> Staging<'a> {
             return Err(StorageError::ReplicaRemoved { group, replica });
         }
         self.updates.push(group, Update::HardState(hard_state_record(hard_state)));
-        let metadata = ReplicaFacts { replica, truncated, configuration, plugin };
+        let metadata = ReplicaMetadata { replica, truncated, configuration, plugin };
         self.put_replica(group, metadata, truncated, Update::Begun);
         Ok(())
     }
@@ -93,7 +93,7 @@ impl<'a> Staging<'a> {
                 ),
             });
         }
-        let metadata = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&current.facts) };
+        let metadata = ReplicaMetadata { truncated, configuration, ..ReplicaMetadata::clone(&current.facts) };
         self.put_replica(group, metadata, truncated, Update::Begun);
         Ok(())
     }
@@ -141,7 +141,7 @@ impl<'a> Staging<'a> {
                 ),
             });
         }
-        let metadata = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&metadata) };
+        let metadata = ReplicaMetadata { truncated, configuration, ..ReplicaMetadata::clone(&metadata) };
         // If the last entry itself is compacted, the compaction point stands in for it.
         self.put_replica(group, metadata, last.max(truncated), Update::Cut);
         Ok(())
@@ -177,11 +177,11 @@ impl<'a> Staging<'a> {
     fn put_replica(
         &mut self,
         group: GroupId,
-        metadata: ReplicaFacts,
+        metadata: ReplicaMetadata,
         last: LogPoint,
         update: fn(ReplicaRecord) -> Update,
     ) {
-        self.updates.push(group, update(metadata.record(group)));
+        self.updates.push(group, update(metadata.to_record(group)));
         self.slots.insert(group, Some(Slot::Held(Held { facts: Arc::new(metadata), last })));
     }
 }

@@ -5,9 +5,9 @@ use super::{
     database::RaftDatabase,
     keys,
     plugins::read_plugins,
-    recent::RecentReplica,
-    records::{hard_state_of, unseal_message},
-    release::release,
+    overlay::ReplicaOverlay,
+    records::{hard_state_from_record, unseal_message},
+    reclaim::reclaim_space,
     segmented_log::SegmentedLog,
     slots::{Held, Slot, read_slots},
     staging::Staging,
@@ -16,7 +16,7 @@ use crate::{
     StorageError,
     damage::{corruption, read_error},
     database::DatabaseBudget,
-    folder::DirectoryLock,
+    directory::DirectoryLock,
 };
 use quorate_consensus::{HardState, LogPoint};
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
@@ -126,13 +126,13 @@ impl RaftStore {
         };
         let written = match &mut *segments {
             Some(segments) => Some(segments.write(&updates)?),
-            None => self.database.write_synced(updates.for_database(&self.database)).map(|()| None)?,
+            None => self.database.write_synced(updates.to_write_batch(&self.database)).map(|()| None)?,
         };
         // Update the overlay under this lock, so that a reader that misses a compacted entry also sees the
         // compaction.
         let mut replicas = self.replicas.write().unwrap_or_else(PoisonError::into_inner);
         if let Some((segment, entries)) = written {
-            self.database.overlay_mut().add(segment, &updates.write, entries);
+            self.database.overlay_mut().add_write(segment, &updates.write, entries);
         }
         for (group, slot) in slots {
             match slot {
@@ -142,8 +142,8 @@ impl RaftStore {
         }
         drop(replicas);
         if let Some(segments) = &*segments {
-            segments.purge_after(&updates);
-            if let Err(error) = release(&self.database, &updates) {
+            segments.trigger_purge(&updates);
+            if let Err(error) = reclaim_space(&self.database, &updates) {
                 // The batch itself was written successfully.
                 tracing::warn!(%error, "failed to free log space; it will be freed by the next purge");
             }
@@ -187,15 +187,15 @@ impl RaftStore {
     pub fn hard_state(&self, group: GroupId) -> Result<HardState, StorageError> {
         if let Some(recent) = self.database.overlay().group(group) {
             match (recent.hard_state, &recent.replica) {
-                (Some(hard_state), _) => return Ok(hard_state_of(hard_state)),
-                (None, Some(RecentReplica::Removed)) => return Err(StorageError::NoReplica { group }),
+                (Some(hard_state), _) => return Ok(hard_state_from_record(hard_state)),
+                (None, Some(ReplicaOverlay::Removed)) => return Err(StorageError::NoReplica { group }),
                 (None, _) => {}
             }
         }
         let (key, RaftDatabase { db, path, .. }) = (keys::hard_state(group), &*self.database);
         match db.get(&key).map_err(|error| read_error(group, None, path, error))? {
             Some(record) => {
-                unseal_message(&key, &record).map(hard_state_of).map_err(|what| corruption(group, None, what))
+                unseal_message(&key, &record).map(hard_state_from_record).map_err(|what| corruption(group, None, what))
             }
             None if self.replica(group)?.is_some() => {
                 Err(corruption(group, None, "its hard state is missing"))

@@ -44,8 +44,8 @@ impl<'a> Updates<'a> {
     }
 
     /// Converts the updates to a write batch for this database.
-    pub(super) fn for_database(&self, database: &RaftDatabase) -> WriteBatch {
-        let mut writes = DatabaseWrites { database, batch: WriteBatch::default(), highest: BTreeMap::new() };
+    pub(super) fn to_write_batch(&self, database: &RaftDatabase) -> WriteBatch {
+        let mut writes = DatabaseWrites { database, batch: WriteBatch::default(), last_written: BTreeMap::new() };
         let mut appended = self.appended.iter();
         for (group, update) in each_update(&self.write) {
             let entries = match update {
@@ -63,7 +63,7 @@ pub(super) fn each_update(write: &SegmentWrite) -> impl Iterator<Item = (GroupId
 }
 
 /// If the update removes a prefix of its group's log, returns the exclusive end of that prefix.
-pub(super) fn removed_before(update: &Update) -> Option<u64> {
+pub(super) fn removed_prefix_end(update: &Update) -> Option<u64> {
     match update {
         Update::Cut(replica) => Some(replica.truncated_index.saturating_add(1)),
         Update::Begun(_) | Update::Removed(_) => Some(u64::MAX),
@@ -75,12 +75,12 @@ struct DatabaseWrites<'a> {
     database: &'a RaftDatabase,
     batch: WriteBatch,
     /// The last index that this batch has written for each group.
-    highest: BTreeMap<GroupId, u64>,
+    last_written: BTreeMap<GroupId, u64>,
 }
 
 impl DatabaseWrites<'_> {
     fn add(&mut self, group: GroupId, update: &Update, entries: &[LogEntry]) {
-        if let Some(end) = removed_before(update) {
+        if let Some(end) = removed_prefix_end(update) {
             self.remove_entries(group, 0, end);
         }
         match update {
@@ -90,11 +90,11 @@ impl DatabaseWrites<'_> {
                 self.remove_entries(group, appended.first, u64::MAX);
                 for entry in entries {
                     self.batch.put_cf(
-                        self.database.family(keys::LOG),
+                        self.database.family(keys::LOG_FAMILY),
                         keys::entry(group, entry.index),
                         seal_entry(group, entry),
                     );
-                    self.highest.insert(group, entry.index);
+                    self.last_written.insert(group, entry.index);
                 }
             }
             Update::Removed(_) => {
@@ -116,7 +116,7 @@ impl DatabaseWrites<'_> {
     /// later reads near it.
     fn remove_entries(&mut self, group: GroupId, first: u64, end: u64) {
         let (log, from, to) =
-            (self.database.family(keys::LOG), keys::entry(group, first), keys::entry(group, end));
+            (self.database.family(keys::LOG_FAMILY), keys::entry(group, first), keys::entry(group, end));
         let is_stored = || {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
@@ -125,7 +125,7 @@ impl DatabaseWrites<'_> {
             stored.seek(from);
             stored.valid() || stored.status().is_err()
         };
-        if self.highest.get(&group).is_some_and(|highest| *highest >= first) || is_stored() {
+        if self.last_written.get(&group).is_some_and(|last_written| *last_written >= first) || is_stored() {
             self.batch.delete_range_cf(log, from, to);
         }
     }

@@ -4,7 +4,7 @@ use super::{group_folder::GroupFolder, store::SnapshotStore};
 use crate::{
     StorageError,
     disk::{list_names, remove_directory, sync_directory},
-    folder::DirectoryLock,
+    directory::DirectoryLock,
 };
 use quorate_types::GroupId;
 use std::{

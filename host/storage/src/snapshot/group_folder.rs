@@ -10,7 +10,7 @@ use crate::{
     StorageError,
     damage::corruption,
     disk::{create_directory, list_names, remove_directory, sync_directory},
-    folder::DirectoryLock,
+    directory::DirectoryLock,
 };
 use quorate_replica::ports::{SnapshotHeader, SnapshotInfo};
 use quorate_types::GroupId;

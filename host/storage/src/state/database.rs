@@ -15,7 +15,7 @@ use crate::{
     damage::read_error,
     database::{self, FamilyKind, DatabaseBudget, WalRecovery},
     disk::{remove_directory, sync_directory, write_file_atomically},
-    folder::DirectoryLock,
+    directory::DirectoryLock,
 };
 use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{

@@ -4,7 +4,7 @@
 use quorate_end_to_end::{Cluster, Settings, wait};
 use quorate_proto::v1::{Consistency, ReplicaState, ReplicaStatus};
 use quorate_replica::ports::{ScanRange, Snapshots, StateStore, StoreChanges};
-use quorate_storage::{DataFolder, NodeIdentity};
+use quorate_storage::{DataDirectory, NodeIdentity};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::io::{Read, Write};
 
@@ -21,9 +21,9 @@ async fn cluster_with(plugin: &str) -> Cluster {
 }
 
 /// Opens the victim's data directory. The victim must be stopped.
-fn folder(cluster: &Cluster) -> DataFolder {
+fn folder(cluster: &Cluster) -> DataDirectory {
     let identity = NodeIdentity { cluster: "end-to-end".to_owned(), node: NodeId(VICTIM) };
-    DataFolder::open(cluster.node(VICTIM).data(), identity).expect("the victim's data directory opens")
+    DataDirectory::open(cluster.node(VICTIM).data(), identity).expect("the victim's data directory opens")
 }
 
 async fn stop(cluster: &mut Cluster) -> ReplicaStatus {

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     raft::{
         keys,
-        recent::Recent,
+        overlay::Overlay,
         records::{entry_record_bytes, unseal_entry},
         updates::{Updates, each_update},
     },
@@ -85,20 +85,20 @@ fn replay_forged(segment: &Arc<Segment>, length: [u8; 4], message: &[u8]) -> boo
         count += 1;
         assert_eq!(count, 1, "the same write is replayed again");
         assert_eq!(offset as usize, HEAD_BYTES + changes_bytes as usize);
-        let mut recent = Recent::default();
-        recent.add(segment, write, offset);
-        for group in each_update(write).filter_map(|(group, _)| recent.group(group)) {
-            let places = group.places(0, u64::MAX);
-            assert_eq!(group.last().is_none(), places.is_empty());
-            for place in &places {
-                RecordReader::default().read(place).expect("the entries of a write are inside the file");
+        let mut overlay = Overlay::default();
+        overlay.add_write(segment, write, offset);
+        for group in each_update(write).filter_map(|(group, _)| overlay.group(group)) {
+            let locations = group.locations(0, u64::MAX);
+            assert_eq!(group.last().is_none(), locations.is_empty());
+            for location in &locations {
+                RecordReader::default().read(location).expect("the entries of a write are inside the file");
             }
         }
     });
     replayed.is_ok()
 }
 
-struct Written {
+struct ExpectedWrite {
     /// The arguments that replay must pass to its callback.
     expected: (SegmentWrite, u32),
     entries: Vec<(LogEntry, Place)>,
@@ -108,7 +108,7 @@ struct Written {
 
 /// Performs one write per line of `text`, with one entry per comma-separated field. A field's first byte is
 /// its repeat count.
-fn write_all(segment: &Arc<Segment>, text: &[u8]) -> Vec<Written> {
+fn write_all(segment: &Arc<Segment>, text: &[u8]) -> Vec<ExpectedWrite> {
     fs::write(&segment.path, &*RECYCLED).expect("a temporary file");
     let mut writer = SegmentWriter::begin(segment.clone()).expect("the file exists");
     let (mut all, mut start, mut index) = (Vec::new(), 0, 1);
@@ -124,14 +124,14 @@ fn write_all(segment: &Arc<Segment>, text: &[u8]) -> Vec<Written> {
         updates.append(GROUP, &entries);
         let mut offset = writer.write(&updates).expect("free space");
         let expected = (updates.write.clone(), offset);
-        let mut placed = Vec::new();
+        let mut located = Vec::new();
         for entry in &entries {
             let bytes = u32::try_from(entry_record_bytes(entry)).expect("entries are small");
-            placed.push((entry.clone(), Place { segment: segment.clone(), offset, bytes }));
+            located.push((entry.clone(), Place { segment: segment.clone(), offset, bytes }));
             offset += bytes;
         }
         let end = sectors::bytes_with(offset as usize);
-        all.push(Written { expected, entries: placed, sectors: start..end });
+        all.push(ExpectedWrite { expected, entries: located, sectors: start..end });
         start = end.next_multiple_of(BLOCK_BYTES);
     }
     all
@@ -174,8 +174,8 @@ fn replay_damaged(segment: &Arc<Segment>, text: &[u8], damage: u8, position: usi
     let offset = survivors.last().map_or(0, |write| write.sectors.end.next_multiple_of(BLOCK_BYTES));
     assert_eq!(end, Replayed::Open { offset: offset as u64 });
     let mut reader = RecordReader::default();
-    for (entry, place) in survivors.iter().flat_map(|write| &write.entries) {
-        let record = reader.read(place).expect("the entry is inside the file");
+    for (entry, location) in survivors.iter().flat_map(|write| &write.entries) {
+        let record = reader.read(location).expect("the entry is inside the file");
         match unseal_entry(&keys::entry(GROUP, entry.index), entry.index, &record) {
             Ok(read) => assert_eq!(read, *entry),
             Err(error) => assert!(is_corrupt, "{error}"),
@@ -192,12 +192,12 @@ fn seeds_are_accepted() {
 }
 
 #[test]
-fn a_write_of_length_zero_is_refused_instead_of_replayed_forever() {
+fn zero_length_write_is_refused() {
     assert!(!run(&[FORGE, 0, 0, 0, 0]));
 }
 
 #[test]
-fn entries_outside_their_write_or_the_index_range_are_refused() {
+fn out_of_bounds_entries_are_refused() {
     use quorate_proto::storage::v1::AppendedEntries;
     let is_accepted = |first: u64, bytes: u32| {
         let mut updates = Updates::default();

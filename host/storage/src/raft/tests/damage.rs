@@ -13,43 +13,43 @@ const OTHER: GroupId = GroupId(8);
 
 /// Creates two groups whose logs are entirely in the database.
 fn two_groups(disk: &Disk) -> Arc<RaftStore> {
-    let raft = filled(created(disk, &[G, OTHER]));
+    let raft = with_entries(created(disk, &[G, OTHER]));
     purge_all(&raft);
     raft
 }
 
-fn filled(raft: Arc<RaftStore>) -> Arc<RaftStore> {
+fn with_entries(raft: Arc<RaftStore>) -> Arc<RaftStore> {
     append(&raft, G, entries(2..=9, 1)).unwrap();
     append(&raft, OTHER, entries(2..=9, 1)).unwrap();
     raft
 }
 
 fn entry_record(raft: &RaftStore, index: u64) -> Vec<u8> {
-    raft.database.db.get_cf(raft.database.family(keys::LOG), keys::entry(G, index)).unwrap().unwrap()
+    raft.database.db.get_cf(raft.database.family(keys::LOG_FAMILY), keys::entry(G, index)).unwrap().unwrap()
 }
 
 fn put_entry_record(raft: &RaftStore, index: u64, record: &[u8]) {
-    raft.database.db.put_cf(raft.database.family(keys::LOG), keys::entry(G, index), record).unwrap();
+    raft.database.db.put_cf(raft.database.family(keys::LOG_FAMILY), keys::entry(G, index), record).unwrap();
 }
 
 /// Asserts that `G` is damaged at this index, and that the other group is intact.
 fn assert_damaged(raft: &RaftStore, index: Option<u64>) {
     let loaded = raft.load().unwrap();
     let [damaged] = &loaded.damaged[..] else { panic!("{loaded:?}") };
-    let named =
+    let is_expected =
         matches!(damaged.error, StorageError::Corruption { group: G, index: found, .. } if found == index);
-    assert!(named && damaged.group == G, "{}", damaged.error);
+    assert!(is_expected && damaged.group == G, "{}", damaged.error);
     assert_eq!(loaded.replicas.len(), 1);
     assert_eq!(loaded.replicas[0].entries, entries(2..=9, 1));
 }
 
 #[test]
-fn every_flipped_byte_of_an_entry_is_seen() {
+fn flipped_or_truncated_entry_is_detected() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    let whole = entry_record(&raft, 5);
-    for byte in 0..whole.len() {
-        let mut flipped = whole.clone();
+    let intact = entry_record(&raft, 5);
+    for byte in 0..intact.len() {
+        let mut flipped = intact.clone();
         flipped[byte] ^= 0x10;
         put_entry_record(&raft, 5, &flipped);
         let error = raft.entries(G, 4, 6, usize::MAX).unwrap_err();
@@ -58,17 +58,17 @@ fn every_flipped_byte_of_an_entry_is_seen() {
             "{byte}: {error}"
         );
     }
-    for length in 0..whole.len() {
-        put_entry_record(&raft, 5, &whole[..length]);
+    for length in 0..intact.len() {
+        put_entry_record(&raft, 5, &intact[..length]);
         assert!(matches!(raft.entries(G, 5, 5, 0), Err(StorageError::Corruption { index: Some(5), .. })));
     }
     assert_damaged(&raft, Some(5));
-    put_entry_record(&raft, 5, &whole);
+    put_entry_record(&raft, 5, &intact);
     assert_eq!(all(&raft, G), entries(2..=9, 1));
 }
 
 #[test]
-fn an_entry_does_not_pass_for_another() {
+fn entry_under_wrong_key_is_detected() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     let other = entry_record(&raft, 6);
@@ -77,27 +77,27 @@ fn an_entry_does_not_pass_for_another() {
 }
 
 #[test]
-fn a_missing_entry_is_seen() {
+fn missing_entry_is_detected() {
     for index in [2, 5] {
         let disk = Disk::new();
         let raft = two_groups(&disk);
-        raft.database.db.delete_cf(raft.database.family(keys::LOG), keys::entry(G, index)).unwrap();
+        raft.database.db.delete_cf(raft.database.family(keys::LOG_FAMILY), keys::entry(G, index)).unwrap();
         assert!(matches!(raft.entries(G, index, 9, 0), Err(StorageError::Corruption { .. })));
         assert_damaged(&raft, Some(index));
     }
 }
 
 #[test]
-fn a_last_entry_that_went_missing_is_seen() {
+fn missing_last_entry_is_detected() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    raft.database.db.delete_cf(raft.database.family(keys::LOG), keys::entry(G, 9)).unwrap();
+    raft.database.db.delete_cf(raft.database.family(keys::LOG_FAMILY), keys::entry(G, 9)).unwrap();
     assert!(matches!(raft.entries(G, 9, 9, 0), Err(StorageError::Corruption { index: Some(9), .. })));
     assert_damaged(&raft, Some(9));
 }
 
 #[test]
-fn a_term_that_goes_back_is_seen() {
+fn decreasing_term_is_detected() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     let entry = LogEntry { index: 5, term: 0, data: Bytes::new() };
@@ -106,7 +106,7 @@ fn a_term_that_goes_back_is_seen() {
 }
 
 #[test]
-fn a_configuration_that_cannot_be_read_is_seen() {
+fn undecodable_configuration_is_detected() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     append(&raft, G, vec![LogEntry { index: 10, term: 1, data: Bytes::from_static(&[1, 3, 0xFF]) }]).unwrap();
@@ -114,7 +114,7 @@ fn a_configuration_that_cannot_be_read_is_seen() {
 }
 
 #[test]
-fn a_damaged_last_entry_hurts_only_its_group() {
+fn damaged_last_entry_affects_only_its_group() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     put_entry_record(&raft, 9, b"nonsense");
@@ -128,7 +128,7 @@ fn a_damaged_last_entry_hurts_only_its_group() {
 }
 
 #[test]
-fn a_damaged_record_of_a_replica_hurts_only_its_group_which_can_be_removed() {
+fn replica_with_damaged_record_is_isolated_and_removable() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     raft.database.db.put(keys::replica(G), b"nonsense").unwrap();
@@ -151,7 +151,7 @@ fn a_damaged_record_of_a_replica_hurts_only_its_group_which_can_be_removed() {
 }
 
 #[test]
-fn a_damaged_or_missing_hard_state_is_never_taken_for_a_fresh_one() {
+fn damaged_or_missing_hard_state_is_corruption() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     raft.database.db.put(keys::hard_state(G), b"nonsense").unwrap();
@@ -163,7 +163,7 @@ fn a_damaged_or_missing_hard_state_is_never_taken_for_a_fresh_one() {
 }
 
 #[test]
-fn a_key_that_is_none_is_told_as_the_databases_damage() {
+fn malformed_key_is_reported_as_damaged_record() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     raft.database.db.put(b"R???", b"").unwrap();
@@ -173,9 +173,9 @@ fn a_key_that_is_none_is_told_as_the_databases_damage() {
 }
 
 #[test]
-fn only_an_unfinished_last_write_may_be_missing_after_a_crash() {
+fn crash_loses_only_the_torn_last_write() {
     let disk = Disk::new();
-    let raft = filled(created_as_it_is(&disk, &[G, OTHER]));
+    let raft = with_entries(created_as_it_is(&disk, &[G, OTHER]));
     let hard_state = HardState { term: 3, vote: None, commit: 5 };
     let wal_bytes = |disk: &Disk| {
         let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
@@ -201,9 +201,9 @@ fn only_an_unfinished_last_write_may_be_missing_after_a_crash() {
 }
 
 #[test]
-fn a_damaged_write_ahead_file_is_never_taken_for_a_shorter_log() {
+fn damaged_wal_is_not_mistaken_for_shorter_log() {
     let disk = Disk::new();
-    let _raft = filled(created_as_it_is(&disk, &[G, OTHER]));
+    let _raft = with_entries(created_as_it_is(&disk, &[G, OTHER]));
     let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
     let length = usize::try_from(records_bytes(&wal)).unwrap();
     let mut refused = 0;
@@ -216,18 +216,18 @@ fn a_damaged_write_ahead_file_is_never_taken_for_a_shorter_log() {
                 refused += 1;
             }
             // The flipped byte was unused.
-            Ok(folder) => assert_eq!(all(&folder.raft(), G), entries(2..=9, 1), "{offset}"),
+            Ok(directory) => assert_eq!(all(&directory.raft(), G), entries(2..=9, 1), "{offset}"),
         }
     }
     assert!(refused > 10, "{refused}");
 }
 
 #[test]
-fn damage_in_table_files_is_an_error_and_no_panic() {
+fn damaged_table_files_cause_no_panic_or_wrong_data() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
     raft.database.db.flush().unwrap();
-    raft.database.db.flush_cf(raft.database.family(keys::LOG)).unwrap();
+    raft.database.db.flush_cf(raft.database.family(keys::LOG_FAMILY)).unwrap();
     drop(raft);
     let tables = files(&disk.path().join("raft"), ".sst").len();
     assert!(tables >= 2);
@@ -237,8 +237,8 @@ fn damage_in_table_files_is_an_error_and_no_panic() {
             let path = files(&damaged.path().join("raft"), ".sst").remove(table);
             let length = usize::try_from(fs::metadata(&path).unwrap().len()).unwrap();
             flip(&path, length * part / 10);
-            let Ok(folder) = damaged.try_open() else { continue };
-            if let Ok(loaded) = folder.raft().load() {
+            let Ok(directory) = damaged.try_open() else { continue };
+            if let Ok(loaded) = directory.raft().load() {
                 for replica in loaded.replicas {
                     assert_eq!(replica.entries, entries(2..=9, 1), "table {table}, part {part}");
                 }

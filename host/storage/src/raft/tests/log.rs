@@ -137,7 +137,7 @@ fn dropped_entries_are_deleted_from_the_database() {
     let stored = || {
         purge_all(&raft);
         let records =
-            raft.database.db.iterator_cf(raft.database.family(keys::LOG), rocksdb::IteratorMode::Start);
+            raft.database.db.iterator_cf(raft.database.family(keys::LOG_FAMILY), rocksdb::IteratorMode::Start);
         records.map(|record| keys::entry_index(G, &record.unwrap().0).unwrap()).collect::<Vec<_>>()
     };
     append(&raft, G, entries(2..=300, 1)).unwrap();

@@ -35,13 +35,13 @@ fn large(index: u64, bytes: usize) -> LogEntry {
 
 /// Seals the newest segment and starts the next, as if it were full.
 fn begin_segment(raft: &RaftStore) {
-    raft.segments.lock().unwrap().as_mut().unwrap().begin_next().unwrap();
+    raft.segments.lock().unwrap().as_mut().unwrap().rotate().unwrap();
 }
 
 /// Moves everything written so far from the segments into the database.
 fn purge_all(raft: &RaftStore) {
     begin_segment(raft);
-    raft.segments.lock().unwrap().as_ref().unwrap().purge().all().unwrap();
+    raft.segments.lock().unwrap().as_ref().unwrap().purger().purge_all().unwrap();
 }
 
 fn created(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {

@@ -64,7 +64,7 @@ fn blob_file_of_removed_plugin_is_deleted() {
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
-    raft.database.db.flush_cf(raft.database.family(keys::PLUGINS)).unwrap();
+    raft.database.db.flush_cf(raft.database.family(keys::PLUGINS_FAMILY)).unwrap();
     let blobs = || files(&disk.path().join("raft"), ".blob").len();
     assert_eq!(blobs(), 1);
     raft.remove_plugin(digest).unwrap();
@@ -81,7 +81,7 @@ fn damaged_plugin_is_detected_and_can_be_replaced() {
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
-    let family = raft.database.family(keys::PLUGINS);
+    let family = raft.database.family(keys::PLUGINS_FAMILY);
     let other = crate::record::seal(digest.as_bytes(), &[b"other"]);
     for damage in [Some(b"nonsense".to_vec()), Some(other), None] {
         match damage {
@@ -119,7 +119,7 @@ fn damaged_blob_file_is_detected() {
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
-    raft.database.db.flush_cf(raft.database.family(keys::PLUGINS)).unwrap();
+    raft.database.db.flush_cf(raft.database.family(keys::PLUGINS_FAMILY)).unwrap();
     drop(raft);
     let [blob] = &files(&disk.path().join("raft"), ".blob")[..] else { panic!("expected exactly one blob file") };
     let length = usize::try_from(fs::metadata(blob).unwrap().len()).unwrap();

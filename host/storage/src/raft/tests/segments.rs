@@ -244,7 +244,7 @@ fn large_compacted_or_removed_log_is_reclaimed_without_purge() {
     }
     purge_all(&raft);
     let stored =
-        || raft.database.db.iterator_cf(raft.database.family(keys::LOG), IteratorMode::Start).count();
+        || raft.database.db.iterator_cf(raft.database.family(keys::LOG_FAMILY), IteratorMode::Start).count();
     assert_eq!(stored(), 24);
     compact(&raft, G, at(11, 2));
     assert_eq!(stored(), 14);
@@ -275,7 +275,7 @@ fn entries_compacted_before_purge_never_reach_the_database() {
     let raft = three_segments(&disk);
     compact(&raft, G, at(4, 2));
     purge_all(&raft);
-    let log = raft.database.family(keys::LOG);
+    let log = raft.database.family(keys::LOG_FAMILY);
     assert_eq!(raft.database.db.property_int_value_cf(log, "rocksdb.total-sst-files-size"), Ok(Some(0)));
 }
 
@@ -328,7 +328,7 @@ fn startup_finds_log_end_when_purge_precedes_hard_state() {
     let mut batch = RaftBatch::new();
     batch.set_hard_state(G, HardState { term: 2, vote: None, commit: 2 });
     raft.write(batch).unwrap();
-    raft.segments.lock().unwrap().as_ref().unwrap().purge().all().unwrap();
+    raft.segments.lock().unwrap().as_ref().unwrap().purger().purge_all().unwrap();
     assert_eq!(slots::read_slots(&raft.database).unwrap()[&G].held(G).unwrap().last, at(2, 2));
 }
 

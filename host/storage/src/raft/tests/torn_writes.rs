@@ -16,7 +16,7 @@ const SECTOR: u64 = 512;
 /// The block size of a WAL file.
 const BLOCK: u64 = 32 << 10;
 
-fn log(disk: &Disk) -> PathBuf {
+fn newest_wal(disk: &Disk) -> PathBuf {
     files(&disk.path().join("raft"), ".log").pop().unwrap()
 }
 
@@ -32,16 +32,16 @@ fn manifest(database: &Path) -> PathBuf {
 fn last_write(disk: &Disk, bytes: usize) -> (Arc<RaftStore>, u64, u64) {
     let raft = created_as_it_is(disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    let before = records_bytes(&log(disk));
+    let before = records_bytes(&newest_wal(disk));
     append(&raft, G, vec![large(10, bytes)]).unwrap();
-    let after = records_bytes(&log(disk));
+    let after = records_bytes(&newest_wal(disk));
     // Pad the file with zeros, as format 2 did.
-    File::options().write(true).open(log(disk)).unwrap().set_len(after + 2 * BLOCK).unwrap();
+    File::options().write(true).open(newest_wal(disk)).unwrap().set_len(after + 2 * BLOCK).unwrap();
     (raft, before, after)
 }
 
 #[test]
-fn a_last_write_that_lacks_pages_is_left_out() {
+fn last_write_with_missing_pages_is_dropped() {
     let disk = Disk::new();
     let (_raft, before, after) = last_write(&disk, 40_000);
     let pages = (before / PAGE + 1..).map(|page| page * PAGE).take_while(|start| *start < after);
@@ -50,7 +50,7 @@ fn a_last_write_that_lacks_pages_is_left_out() {
     let first_page = (before, before.next_multiple_of(PAGE));
     for (from, to) in parts.chain([(before, after), first_page]) {
         let torn = disk.crash();
-        clear(&log(&torn), from, to);
+        clear(&newest_wal(&torn), from, to);
         let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
         assert_eq!(all(&opened.raft(), G), entries(2..=9, 1), "zeros from {from} to {to}");
         append(&opened.raft(), G, vec![large(10, 9)]).unwrap();
@@ -60,34 +60,34 @@ fn a_last_write_that_lacks_pages_is_left_out() {
 }
 
 #[test]
-fn a_last_write_that_lacks_a_sector_is_left_out_wherever_it_begins() {
+fn last_write_with_missing_sector_is_dropped_at_any_offset() {
     // Place a sector boundary at each byte of the write's header.
     for shift in (0..8).chain([200]) {
         let disk = Disk::new();
         let (raft, before, after) = last_write(&disk, 1_000);
         let bytes = (after + 2 * SECTOR).next_multiple_of(SECTOR) - after - (after - before - 1_000) - shift;
         append(&raft, G, vec![large(11, usize::try_from(bytes).unwrap())]).unwrap();
-        let (kept, before) = (all(&raft, G), records_bytes(&log(&disk)));
+        let (previous_log, before) = (all(&raft, G), records_bytes(&newest_wal(&disk)));
         append(&raft, G, vec![large(12, 600)]).unwrap();
-        let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), records_bytes(&log(&disk)));
+        let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), records_bytes(&newest_wal(&disk)));
         for (from, to) in [(before, boundary), (boundary, after)] {
             let torn = disk.crash();
-            clear(&log(&torn), from, to);
+            clear(&newest_wal(&torn), from, to);
             let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
-            assert_eq!(all(&opened.raft(), G), kept, "zeros from {from} to {to}");
+            assert_eq!(all(&opened.raft(), G), previous_log, "zeros from {from} to {to}");
         }
     }
 }
 
 #[test]
-fn a_last_write_that_was_whole_and_is_damaged_is_refused() {
+fn corrupt_complete_last_write_is_refused() {
     for bytes in [100, 3_000, 40_000] {
         let disk = Disk::new();
         let (_raft, before, after) = last_write(&disk, bytes);
-        assert!(length(&log(&disk)) > after + BLOCK, "the write is followed by zeros, which must not make it look torn");
+        assert!(length(&newest_wal(&disk)) > after + BLOCK, "the write is followed by zeros, which must not make it look torn");
         for offset in (before..after).step_by(bytes / 8).chain(before..before + 7) {
             let damaged = disk.crash();
-            flip(&log(&damaged), usize::try_from(offset).unwrap());
+            flip(&newest_wal(&damaged), usize::try_from(offset).unwrap());
             let error = damaged.try_open().unwrap_err();
             assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{bytes}, {offset}: {error}");
         }
@@ -101,13 +101,13 @@ fn flush(raft: &RaftStore, families: &[&str]) {
 }
 
 #[test]
-fn zeros_at_the_end_of_an_older_file_are_refused_only_in_the_place_of_a_write() {
+fn trailing_zeros_in_older_wal_are_refused_only_over_a_write() {
     let disk = Disk::new();
     let (raft, before, after) = last_write(&disk, 100);
-    let older = log(&disk);
-    flush(&raft, &[keys::RECORDS]);
+    let older = newest_wal(&disk);
+    flush(&raft, &[keys::RECORDS_FAMILY]);
     append(&raft, G, vec![large(11, 9)]).unwrap();
-    assert_ne!(log(&disk), older);
+    assert_ne!(newest_wal(&disk), older);
     let zeros_from = |offset| {
         let crashed = disk.crash();
         clear(&crashed.path().join("raft").join(older.file_name().unwrap()), offset, after + BLOCK);
@@ -119,12 +119,12 @@ fn zeros_at_the_end_of_an_older_file_are_refused_only_in_the_place_of_a_write() 
 }
 
 #[test]
-fn a_file_with_zeros_that_outlasts_the_next_one_is_of_no_harm() {
+fn leftover_zero_padded_wal_is_harmless() {
     let disk = Disk::new();
     let (raft, ..) = last_write(&disk, 100);
-    let (oldest, content) = (log(&disk), fs::read(log(&disk)).unwrap());
+    let (oldest, content) = (newest_wal(&disk), fs::read(newest_wal(&disk)).unwrap());
     for index in [11, 12] {
-        flush(&raft, &[keys::RECORDS, keys::LOG]);
+        flush(&raft, &[keys::RECORDS_FAMILY, keys::LOG_FAMILY]);
         append(&raft, G, vec![large(index, 9)]).unwrap();
     }
     assert_eq!(files(&disk.path().join("raft"), ".log").len(), 1);
@@ -134,28 +134,28 @@ fn a_file_with_zeros_that_outlasts_the_next_one_is_of_no_harm() {
 }
 
 #[test]
-fn a_page_that_went_missing_before_the_last_write_is_refused() {
+fn missing_page_before_last_write_is_refused() {
     let disk = Disk::new();
     let (raft, before, after) = last_write(&disk, 16_300);
     let overhead = after - before - 16_300;
     // End this write at a block boundary, so that the next block holds no fragment of it.
     let bytes = BLOCK - after - overhead;
     append(&raft, G, vec![large(11, usize::try_from(bytes).unwrap())]).unwrap();
-    assert_eq!(records_bytes(&log(&disk)), BLOCK);
+    assert_eq!(records_bytes(&newest_wal(&disk)), BLOCK);
     append(&raft, G, vec![large(12, 9)]).unwrap();
     for from in [before, after] {
         let damaged = disk.crash();
-        clear(&log(&damaged), from, from + PAGE);
+        clear(&newest_wal(&damaged), from, from + PAGE);
         let error = damaged.try_open().unwrap_err();
         assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{error}");
     }
 }
 
 #[test]
-fn a_manifest_whose_last_change_lacks_sectors_is_as_it_was_before() {
+fn torn_manifest_update_is_rolled_back() {
     let disk = Disk::new();
     let raft = created_as_it_is(&disk, &[G]);
-    let family = raft.database.family(keys::LOG);
+    let family = raft.database.family(keys::LOG_FAMILY);
     raft.database.db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
     let path = manifest(&disk.path().join("raft"));
     // Manifest updates are short, so flush until one crosses a sector boundary.

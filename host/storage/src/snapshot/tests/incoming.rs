@@ -7,7 +7,7 @@ use std::fs;
 /// Another node, with a snapshot that is ready to send.
 struct Peer {
     _disk: Disk,
-    _directory: DataFolder,
+    _directory: DataDirectory,
     store: Arc<SnapshotStore>,
     content: Vec<u8>,
 }

@@ -2,14 +2,14 @@
 
 mod damage;
 mod incoming;
-mod life;
+mod lifecycle;
 mod received;
 mod sessions;
 mod streams;
 
 use super::*;
 use crate::{
-    DataFolder, StorageError,
+    DataDirectory, StorageError,
     testing::{Disk, G, Numbers, point},
 };
 use quorate_replica::ports::{SnapshotHeader, SnapshotInfo, Snapshots};
@@ -65,7 +65,7 @@ fn names(disk: &Disk) -> Vec<String> {
     crate::disk::list_names(&group_folder(disk)).unwrap()
 }
 
-fn snapshots(disk: &Disk) -> (DataFolder, Arc<SnapshotStore>) {
+fn snapshots(disk: &Disk) -> (DataDirectory, Arc<SnapshotStore>) {
     let folder = disk.open();
     let store = folder.snapshots(G).unwrap();
     (folder, store)

@@ -19,17 +19,17 @@ fn header(index: u64) -> SnapshotHeader {
 
 /// One node's data directory, snapshot store and state.
 struct Node {
-    folder: DataFolder,
+    directory: DataDirectory,
     store: Arc<SnapshotStore>,
     state: Arc<GroupState>,
 }
 
 impl Node {
-    fn on(disk: &Disk) -> Self {
-        let folder = disk.open();
-        let store = folder.snapshots(G).unwrap();
-        let state = folder.state(G, R).unwrap();
-        Self { folder, store, state }
+    fn open(disk: &Disk) -> Self {
+        let directory = disk.open();
+        let store = directory.snapshots(G).unwrap();
+        let state = directory.state(G, R).unwrap();
+        Self { directory, store, state }
     }
 
     fn load(&self, index: u64, pairs: &Pairs) {
@@ -66,24 +66,24 @@ impl Node {
 
 /// Builds a few MiB of pairs with incompressible values.
 fn pairs(seed: u64) -> Pairs {
-    let mut numbers = Numbers(seed);
-    let value = Bytes::from(numbers.bytes(70_000));
+    let mut rng = Numbers(seed);
+    let value = Bytes::from(rng.bytes(70_000));
     (0..60).map(|key| (format!("key-{key:03}").into(), value.slice(key * 7..))).collect()
 }
 
 /// Creates a node with a state at index 40, and returns it with its disk.
 fn sender() -> (Disk, Node) {
     let disk = Disk::new();
-    let node = Node::on(&disk);
+    let node = Node::open(&disk);
     node.load(40, &pairs(1));
     (disk, node)
 }
 
 /// Sends about `bytes` bytes, and returns whether the stream has ended.
 fn send(source: &mut StreamSource, incoming: &mut IncomingTables, bytes: u64) -> bool {
-    let Some(begun) = incoming.received_bytes() else { return true };
-    let mut offset = begun;
-    while offset < begun + bytes {
+    let Some(start) = incoming.received_bytes() else { return true };
+    let mut offset = start;
+    while offset < start + bytes {
         let part = source.read_at(offset, 100_000).unwrap();
         if part.is_empty() {
             return true;
@@ -103,9 +103,9 @@ fn receive(from: &Node, to: &Node) -> SnapshotInfo {
 }
 
 #[test]
-fn a_state_comes_in_as_it_was_sent_and_stays_as_a_snapshot() {
+fn streamed_state_is_ingested_and_kept_as_snapshot() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     to.load(3, &vec![("before".into(), "it".into())]);
     let info = receive(&from, &to);
     assert_eq!(info.header, header(40));
@@ -142,16 +142,16 @@ fn a_state_comes_in_as_it_was_sent_and_stays_as_a_snapshot() {
 }
 
 #[test]
-fn a_state_that_came_in_survives_a_crash_with_its_snapshot() {
+fn received_state_and_snapshot_survive_a_crash() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     receive(&from, &to);
     to.store.open(40).unwrap();
     let before = disk.crash();
-    let before = Node::on(&before);
+    let before = Node::open(&before);
     assert!(to.state.take_in(&point(40)).unwrap());
     let after = disk.crash();
-    let after = Node::on(&after);
+    let after = Node::open(&after);
     assert_eq!(after.state.applied().unwrap(), Some(point(40)));
     assert!(after.pairs() == pairs(1));
 
@@ -163,9 +163,9 @@ fn a_state_that_came_in_survives_a_crash_with_its_snapshot() {
 }
 
 #[test]
-fn a_transfer_that_broke_goes_on_behind_the_last_table() {
+fn interrupted_stream_resumes_after_last_table() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let mut to = Node::on(&disk);
+    let mut to = Node::open(&disk);
     let mut resumed = Vec::new();
     let mut disks = vec![disk];
     // Interrupt the transfer three times, and crash the node after the second.
@@ -176,10 +176,10 @@ fn a_transfer_that_broke_goes_on_behind_the_last_table() {
         assert!(!send(&mut source, &mut incoming, 1_200_000));
         drop(incoming);
         if is_killed {
-            let Node { folder, store, state } = to;
-            drop((store, state, folder));
+            let Node { directory, store, state } = to;
+            drop((store, state, directory));
             let next = disks.last().unwrap().crash();
-            to = Node::on(&next);
+            to = Node::open(&next);
             disks.push(next);
         }
     }
@@ -196,9 +196,9 @@ fn a_transfer_that_broke_goes_on_behind_the_last_table() {
 }
 
 #[test]
-fn a_transfer_of_another_state_begins_anew() {
+fn transfer_of_another_state_starts_over() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     let mut source = from.source(40);
     let mut incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
     send(&mut source, &mut incoming, 1_200_000);
@@ -215,9 +215,9 @@ fn a_transfer_of_another_state_begins_anew() {
 }
 
 #[test]
-fn a_state_that_is_damaged_on_its_way_is_thrown_away() {
+fn state_damaged_in_transit_is_discarded() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     let mut source = from.source(40);
     let mut incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
     send(&mut source, &mut incoming, 1_200_000);
@@ -239,9 +239,9 @@ fn a_state_that_is_damaged_on_its_way_is_thrown_away() {
 }
 
 #[test]
-fn a_state_without_its_end_is_not_taken() {
+fn incomplete_stream_is_not_installed() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     let mut source = from.source(40);
     let mut incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
     send(&mut source, &mut incoming, 1_200_000);
@@ -252,9 +252,9 @@ fn a_state_without_its_end_is_not_taken() {
 }
 
 #[test]
-fn what_is_loaded_while_a_state_comes_in_is_replaced_by_it() {
+fn streamed_state_replaces_a_concurrent_load() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     let mut source = from.source(40);
     let mut incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
     send(&mut source, &mut incoming, 1_200_000);
@@ -269,32 +269,32 @@ fn what_is_loaded_while_a_state_comes_in_is_replaced_by_it() {
 }
 
 #[test]
-fn a_damaged_table_is_noticed_by_whoever_reads_it() {
+fn damaged_table_is_detected_on_read() {
     let ((_disk, from), disk) = (sender(), Disk::new());
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     receive(&from, &to);
     to.store.open(40).unwrap();
-    let Node { folder, store, state } = to;
-    drop((store, state, folder));
+    let Node { directory, store, state } = to;
+    drop((store, state, directory));
     let table = group_folder(&disk).join(&names(&disk)[0]).join("0.sst");
     flip(&table, 1_000_000);
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     let fault = HostFault::from(read(&to.store, 40).unwrap_err());
     assert!(fault.is_damage(), "{fault}");
     drop(to);
     std::fs::remove_file(table).unwrap();
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     assert!(indexes(&to.store).is_empty(), "a snapshot with a missing table is ignored");
 }
 
 #[test]
-fn a_small_state_is_sent_as_a_file() {
+fn small_state_is_sent_as_a_file() {
     let (_disk, from) = sender();
     from.load(41, &pairs(1)[..3].to_vec());
     let mut source = from.source(41);
     let total = source.total_bytes().unwrap();
     let disk = Disk::new();
-    let to = Node::on(&disk);
+    let to = Node::open(&disk);
     let mut incoming = to.store.receive(&source.manifest(), total).unwrap();
     while incoming.received_bytes() < total {
         let offset = incoming.received_bytes();

@@ -1,7 +1,7 @@
 //! Tests of tombstone overhead and its compaction, mainly in queue-like workloads.
 
 use super::*;
-use crate::{DataFolder, database::MEMTABLE_RANGE_TOMBSTONES_MAX};
+use crate::{DataDirectory, database::MEMTABLE_RANGE_TOMBSTONES_MAX};
 use quorate_replica::{
     Command, EntryBody, Overlay, Replica, ReplicaStart, Ticket,
     in_memory::MemoryDisk,
@@ -22,7 +22,7 @@ use std::{
 };
 
 /// The number of keys that are live at any time.
-const WAITING: u64 = 5;
+const LIVE_KEYS: u64 = 5;
 
 /// The store operations of one command, given the index of its entry.
 type Step = fn(&mut Overlay, u64);
@@ -33,7 +33,7 @@ fn queue(store: &mut Overlay, index: u64) {
     let first = store.scan(&ScanRange { limit: 1, ..ScanRange::everything() }).unwrap();
     let first = first[0].0.clone();
     let number = u64::from_be_bytes(first.as_ref().try_into().unwrap());
-    if index - number >= WAITING {
+    if index - number >= LIVE_KEYS {
         store.delete(first).unwrap();
     }
 }
@@ -46,14 +46,14 @@ fn leases(store: &mut Overlay, index: u64) {
         let keys = KeyRange { start: start.clone(), end: Some(end) };
         store.scan(&ScanRange { keys, limit, ..ScanRange::everything() }).unwrap()
     };
-    store.put(end(index + WAITING), key("held")).unwrap();
-    let mut ended = store.get(b"t").unwrap().unwrap_or_else(|| key("e"));
-    for (over, _) in scan(store, &ended, end(index + 1), usize::MAX) {
-        store.delete(over.clone()).unwrap();
-        ended = over;
+    store.put(end(index + LIVE_KEYS), key("held")).unwrap();
+    let mut last_expired = store.get(b"t").unwrap().unwrap_or_else(|| key("e"));
+    for (expired, _) in scan(store, &last_expired, end(index + 1), usize::MAX) {
+        store.delete(expired.clone()).unwrap();
+        last_expired = expired;
     }
-    assert_eq!(scan(store, &ended, key("f"), 1).len(), 1, "the newest lease has not expired");
-    store.put(key("t"), ended).unwrap();
+    assert_eq!(scan(store, &last_expired, key("f"), 1).len(), 1, "the newest lease has not expired");
+    store.put(key("t"), last_expired).unwrap();
 }
 
 #[derive(Clone, Copy)]
@@ -107,9 +107,9 @@ impl Instance for Machine {
 }
 
 /// Counts the deleted keys that scans on this thread skip.
-struct Walked(PerfContext);
+struct SkipCounter(PerfContext);
 
-impl Walked {
+impl SkipCounter {
     fn begin() -> Self {
         set_perf_stats(PerfStatsLevel::EnableCount);
         let mut context = PerfContext::default();
@@ -118,7 +118,7 @@ impl Walked {
     }
 
     /// Returns the number of keys skipped since the previous call.
-    fn keys(&mut self) -> u64 {
+    fn take_count(&mut self) -> u64 {
         let metrics = [PerfMetric::InternalDeleteSkippedCount, PerfMetric::InternalKeySkippedCount];
         let keys = metrics.map(|metric| self.0.metric(metric)).iter().sum();
         self.0.reset();
@@ -130,7 +130,7 @@ impl Walked {
 /// machine.
 type Commands = fn(u64) -> Vec<Command>;
 
-fn plain(_: u64) -> Vec<Command> {
+fn without_session(_: u64) -> Vec<Command> {
     vec![Bytes::new().into()]
 }
 
@@ -154,10 +154,10 @@ struct MachineReplica {
 }
 
 impl MachineReplica {
-    fn open(folder: &DataFolder, step: Step, commands: Commands) -> Self {
+    fn open(directory: &DataDirectory, step: Step, commands: Commands) -> Self {
         let disk = MemoryDisk::default();
         let start = disk.start(Arc::new(Machine(step)), PluginDigest::of(b"machine"), GroupLimits::default());
-        let start = ReplicaStart { state: folder.state(G, R).unwrap(), ..start };
+        let start = ReplicaStart { state: directory.state(G, R).unwrap(), ..start };
         Self { disk, replica: Replica::open(start).unwrap(), commands, applied: 0 }
     }
 
@@ -177,60 +177,60 @@ const ENTRIES: u64 = 100;
 
 /// Returns how many deleted keys [`ENTRIES`] entries skip at the start of a long run, and how many at its
 /// end.
-fn walked(step: Step, commands: Commands) -> (u64, u64) {
+fn count_skipped_keys(step: Step, commands: Commands) -> (u64, u64) {
     let disk = Disk::new();
-    let folder = disk.open();
-    let mut replica = MachineReplica::open(&folder, step, commands);
+    let directory = disk.open();
+    let mut replica = MachineReplica::open(&directory, step, commands);
     replica.apply(ENTRIES);
-    let mut walked = Walked::begin();
+    let mut skipped = SkipCounter::begin();
     replica.apply(ENTRIES);
-    let at_first = walked.keys();
+    let at_start = skipped.take_count();
     replica.apply(30_000);
-    walked.keys();
+    skipped.take_count();
     replica.apply(ENTRIES);
-    (at_first, walked.keys())
+    (at_start, skipped.take_count())
 }
 
 #[track_caller]
-fn assert_walks_no_further(commands: Commands) {
-    let (at_first, at_last) = walked(queue, commands);
+fn assert_scan_cost_is_stable(commands: Commands) {
+    let (at_start, at_end) = count_skipped_keys(queue, commands);
     assert!(
-        at_first > 0 && at_last <= at_first,
-        "100 commands skipped {at_first} keys at the start, and {at_last} at the end"
+        at_start > 0 && at_end <= at_start,
+        "100 commands skipped {at_start} keys at the start, and {at_end} at the end"
     );
 }
 
 #[test]
-fn a_command_walks_as_far_at_the_end_of_a_long_life_as_at_its_beginning() {
-    assert_walks_no_further(plain);
+fn command_scan_cost_does_not_grow_over_time() {
+    assert_scan_cost_is_stable(without_session);
 }
 
 #[test]
-fn a_command_of_a_session_walks_as_far_at_the_end_of_a_long_life_as_at_its_beginning() {
-    assert_walks_no_further(in_sessions);
+fn session_command_scan_cost_does_not_grow_over_time() {
+    assert_scan_cost_is_stable(in_sessions);
 }
 
 #[test]
-fn leases_that_have_ended_are_not_walked_over_again() {
-    let (at_first, at_last) = walked(leases, plain);
+fn expired_leases_are_not_scanned_again() {
+    let (at_start, at_end) = count_skipped_keys(leases, without_session);
     // The first count may be zero, because scans start at the lease that expired last.
     assert!(
-        at_last <= at_first.max(ENTRIES),
-        "100 commands skipped {at_first} keys at the start, and {at_last} at the end"
+        at_end <= at_start.max(ENTRIES),
+        "100 commands skipped {at_start} keys at the start, and {at_end} at the end"
     );
 }
 
 #[test]
-fn removed_keys_are_cleared_away_where_scans_meet_them() {
+fn scans_trigger_compaction_of_tombstones() {
     /// Half of the deleted entries. Each key counts twice: its old value and its tombstone.
-    const WALKED_MAX: u64 = 50_000;
+    const SKIPPED_MAX: u64 = 50_000;
     let disk = Disk::new();
     let state = state(&disk);
-    let mut walked = Walked::begin();
+    let mut skipped = SkipCounter::begin();
     // Scan with a fresh view each time, as queries do, so that no scan benefits from an earlier one.
     let mut scan = || {
         assert_eq!(state.view().unwrap().scan(&ScanRange::everything()).unwrap().len(), 1);
-        walked.keys()
+        skipped.take_count()
     };
     for index in 2..50_000_u64 {
         let keys = [(key(index.to_be_bytes()), Some(key("waits"))), (key((index - 1).to_be_bytes()), None)];
@@ -240,9 +240,9 @@ fn removed_keys_are_cleared_away_where_scans_meet_them() {
         }
     }
     // Compaction runs in the background.
-    let patience = Instant::now() + Duration::from_secs(60);
-    while scan() > WALKED_MAX {
-        assert!(Instant::now() < patience, "the tombstones were never compacted");
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while scan() > SKIPPED_MAX {
+        assert!(Instant::now() < deadline, "the tombstones were never compacted");
         thread::sleep(Duration::from_millis(20));
     }
 }
@@ -270,11 +270,11 @@ fn tombstones_are_compacted_only_once_they_have_slowed_down_scans() {
             db.compact_range(None::<&[u8]>, None::<&[u8]>);
         }
         flush(&state, all(None), 2);
-        let (view, mut walked) = (state.view_of_writer().unwrap(), Walked::begin());
+        let (view, mut skipped) = (state.view_of_writer().unwrap(), SkipCounter::begin());
         let slow_scans = (0..200).position(|_| {
             assert!(view.scan(&ScanRange { reverse, ..ScanRange::everything() }).unwrap().is_empty());
             db.wait_for_compact(&Default::default()).unwrap();
-            walked.keys() == 0
+            skipped.take_count() == 0
         });
         assert!(slow_scans > Some(10), "{slow_scans:?}, new: {is_new}, reverse: {reverse}");
     }
@@ -300,11 +300,11 @@ fn a_sync_compacts_tombstones_unless_that_would_rewrite_much_live_data() {
 }
 
 #[test]
-fn the_disk_space_of_a_destroyed_or_replaced_state_is_freed_without_further_writes() {
+fn destroyed_or_replaced_state_frees_disk_space_when_idle() {
     for (is_compacted, is_replaced) in [(false, false), (true, false), (true, true)] {
         let disk = Disk::new();
-        let folder = disk.open();
-        let (state, other) = (folder.state(G, R).unwrap(), folder.state(GroupId(8), R).unwrap());
+        let directory = disk.open();
+        let (state, other) = (directory.state(G, R).unwrap(), directory.state(GroupId(8), R).unwrap());
         let db = &other.database().db;
         db.set_options(&[("compression", "kNoCompression")]).unwrap();
         other.commit(puts(&["kept"]), &point(1)).unwrap();
@@ -319,7 +319,7 @@ fn the_disk_space_of_a_destroyed_or_replaced_state_is_freed_without_further_writ
         if is_replaced {
             state.begin_load().unwrap().finish(&point(9)).unwrap();
         } else {
-            folder.destroy(G).unwrap();
+            directory.destroy(G).unwrap();
         }
         db.wait_for_compact(&Default::default()).unwrap();
         assert!(stored() < 100_000, "{} bytes, compacted: {is_compacted}, replaced: {is_replaced}", stored());

@@ -1,6 +1,6 @@
 //! Reads and writes the `identity` file, which records a data directory's node, cluster and format.
 
-use super::foreign_content;
+use super::find_foreign_entry;
 use crate::{StorageError, disk::write_file_atomically};
 use quorate_types::{ClusterIdentity, FolderId, Level, NodeId};
 use std::{
@@ -85,7 +85,7 @@ impl StoredIdentity {
             }
             Ok(_) => fs::read(&path).map_err(StorageError::io("read", &path))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return match foreign_content(directory_id)? {
+                return match find_foreign_entry(directory_id)? {
                     None => Ok(Self::new()),
                     Some(found) => {
                         Err(StorageError::ForeignContent { path: directory_id.to_owned(), found, identity: IDENTITY_FILE })

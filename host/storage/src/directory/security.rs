@@ -1,7 +1,7 @@
 //! Persists the last known policy for clients without a token. A starting node enforces it until it has
 //! caught up with the catalog.
 
-use super::DataFolder;
+use super::DataDirectory;
 use crate::{StorageError, disk::write_file_atomically};
 use quorate_types::Security;
 use std::{fs, io};
@@ -10,7 +10,7 @@ const SECURITY_FILE: &str = "security";
 /// The file's content until the node has learned the policy.
 const UNKNOWN_POLICY: &str = "unheard";
 
-impl DataFolder {
+impl DataDirectory {
     /// Reads the stored policy, or `None` if the node has not learned it yet. A missing file means that the
     /// cluster has never required tokens.
     ///

@@ -80,7 +80,7 @@ fn format_2_upgrade_keeps_replicas_and_adds_segments() {
 fn missing_directory_is_created_with_parents() {
     let disk = Disk::new();
     let path = disk.path().join("deep").join("er");
-    DataFolder::open(&path, identity()).unwrap();
+    DataDirectory::open(&path, identity()).unwrap();
     assert!(path.join("identity").is_file());
 }
 
@@ -124,7 +124,7 @@ fn directory_of_another_node_is_refused() {
     let disk = Disk::new();
     drop(disk.open());
     let other = NodeIdentity { node: NodeId(2), ..identity() };
-    let error = DataFolder::open(disk.path(), other).unwrap_err();
+    let error = DataDirectory::open(disk.path(), other).unwrap_err();
     assert!(
         matches!(error, StorageError::NodeMismatch { found: NodeId(1), expected: NodeId(2), .. }),
         "{error}"
@@ -144,7 +144,7 @@ fn directory_of_another_cluster_is_refused() {
     let disk = Disk::new();
     drop(disk.open());
     let other = NodeIdentity { cluster: "production".into(), ..identity() };
-    let error = DataFolder::open(disk.path(), other).unwrap_err();
+    let error = DataDirectory::open(disk.path(), other).unwrap_err();
     assert!(matches!(&error, StorageError::ClusterMismatch { found, .. } if found == "test"), "{error}");
 }
 
@@ -301,13 +301,13 @@ fn directory_opens_after_crash_during_first_identity_write() {
 fn invalid_cluster_name_is_refused() {
     let disk = Disk::new();
     for cluster in [String::new(), "a\nnode = 2".into(), "x".repeat(CLUSTER_NAME_BYTES_MAX + 1)] {
-        let error = DataFolder::open(disk.path(), NodeIdentity { cluster, ..identity() }).unwrap_err();
+        let error = DataDirectory::open(disk.path(), NodeIdentity { cluster, ..identity() }).unwrap_err();
         assert!(matches!(error, StorageError::InvalidClusterName { .. }), "{error}");
     }
     assert!(!disk.path().exists());
     let longest = NodeIdentity { cluster: "ü ".repeat(CLUSTER_NAME_BYTES_MAX / 3), ..identity() };
-    drop(DataFolder::open(disk.path(), longest.clone()).unwrap());
-    DataFolder::open(disk.path(), longest).unwrap();
+    drop(DataDirectory::open(disk.path(), longest.clone()).unwrap());
+    DataDirectory::open(disk.path(), longest).unwrap();
 }
 
 #[test]
@@ -319,8 +319,8 @@ fn orphaned_states_and_snapshots_are_destroyed() {
         directory.state(group, R).unwrap().commit(StoreChanges::default(), &point(5)).unwrap();
         fs::create_dir_all(disk.path().join("snapshots").join(group.to_string())).unwrap();
     }
-    assert_eq!(directory.destroy_strays(&BTreeSet::from([live])).unwrap(), [orphan]);
-    assert_eq!(directory.destroy_strays(&BTreeSet::from([live])).unwrap(), []);
+    assert_eq!(directory.destroy_orphans(&BTreeSet::from([live])).unwrap(), [orphan]);
+    assert_eq!(directory.destroy_orphans(&BTreeSet::from([live])).unwrap(), []);
     assert_eq!(list_names(&disk.path().join("snapshots")).unwrap(), ["8"]);
     assert_eq!(directory.state(live, R).unwrap().applied().unwrap(), Some(point(5)));
     assert_eq!(directory.state(orphan, R).unwrap().applied().unwrap(), None);
@@ -366,21 +366,21 @@ fn evidence_of_faulty_replicas_is_preserved_and_bounded() {
         tail: None,
     };
     store.begin(&header).unwrap().finish().unwrap();
-    let evidence = directory.keep_evidence(G, ReplicaId(1), "it has diverged").unwrap();
+    let evidence = directory.preserve_evidence(G, ReplicaId(1), "it has diverged").unwrap();
     assert_eq!(fs::read_to_string(evidence.join("why.txt")).unwrap(), "it has diverged\n");
     assert_eq!(fs::read_dir(&evidence).unwrap().count(), 2, "the snapshot and the reason");
     assert!(store.begin(&header).is_err(), "open handles are invalidated");
     assert!(directory.snapshots(G).unwrap().list().is_empty(), "a new replica starts without snapshots");
-    directory.keep_evidence(G, ReplicaId(1), "it has no snapshots").unwrap();
+    directory.preserve_evidence(G, ReplicaId(1), "it has no snapshots").unwrap();
     assert_eq!(fs::read_dir(&evidence).unwrap().count(), 3, "the original evidence is preserved");
     assert_eq!(fs::read_to_string(evidence.join("why.txt")).unwrap(), "it has diverged\n");
-    assert_eq!(directory.evidence(G), [evidence]);
-    assert_eq!(directory.evidence(GroupId(99)), Vec::<PathBuf>::new());
+    assert_eq!(directory.evidence_paths(G), [evidence]);
+    assert_eq!(directory.evidence_paths(GroupId(99)), Vec::<PathBuf>::new());
     for replica in 2..=12 {
-        directory.keep_evidence(G, ReplicaId(replica), "it has no snapshots").unwrap();
+        directory.preserve_evidence(G, ReplicaId(replica), "it has no snapshots").unwrap();
     }
     let mut names: Vec<_> = directory
-        .evidence(G)
+        .evidence_paths(G)
         .iter()
         .map(|path| path.file_name().unwrap().to_string_lossy().into_owned())
         .collect();

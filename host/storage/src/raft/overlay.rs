@@ -15,38 +15,38 @@ use std::{
 };
 
 #[derive(Default)]
-pub(super) struct Recent {
-    groups: BTreeMap<GroupId, RecentGroup>,
+pub(super) struct Overlay {
+    groups: BTreeMap<GroupId, GroupOverlay>,
 }
 
 /// One group's data in segments. For a field that is `None`, the database is current.
 #[derive(Default)]
-pub(super) struct RecentGroup {
+pub(super) struct GroupOverlay {
     /// The newest segment with an update of the group.
-    segment: u64,
-    pub(super) replica: Option<RecentReplica>,
+    newest_segment: u64,
+    pub(super) replica: Option<ReplicaOverlay>,
     pub(super) hard_state: Option<HardStateRecord>,
     pub(super) tombstones: Vec<ReplicaId>,
-    log: Option<RecentLog>,
+    log: Option<LogOverlay>,
 }
 
-pub(super) enum RecentReplica {
-    Held(Box<ReplicaRecord>),
+pub(super) enum ReplicaOverlay {
+    Present(Box<ReplicaRecord>),
     Removed,
 }
 
 /// The suffix of a log that is stored in segments.
 #[derive(Default)]
-struct RecentLog {
+struct LogOverlay {
     /// The index of the first entry in `locations`. Database entries from this index onward are obsolete.
     first: u64,
-    places: VecDeque<Place>,
+    locations: VecDeque<Place>,
     last_term: u64,
 }
 
 /// The data that the database must store before a segment can be freed.
 #[derive(Default)]
-pub(super) struct Needed {
+pub(super) struct LiveData {
     /// The segment's entries that are still part of a log.
     pub(super) entries: Vec<(GroupId, u64, Place)>,
     /// The current records of each group, and the index from which the database's entries are obsolete once
@@ -54,33 +54,33 @@ pub(super) struct Needed {
     pub(super) updates: Updates<'static>,
 }
 
-impl RecentLog {
+impl LogOverlay {
     fn empty(first: u64) -> Self {
         Self { first, ..Self::default() }
     }
 
     /// Counts the locations of entries before `index`.
-    fn before(&self, index: u64) -> usize {
-        usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX).min(self.places.len())
+    fn count_before(&self, index: u64) -> usize {
+        usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX).min(self.locations.len())
     }
 
     /// Returns the locations in `segment`, which must be the oldest.
-    fn in_oldest(&self, segment: u64) -> impl ExactSizeIterator<Item = &Place> {
-        self.places.range(..self.places.partition_point(|place| place.segment.number <= segment))
+    fn locations_in_oldest(&self, segment: u64) -> impl ExactSizeIterator<Item = &Place> {
+        self.locations.range(..self.locations.partition_point(|location| location.segment.number <= segment))
     }
 
-    fn begin_at(&mut self, first: u64) {
-        self.places.drain(..self.before(first));
-        self.places.shrink_to(2 * self.places.len());
+    fn drop_before(&mut self, first: u64) {
+        self.locations.drain(..self.count_before(first));
+        self.locations.shrink_to(2 * self.locations.len());
         self.first = self.first.max(first);
     }
 }
 
-impl RecentGroup {
+impl GroupOverlay {
     /// Returns the locations of the entries in `first..end` that are in segments.
-    pub(super) fn places(&self, first: u64, end: u64) -> Vec<Place> {
+    pub(super) fn locations(&self, first: u64, end: u64) -> Vec<Place> {
         let Some(log) = &self.log else { return Vec::new() };
-        log.places.range(log.before(first)..log.before(end.max(first))).cloned().collect()
+        log.locations.range(log.count_before(first)..log.count_before(end.max(first))).cloned().collect()
     }
 
     /// The index from which the database's entries are obsolete.
@@ -90,45 +90,45 @@ impl RecentGroup {
 
     /// The last entry, if it is in a segment.
     pub(super) fn last(&self) -> Option<LogPoint> {
-        let RecentLog { first, places, last_term } = self.log.as_ref()?;
-        Some(LogPoint { index: first + places.len().checked_sub(1)? as u64, term: *last_term })
+        let LogOverlay { first, locations, last_term } = self.log.as_ref()?;
+        Some(LogPoint { index: first + locations.len().checked_sub(1)? as u64, term: *last_term })
     }
 
-    fn update(&mut self, update: &Update, mut next_place: impl FnMut(u32) -> Place) {
+    fn apply(&mut self, update: &Update, mut next_location: impl FnMut(u32) -> Place) {
         match update {
             Update::Begun(replica) => {
-                self.log = Some(RecentLog::empty(replica.truncated_index.saturating_add(1)));
-                self.replica = Some(RecentReplica::Held(Box::new(replica.clone())));
+                self.log = Some(LogOverlay::empty(replica.truncated_index.saturating_add(1)));
+                self.replica = Some(ReplicaOverlay::Present(Box::new(replica.clone())));
             }
             Update::Cut(replica) => {
                 if let Some(log) = &mut self.log {
-                    log.begin_at(replica.truncated_index.saturating_add(1));
+                    log.drop_before(replica.truncated_index.saturating_add(1));
                 }
-                self.replica = Some(RecentReplica::Held(Box::new(replica.clone())));
+                self.replica = Some(ReplicaOverlay::Present(Box::new(replica.clone())));
             }
             Update::HardState(hard_state) => self.hard_state = Some(*hard_state),
             Update::Appended(AppendedEntries { first, last_term, record_bytes }) => {
                 let log = self.log.get_or_insert_default();
-                log.places.truncate(log.before(*first));
-                if log.places.is_empty() {
+                log.locations.truncate(log.count_before(*first));
+                if log.locations.is_empty() {
                     log.first = *first;
                 }
-                log.places.extend(record_bytes.iter().map(|bytes| next_place(*bytes)));
+                log.locations.extend(record_bytes.iter().map(|bytes| next_location(*bytes)));
                 log.last_term = *last_term;
             }
             Update::Removed(_) => {
-                (self.replica, self.hard_state, self.log) = (Some(RecentReplica::Removed), None, None);
+                (self.replica, self.hard_state, self.log) = (Some(ReplicaOverlay::Removed), None, None);
             }
             Update::Tombstone(replica) => self.tombstones.push(ReplicaId(*replica)),
         }
     }
 
-    fn add_needed(&self, group: GroupId, segment: u64, Needed { entries, updates }: &mut Needed) {
+    fn collect_live_data(&self, group: GroupId, segment: u64, LiveData { entries, updates }: &mut LiveData) {
         match &self.replica {
-            Some(RecentReplica::Held(replica)) => {
+            Some(ReplicaOverlay::Present(replica)) => {
                 updates.push(group, Update::Cut(ReplicaRecord::clone(replica)));
             }
-            Some(RecentReplica::Removed) => updates.push(group, Update::Removed(RemovedReplica {})),
+            Some(ReplicaOverlay::Removed) => updates.push(group, Update::Removed(RemovedReplica {})),
             None => {}
         }
         if let Some(hard_state) = self.hard_state {
@@ -136,66 +136,66 @@ impl RecentGroup {
         }
         self.tombstones.iter().for_each(|replica| updates.push(group, Update::Tombstone(replica.0)));
         if let Some(log) = &self.log {
-            let places = log.in_oldest(segment);
-            let first = log.first + places.len() as u64;
+            let locations = log.locations_in_oldest(segment);
+            let first = log.first + locations.len() as u64;
             entries
-                .extend((log.first..first).zip(places).map(|(index, place)| (group, index, place.clone())));
+                .extend((log.first..first).zip(locations).map(|(index, location)| (group, index, location.clone())));
             updates.push(group, Update::Appended(AppendedEntries { first, ..AppendedEntries::default() }));
         }
     }
 }
 
-impl Recent {
-    pub(super) fn group(&self, group: GroupId) -> Option<&RecentGroup> {
+impl Overlay {
+    pub(super) fn group(&self, group: GroupId) -> Option<&GroupOverlay> {
         self.groups.get(&group)
     }
 
-    pub(super) fn groups(&self) -> impl Iterator<Item = (GroupId, &RecentGroup)> {
-        self.groups.iter().map(|(group, recent)| (*group, recent))
+    pub(super) fn groups(&self) -> impl Iterator<Item = (GroupId, &GroupOverlay)> {
+        self.groups.iter().map(|(group, overlay)| (*group, overlay))
     }
 
     /// Indexes a write to `segment`, whose entry records start at `next_offset`.
-    pub(super) fn add(&mut self, segment: &Arc<Segment>, write: &SegmentWrite, mut next: u32) {
+    pub(super) fn add_write(&mut self, segment: &Arc<Segment>, write: &SegmentWrite, mut next_offset: u32) {
         for (group, update) in each_update(write) {
-            let recent = self.groups.entry(group).or_default();
-            recent.segment = segment.number;
-            recent.update(update, |bytes| {
-                let offset = next;
-                next = next.saturating_add(bytes);
+            let overlay = self.groups.entry(group).or_default();
+            overlay.newest_segment = segment.number;
+            overlay.apply(update, |bytes| {
+                let offset = next_offset;
+                next_offset = next_offset.saturating_add(bytes);
                 Place { segment: segment.clone(), offset, bytes }
             });
         }
     }
 
     /// Counts the live entries in all segments.
-    pub(super) fn entries(&self) -> usize {
-        self.logs().map(|log| log.places.len()).sum()
+    pub(super) fn entry_count(&self) -> usize {
+        self.logs().map(|log| log.locations.len()).sum()
     }
 
     /// Returns the total size of the live entries in `segment`, which must be the oldest.
     pub(super) fn bytes_in_oldest(&self, segment: u64) -> u64 {
-        self.logs().flat_map(|log| log.in_oldest(segment)).map(|place| u64::from(place.bytes)).sum()
+        self.logs().flat_map(|log| log.locations_in_oldest(segment)).map(|location| u64::from(location.bytes)).sum()
     }
 
     /// Collects the data that the database must store before `segment`, which must be the oldest, can be
     /// freed.
-    pub(super) fn needed(&self, segment: u64) -> Needed {
-        let mut needed = Needed::default();
-        self.groups().for_each(|(group, recent)| recent.add_needed(group, segment, &mut needed));
-        needed
+    pub(super) fn live_data(&self, segment: u64) -> LiveData {
+        let mut live = LiveData::default();
+        self.groups().for_each(|(group, overlay)| overlay.collect_live_data(group, segment, &mut live));
+        live
     }
 
     /// Drops the oldest segment from the index, after the database has stored its [live
     /// data](Self::live_data).
-    pub(super) fn forget(&mut self, segment: u64) {
-        self.groups.retain(|_, recent| recent.segment > segment);
-        for log in self.groups.values_mut().filter_map(|recent| recent.log.as_mut()) {
-            let places = log.in_oldest(segment).len();
-            log.begin_at(log.first + places as u64);
+    pub(super) fn drop_segment(&mut self, segment: u64) {
+        self.groups.retain(|_, overlay| overlay.newest_segment > segment);
+        for log in self.groups.values_mut().filter_map(|overlay| overlay.log.as_mut()) {
+            let purged = log.locations_in_oldest(segment).len();
+            log.drop_before(log.first + purged as u64);
         }
     }
 
-    fn logs(&self) -> impl Iterator<Item = &RecentLog> {
-        self.groups.values().filter_map(|recent| recent.log.as_ref())
+    fn logs(&self) -> impl Iterator<Item = &LogOverlay> {
+        self.groups.values().filter_map(|overlay| overlay.log.as_ref())
     }
 }

@@ -1,11 +1,11 @@
 //! Changes the node ID of a data directory that has not joined a cluster.
 
-use super::{DataFolder, NodeIdentity};
+use super::{DataDirectory, NodeIdentity};
 use crate::StorageError;
 use quorate_types::{GroupId, NodeId};
 use std::sync::PoisonError;
 
-impl DataFolder {
+impl DataDirectory {
     /// Atomically reassigns a directory that has never joined a cluster to another node ID. This handle keeps
     /// the old ID, so it must be dropped without joining.
     ///
@@ -31,7 +31,7 @@ mod tests {
     fn only_a_directory_that_never_joined_changes_its_node_id() {
         let path = tempfile::tempdir().expect("a directory");
         let open = |node| {
-            DataFolder::open(path.path(), NodeIdentity { cluster: "c".to_owned(), node: NodeId(node) })
+            DataDirectory::open(path.path(), NodeIdentity { cluster: "c".to_owned(), node: NodeId(node) })
         };
         open(1).expect("new").renumber(NodeId(1_001)).expect("the directory has not joined a cluster");
         assert!(matches!(open(1), Err(StorageError::NodeMismatch { found: NodeId(1_001), .. })));

@@ -2,7 +2,7 @@
 //! catalog entry. Each category has its own pair of rotating files, so a flood in one cannot evict the
 //! records of another.
 
-use super::DataFolder;
+use super::DataDirectory;
 use crate::{StorageError, disk::create_directory};
 use prost::Message;
 use quorate_proto::storage::v1 as wire;
@@ -13,46 +13,46 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const FOLDER: &str = "refusals";
+const REFUSALS_DIRECTORY: &str = "refusals";
 /// The size at which a file is rotated.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// A category of audit records, with its own files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RefusalsOf {
+pub enum AuditCategory {
     /// Refused requests of clients with a valid token.
-    Known,
+    Authenticated,
     /// Refused requests of all other clients.
-    Unknown,
+    Unauthenticated,
     /// Authorized actions, whether they succeeded or failed.
     Allowed,
 }
 
-impl RefusalsOf {
+impl AuditCategory {
     /// All categories.
-    pub const ALL: [Self; 3] = [Self::Known, Self::Unknown, Self::Allowed];
+    pub const ALL: [Self; 3] = [Self::Authenticated, Self::Unauthenticated, Self::Allowed];
 
-    fn names(self) -> [&'static str; 2] {
+    fn file_names(self) -> [&'static str; 2] {
         match self {
-            Self::Known => ["known.old", "known"],
-            Self::Unknown => ["unknown.old", "unknown"],
+            Self::Authenticated => ["known.old", "known"],
+            Self::Unauthenticated => ["unknown.old", "unknown"],
             Self::Allowed => ["allowed.old", "allowed"],
         }
     }
 }
 
-impl DataFolder {
-    fn refusal_files(&self, of: RefusalsOf) -> [PathBuf; 2] {
-        of.names().map(|name| self.path.join(FOLDER).join(name))
+impl DataDirectory {
+    fn refusal_files(&self, category: AuditCategory) -> [PathBuf; 2] {
+        category.file_names().map(|name| self.path.join(REFUSALS_DIRECTORY).join(name))
     }
 
     /// Appends records to the audit log. They are not synced, so a power failure can lose the newest ones.
     ///
     /// # Errors
     /// If the records cannot be written.
-    pub fn append_refusals(&self, of: RefusalsOf, refusals: &[Refusal]) -> Result<(), StorageError> {
-        create_directory(&self.path.join(FOLDER))?;
-        let [old, current] = self.refusal_files(of);
+    pub fn append_refusals(&self, category: AuditCategory, refusals: &[Refusal]) -> Result<(), StorageError> {
+        create_directory(&self.path.join(REFUSALS_DIRECTORY))?;
+        let [old, current] = self.refusal_files(category);
         let mut bytes = Vec::new();
         for refusal in refusals {
             bytes.extend(to_wire(refusal).encode_length_delimited_to_vec());
@@ -71,9 +71,9 @@ impl DataFolder {
     ///
     /// # Errors
     /// If the files cannot be read.
-    pub fn refusals(&self, of: RefusalsOf) -> Result<Vec<Refusal>, StorageError> {
+    pub fn refusals(&self, category: AuditCategory) -> Result<Vec<Refusal>, StorageError> {
         let mut refusals = Vec::new();
-        for path in self.refusal_files(of) {
+        for path in self.refusal_files(category) {
             refusals.extend(read(&path)?.0);
         }
         Ok(refusals)
@@ -83,14 +83,14 @@ impl DataFolder {
     ///
     /// # Errors
     /// If the files cannot be read or written.
-    pub fn mend_refusals(&self) -> Result<(), StorageError> {
-        for of in RefusalsOf::ALL {
-            let [_, current] = self.refusal_files(of);
+    pub fn repair_refusals(&self) -> Result<(), StorageError> {
+        for category in AuditCategory::ALL {
+            let [_, current] = self.refusal_files(category);
             let (_, length) = read(&current)?;
             if fs::metadata(&current).is_ok_and(|found| found.len() > length) {
                 let file = OpenOptions::new().write(true).open(&current);
-                let cut = file.and_then(|file| file.set_len(length));
-                cut.map_err(StorageError::io("cut", &current))?;
+                let truncated = file.and_then(|file| file.set_len(length));
+                truncated.map_err(StorageError::io("cut", &current))?;
             }
         }
         Ok(())
@@ -116,30 +116,30 @@ fn read(path: &Path) -> Result<(Vec<Refusal>, u64), StorageError> {
         read => read.map_err(StorageError::io("read", path))?,
     };
     let (mut refusals, mut rest) = (Vec::new(), bytes.as_slice());
-    let mut whole = rest.len();
+    let mut unparsed = rest.len();
     while !rest.is_empty() {
-        whole = rest.len();
+        unparsed = rest.len();
         match wire::Refusal::decode_length_delimited(&mut rest) {
             // Blocks that were not written before a crash read as zeros, which decode as an empty record.
             Ok(refusal) if !refusal.method.is_empty() => refusals.push(from_wire(refusal)),
             _ => break,
         }
-        whole = rest.len();
+        unparsed = rest.len();
     }
-    let length = u64::try_from(bytes.len() - whole).unwrap_or(u64::MAX);
+    let length = u64::try_from(bytes.len() - unparsed).unwrap_or(u64::MAX);
     Ok((refusals, length))
 }
 
 fn to_wire(refusal: &Refusal) -> wire::Refusal {
-    let Refusal { actor, token, from, tenant, method, on, reason, time_ms, count } = refusal.clone();
+    let Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } = refusal.clone();
     let token = token.map_or(0, |token| token.0);
-    wire::Refusal { actor, token, from, tenant, method, on, reason, time_ms, count }
+    wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count }
 }
 
 fn from_wire(refusal: wire::Refusal) -> Refusal {
-    let wire::Refusal { actor, token, from, tenant, method, on, reason, time_ms, count } = refusal;
+    let wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } = refusal;
     let token = (token > 0).then_some(TokenId(token));
-    Refusal { actor, token, from, tenant, method, on, reason, time_ms, count }
+    Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count }
 }
 
 #[cfg(test)]
@@ -158,51 +158,51 @@ mod tests {
         }
     }
 
-    fn times(folder: &DataFolder, of: RefusalsOf) -> Vec<u64> {
-        folder.refusals(of).unwrap().iter().map(|refusal| refusal.time_ms).collect()
+    fn times(directory: &DataDirectory, category: AuditCategory) -> Vec<u64> {
+        directory.refusals(category).unwrap().iter().map(|refusal| refusal.time_ms).collect()
     }
 
     #[test]
-    fn a_flood_pushes_out_the_oldest_of_its_own_kind_alone() {
+    fn flood_evicts_only_records_of_its_own_category() {
         let disk = Disk::new();
-        let folder = disk.open();
-        folder.append_refusals(RefusalsOf::Known, &[refusal(1)]).unwrap();
-        assert_eq!(folder.refusals(RefusalsOf::Known).unwrap(), [refusal(1)]);
+        let directory = disk.open();
+        directory.append_refusals(AuditCategory::Authenticated, &[refusal(1)]).unwrap();
+        assert_eq!(directory.refusals(AuditCategory::Authenticated).unwrap(), [refusal(1)]);
         let flood: Vec<Refusal> = (1..=1_000).map(refusal).collect();
         for _ in 0..12 {
-            folder.append_refusals(RefusalsOf::Unknown, &flood).unwrap();
+            directory.append_refusals(AuditCategory::Unauthenticated, &flood).unwrap();
         }
-        let kept = times(&folder, RefusalsOf::Unknown);
-        assert!((4_000..=10_000).contains(&kept.len()) && kept.last() == Some(&1_000), "{}", kept.len());
-        assert_eq!(times(&folder, RefusalsOf::Known), [1]);
-        folder.append_refusals(RefusalsOf::Allowed, &[refusal(2)]).unwrap();
+        let retained = times(&directory, AuditCategory::Unauthenticated);
+        assert!((4_000..=10_000).contains(&retained.len()) && retained.last() == Some(&1_000), "{}", retained.len());
+        assert_eq!(times(&directory, AuditCategory::Authenticated), [1]);
+        directory.append_refusals(AuditCategory::Allowed, &[refusal(2)]).unwrap();
         assert_eq!(
-            (times(&folder, RefusalsOf::Known), times(&folder, RefusalsOf::Allowed)),
+            (times(&directory, AuditCategory::Authenticated), times(&directory, AuditCategory::Allowed)),
             (vec![1], vec![2])
         );
     }
 
     #[test]
-    fn what_a_crash_has_left_half_written_is_cut_off() {
+    fn repair_truncates_half_written_record() {
         let disk = Disk::new();
-        let folder = disk.open();
-        folder.append_refusals(RefusalsOf::Known, &[refusal(1), refusal(2)]).unwrap();
-        let [_, current] = folder.refusal_files(RefusalsOf::Known);
-        let whole = fs::read(&current).unwrap();
-        for damaged in [whole[..whole.len() - 1].to_vec(), [&whole[..whole.len() / 2], &[0; 99]].concat()] {
+        let directory = disk.open();
+        directory.append_refusals(AuditCategory::Authenticated, &[refusal(1), refusal(2)]).unwrap();
+        let [_, current] = directory.refusal_files(AuditCategory::Authenticated);
+        let intact = fs::read(&current).unwrap();
+        for damaged in [intact[..intact.len() - 1].to_vec(), [&intact[..intact.len() / 2], &[0; 99]].concat()] {
             fs::write(&current, damaged).unwrap();
-            folder.mend_refusals().unwrap();
-            folder.append_refusals(RefusalsOf::Known, &[refusal(3)]).unwrap();
-            assert_eq!(times(&folder, RefusalsOf::Known), [1, 3]);
+            directory.repair_refusals().unwrap();
+            directory.append_refusals(AuditCategory::Authenticated, &[refusal(3)]).unwrap();
+            assert_eq!(times(&directory, AuditCategory::Authenticated), [1, 3]);
         }
     }
 
     #[test]
-    fn what_a_full_disk_takes_only_a_part_of_is_cut_off() {
+    fn partial_write_on_full_disk_is_truncated() {
         let disk = Disk::new();
-        let folder = disk.open();
-        folder.append_refusals(RefusalsOf::Known, &[refusal(1)]).unwrap();
-        let [_, current] = folder.refusal_files(RefusalsOf::Known);
+        let directory = disk.open();
+        directory.append_refusals(AuditCategory::Authenticated, &[refusal(1)]).unwrap();
+        let [_, current] = directory.refusal_files(AuditCategory::Authenticated);
         let half = &fs::read(&current).unwrap()[..500];
         let mut file = OpenOptions::new().append(true).open(&current).unwrap();
         let full = append(&mut file, |file| {
@@ -210,7 +210,7 @@ mod tests {
             Err(io::ErrorKind::StorageFull.into())
         });
         assert_eq!(full.unwrap_err().kind(), io::ErrorKind::StorageFull);
-        folder.append_refusals(RefusalsOf::Known, &[refusal(2)]).unwrap();
-        assert_eq!(times(&folder, RefusalsOf::Known), [1, 2]);
+        directory.append_refusals(AuditCategory::Authenticated, &[refusal(2)]).unwrap();
+        assert_eq!(times(&directory, AuditCategory::Authenticated), [1, 2]);
     }
 }

@@ -12,7 +12,7 @@ mod tests;
 pub use evidence::EVIDENCE_REPLICAS_MAX;
 pub use identity::{CLUSTER_NAME_BYTES_MAX, DIRECTORY_FORMAT, NodeIdentity};
 pub(crate) use lock::DirectoryLock;
-pub use refusals::RefusalsOf;
+pub use refusals::AuditCategory;
 
 use crate::{
     GroupState, RaftStore, SnapshotStore, StorageError,
@@ -35,10 +35,10 @@ use std::{
     },
 };
 
-const RAFT: &str = "raft";
-const STATE: &str = "state";
-const SNAPSHOTS: &str = "snapshots";
-const COMPILED: &str = "compiled";
+const RAFT_DIRECTORY: &str = "raft";
+const STATE_DIRECTORY: &str = "state";
+const SNAPSHOTS_DIRECTORY: &str = "snapshots";
+const COMPILED_DIRECTORY: &str = "compiled";
 
 /// The minimum number of snapshots to retain per replica. A memory machine that loses its instance to a trap
 /// or a failed checkpoint is rebuilt from the snapshot that it was loaded from. A checkpoint is written
@@ -72,7 +72,7 @@ impl Default for StorageOptions {
 }
 
 /// A node's data directory. It stays locked until this value and everything opened from it are dropped.
-pub struct DataFolder {
+pub struct DataDirectory {
     path: PathBuf,
     identity: NodeIdentity,
     id: FolderId,
@@ -86,7 +86,7 @@ pub struct DataFolder {
     snapshots: SnapshotFolders,
 }
 
-impl DataFolder {
+impl DataDirectory {
     /// Opens this node's data directory with the default options. A missing or empty directory is
     /// initialized.
     ///
@@ -116,23 +116,23 @@ impl DataFolder {
         StoredIdentity::read(path, &identity)?;
         create_directory(path)?;
         let lock = Arc::new(DirectoryLock::acquire(path)?);
-        let StoredIdentity { init_state: standing, id, cluster, level } = StoredIdentity::read(path, &identity)?;
-        let complete = standing == InitState::Complete;
+        let StoredIdentity { init_state, id, cluster, level } = StoredIdentity::read(path, &identity)?;
+        let complete = init_state == InitState::Complete;
         // Rewrite the file even if it exists, because the process that wrote it may have stopped before it
         // was durable.
         identity.write(path, id, complete, cluster.as_ref(), level)?;
 
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let budget = DatabaseBudget { cache, table_files_max: options.table_files_max.into() };
-        let raft = path.join(RAFT);
+        let raft = path.join(RAFT_DIRECTORY);
         let opening = RaftOpening {
             may_create: !complete,
             has_segments: cluster.is_some(),
             load_entries_bytes_max: options.load_entries_bytes_max,
         };
         let raft = RaftStore::open(&raft, opening, &budget, lock.clone())?;
-        let states = StateDatabase::open(&path.join(STATE), !complete, &budget, lock.clone())?;
-        let snapshots = path.join(SNAPSHOTS);
+        let states = StateDatabase::open(&path.join(STATE_DIRECTORY), !complete, &budget, lock.clone())?;
+        let snapshots = path.join(SNAPSHOTS_DIRECTORY);
         if complete && !snapshots.is_dir() {
             return Err(StorageError::Missing { path: snapshots });
         }
@@ -181,20 +181,20 @@ impl DataFolder {
     /// # Errors
     /// If the directory belongs to another cluster, or cannot be written.
     pub fn join(&self, cluster: &ClusterIdentity) -> Result<(), StorageError> {
-        let mut own = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*own {
-            Some(own) if own.id == cluster.id => return Ok(()),
-            Some(own) => {
+        let mut current = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*current {
+            Some(current) if current.id == cluster.id => return Ok(()),
+            Some(current) => {
                 return Err(StorageError::ClusterMismatch {
                     path: self.path.clone(),
-                    found: own.id.to_string(),
+                    found: current.id.to_string(),
                     expected: cluster.id.to_string(),
                 });
             }
             None => {}
         }
         self.identity.write(&self.path, self.id, true, Some(cluster), self.level())?;
-        *own = Some(cluster.clone());
+        *current = Some(cluster.clone());
         self.raft.begin_segments()
     }
 
@@ -226,8 +226,8 @@ impl DataFolder {
 
     /// The path of the cache of compiled plugins, whose contents can be regenerated.
     #[must_use]
-    pub fn compiled_code(&self) -> PathBuf {
-        self.path.join(COMPILED)
+    pub fn compiled_code_path(&self) -> PathBuf {
+        self.path.join(COMPILED_DIRECTORY)
     }
 
     /// The store of Raft logs, hard states and plugins.
@@ -261,8 +261,8 @@ impl DataFolder {
     }
 
     /// Changes [`StorageOptions::snapshots_kept`]. It applies to each group from its next snapshot on.
-    pub fn set_snapshots_kept(&self, kept: usize) {
-        self.snapshots.kept.store(kept.max(SNAPSHOTS_KEPT_MIN), Ordering::Relaxed);
+    pub fn set_snapshots_kept(&self, count: usize) {
+        self.snapshots.kept.store(count.max(SNAPSHOTS_KEPT_MIN), Ordering::Relaxed);
     }
 
     /// Removes a group's state and snapshots, and invalidates open handles to them. The log is removed
@@ -281,19 +281,19 @@ impl DataFolder {
     ///
     /// # Errors
     /// If the snapshots cannot be moved.
-    pub fn keep_evidence(
+    pub fn preserve_evidence(
         &self,
         group: GroupId,
         replica: ReplicaId,
-        why: &str,
+        reason: &str,
     ) -> Result<PathBuf, StorageError> {
         let snapshots = self.snapshots.close(group);
-        evidence::preserve(&self.path, (group, replica), &snapshots, why)
+        evidence::preserve(&self.path, (group, replica), &snapshots, reason)
     }
 
     /// Lists the directories with quarantined snapshots of this group's replicas.
     #[must_use]
-    pub fn evidence(&self, group: GroupId) -> Vec<PathBuf> {
+    pub fn evidence_paths(&self, group: GroupId) -> Vec<PathBuf> {
         evidence::list(&self.path, group)
     }
 
@@ -302,18 +302,18 @@ impl DataFolder {
     ///
     /// # Errors
     /// See [`destroy`](Self::destroy).
-    pub fn destroy_strays(&self, kept: &BTreeSet<GroupId>) -> Result<Vec<GroupId>, StorageError> {
+    pub fn destroy_orphans(&self, live: &BTreeSet<GroupId>) -> Result<Vec<GroupId>, StorageError> {
         let mut groups = self.states.groups()?;
         groups.extend(self.snapshots.groups()?);
-        let strays: Vec<_> = groups.difference(kept).copied().collect();
-        for group in &strays {
+        let orphans: Vec<_> = groups.difference(live).copied().collect();
+        for group in &orphans {
             self.destroy(*group)?;
         }
-        Ok(strays)
+        Ok(orphans)
     }
 }
 
-impl fmt::Debug for DataFolder {
+impl fmt::Debug for DataDirectory {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
             .debug_struct("DataFolder")
@@ -324,9 +324,9 @@ impl fmt::Debug for DataFolder {
 }
 
 /// Returns the name of the first entry that an uninitialized data directory should not contain.
-fn foreign_content(path: &Path) -> Result<Option<String>, StorageError> {
+fn find_foreign_entry(path: &Path) -> Result<Option<String>, StorageError> {
     // A file system mounted at the path has `lost+found`. A crash early in initialization can leave the other
     // two.
-    let ours = ["lost+found", lock::LOCK_FILE, identity::TEMPORARY_FILE];
-    Ok(list_names(path)?.into_iter().find(|name| !ours.contains(&name.as_str())))
+    let allowed = ["lost+found", lock::LOCK_FILE, identity::TEMPORARY_FILE];
+    Ok(list_names(path)?.into_iter().find(|name| !allowed.contains(&name.as_str())))
 }
