@@ -52,21 +52,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_comes_back_as_it_was_sealed() {
+    fn sealed_record_round_trips() {
         let record = seal(b"key", &[b"one", b"", b"two"]);
         assert_eq!(unseal(b"key", &record), Ok(b"onetwo".as_slice()));
         assert_eq!(unseal(b"", &seal(b"", &[])), Ok(b"".as_slice()));
     }
 
     #[test]
-    fn a_record_does_not_pass_for_one_of_another_key() {
+    fn record_is_refused_under_another_key() {
         let record = seal(b"key", &[b"payload"]);
         assert!(unseal(b"kez", &record).is_err());
         assert!(unseal(b"", &record).is_err());
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_seen() {
+    fn bit_flips_and_truncation_are_detected() {
         let record = seal(b"key", &[b"payload"]);
         for byte in 0..record.len() {
             for bit in 0..8 {
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_a_later_format_says_so() {
+    fn newer_record_format_is_reported() {
         let payload: &[u8] = b"payload";
         let mut record = vec![RECORD_FORMAT + 1];
         record.extend_from_slice(&checksum(RECORD_FORMAT + 1, b"key", &[payload]).to_le_bytes());

@@ -56,7 +56,7 @@ impl LogReader {
     }
 
     pub(super) fn extent(&self, applied: Cursor) -> Result<ReplicaLog, Gap> {
-        let (truncated, last) = self.check_read(self.store.extent(self.group))?;
+        let (truncated, last) = self.check_read(self.store.log_bounds(self.group))?;
         Ok(ReplicaLog { truncated, applied, last_index: last.index })
     }
 

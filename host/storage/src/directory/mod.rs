@@ -18,8 +18,8 @@ use crate::{
     GroupState, RaftStore, SnapshotStore, StorageError,
     database::DatabaseBudget,
     disk::{create_directory, list_names},
-    raft::RaftOpening,
-    snapshot::SnapshotFolders,
+    raft::RaftOpenOptions,
+    snapshot::SnapshotDirectories,
     state::StateDatabase,
 };
 use identity::{StoredIdentity, InitState};
@@ -83,7 +83,7 @@ pub struct DataDirectory {
     level: AtomicU32,
     raft: Arc<RaftStore>,
     states: Arc<StateDatabase>,
-    snapshots: SnapshotFolders,
+    snapshots: SnapshotDirectories,
 }
 
 impl DataDirectory {
@@ -125,7 +125,7 @@ impl DataDirectory {
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let budget = DatabaseBudget { cache, table_files_max: options.table_files_max.into() };
         let raft = path.join(RAFT_DIRECTORY);
-        let opening = RaftOpening {
+        let opening = RaftOpenOptions {
             may_create: !complete,
             has_segments: cluster.is_some(),
             load_entries_bytes_max: options.load_entries_bytes_max,
@@ -149,7 +149,7 @@ impl DataDirectory {
             level: AtomicU32::new(level.0),
             raft: Arc::new(raft),
             states: Arc::new(states),
-            snapshots: SnapshotFolders::new(snapshots, options.snapshots_kept.max(SNAPSHOTS_KEPT_MIN), lock),
+            snapshots: SnapshotDirectories::new(snapshots, options.snapshots_kept.max(SNAPSHOTS_KEPT_MIN), lock),
         })
     }
 
@@ -195,7 +195,7 @@ impl DataDirectory {
         }
         self.identity.write(&self.path, self.id, true, Some(cluster), self.level())?;
         *current = Some(cluster.clone());
-        self.raft.begin_segments()
+        self.raft.enable_segments()
     }
 
     /// The level that the cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
@@ -262,7 +262,7 @@ impl DataDirectory {
 
     /// Changes [`StorageOptions::snapshots_kept`]. It applies to each group from its next snapshot on.
     pub fn set_snapshots_kept(&self, count: usize) {
-        self.snapshots.kept.store(count.max(SNAPSHOTS_KEPT_MIN), Ordering::Relaxed);
+        self.snapshots.retained_count.store(count.max(SNAPSHOTS_KEPT_MIN), Ordering::Relaxed);
     }
 
     /// Removes a group's state and snapshots, and invalidates open handles to them. The log is removed

@@ -6,7 +6,7 @@ use super::{
     keys,
     overlay::GroupOverlay,
     records::unseal_entry,
-    segments::{Place, RecordReader},
+    segments::{EntryLocation, RecordReader},
 };
 use crate::{
     StorageError,
@@ -31,9 +31,9 @@ impl RaftStore {
         last: u64,
         bytes_max: usize,
     ) -> Result<Vec<LogEntry>, StorageError> {
-        let replica = self.held(group)?;
-        if first <= replica.facts.truncated.index {
-            let truncated = replica.facts.truncated.index;
+        let replica = self.intact_replica(group)?;
+        if first <= replica.metadata.truncated.index {
+            let truncated = replica.metadata.truncated.index;
             return Err(StorageError::Compacted { group, index: first, truncated });
         }
         if last < first || last > replica.last.index {
@@ -64,7 +64,7 @@ impl RaftStore {
     /// Refines the error of a read from `first`, because the log may have been compacted or removed
     /// concurrently.
     fn refine_read_error(&self, group: GroupId, first: u64, error: StorageError) -> StorageError {
-        match self.held(group).map(|replica| replica.facts.truncated.index) {
+        match self.intact_replica(group).map(|replica| replica.metadata.truncated.index) {
             Ok(truncated) if first <= truncated => StorageError::Compacted { group, index: first, truncated },
             Ok(_) => error,
             Err(lookup_error) => lookup_error,
@@ -77,9 +77,9 @@ impl RaftStore {
     /// # Errors
     /// If this node does not hold the group, or the log is damaged.
     pub fn log_bytes(&self, group: GroupId) -> Result<u64, StorageError> {
-        let replica = self.held(group)?;
+        let replica = self.intact_replica(group)?;
         let mut bytes = 0_u64;
-        for entry in self.scan(group, replica.facts.truncated.index.saturating_add(1), replica.last.index) {
+        for entry in self.scan(group, replica.metadata.truncated.index.saturating_add(1), replica.last.index) {
             bytes = bytes.saturating_add(u64::try_from(entry?.data.len()).unwrap_or(u64::MAX));
         }
         Ok(bytes)
@@ -121,7 +121,7 @@ pub(super) struct Scan<'a> {
     stored: Option<DBRawIterator<'a>>,
     /// Entries from this index onward are in segments.
     stored_end: u64,
-    locations: vec::IntoIter<Place>,
+    locations: vec::IntoIter<EntryLocation>,
     reader: RecordReader,
 }
 

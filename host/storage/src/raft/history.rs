@@ -59,7 +59,7 @@ impl History for GroupHistory {
     }
 
     fn begins_behind(&self) -> Result<u64, HostFault> {
-        Ok(self.store.extent(self.group)?.0.index)
+        Ok(self.store.log_bounds(self.group)?.0.index)
     }
 }
 

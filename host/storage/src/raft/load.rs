@@ -1,6 +1,6 @@
 //! Loads and validates the Raft state of stored replicas.
 
-use super::{RaftStore, slots::Slot};
+use super::{RaftStore, slots::ReplicaSlot};
 use crate::{StorageError, damage::corruption};
 use quorate_consensus::{Configuration, HardState, LogEntry, LogIndex, LogPoint, RaftState};
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
@@ -78,8 +78,8 @@ impl RaftStore {
                 Ok(replica) => loaded.replicas.push(replica),
                 Err(error @ StorageError::Corruption { .. }) => {
                     let replica = match slot {
-                        Slot::Held(cached) => Some(cached.facts.replica),
-                        Slot::Damaged { replica, .. } => replica,
+                        ReplicaSlot::Intact(cached) => Some(cached.metadata.replica),
+                        ReplicaSlot::Damaged { replica, .. } => replica,
                     };
                     loaded.damaged.push(DamagedReplica { group, replica, error });
                 }
@@ -94,9 +94,9 @@ impl RaftStore {
     /// # Errors
     /// If this node does not hold the group, or its data is damaged.
     pub fn load_replica(&self, group: GroupId) -> Result<StoredReplica, StorageError> {
-        let cached = self.held(group)?;
+        let cached = self.intact_replica(group)?;
         let hard_state = self.hard_state(group)?;
-        let truncated = cached.facts.truncated;
+        let truncated = cached.metadata.truncated;
         let mut log = LogIndex::default();
         let mut last = truncated;
         let mut newest = VecDeque::new();
@@ -123,14 +123,14 @@ impl RaftStore {
         }
         Ok(StoredReplica {
             group,
-            replica: cached.facts.replica,
+            replica: cached.metadata.replica,
             hard_state,
             truncated,
-            configuration: cached.facts.configuration.clone(),
+            configuration: cached.metadata.configuration.clone(),
             last,
             log,
             entries: newest.into(),
-            plugin: cached.facts.plugin,
+            plugin: cached.metadata.plugin,
         })
     }
 }

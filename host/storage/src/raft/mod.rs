@@ -32,7 +32,7 @@ pub use load::{DamagedReplica, LoadedReplicas, StoredReplica};
 pub use plugins::{PLUGIN_BYTES_MAX, StoredPlugin};
 #[cfg(any(test, fuzzing))]
 pub use segments::fuzz;
-pub(crate) use store::RaftOpening;
+pub(crate) use store::RaftOpenOptions;
 pub use store::RaftStore;
 
 /// A key and its value, as RocksDB returns them.

@@ -1,7 +1,7 @@
 //! The in-memory index of each group's data in log segments, which takes precedence over the database.
 
 use super::{
-    segments::{Place, Segment},
+    segments::{EntryLocation, Segment},
     updates::{Updates, each_update},
 };
 use quorate_consensus::LogPoint;
@@ -40,7 +40,7 @@ pub(super) enum ReplicaOverlay {
 struct LogOverlay {
     /// The index of the first entry in `locations`. Database entries from this index onward are obsolete.
     first: u64,
-    locations: VecDeque<Place>,
+    locations: VecDeque<EntryLocation>,
     last_term: u64,
 }
 
@@ -48,7 +48,7 @@ struct LogOverlay {
 #[derive(Default)]
 pub(super) struct LiveData {
     /// The segment's entries that are still part of a log.
-    pub(super) entries: Vec<(GroupId, u64, Place)>,
+    pub(super) entries: Vec<(GroupId, u64, EntryLocation)>,
     /// The current records of each group, and the index from which the database's entries are obsolete once
     /// it has `entries`.
     pub(super) updates: Updates<'static>,
@@ -65,7 +65,7 @@ impl LogOverlay {
     }
 
     /// Returns the locations in `segment`, which must be the oldest.
-    fn locations_in_oldest(&self, segment: u64) -> impl ExactSizeIterator<Item = &Place> {
+    fn locations_in_oldest(&self, segment: u64) -> impl ExactSizeIterator<Item = &EntryLocation> {
         self.locations.range(..self.locations.partition_point(|location| location.segment.number <= segment))
     }
 
@@ -78,7 +78,7 @@ impl LogOverlay {
 
 impl GroupOverlay {
     /// Returns the locations of the entries in `first..end` that are in segments.
-    pub(super) fn locations(&self, first: u64, end: u64) -> Vec<Place> {
+    pub(super) fn locations(&self, first: u64, end: u64) -> Vec<EntryLocation> {
         let Some(log) = &self.log else { return Vec::new() };
         log.locations.range(log.count_before(first)..log.count_before(end.max(first))).cloned().collect()
     }
@@ -94,7 +94,7 @@ impl GroupOverlay {
         Some(LogPoint { index: first + locations.len().checked_sub(1)? as u64, term: *last_term })
     }
 
-    fn apply(&mut self, update: &Update, mut next_location: impl FnMut(u32) -> Place) {
+    fn apply(&mut self, update: &Update, mut next_location: impl FnMut(u32) -> EntryLocation) {
         match update {
             Update::Begun(replica) => {
                 self.log = Some(LogOverlay::empty(replica.truncated_index.saturating_add(1)));
@@ -162,7 +162,7 @@ impl Overlay {
             overlay.apply(update, |bytes| {
                 let offset = next_offset;
                 next_offset = next_offset.saturating_add(bytes);
-                Place { segment: segment.clone(), offset, bytes }
+                EntryLocation { segment: segment.clone(), offset, bytes }
             });
         }
     }

@@ -6,7 +6,7 @@ use super::{
     keys,
     purge::Purger,
     records::{seal_purged_segment, unseal_purged_segment},
-    segments::{Replayed, Segment, SegmentWriter, replay},
+    segments::{SegmentEnd, Segment, SegmentWriter, replay},
     updates::{Updates, each_update, removed_prefix_end},
 };
 use crate::{
@@ -45,7 +45,7 @@ impl SegmentedLog {
             Some(record) => unseal_purged_segment(&record).map_err(|detail| database.damaged_record(detail))?,
             None => {
                 create_directory(&directory)?;
-                SegmentWriter::begin(Arc::new(Segment::in_folder(&directory, 1)))?;
+                SegmentWriter::begin(Arc::new(Segment::in_directory(&directory, 1)))?;
                 sync_directory(&directory)?;
                 // From now on, a missing segment counts as lost.
                 let mut writes = WriteBatch::default();
@@ -55,18 +55,18 @@ impl SegmentedLog {
         };
         let mut sealed = VecDeque::new();
         let (newest, offset) = loop {
-            let segment = Arc::new(Segment::in_folder(&directory, purged + 1 + sealed.len() as u64));
+            let segment = Arc::new(Segment::in_directory(&directory, purged + 1 + sealed.len() as u64));
             match replay(&segment, |write, entries| database.overlay_mut().add_write(&segment, write, entries))? {
-                Replayed::Ended => sealed.push_back(segment),
-                Replayed::Open { offset } => break (segment, offset),
+                SegmentEnd::Sealed => sealed.push_back(segment),
+                SegmentEnd::Open { offset } => break (segment, offset),
             }
         };
-        let mut others = Segment::all_in(&directory)?;
+        let mut others = Segment::list(&directory)?;
         others.retain(|other| other.number <= purged || other.number > newest.number);
         // A crash between creating the next segment and sealing the newest one can leave an extra segment,
         // but it must have no writes.
         for next in others.iter().filter(|other| other.number > newest.number) {
-            if replay(next, |_, _| {})? != (Replayed::Open { offset: 0 }) {
+            if replay(next, |_, _| {})? != (SegmentEnd::Open { offset: 0 }) {
                 return Err(newest.damaged(format!("byte {offset}: the segment is truncated")));
             }
         }
@@ -122,7 +122,7 @@ impl SegmentedLog {
     }
 
     pub(super) fn rotate(&mut self) -> Result<(), StorageError> {
-        let next = Segment::in_folder(&self.directory, self.newest.segment().number + 1);
+        let next = Segment::in_directory(&self.directory, self.newest.segment().number + 1);
         if let Some(spare) = self.purger.wait_for_capacity()? {
             fs::rename(&spare.path, &next.path).map_err(StorageError::io("rename", &spare.path))?;
         }

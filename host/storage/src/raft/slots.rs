@@ -15,68 +15,68 @@ use std::{collections::BTreeMap, sync::Arc};
 
 /// The state of a group's replica on this node.
 #[derive(Clone, Debug)]
-pub(super) enum Slot {
-    Held(Held),
+pub(super) enum ReplicaSlot {
+    Intact(IntactReplica),
     /// A replica whose records cannot be read. `replica` is set if its ID is readable.
     Damaged {
         replica: Option<ReplicaId>,
         index: Option<u64>,
-        what: String,
+        detail: String,
     },
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Held {
-    pub(super) facts: Arc<ReplicaMetadata>,
+pub(super) struct IntactReplica {
+    pub(super) metadata: Arc<ReplicaMetadata>,
     /// The last entry, or the compaction point if the log is empty.
     pub(super) last: LogPoint,
 }
 
-impl Slot {
-    pub(super) fn held(&self, group: GroupId) -> Result<&Held, StorageError> {
+impl ReplicaSlot {
+    pub(super) fn intact(&self, group: GroupId) -> Result<&IntactReplica, StorageError> {
         match self {
-            Self::Held(held) => Ok(held),
-            Self::Damaged { index, what, .. } => Err(corruption(group, *index, what.clone())),
+            Self::Intact(replica) => Ok(replica),
+            Self::Damaged { index, detail, .. } => Err(corruption(group, *index, detail.clone())),
         }
     }
 }
 
-pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Slot>, StorageError> {
+pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, ReplicaSlot>, StorageError> {
     // Hold the lock throughout, so that a purge cannot drop data that it moves into the database after the
     // read below.
-    let recent = database.overlay();
+    let overlay = database.overlay();
     let mut records = BTreeMap::new();
     for record in database.records(keys::REPLICA_TAG) {
         let (key, record) = record?;
         let group = keys::replica_group(&key).ok_or_else(|| database.damaged_record("a replica's key"))?;
         records.insert(group, unseal_message(&key, &record));
     }
-    for (group, recent) in recent.groups() {
-        match &recent.replica {
+    for (group, overlay) in overlay.groups() {
+        match &overlay.replica {
             Some(ReplicaOverlay::Present(record)) => records.insert(group, Ok(record.as_ref().clone())),
             Some(ReplicaOverlay::Removed) => records.remove(&group),
             None => continue,
         };
     }
-    let slot = |group, facts: ReplicaMetadata| {
-        let recent = recent.group(group);
-        let end = recent.and_then(GroupOverlay::stored_end).unwrap_or(u64::MAX);
-        match recent
+    let slot = |group, metadata: ReplicaMetadata| {
+        let overlay = overlay.group(group);
+        let end = overlay.and_then(GroupOverlay::stored_end).unwrap_or(u64::MAX);
+        match overlay
             .and_then(GroupOverlay::last)
-            .map_or_else(|| last_stored(database, group, facts.truncated, end), Ok)
+            .map_or_else(|| last_stored(database, group, metadata.truncated, end), Ok)
         {
-            Ok(last) => Slot::Held(Held { facts: Arc::new(facts), last }),
-            Err(StorageError::Corruption { index, detail: what, .. }) => {
-                Slot::Damaged { replica: Some(facts.replica), index, what }
+            Ok(last) => ReplicaSlot::Intact(IntactReplica { metadata: Arc::new(metadata), last }),
+            Err(StorageError::Corruption { index, detail, .. }) => {
+                ReplicaSlot::Damaged { replica: Some(metadata.replica), index, detail }
             }
             Err(error) => {
-                Slot::Damaged { replica: Some(facts.replica), index: None, what: error.to_string() }
+                ReplicaSlot::Damaged { replica: Some(metadata.replica), index: None, detail: error.to_string() }
             }
         }
     };
     let slots = records.into_iter().map(|(group, record)| match record.and_then(ReplicaMetadata::from_record) {
-        Ok(facts) => (group, slot(group, facts)),
-        Err(what) => (group, Slot::Damaged { replica: None, index: None, what }),
+        Ok(metadata) => (group, slot(group, metadata)),
+        Err(detail) => (group, ReplicaSlot::Damaged { replica: None, index: None, detail }),
     });
     Ok(slots.collect())
 }

@@ -4,7 +4,7 @@ use super::{
     RaftStore,
     batch::{Change, NewReplica},
     records::{ReplicaMetadata, hard_state_record},
-    slots::{Held, Slot},
+    slots::{IntactReplica, ReplicaSlot},
     updates::Updates,
 };
 use crate::StorageError;
@@ -20,7 +20,7 @@ pub(super) struct Staging<'a> {
     store: &'a RaftStore,
     updates: Updates<'a>,
     /// The state of each changed replica after this batch. `None` means removed.
-    slots: BTreeMap<GroupId, Option<Slot>>,
+    slots: BTreeMap<GroupId, Option<ReplicaSlot>>,
     /// The replicas that this batch removes, whose tombstones are not on disk yet.
     removed: BTreeSet<(GroupId, ReplicaId)>,
 }
@@ -30,7 +30,7 @@ impl<'a> Staging<'a> {
         Self { store, updates: Updates::default(), slots: BTreeMap::new(), removed: BTreeSet::new() }
     }
 
-    pub(super) fn finish(self) -> (Updates<'a>, BTreeMap<GroupId, Option<Slot>>) {
+    pub(super) fn finish(self) -> (Updates<'a>, BTreeMap<GroupId, Option<ReplicaSlot>>) {
         (self.updates, self.slots)
     }
 
@@ -60,11 +60,11 @@ impl<'a> Staging<'a> {
         let NewReplica { group, replica, truncated, configuration, hard_state, plugin } = new;
         match self.slot(group) {
             None => {}
-            Some(slot) if slot.held(group)?.facts.replica == replica => {
+            Some(slot) if slot.intact(group)?.metadata.replica == replica => {
                 return Err(StorageError::ReplicaExists { group, replica });
             }
             Some(slot) => {
-                let found = slot.held(group)?.facts.replica;
+                let found = slot.intact(group)?.metadata.replica;
                 return Err(StorageError::ReplicaMismatch { group, found, expected: replica });
             }
         }
@@ -84,22 +84,22 @@ impl<'a> Staging<'a> {
         configuration: Configuration,
     ) -> Result<(), StorageError> {
         let current = self.intact_replica(group)?;
-        if truncated.index < current.facts.truncated.index {
+        if truncated.index < current.metadata.truncated.index {
             return Err(StorageError::InvalidLogOperation {
                 group,
                 detail: format!(
                     "a snapshot at index {} cannot replace a log that starts after index {}",
-                    truncated.index, current.facts.truncated.index
+                    truncated.index, current.metadata.truncated.index
                 ),
             });
         }
-        let metadata = ReplicaMetadata { truncated, configuration, ..ReplicaMetadata::clone(&current.facts) };
+        let metadata = ReplicaMetadata { truncated, configuration, ..ReplicaMetadata::clone(&current.metadata) };
         self.put_replica(group, metadata, truncated, Update::Begun);
         Ok(())
     }
 
     fn append(&mut self, group: GroupId, entries: &'a [LogEntry]) -> Result<(), StorageError> {
-        let Held { facts: metadata, last } = self.intact_replica(group)?;
+        let IntactReplica { metadata, last } = self.intact_replica(group)?;
         let invalid = |detail: String| Err(StorageError::InvalidLogOperation { group, detail });
         let (Some(first), Some(new_last)) = (entries.first(), entries.last()) else { return Ok(()) };
         if first.index <= metadata.truncated.index || first.index - 1 > last.index {
@@ -118,7 +118,7 @@ impl<'a> Staging<'a> {
             return invalid(format!("invalid log index {}", u64::MAX));
         }
         self.updates.append(group, entries);
-        self.slots.insert(group, Some(Slot::Held(Held { facts: metadata, last: new_last.point() })));
+        self.slots.insert(group, Some(ReplicaSlot::Intact(IntactReplica { metadata, last: new_last.point() })));
         Ok(())
     }
 
@@ -128,7 +128,7 @@ impl<'a> Staging<'a> {
         truncated: LogPoint,
         configuration: Configuration,
     ) -> Result<(), StorageError> {
-        let Held { facts: metadata, last } = self.intact_replica(group)?;
+        let IntactReplica { metadata, last } = self.intact_replica(group)?;
         if truncated.index <= metadata.truncated.index {
             return Ok(());
         }
@@ -149,10 +149,10 @@ impl<'a> Staging<'a> {
 
     fn remove(&mut self, group: GroupId, replica: ReplicaId) {
         let is_present = match self.slot(group) {
-            Some(Slot::Held(current)) => current.facts.replica == replica,
+            Some(ReplicaSlot::Intact(current)) => current.metadata.replica == replica,
             // Assume that a replica with an unreadable ID is the requested one, because no other could be
             // created while it remains.
-            Some(Slot::Damaged { replica: known, .. }) => known.is_none_or(|known| known == replica),
+            Some(ReplicaSlot::Damaged { replica: known, .. }) => known.is_none_or(|known| known == replica),
             None => false,
         };
         if is_present {
@@ -163,15 +163,15 @@ impl<'a> Staging<'a> {
         self.removed.insert((group, replica));
     }
 
-    fn slot(&self, group: GroupId) -> Option<Slot> {
+    fn slot(&self, group: GroupId) -> Option<ReplicaSlot> {
         match self.slots.get(&group) {
             Some(slot) => slot.clone(),
             None => self.store.replicas.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned(),
         }
     }
 
-    fn intact_replica(&self, group: GroupId) -> Result<Held, StorageError> {
-        self.slot(group).ok_or(StorageError::NoReplica { group })?.held(group).cloned()
+    fn intact_replica(&self, group: GroupId) -> Result<IntactReplica, StorageError> {
+        self.slot(group).ok_or(StorageError::NoReplica { group })?.intact(group).cloned()
     }
 
     fn put_replica(
@@ -182,6 +182,6 @@ impl<'a> Staging<'a> {
         update: fn(ReplicaRecord) -> Update,
     ) {
         self.updates.push(group, update(metadata.to_record(group)));
-        self.slots.insert(group, Some(Slot::Held(Held { facts: Arc::new(metadata), last })));
+        self.slots.insert(group, Some(ReplicaSlot::Intact(IntactReplica { metadata: Arc::new(metadata), last })));
     }
 }

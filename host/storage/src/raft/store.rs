@@ -9,7 +9,7 @@ use super::{
     records::{hard_state_from_record, unseal_message},
     reclaim::reclaim_space,
     segmented_log::SegmentedLog,
-    slots::{Held, Slot, read_slots},
+    slots::{IntactReplica, ReplicaSlot, read_slots},
     staging::Staging,
 };
 use crate::{
@@ -33,7 +33,7 @@ use std::{
 pub struct RaftStore {
     pub(super) database: Arc<RaftDatabase>,
     /// The cached metadata of this node's replicas, so that a write needs no disk read.
-    pub(super) replicas: RwLock<BTreeMap<GroupId, Slot>>,
+    pub(super) replicas: RwLock<BTreeMap<GroupId, ReplicaSlot>>,
     pub(super) plugins: RwLock<BTreeMap<PluginDigest, u64>>,
     pub(super) load_entries_bytes_max: usize,
     /// `None` in a data directory of format 1. This lock also serializes writers, because each batch is
@@ -44,7 +44,7 @@ pub struct RaftStore {
 
 /// Options for opening a `RaftStore`.
 #[derive(Clone, Copy)]
-pub(crate) struct RaftOpening {
+pub(crate) struct RaftOpenOptions {
     /// Whether to create the database if it is missing.
     pub(crate) may_create: bool,
     /// Whether the data directory's format uses log segments.
@@ -55,7 +55,7 @@ pub(crate) struct RaftOpening {
 impl RaftStore {
     pub(crate) fn open(
         path: &Path,
-        RaftOpening { may_create, has_segments, load_entries_bytes_max }: RaftOpening,
+        RaftOpenOptions { may_create, has_segments, load_entries_bytes_max }: RaftOpenOptions,
         budget: &DatabaseBudget,
         lock: Arc<DirectoryLock>,
     ) -> Result<Self, StorageError> {
@@ -72,7 +72,7 @@ impl RaftStore {
     }
 
     /// Writes all further batches to segments. The data directory's format must already allow them.
-    pub(crate) fn begin_segments(&self) -> Result<(), StorageError> {
+    pub(crate) fn enable_segments(&self) -> Result<(), StorageError> {
         let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
         if segments.is_none() {
             *segments = Some(SegmentedLog::open(&self.database)?);
@@ -86,7 +86,7 @@ impl RaftStore {
     /// If a change is invalid for the stored state, in which case nothing is written. Also if the database
     /// fails, in which case the node should stop, because the contents on disk are unknown.
     pub fn write(&self, batch: RaftBatch) -> Result<(), StorageError> {
-        let refused = self.write_but_refused(batch, |_| false)?;
+        let refused = self.write_except_refused(batch, |_| false)?;
         debug_assert!(refused.is_empty(), "no group is skipped in an atomic write");
         Ok(())
     }
@@ -97,10 +97,10 @@ impl RaftStore {
     /// # Errors
     /// If the database fails. The node should then stop, because the contents on disk are unknown.
     pub fn write_by_group(&self, batch: RaftBatch) -> Result<BTreeMap<GroupId, StorageError>, StorageError> {
-        self.write_but_refused(batch, StorageError::is_group_specific)
+        self.write_except_refused(batch, StorageError::is_group_specific)
     }
 
-    fn write_but_refused(
+    fn write_except_refused(
         &self,
         batch: RaftBatch,
         may_refuse: impl Fn(&StorageError) -> bool,
@@ -113,10 +113,10 @@ impl RaftStore {
         let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
         let (updates, slots) = loop {
             let mut staging = Staging::new(self);
-            let mut wanted = changes.iter().filter(|change| {
+            let mut remaining = changes.iter().filter(|change| {
                 matches!(change, Change::Remove { .. }) || !refused.contains_key(&change.group())
             });
-            let failed = wanted.find_map(|change| Some((change.group(), staging.add(change).err()?)));
+            let failed = remaining.find_map(|change| Some((change.group(), staging.add(change).err()?)));
             match failed {
                 None => break staging.finish(),
                 // Start over, because staged changes cannot be undone. This is rare.
@@ -131,8 +131,8 @@ impl RaftStore {
         // Update the overlay under this lock, so that a reader that misses a compacted entry also sees the
         // compaction.
         let mut replicas = self.replicas.write().unwrap_or_else(PoisonError::into_inner);
-        if let Some((segment, entries)) = written {
-            self.database.overlay_mut().add_write(segment, &updates.write, entries);
+        if let Some((segment, entries_offset)) = written {
+            self.database.overlay_mut().add_write(segment, &updates.write, entries_offset);
         }
         for (group, slot) in slots {
             match slot {
@@ -156,7 +156,7 @@ impl RaftStore {
     /// # Errors
     /// If the database fails.
     pub fn is_removed(&self, group: GroupId, replica: ReplicaId) -> Result<bool, StorageError> {
-        if self.database.overlay().group(group).is_some_and(|recent| recent.tombstones.contains(&replica)) {
+        if self.database.overlay().group(group).is_some_and(|overlay| overlay.tombstones.contains(&replica)) {
             return Ok(true);
         }
         // A damaged tombstone still counts: recreating a replica that has voted is worse than refusing it.
@@ -169,15 +169,15 @@ impl RaftStore {
     /// If the group's records are damaged.
     pub fn replica(&self, group: GroupId) -> Result<Option<ReplicaId>, StorageError> {
         let replicas = self.replicas.read().unwrap_or_else(PoisonError::into_inner);
-        replicas.get(&group).map(|slot| Ok(slot.held(group)?.facts.replica)).transpose()
+        replicas.get(&group).map(|slot| Ok(slot.intact(group)?.metadata.replica)).transpose()
     }
 
     /// Returns the bounds of a group's log: the point after which it starts, and its last point.
     ///
     /// # Errors
     /// If this node does not hold the group, or its records are damaged.
-    pub fn extent(&self, group: GroupId) -> Result<(LogPoint, LogPoint), StorageError> {
-        self.held(group).map(|held| (held.facts.truncated, held.last))
+    pub fn log_bounds(&self, group: GroupId) -> Result<(LogPoint, LogPoint), StorageError> {
+        self.intact_replica(group).map(|replica| (replica.metadata.truncated, replica.last))
     }
 
     /// Reads the hard state of a group.
@@ -185,8 +185,8 @@ impl RaftStore {
     /// # Errors
     /// If this node does not hold the group, or its records are damaged.
     pub fn hard_state(&self, group: GroupId) -> Result<HardState, StorageError> {
-        if let Some(recent) = self.database.overlay().group(group) {
-            match (recent.hard_state, &recent.replica) {
+        if let Some(overlay) = self.database.overlay().group(group) {
+            match (overlay.hard_state, &overlay.replica) {
                 (Some(hard_state), _) => return Ok(hard_state_from_record(hard_state)),
                 (None, Some(ReplicaOverlay::Removed)) => return Err(StorageError::NoReplica { group }),
                 (None, _) => {}
@@ -195,7 +195,7 @@ impl RaftStore {
         let (key, RaftDatabase { db, path, .. }) = (keys::hard_state(group), &*self.database);
         match db.get(&key).map_err(|error| read_error(group, None, path, error))? {
             Some(record) => {
-                unseal_message(&key, &record).map(hard_state_from_record).map_err(|what| corruption(group, None, what))
+                unseal_message(&key, &record).map(hard_state_from_record).map_err(|detail| corruption(group, None, detail))
             }
             None if self.replica(group)?.is_some() => {
                 Err(corruption(group, None, "its hard state is missing"))
@@ -204,9 +204,9 @@ impl RaftStore {
         }
     }
 
-    pub(super) fn held(&self, group: GroupId) -> Result<Held, StorageError> {
+    pub(super) fn intact_replica(&self, group: GroupId) -> Result<IntactReplica, StorageError> {
         let replicas = self.replicas.read().unwrap_or_else(PoisonError::into_inner);
-        replicas.get(&group).ok_or(StorageError::NoReplica { group })?.held(group).cloned()
+        replicas.get(&group).ok_or(StorageError::NoReplica { group })?.intact(group).cloned()
     }
 }
 

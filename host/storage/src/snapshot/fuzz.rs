@@ -1,6 +1,6 @@
 //! Fuzz target for snapshot manifests and the applied points in them. See `tests/fuzz/README.md`.
 
-use super::manifest::{Form, KEY, Manifest, TableFiles};
+use super::manifest::{DataForm, MANIFEST_KEY, Manifest, TableFiles};
 use crate::record::{HEADER_BYTES, seal};
 use quorate_consensus::Configuration;
 use quorate_replica::ports::{AppliedPoint, SnapshotHeader, SnapshotTail};
@@ -22,15 +22,15 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let memory = SnapshotHeader { kind: MachineKind::Memory, tail, ..store.clone() };
     let manifests = [
         Manifest::new(GROUP, memory, 1_500_000, 40, vec![1, 2]),
-        Manifest::of_stream(GROUP, store.clone(), 40),
-        Manifest::of_tables(GROUP, store, 900, 40, TableFiles { incarnation: 2, bytes: vec![400, 500] }),
+        Manifest::for_stream(GROUP, store.clone(), 40),
+        Manifest::for_tables(GROUP, store, 900, 40, TableFiles { incarnation: 2, sizes: vec![400, 500] }),
     ];
-    manifests.iter().map(|manifest| manifest.bytes[HEADER_BYTES..].to_vec()).collect()
+    manifests.iter().map(|manifest| manifest.encoded[HEADER_BYTES..].to_vec()).collect()
 }
 
 /// Returns whether the manifest was accepted. Panics if a property is violated.
 pub fn run(input: &[u8]) -> bool {
-    let Ok(manifest) = Manifest::read(GROUP, seal(KEY, &[input]).into()) else { return false };
+    let Ok(manifest) = Manifest::read(GROUP, seal(MANIFEST_KEY, &[input]).into()) else { return false };
     let header = &manifest.info.header;
     for point in header.tail.iter().map(|tail| &tail.saved).chain([&header.point]) {
         assert_eq!(AppliedPoint::decode(&point.encode()).expect("the point was just encoded"), *point);
@@ -44,7 +44,7 @@ pub fn run(input: &[u8]) -> bool {
         checksums.push(chunk.crc32c);
     }
     assert_eq!(checksums, manifest.chunk_crc32c);
-    if manifest.form == Form::Data {
+    if manifest.form == DataForm::File {
         assert_eq!(offset, manifest.info.bytes);
         assert!(manifest.sessions_bytes <= offset);
     }

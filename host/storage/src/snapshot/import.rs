@@ -107,8 +107,8 @@ impl Sink {
 
     fn tables(&self) -> Result<Target, HostFault> {
         let rows = self.header.point.tables.encode();
-        let manifest = Manifest::of_stream(self.snapshots.group(), self.header.clone(), rows.len() as u64);
-        let mut tables = self.snapshots.receive_stream(&self.state, &manifest.bytes)?;
+        let manifest = Manifest::for_stream(self.snapshots.group(), self.header.clone(), rows.len() as u64);
+        let mut tables = self.snapshots.receive_stream(&self.state, &manifest.encoded)?;
         // Unlike a transfer between nodes, an import cannot resume, because the client may send different
         // bytes the second time.
         if tables.received_bytes() != Some(0) {
@@ -122,14 +122,14 @@ impl Sink {
     /// Writes chunks of the snapshot. The first chunk triggers `open`.
     fn write(
         &mut self,
-        pieces: &[Bytes],
+        chunks: &[Bytes],
         open: fn(&Self) -> Result<Target, HostFault>,
     ) -> Result<(), HostFault> {
-        for piece in pieces {
+        for chunk in chunks {
             let target = self.target.take().map_or_else(|| open(self), Ok)?;
             match self.target.insert(target) {
-                Target::File(file) => file.write_all(piece)?,
-                Target::Tables(tables) => tables.write(tables.received_bytes().unwrap_or_default(), piece)?,
+                Target::File(file) => file.write_all(chunk)?,
+                Target::Tables(tables) => tables.write(tables.received_bytes().unwrap_or_default(), chunk)?,
             }
         }
         Ok(())

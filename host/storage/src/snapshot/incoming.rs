@@ -1,9 +1,9 @@
 //! Receives a file-based snapshot from a peer, with checksum validation and resumption.
 
 use super::{
-    group_folder::{GroupFolder, read_manifest},
-    manifest::{Form, Manifest},
-    snapshot_dir::{DATA, MANIFEST, PROGRESS},
+    group_directory::{GroupDirectory, read_manifest},
+    manifest::{DataForm, Manifest},
+    snapshot_dir::{DATA_FILE, MANIFEST_FILE, PROGRESS_FILE},
     snapshot_index::Origin,
 };
 use crate::{
@@ -33,7 +33,7 @@ const PROGRESS_INTERVAL_BYTES: u64 = 64 << 20;
 /// [`SnapshotStore::receive`](crate::SnapshotStore::receive) with the same manifest then resumes the
 /// transfer, even after a restart.
 pub struct IncomingSnapshot {
-    store: Arc<GroupFolder>,
+    store: Arc<GroupDirectory>,
     manifest: Manifest,
     /// `None` if an identical snapshot is already stored.
     transfer: Option<Transfer>,
@@ -53,14 +53,14 @@ struct Transfer {
 
 impl IncomingSnapshot {
     pub(super) fn begin(
-        store: Arc<GroupFolder>,
+        store: Arc<GroupDirectory>,
         manifest: &Bytes,
         total_bytes: u64,
     ) -> Result<Self, StorageError> {
         let group = store.group;
         let refused = |reason: String| StorageError::SnapshotRefused { group, reason };
         let manifest = Manifest::read(group, manifest.clone()).map_err(refused)?;
-        if manifest.form != Form::Data {
+        if manifest.form != DataForm::File {
             return Err(refused("expected a file-based snapshot".into()));
         }
         if manifest.info.bytes != total_bytes {
@@ -70,17 +70,17 @@ impl IncomingSnapshot {
             );
             return Err(refused(reason));
         }
-        if store.find(manifest.index()).is_ok_and(|finished| finished.manifest.bytes == manifest.bytes) {
+        if store.find(manifest.index()).is_ok_and(|finished| finished.manifest.encoded == manifest.encoded) {
             return Ok(Self { store, manifest, transfer: None });
         }
-        store.begin_to_receive()?;
+        store.begin_receiving()?;
         // From here on, every failure or drop must release the claim, so that another transfer can start.
         let mut incoming = Self { store, manifest, transfer: None };
         let opened = incoming.open();
         match opened {
             Ok(transfer) => incoming.transfer = Some(transfer),
             Err(error) => {
-                incoming.store.lock().receiving = false;
+                incoming.store.lock().is_receiving = false;
                 return Err(error);
             }
         }
@@ -118,12 +118,12 @@ impl IncomingSnapshot {
                 ));
             };
             let (part, rest) = bytes.split_at(bytes.len().min(chunk.bytes - transfer.chunk.len()));
-            transfer.file.write_all(part).map_err(StorageError::io("write", &transfer.directory.join(DATA)))?;
+            transfer.file.write_all(part).map_err(StorageError::io("write", &transfer.directory.join(DATA_FILE)))?;
             transfer.chunk.extend_from_slice(part);
             transfer.received += u64::try_from(part.len()).unwrap_or(0);
             bytes = rest;
             if transfer.chunk.len() == chunk.bytes {
-                if let Err(detail) = chunk.check(&transfer.chunk) {
+                if let Err(detail) = chunk.verify(&transfer.chunk) {
                     transfer.rewind(chunk.start)?;
                     return Err(damaged_in_transit(&self.manifest, detail));
                 }
@@ -143,7 +143,7 @@ impl IncomingSnapshot {
     /// installed.
     pub fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
         let Some(transfer) = &mut self.transfer else {
-            return self.store.deliver_again(self.manifest.index(), &self.manifest.info.header).ok_or_else(
+            return self.store.record_redelivery(self.manifest.index(), &self.manifest.info.header).ok_or_else(
                 || StorageError::SnapshotRefused {
                     group: self.manifest.group,
                     reason: "the local copy was removed during the transfer; send it again".into(),
@@ -154,7 +154,7 @@ impl IncomingSnapshot {
         if received != total {
             return Err(damaged_in_transit(&self.manifest, format!("received only {received} of {total} bytes")));
         }
-        transfer.file.sync_all().map_err(StorageError::io("sync", &transfer.directory.join(DATA)))?;
+        transfer.file.sync_all().map_err(StorageError::io("sync", &transfer.directory.join(DATA_FILE)))?;
         // There is no more progress to save on drop.
         transfer.durable_bytes = received;
         self.store.install(&transfer.directory, self.manifest.clone(), Origin::Received { deliveries: 1 })
@@ -164,13 +164,13 @@ impl IncomingSnapshot {
     /// other transfers.
     fn open(&self) -> Result<Transfer, StorageError> {
         let store = &self.store;
-        let directory = store.incoming_folder(&self.manifest)?;
+        let directory = store.incoming_directory(&self.manifest)?;
         let is_same_snapshot =
-            read_manifest(&directory, store.group).is_ok_and(|manifest| manifest.bytes == self.manifest.bytes);
+            read_manifest(&directory, store.group).is_ok_and(|manifest| manifest.encoded == self.manifest.encoded);
         if !is_same_snapshot {
             remove_directory(&directory)?;
             create_directory(&directory)?;
-            write_file_atomically(&directory.join(MANIFEST), &self.manifest.bytes)?;
+            write_file_atomically(&directory.join(MANIFEST_FILE), &self.manifest.encoded)?;
         }
         Transfer::open(directory, &self.manifest)
     }
@@ -178,7 +178,7 @@ impl IncomingSnapshot {
 
 impl Transfer {
     fn open(directory: PathBuf, manifest: &Manifest) -> Result<Self, StorageError> {
-        let data = directory.join(DATA);
+        let data = directory.join(DATA_FILE);
         let file = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -199,8 +199,8 @@ impl Transfer {
     fn save_progress(&mut self) -> Result<(), StorageError> {
         let complete_bytes = self.received - u64::try_from(self.chunk.len()).unwrap_or(0);
         if complete_bytes > self.durable_bytes {
-            self.file.sync_all().map_err(StorageError::io("sync", &self.directory.join(DATA)))?;
-            write_file_atomically(&self.directory.join(PROGRESS), &seal(PROGRESS_KEY, &[&complete_bytes.to_be_bytes()]))?;
+            self.file.sync_all().map_err(StorageError::io("sync", &self.directory.join(DATA_FILE)))?;
+            write_file_atomically(&self.directory.join(PROGRESS_FILE), &seal(PROGRESS_KEY, &[&complete_bytes.to_be_bytes()]))?;
             self.durable_bytes = complete_bytes;
         }
         Ok(())
@@ -216,7 +216,7 @@ impl Transfer {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
                 read => read?,
             }
-            if chunk.check(&self.chunk).is_err() {
+            if chunk.verify(&self.chunk).is_err() {
                 break;
             }
             offset += u64::try_from(chunk.bytes).map_err(io::Error::other)?;
@@ -228,7 +228,7 @@ impl Transfer {
     fn rewind(&mut self, offset: u64) -> Result<(), StorageError> {
         let file = self.file.file();
         let rewound = file.set_len(offset).and_then(|()| file.seek(SeekFrom::Start(offset)));
-        rewound.map_err(StorageError::io("cut", &self.directory.join(DATA)))?;
+        rewound.map_err(StorageError::io("cut", &self.directory.join(DATA_FILE)))?;
         self.received = offset;
         self.chunk.clear();
         Ok(())
@@ -237,7 +237,7 @@ impl Transfer {
 
 /// Reads the progress that an earlier transfer saved. Returns 0 if the record is missing or invalid.
 fn read_progress(directory: &Path) -> u64 {
-    let record = fs::read(directory.join(PROGRESS)).unwrap_or_default();
+    let record = fs::read(directory.join(PROGRESS_FILE)).unwrap_or_default();
     unseal(PROGRESS_KEY, &record).ok().and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }
 
@@ -253,7 +253,7 @@ impl Drop for IncomingSnapshot {
             {
                 tracing::warn!(%error, "failed to keep a partially received snapshot");
             }
-            self.store.lock().receiving = false;
+            self.store.lock().is_receiving = false;
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Receives the streamed state of a store machine directly into RocksDB table files.
 
 use super::{
-    group_folder::{GroupFolder, check_tables, read_manifest},
-    manifest::{Form, Manifest, TableFiles},
-    snapshot_dir::{MANIFEST, PROGRESS, SESSIONS, table},
+    group_directory::{GroupDirectory, check_tables, read_manifest},
+    manifest::{DataForm, Manifest, TableFiles},
+    snapshot_dir::{MANIFEST_FILE, PROGRESS_FILE, SESSIONS_FILE, table_file_name},
     snapshot_index::Origin,
 };
 use crate::{
@@ -37,7 +37,7 @@ const SESSIONS_KEY: &[u8] = b"quorate received sessions";
 /// [`SnapshotStore::receive_stream`](crate::SnapshotStore::receive_stream) then resumes after them, even
 /// after a restart.
 pub struct IncomingTables {
-    store: Arc<GroupFolder>,
+    store: Arc<GroupDirectory>,
     state: Arc<GroupState>,
     header: SnapshotHeader,
     /// `None` if a snapshot with the same header is already stored.
@@ -69,25 +69,25 @@ impl IncomingSessions {
 
 impl IncomingTables {
     pub(super) fn begin(
-        store: Arc<GroupFolder>,
+        store: Arc<GroupDirectory>,
         state: Arc<GroupState>,
         manifest: &Bytes,
     ) -> Result<Self, StorageError> {
         let group = store.group;
         let refused = |reason: String| StorageError::SnapshotRefused { group, reason };
         let manifest = Manifest::read(group, manifest.clone()).map_err(refused)?;
-        if manifest.form != Form::Stream {
+        if manifest.form != DataForm::Stream {
             return Err(refused("expected a streamed snapshot".into()));
         }
         let header = manifest.info.header.clone();
         if store.find(manifest.index()).is_ok_and(|finished| finished.manifest.info.header == header) {
             return Ok(Self { store, state, header, transfer: None });
         }
-        store.begin_to_receive()?;
+        store.begin_receiving()?;
         match Transfer::begin(&store, &state, &manifest) {
             Ok(transfer) => Ok(Self { store, state, header, transfer: Some(transfer) }),
             Err(error) => {
-                store.lock().receiving = false;
+                store.lock().is_receiving = false;
                 Err(error)
             }
         }
@@ -143,7 +143,7 @@ impl IncomingTables {
     pub fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
         let Some(transfer) = &mut self.transfer else {
             let index = self.header.point.index;
-            return self.store.deliver_again(index, &self.header).ok_or_else(|| {
+            return self.store.record_redelivery(index, &self.header).ok_or_else(|| {
                 StorageError::SnapshotRefused {
                     group: self.store.group,
                     reason: "the local copy was removed during the transfer; send it again".into(),
@@ -155,20 +155,20 @@ impl IncomingTables {
         }
         let written = transfer.writer.close()?;
         let mut tables = transfer.tables.clone();
-        tables.bytes.extend(written.iter().map(|table| table.bytes));
-        let (incarnation, count) = (tables.incarnation, tables.bytes.len());
+        tables.sizes.extend(written.iter().map(|table| table.bytes));
+        let (incarnation, count) = (tables.incarnation, tables.sizes.len());
         let (directory, stream_bytes) = (transfer.directory.clone(), transfer.received_bytes());
         let sessions = transfer.sessions.bytes.split().freeze();
         let (group, header) = (self.store.group, self.header.clone());
-        let manifest = Manifest::of_tables(group, header, stream_bytes, sessions.len() as u64, tables);
+        let manifest = Manifest::for_tables(group, header, stream_bytes, sessions.len() as u64, tables);
         let mut point = self.header.point.clone();
         if let Err(fault) = point.tables.decode(sessions) {
             return Err(self.discard(fault.to_string()));
         }
-        write_file_atomically(&directory.join(MANIFEST), &manifest.bytes)?;
+        write_file_atomically(&directory.join(MANIFEST_FILE), &manifest.encoded)?;
         let info = self.store.install(&directory, manifest, Origin::Received { deliveries: 1 })?;
         if let Some((installed, _)) = self.store.tables_at(info.header.point.index) {
-            let paths = (0..count).map(|number| installed.join(table(number))).collect();
+            let paths = (0..count).map(|number| installed.join(table_file_name(number))).collect();
             self.state.prepared(point, incarnation, paths);
         }
         Ok(info)
@@ -195,33 +195,33 @@ impl IncomingTables {
 
 impl Transfer {
     /// Resumes an earlier transfer of the same snapshot, or starts a new one.
-    fn begin(store: &GroupFolder, state: &GroupState, manifest: &Manifest) -> Result<Self, StorageError> {
-        let directory = store.incoming_folder(manifest)?;
+    fn begin(store: &GroupDirectory, state: &GroupState, manifest: &Manifest) -> Result<Self, StorageError> {
+        let directory = store.incoming_directory(manifest)?;
         let incarnation = state.incarnation_for(manifest.index())?;
         let is_same_snapshot = read_manifest(&directory, store.group)
-            .is_ok_and(|previous| previous.form == Form::Stream && previous.info == manifest.info);
+            .is_ok_and(|previous| previous.form == DataForm::Stream && previous.info == manifest.info);
         let resumable = if is_same_snapshot { read_progress(&directory, incarnation) } else { None };
         let total = usize::try_from(manifest.sessions_bytes).unwrap_or(usize::MAX);
         let resumable = resumable.zip(read_sessions(&directory, total));
         let (tables, mark, bytes) = match resumable {
             Some(((tables, mark), sessions)) => {
-                remove_unfinished(&directory, tables.bytes.len())?;
+                remove_unfinished(&directory, tables.sizes.len())?;
                 (tables, mark, sessions)
             }
             None => {
                 remove_directory(&directory)?;
                 create_directory(&directory)?;
-                write_file_atomically(&directory.join(MANIFEST), &manifest.bytes)?;
-                (TableFiles { incarnation, bytes: Vec::new() }, StreamMark::default(), BytesMut::new())
+                write_file_atomically(&directory.join(MANIFEST_FILE), &manifest.encoded)?;
+                (TableFiles { incarnation, sizes: Vec::new() }, StreamMark::default(), BytesMut::new())
             }
         };
         let (mut completed, progress_directory) = (tables.clone(), directory.clone());
         let save_progress = move |table: &Table, mark: StreamMark| {
-            completed.bytes.push(table.bytes);
-            write_file_atomically(&progress_directory.join(PROGRESS), &encode_progress(&completed, &mark))
+            completed.sizes.push(table.bytes);
+            write_file_atomically(&progress_directory.join(PROGRESS_FILE), &encode_progress(&completed, &mark))
         };
         let data = DataKeys::new(store.group, incarnation);
-        let writer = TableWriter::begin(state.database(), directory.clone(), data, tables.bytes.len(), save_progress)?;
+        let writer = TableWriter::begin(state.database(), directory.clone(), data, tables.sizes.len(), save_progress)?;
         let sessions = IncomingSessions { bytes, total };
         Ok(Self { directory, decoder: StreamDecoder::new(mark), writer, tables, sessions })
     }
@@ -240,7 +240,7 @@ impl Transfer {
         let missing = sessions.total - sessions.bytes.len();
         sessions.bytes.extend_from_slice(&bytes.split_to(missing.min(bytes.len())));
         if sessions.is_complete() {
-            write_file_atomically(&directory.join(SESSIONS), &seal(SESSIONS_KEY, &[&sessions.bytes]))?;
+            write_file_atomically(&directory.join(SESSIONS_FILE), &seal(SESSIONS_KEY, &[&sessions.bytes]))?;
         }
         Ok(())
     }
@@ -252,14 +252,14 @@ pub(super) fn read_sessions(directory: &Path, total: usize) -> Option<BytesMut> 
     if total == 0 {
         return Some(BytesMut::new());
     }
-    let record = fs::read(directory.join(SESSIONS)).ok()?;
+    let record = fs::read(directory.join(SESSIONS_FILE)).ok()?;
     let sessions = unseal(SESSIONS_KEY, &record).ok()?;
     (sessions.len() == total).then(|| sessions.into())
 }
 
 fn encode_progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
     let message = ReceivedTables {
-        table_bytes: tables.bytes.clone(),
+        table_bytes: tables.sizes.clone(),
         incarnation: tables.incarnation,
         offset: mark.offset,
         pairs: mark.pairs,
@@ -271,20 +271,20 @@ fn encode_progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
 
 /// Reads an earlier transfer's progress. Returns `None` if that transfer cannot be resumed.
 fn read_progress(directory: &Path, incarnation: u64) -> Option<(TableFiles, StreamMark)> {
-    let record = fs::read(directory.join(PROGRESS)).ok()?;
+    let record = fs::read(directory.join(PROGRESS_FILE)).ok()?;
     let message = ReceivedTables::decode(unseal(PROGRESS_KEY, &record).ok()?).ok()?;
-    let tables = TableFiles { incarnation: message.incarnation, bytes: message.table_bytes };
-    let is_resumable = tables.incarnation == incarnation && check_tables(directory, &tables.bytes).is_ok();
+    let tables = TableFiles { incarnation: message.incarnation, sizes: message.table_bytes };
+    let is_resumable = tables.incarnation == incarnation && check_tables(directory, &tables.sizes).is_ok();
     let ReceivedTables { offset, pairs, checksum, last_key, .. } = message;
     is_resumable.then_some((tables, StreamMark { offset, pairs, checksum, last_key }))
 }
 
 /// Removes the files that an earlier transfer wrote after its last complete table.
 fn remove_unfinished(directory: &Path, tables: usize) -> Result<(), StorageError> {
-    let complete_files: Vec<String> = (0..tables).map(table).collect();
+    let complete_files: Vec<String> = (0..tables).map(table_file_name).collect();
     for name in list_names(directory)? {
         let path = directory.join(&name);
-        if ![MANIFEST, PROGRESS, SESSIONS].contains(&&*name) && !complete_files.contains(&name) {
+        if ![MANIFEST_FILE, PROGRESS_FILE, SESSIONS_FILE].contains(&&*name) && !complete_files.contains(&name) {
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
     }
@@ -296,7 +296,7 @@ impl Drop for IncomingTables {
         if let Some(transfer) = self.transfer.take() {
             // This waits for the table being written, so that the next transfer can resume after it.
             drop(transfer);
-            self.store.lock().receiving = false;
+            self.store.lock().is_receiving = false;
         }
     }
 }

@@ -17,7 +17,7 @@ const CHUNK_BYTES_MAX: u32 = 16 << 20;
 /// The maximum size of the session data, which is more than any group's limits allow.
 const SESSIONS_BYTES_MAX: u64 = 2 << 30;
 /// The checksum key of a manifest's envelope.
-pub(super) const KEY: &[u8] = b"quorate snapshot manifest";
+pub(super) const MANIFEST_KEY: &[u8] = b"quorate snapshot manifest";
 
 /// A validated manifest, together with its encoded bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,24 +29,24 @@ pub(super) struct Manifest {
     /// The size of the host's tables, such as sessions. Depending on the form, they are at the end of the
     /// data, at the start of the stream, or in a file next to the table files.
     pub(super) sessions_bytes: u64,
-    pub(super) form: Form,
-    pub(super) bytes: Bytes,
+    pub(super) form: DataForm,
+    pub(super) encoded: Bytes,
 }
 
 /// How a snapshot's data is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum DataForm {
     /// A single file, checksummed in chunks.
-    Data,
+    File,
     /// Not stored: the data is generated while it is sent.
     Stream,
     Tables(TableFiles),
 }
 
-impl Form {
+impl DataForm {
     /// The size of the host's tables within the data. The other forms keep them separately.
     fn table_bytes(&self, sessions_bytes: u64) -> u64 {
-        if *self == Self::Data { sessions_bytes } else { 0 }
+        if *self == Self::File { sessions_bytes } else { 0 }
     }
 }
 
@@ -56,7 +56,7 @@ pub(super) struct TableFiles {
     /// The state incarnation that the keys in these files belong to.
     pub(super) incarnation: u64,
     /// The size of each table file in bytes, in order.
-    pub(super) bytes: Vec<u64>,
+    pub(super) sizes: Vec<u64>,
 }
 
 impl Manifest {
@@ -69,34 +69,34 @@ impl Manifest {
         sessions_bytes: u64,
         chunk_crc32c: Vec<u32>,
     ) -> Self {
-        Self::of_form(group, header, data_bytes, sessions_bytes, chunk_crc32c, Form::Data)
+        Self::with_form(group, header, data_bytes, sessions_bytes, chunk_crc32c, DataForm::File)
     }
 
     /// Creates the manifest of a state that is streamed without being stored, after `sessions_bytes` of
     /// session data.
-    pub(super) fn of_stream(group: GroupId, header: SnapshotHeader, sessions_bytes: u64) -> Self {
-        Self::of_form(group, header, 0, sessions_bytes, Vec::new(), Form::Stream)
+    pub(super) fn for_stream(group: GroupId, header: SnapshotHeader, sessions_bytes: u64) -> Self {
+        Self::with_form(group, header, 0, sessions_bytes, Vec::new(), DataForm::Stream)
     }
 
     /// Creates the manifest of a state that was received as a stream of `stream_bytes`, and is stored in
     /// table files.
-    pub(super) fn of_tables(
+    pub(super) fn for_tables(
         group: GroupId,
         header: SnapshotHeader,
         stream_bytes: u64,
         sessions_bytes: u64,
         tables: TableFiles,
     ) -> Self {
-        Self::of_form(group, header, stream_bytes, sessions_bytes, Vec::new(), Form::Tables(tables))
+        Self::with_form(group, header, stream_bytes, sessions_bytes, Vec::new(), DataForm::Tables(tables))
     }
 
-    fn of_form(
+    fn with_form(
         group: GroupId,
         header: SnapshotHeader,
         data_bytes: u64,
         sessions_bytes: u64,
         chunk_crc32c: Vec<u32>,
-        form: Form,
+        form: DataForm,
     ) -> Self {
         let kind = match header.kind {
             MachineKind::Memory => snapshot_manifest::Kind::Memory,
@@ -116,18 +116,18 @@ impl Manifest {
             saved_point: header.tail.as_ref().map(|tail| tail.saved.encode().into()).unwrap_or_default(),
             saved_bytes: header.tail.as_ref().map_or(0, |tail| tail.saved_bytes),
             form: match form {
-                Form::Data => snapshot_manifest::Form::Unspecified,
-                Form::Stream => snapshot_manifest::Form::Stream,
-                Form::Tables(_) => snapshot_manifest::Form::Tables,
+                DataForm::File => snapshot_manifest::Form::Unspecified,
+                DataForm::Stream => snapshot_manifest::Form::Stream,
+                DataForm::Tables(_) => snapshot_manifest::Form::Tables,
             }
             .into(),
             sessions_bytes,
-            table_bytes: if let Form::Tables(tables) = &form { tables.bytes.clone() } else { Vec::new() },
-            incarnation: if let Form::Tables(tables) = &form { tables.incarnation } else { 0 },
+            table_bytes: if let DataForm::Tables(tables) = &form { tables.sizes.clone() } else { Vec::new() },
+            incarnation: if let DataForm::Tables(tables) = &form { tables.incarnation } else { 0 },
         };
-        let bytes = seal(KEY, &[&message.encode_to_vec()]).into();
+        let encoded = seal(MANIFEST_KEY, &[&message.encode_to_vec()]).into();
         let info = SnapshotInfo { header, bytes: data_bytes, table_bytes: form.table_bytes(sessions_bytes) };
-        Self { group, info, chunk_bytes: SNAPSHOT_CHUNK_BYTES, chunk_crc32c, sessions_bytes, form, bytes }
+        Self { group, info, chunk_bytes: SNAPSHOT_CHUNK_BYTES, chunk_crc32c, sessions_bytes, form, encoded }
     }
 
     /// Parses and validates a manifest of this group, or returns a description of the problem.
@@ -139,7 +139,7 @@ impl Manifest {
             ));
         }
         let message =
-            SnapshotManifest::decode(unseal(KEY, &bytes).map_err(|what| format!("its manifest: {what}"))?)
+            SnapshotManifest::decode(unseal(MANIFEST_KEY, &bytes).map_err(|detail| format!("its manifest: {detail}"))?)
                 .map_err(|error| format!("its manifest cannot be read: {error}"))?;
         if message.group != group.0 {
             return Err(format!("its manifest is for group {}", message.group));
@@ -169,21 +169,21 @@ impl Manifest {
             return Err(format!("invalid chunk size of {} bytes", message.chunk_bytes));
         }
         let form = match snapshot_manifest::Form::try_from(message.form) {
-            Ok(snapshot_manifest::Form::Unspecified) => Form::Data,
-            Ok(snapshot_manifest::Form::Stream) => Form::Stream,
+            Ok(snapshot_manifest::Form::Unspecified) => DataForm::File,
+            Ok(snapshot_manifest::Form::Stream) => DataForm::Stream,
             Ok(snapshot_manifest::Form::Tables) => {
-                Form::Tables(TableFiles { incarnation: message.incarnation, bytes: message.table_bytes })
+                DataForm::Tables(TableFiles { incarnation: message.incarnation, sizes: message.table_bytes })
             }
             Err(_) => return Err("its data format is not supported by this version".into()),
         };
-        if form != Form::Data && kind != MachineKind::Store {
+        if form != DataForm::File && kind != MachineKind::Store {
             return Err("it belongs to a memory machine, but has the format of a store machine".into());
         }
-        let sessions_max = if form == Form::Data { message.data_bytes } else { SESSIONS_BYTES_MAX };
+        let sessions_max = if form == DataForm::File { message.data_bytes } else { SESSIONS_BYTES_MAX };
         if message.sessions_bytes > sessions_max {
             return Err("its manifest declares too much session data".into());
         }
-        let chunked_bytes = if form == Form::Data { message.data_bytes } else { 0 };
+        let chunked_bytes = if form == DataForm::File { message.data_bytes } else { 0 };
         let chunks = chunked_bytes.div_ceil(u64::from(message.chunk_bytes));
         if u64::try_from(message.chunk_crc32c.len()) != Ok(chunks) {
             return Err(format!(
@@ -202,7 +202,7 @@ impl Manifest {
             chunk_crc32c: message.chunk_crc32c,
             sessions_bytes: message.sessions_bytes,
             form,
-            bytes,
+            encoded: bytes,
         })
     }
 
@@ -217,11 +217,11 @@ impl Manifest {
     /// Returns the chunk that contains `offset`, or `None` past the end of the data.
     pub(super) fn chunk_at(&self, offset: u64) -> Option<Chunk> {
         // The last chunk may be shorter than the others.
-        let left = self.info.bytes.checked_sub(offset).filter(|left| *left > 0)?;
+        let remaining = self.info.bytes.checked_sub(offset).filter(|remaining| *remaining > 0)?;
         let chunk_bytes = u64::from(self.chunk_bytes);
         let crc32c = *self.chunk_crc32c.get(usize::try_from(offset / chunk_bytes).ok()?)?;
         let within = offset % chunk_bytes;
-        let (start, bytes) = (offset - within, usize::try_from(chunk_bytes.min(left + within)).ok()?);
+        let (start, bytes) = (offset - within, usize::try_from(chunk_bytes.min(remaining + within)).ok()?);
         Some(Chunk { start, bytes, crc32c })
     }
 }
@@ -235,7 +235,7 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    pub(super) fn check(&self, bytes: &[u8]) -> Result<(), String> {
+    pub(super) fn verify(&self, bytes: &[u8]) -> Result<(), String> {
         if crc32c::crc32c(bytes) == self.crc32c {
             return Ok(());
         }

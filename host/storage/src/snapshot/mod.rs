@@ -12,10 +12,10 @@
 //! A new snapshot is made durable under its temporary name and then renamed, after which its parent directory
 //! is synced.
 
-mod folders;
+mod directories;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod group_folder;
+mod group_directory;
 mod import;
 mod incoming;
 mod incoming_tables;
@@ -31,7 +31,7 @@ mod table_reader;
 mod tests;
 mod writer;
 
-pub(crate) use folders::SnapshotFolders;
+pub(crate) use directories::SnapshotDirectories;
 pub use import::{ImportFailure, SnapshotImport};
 pub use incoming::IncomingSnapshot;
 pub use incoming_tables::IncomingTables;

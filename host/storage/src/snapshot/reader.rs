@@ -1,10 +1,10 @@
 //! Reads a snapshot's data file sequentially, and verifies its checksums.
 
 use super::{
-    group_folder::{GroupFolder, damaged},
+    group_directory::{GroupDirectory, damaged},
     manifest::{Chunk, Manifest},
-    snapshot_dir::DATA,
-    snapshot_index::Finished,
+    snapshot_dir::DATA_FILE,
+    snapshot_index::FinishedSnapshot,
 };
 use crate::StorageError;
 use bytes::Bytes;
@@ -29,23 +29,23 @@ pub struct SnapshotReader {
     file: File,
     chunk: Vec<u8>,
     /// The number of bytes of `chunk` that were already returned.
-    given: usize,
+    consumed: usize,
     /// The offset of the next chunk.
     offset: u64,
     /// The number of unread bytes before the session data.
-    left: u64,
-    end: End,
+    remaining: u64,
+    status: ReadStatus,
 }
 
 /// Whether reading has ended. Once it has, every further read returns the same result.
-enum End {
-    NotYet,
-    Whole,
+enum ReadStatus {
+    InProgress,
+    Complete,
     Failed(String),
 }
 
 impl SnapshotReader {
-    pub(super) fn open(store: &GroupFolder, finished: Finished) -> Result<Self, StorageError> {
+    pub(super) fn open(store: &GroupDirectory, finished: FinishedSnapshot) -> Result<Self, StorageError> {
         let mut reader = Self::open_state(store, finished)?;
         if reader.manifest.sessions_bytes > 0 {
             reader.read_sessions()?;
@@ -54,11 +54,11 @@ impl SnapshotReader {
     }
 
     /// Opens the snapshot without loading the host's tables, such as sessions, into its header.
-    pub(super) fn open_state(store: &GroupFolder, finished: Finished) -> Result<Self, StorageError> {
-        let path = finished.dir.path(&store.path).join(DATA);
+    pub(super) fn open_state(store: &GroupDirectory, finished: FinishedSnapshot) -> Result<Self, StorageError> {
+        let path = finished.dir.path(&store.path).join(DATA_FILE);
         let file = File::open(&path).map_err(StorageError::io("open", &path))?;
         let manifest = finished.manifest;
-        let left = manifest.info.bytes.saturating_sub(manifest.sessions_bytes);
+        let remaining = manifest.info.bytes.saturating_sub(manifest.sessions_bytes);
         let header = manifest.info.header.clone();
         Ok(Self {
             manifest,
@@ -66,26 +66,26 @@ impl SnapshotReader {
             path,
             file,
             chunk: Vec::new(),
-            given: 0,
+            consumed: 0,
             offset: 0,
-            left,
-            end: End::NotYet,
+            remaining,
+            status: ReadStatus::InProgress,
         })
     }
 
     /// Reads and verifies the session data that follows the state, and then rewinds the file.
     fn read_sessions(&mut self) -> Result<(), StorageError> {
-        let Some(first) = self.manifest.chunk_at(self.left) else { return Ok(()) };
-        let seeking = || StorageError::io("read", &self.path);
-        self.file.seek(SeekFrom::Start(first.start)).map_err(seeking())?;
+        let Some(first) = self.manifest.chunk_at(self.remaining) else { return Ok(()) };
+        let seek_error = || StorageError::io("read", &self.path);
+        self.file.seek(SeekFrom::Start(first.start)).map_err(seek_error())?;
         self.offset = first.start;
-        let before = usize::try_from(self.left - first.start).unwrap_or(usize::MAX);
+        let state_bytes = usize::try_from(self.remaining - first.start).unwrap_or(usize::MAX);
         let mut bytes = Vec::new();
         while let Some(chunk) = self.manifest.chunk_at(self.offset) {
             self.read_chunk(chunk)?;
             bytes.extend_from_slice(&self.chunk);
         }
-        let start = before.min(bytes.len());
+        let start = state_bytes.min(bytes.len());
         let sessions = Bytes::from(bytes).slice(start..);
         let decoded = self.header.point.tables.decode(sessions);
         decoded.map_err(|fault| damaged(&self.manifest, fault.to_string()))?;
@@ -102,7 +102,7 @@ impl SnapshotReader {
             io::ErrorKind::UnexpectedEof => damaged(&self.manifest, "its data is truncated"),
             _ => StorageError::io("read", &self.path)(source),
         })?;
-        chunk.check(&self.chunk).map_err(|what| damaged(&self.manifest, what))?;
+        chunk.verify(&self.chunk).map_err(|detail| damaged(&self.manifest, detail))?;
         self.offset = self.offset.saturating_add(u64::from(self.manifest.chunk_bytes));
         Ok(())
     }
@@ -117,20 +117,20 @@ impl SnapshotReader {
     /// as finished.
     fn next_chunk(&mut self) -> Result<(), StorageError> {
         // The session data after the state is verified by the callers that load it.
-        let Some(chunk) = self.manifest.chunk_at(self.offset).filter(|_| self.left > 0) else {
+        let Some(chunk) = self.manifest.chunk_at(self.offset).filter(|_| self.remaining > 0) else {
             let end = SeekFrom::Start(self.manifest.info.bytes);
             self.file.seek(end).map_err(StorageError::io("read", &self.path))?;
             let read = self.file.read(&mut [0]).map_err(StorageError::io("read", &self.path))?;
             if read != 0 {
                 return Err(damaged(&self.manifest, "unexpected trailing data"));
             }
-            self.end = End::Whole;
+            self.status = ReadStatus::Complete;
             return Ok(());
         };
         self.read_chunk(chunk)?;
-        let bytes = usize::try_from(self.left).unwrap_or(usize::MAX).min(self.chunk.len());
+        let bytes = usize::try_from(self.remaining).unwrap_or(usize::MAX).min(self.chunk.len());
         self.chunk.truncate(bytes);
-        self.left = self.left.saturating_sub(u64::try_from(bytes).unwrap_or(u64::MAX));
+        self.remaining = self.remaining.saturating_sub(u64::try_from(bytes).unwrap_or(u64::MAX));
         Ok(())
     }
 }
@@ -140,25 +140,25 @@ impl Read for SnapshotReader {
         if buffer.is_empty() {
             return Ok(0);
         }
-        if self.given == self.chunk.len() {
+        if self.consumed == self.chunk.len() {
             self.chunk.clear();
-            self.given = 0;
-            match &self.end {
-                End::NotYet => {}
-                End::Whole => return Ok(0),
-                End::Failed(what) => return Err(io::Error::new(io::ErrorKind::InvalidData, what.clone())),
+            self.consumed = 0;
+            match &self.status {
+                ReadStatus::InProgress => {}
+                ReadStatus::Complete => return Ok(0),
+                ReadStatus::Failed(detail) => return Err(io::Error::new(io::ErrorKind::InvalidData, detail.clone())),
             }
             if let Err(error) = self.next_chunk() {
                 self.chunk.clear();
-                self.end = End::Failed(error.to_string());
+                self.status = ReadStatus::Failed(error.to_string());
                 return Err(io::Error::new(io::ErrorKind::InvalidData, HostFault::from(error)));
             }
         }
-        let rest = &self.chunk[self.given..];
-        let given = rest.len().min(buffer.len());
-        buffer[..given].copy_from_slice(&rest[..given]);
-        self.given += given;
-        Ok(given)
+        let rest = &self.chunk[self.consumed..];
+        let count = rest.len().min(buffer.len());
+        buffer[..count].copy_from_slice(&rest[..count]);
+        self.consumed += count;
+        Ok(count)
     }
 }
 

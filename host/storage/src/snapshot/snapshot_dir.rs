@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-pub(super) const MANIFEST: &str = "manifest";
-pub(super) const DATA: &str = "data";
+pub(super) const MANIFEST_FILE: &str = "manifest";
+pub(super) const DATA_FILE: &str = "data";
 /// The file that records the progress of an incoming transfer.
-pub(super) const PROGRESS: &str = "progress";
+pub(super) const PROGRESS_FILE: &str = "progress";
 /// The file that holds the host's tables, such as sessions, next to a snapshot's table files.
-pub(super) const SESSIONS: &str = "sessions";
+pub(super) const SESSIONS_FILE: &str = "sessions";
 
 /// The kind of a snapshot directory, as encoded in its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub(super) enum SnapshotDir {
     /// A complete snapshot. If two have the same index, the later generation wins.
     Finished { index: u64, generation: u64 },
     /// A snapshot that is being written.
-    Taking { number: u64 },
+    Writing { number: u64 },
     /// A snapshot that is being received.
     Incoming { index: u64, term: u64 },
     /// A snapshot that is being removed.
@@ -25,10 +25,10 @@ pub(super) enum SnapshotDir {
 }
 
 impl SnapshotDir {
-    pub(super) fn of(name: &str) -> Option<Self> {
+    pub(super) fn parse(name: &str) -> Option<Self> {
         let number = |text: &str| text.parse().ok();
         if let Some(rest) = name.strip_prefix("taking-") {
-            return Some(Self::Taking { number: number(rest)? });
+            return Some(Self::Writing { number: number(rest)? });
         }
         if let Some(rest) = name.strip_prefix("removed-") {
             return Some(Self::Removed { number: number(rest)? });
@@ -48,7 +48,7 @@ impl SnapshotDir {
         group.join(match self {
             // Zero-padded, so that a directory listing is ordered by index.
             Self::Finished { index, generation } => format!("{index:020}-{generation}"),
-            Self::Taking { number } => format!("taking-{number}"),
+            Self::Writing { number } => format!("taking-{number}"),
             Self::Incoming { index, term } => format!("incoming-{index}-{term}"),
             Self::Removed { number } => format!("removed-{number}"),
             Self::Reading { number } => format!("reading-{number}"),
@@ -57,7 +57,7 @@ impl SnapshotDir {
 }
 
 /// The name of a table file.
-pub(super) fn table(number: usize) -> String {
+pub(super) fn table_file_name(number: usize) -> String {
     format!("{number}.sst")
 }
 
@@ -66,27 +66,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_folder_is_known_by_its_name() {
+    fn directory_names_round_trip() {
         for dir in [
             SnapshotDir::Finished { index: 7, generation: 2 },
             SnapshotDir::Finished { index: u64::MAX, generation: u64::MAX },
-            SnapshotDir::Taking { number: 1 },
+            SnapshotDir::Writing { number: 1 },
             SnapshotDir::Incoming { index: 9, term: 3 },
             SnapshotDir::Removed { number: 4 },
             SnapshotDir::Reading { number: 5 },
         ] {
             let path = dir.path(Path::new("group"));
             let name = path.file_name().and_then(|name| name.to_str()).unwrap();
-            assert_eq!(SnapshotDir::of(name), Some(dir));
+            assert_eq!(SnapshotDir::parse(name), Some(dir));
         }
     }
 
     #[test]
-    fn other_names_are_no_folder_of_a_snapshot() {
+    fn unrelated_names_are_not_parsed() {
         for name in
             ["", "-", "7", "7-", "-7", "a-b", "taking-", "incoming-7", "lost+found", "18446744073709551616-1"]
         {
-            assert_eq!(SnapshotDir::of(name), None, "{name}");
+            assert_eq!(SnapshotDir::parse(name), None, "{name}");
         }
     }
 }

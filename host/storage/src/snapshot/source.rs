@@ -1,9 +1,9 @@
 //! Reads a snapshot's data file at arbitrary offsets, for sending to a peer.
 
 use super::{
-    group_folder::{GroupFolder, damaged},
+    group_directory::{GroupDirectory, damaged},
     manifest::{Chunk, Manifest},
-    snapshot_dir::DATA,
+    snapshot_dir::DATA_FILE,
 };
 use crate::StorageError;
 use bytes::Bytes;
@@ -25,15 +25,15 @@ pub struct SnapshotFile {
     path: PathBuf,
     file: File,
     /// The most recently read chunk, cached so that small reads do not verify it repeatedly.
-    last: Option<(Chunk, Bytes)>,
+    cached_chunk: Option<(Chunk, Bytes)>,
 }
 
 impl SnapshotFile {
-    pub(super) fn open(store: &GroupFolder, index: u64) -> Result<Self, StorageError> {
+    pub(super) fn open(store: &GroupDirectory, index: u64) -> Result<Self, StorageError> {
         let finished = store.find(index)?;
-        let path = finished.dir.path(&store.path).join(DATA);
+        let path = finished.dir.path(&store.path).join(DATA_FILE);
         let file = File::open(&path).map_err(StorageError::io("open", &path))?;
-        Ok(Self { manifest: finished.manifest, path, file, last: None })
+        Ok(Self { manifest: finished.manifest, path, file, cached_chunk: None })
     }
 
     #[must_use]
@@ -45,7 +45,7 @@ impl SnapshotFile {
     /// [`SnapshotStore::receive`](crate::SnapshotStore::receive).
     #[must_use]
     pub fn manifest(&self) -> Bytes {
-        self.manifest.bytes.clone()
+        self.manifest.encoded.clone()
     }
 
     /// The size of the snapshot's data file.
@@ -61,14 +61,14 @@ impl SnapshotFile {
     /// If the data cannot be read, or is damaged.
     pub fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, StorageError> {
         let Some(chunk) = self.manifest.chunk_at(offset) else { return Ok(Bytes::new()) };
-        let bytes = self.chunk(chunk)?;
+        let bytes = self.load_chunk(chunk)?;
         let Ok(from) = usize::try_from(offset - chunk.start) else { return Ok(Bytes::new()) };
         Ok(bytes.slice(from..bytes.len().min(from.saturating_add(bytes_max))))
     }
 
-    fn chunk(&mut self, chunk: Chunk) -> Result<Bytes, StorageError> {
-        if let Some((last, bytes)) = &self.last
-            && *last == chunk
+    fn load_chunk(&mut self, chunk: Chunk) -> Result<Bytes, StorageError> {
+        if let Some((cached, bytes)) = &self.cached_chunk
+            && *cached == chunk
         {
             return Ok(bytes.clone());
         }
@@ -79,9 +79,9 @@ impl SnapshotFile {
             io::ErrorKind::UnexpectedEof => damaged(&self.manifest, "its data is truncated"),
             _ => StorageError::io("read", &self.path)(source),
         })?;
-        chunk.check(&bytes).map_err(|what| damaged(&self.manifest, what))?;
+        chunk.verify(&bytes).map_err(|detail| damaged(&self.manifest, detail))?;
         let bytes = Bytes::from(bytes);
-        self.last = Some((chunk, bytes.clone()));
+        self.cached_chunk = Some((chunk, bytes.clone()));
         Ok(bytes)
     }
 }

@@ -1,12 +1,12 @@
 //! The public interface to one group's snapshots.
 
 use super::{
-    group_folder::{GroupFolder, damaged},
+    group_directory::{GroupDirectory, damaged},
     incoming::IncomingSnapshot,
     incoming_tables::{IncomingTables, read_sessions},
-    manifest::Form,
+    manifest::DataForm,
     reader::SnapshotReader,
-    snapshot_index::Finished,
+    snapshot_index::FinishedSnapshot,
     source::SnapshotFile,
     stream_source::StreamSource,
     table_reader::TableReader,
@@ -24,30 +24,30 @@ use std::{fmt, io::Read, sync::Arc};
 /// One group's snapshots on this node. The local replica uses them through the [`Snapshots`] port, and the
 /// other methods transfer them to and from peers.
 pub struct SnapshotStore {
-    folder: Arc<GroupFolder>,
+    directory: Arc<GroupDirectory>,
 }
 
 impl SnapshotStore {
-    pub(super) fn new(folder: Arc<GroupFolder>) -> Self {
-        Self { folder }
+    pub(super) fn new(directory: Arc<GroupDirectory>) -> Self {
+        Self { directory }
     }
 
     #[must_use]
     pub fn group(&self) -> GroupId {
-        self.folder.group
+        self.directory.group
     }
 
     /// Lists the finished snapshots, oldest first.
     #[must_use]
     pub fn list(&self) -> Vec<SnapshotInfo> {
-        self.folder.list()
+        self.directory.list()
     }
 
     /// Returns the newest of this replica's own snapshots. A received snapshot counts only once it has been
     /// loaded.
     #[must_use]
     pub fn latest(&self) -> Option<SnapshotInfo> {
-        self.folder.latest()
+        self.directory.latest()
     }
 
     /// Opens a snapshot for sequential reading, with checksum verification.
@@ -55,17 +55,17 @@ impl SnapshotStore {
     /// # Errors
     /// If there is no snapshot at this index, or it cannot be opened.
     pub fn read(&self, index: u64) -> Result<Box<dyn Read + Send>, StorageError> {
-        self.reader(self.folder.find(index)?)
+        self.reader(self.directory.find(index)?)
     }
 
-    fn reader(&self, finished: Finished) -> Result<Box<dyn Read + Send>, StorageError> {
+    fn reader(&self, finished: FinishedSnapshot) -> Result<Box<dyn Read + Send>, StorageError> {
         let manifest = finished.manifest.clone();
         match &manifest.form {
-            Form::Tables(tables) => {
-                let from = finished.dir.path(&self.folder.path);
-                Ok(Box::new(TableReader::open(&self.folder, manifest.clone(), &from, tables)?))
+            DataForm::Tables(tables) => {
+                let path = finished.dir.path(&self.directory.path);
+                Ok(Box::new(TableReader::open(&self.directory, manifest.clone(), &path, tables)?))
             }
-            Form::Data | Form::Stream => Ok(Box::new(SnapshotReader::open(&self.folder, finished)?)),
+            DataForm::File | DataForm::Stream => Ok(Box::new(SnapshotReader::open(&self.directory, finished)?)),
         }
     }
 
@@ -74,7 +74,7 @@ impl SnapshotStore {
     /// # Errors
     /// If there is no snapshot at this index, or it cannot be opened.
     pub fn send(&self, index: u64) -> Result<SnapshotFile, StorageError> {
-        SnapshotFile::open(&self.folder, index)
+        SnapshotFile::open(&self.directory, index)
     }
 
     /// Starts receiving the snapshot that a peer announces, or resumes an interrupted transfer of it. The
@@ -84,7 +84,7 @@ impl SnapshotStore {
     /// # Errors
     /// If the manifest is invalid for this group, another snapshot is being received, or it cannot be stored.
     pub fn receive(&self, manifest: &Bytes, total_bytes: u64) -> Result<IncomingSnapshot, StorageError> {
-        IncomingSnapshot::begin(self.folder.clone(), manifest, total_bytes)
+        IncomingSnapshot::begin(self.directory.clone(), manifest, total_bytes)
     }
 
     /// Prepares a store machine's state for streaming to a peer. See
@@ -93,7 +93,7 @@ impl SnapshotStore {
     /// # Errors
     /// If the state cannot be read.
     pub fn send_stream(&self, stream: StoreStream) -> Result<StreamSource, StorageError> {
-        StreamSource::open(&self.folder, stream)
+        StreamSource::open(&self.directory, stream)
     }
 
     /// Starts receiving a store machine's state as a stream, or resumes an interrupted transfer of it. The
@@ -107,7 +107,7 @@ impl SnapshotStore {
         state: &Arc<GroupState>,
         manifest: &Bytes,
     ) -> Result<IncomingTables, StorageError> {
-        IncomingTables::begin(self.folder.clone(), state.clone(), manifest)
+        IncomingTables::begin(self.directory.clone(), state.clone(), manifest)
     }
 
     /// Removes the finished snapshot at this index. Succeeds if there is none.
@@ -115,7 +115,7 @@ impl SnapshotStore {
     /// # Errors
     /// If the snapshot cannot be removed.
     pub fn remove(&self, index: u64) -> Result<(), StorageError> {
-        self.folder.remove_at(index)
+        self.directory.remove_at(index)
     }
 
     /// Removes a received snapshot that Raft declined, unless it has become this replica's own, or another
@@ -125,7 +125,7 @@ impl SnapshotStore {
     /// # Errors
     /// If the snapshot cannot be removed.
     pub fn remove_unused(&self, index: u64) -> Result<(), StorageError> {
-        self.folder.remove_unused(index)
+        self.directory.release_delivery(index)
     }
 
     /// Removes the finished snapshots that do not belong to the log, and returns their indexes. They remain
@@ -135,13 +135,13 @@ impl SnapshotStore {
     /// # Errors
     /// If a snapshot cannot be removed.
     pub fn remove_foreign(&self, belongs: impl Fn(&SnapshotInfo) -> bool) -> Result<Vec<u64>, StorageError> {
-        self.folder.remove_foreign(belongs)
+        self.directory.remove_foreign(belongs)
     }
 }
 
 impl Snapshots for SnapshotStore {
     fn begin(&self, header: &SnapshotHeader) -> Result<Box<dyn SnapshotWriter>, HostFault> {
-        Ok(Box::new(Writer::begin(self.folder.clone(), header)?))
+        Ok(Box::new(Writer::begin(self.directory.clone(), header)?))
     }
 
     fn newest(&self) -> Result<Option<SnapshotInfo>, HostFault> {
@@ -149,43 +149,43 @@ impl Snapshots for SnapshotStore {
     }
 
     fn newest_bytes(&self) -> Result<Option<u64>, HostFault> {
-        Ok(self.folder.latest_bytes())
+        Ok(self.directory.latest_bytes())
     }
 
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
-        let finished = self.folder.adopt(index)?;
+        let finished = self.directory.adopt(index)?;
         match &finished.manifest.form {
-            Form::Tables(_) => {
+            DataForm::Tables(_) => {
                 let mut header = finished.manifest.info.header.clone();
                 let total = usize::try_from(finished.manifest.sessions_bytes).unwrap_or(usize::MAX);
-                let from = finished.dir.path(&self.folder.path);
-                let sessions = read_sessions(&from, total).ok_or("its session data is incomplete".to_owned());
+                let path = finished.dir.path(&self.directory.path);
+                let sessions = read_sessions(&path, total).ok_or("its session data is incomplete".to_owned());
                 let decoded = sessions.and_then(|sessions| {
                     header.point.tables.decode(sessions.freeze()).map_err(|fault| fault.to_string())
                 });
-                decoded.map_err(|what| damaged(&finished.manifest, what))?;
+                decoded.map_err(|detail| damaged(&finished.manifest, detail))?;
                 Ok((header, self.reader(finished)?))
             }
-            Form::Data | Form::Stream => {
-                let reader = SnapshotReader::open(&self.folder, finished)?;
+            DataForm::File | DataForm::Stream => {
+                let reader = SnapshotReader::open(&self.directory, finished)?;
                 Ok((reader.header().clone(), Box::new(reader)))
             }
         }
     }
 
     fn open_state(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
-        let finished = self.folder.adopt(index)?;
+        let finished = self.directory.adopt(index)?;
         let header = finished.manifest.info.header.clone();
         match &finished.manifest.form {
-            Form::Tables(_) => Ok((header, self.reader(finished)?)),
-            Form::Data | Form::Stream => {
-                Ok((header, Box::new(SnapshotReader::open_state(&self.folder, finished)?)))
+            DataForm::Tables(_) => Ok((header, self.reader(finished)?)),
+            DataForm::File | DataForm::Stream => {
+                Ok((header, Box::new(SnapshotReader::open_state(&self.directory, finished)?)))
             }
         }
     }
 
     fn discard_through(&self, index: u64) -> Result<(), HostFault> {
-        Ok(self.folder.remove_through(index)?)
+        Ok(self.directory.remove_through(index)?)
     }
 
     fn discard(&self, index: u64) -> Result<(), HostFault> {
@@ -195,6 +195,6 @@ impl Snapshots for SnapshotStore {
 
 impl fmt::Debug for SnapshotStore {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("SnapshotStore").field("group", &self.folder.group).finish_non_exhaustive()
+        formatter.debug_struct("SnapshotStore").field("group", &self.directory.group).finish_non_exhaustive()
     }
 }

@@ -1,7 +1,7 @@
 //! Sends a store machine's state to a peer without writing a snapshot first.
 
 use super::{
-    group_folder::GroupFolder,
+    group_directory::GroupDirectory,
     manifest::{Manifest, SNAPSHOT_CHUNK_BYTES},
 };
 use crate::StorageError;
@@ -26,7 +26,7 @@ enum Content {
 }
 
 impl StreamSource {
-    pub(super) fn open(store: &GroupFolder, mut stream: StoreStream) -> Result<Self, StorageError> {
+    pub(super) fn open(store: &GroupDirectory, mut stream: StoreStream) -> Result<Self, StorageError> {
         let header = stream.header().clone();
         let failed = |fault: HostFault| StorageError::SnapshotUnreadable {
             group: store.group,
@@ -43,7 +43,7 @@ impl StreamSource {
                 break;
             }
             if small.len() + chunk.len() > bytes_max {
-                let manifest = Manifest::of_stream(store.group, header, sessions_bytes).bytes;
+                let manifest = Manifest::for_stream(store.group, header, sessions_bytes).encoded;
                 return Ok(Self { manifest, sessions, content: Content::Stream(Box::new(stream)) });
             }
             small.extend_from_slice(&chunk);
@@ -52,7 +52,7 @@ impl StreamSource {
         small.extend_from_slice(&sessions);
         let checksums = small.chunks(bytes_max.max(1)).map(crc32c::crc32c).collect();
         let bytes = small.len() as u64;
-        let manifest = Manifest::new(store.group, header, bytes, sessions_bytes, checksums).bytes;
+        let manifest = Manifest::new(store.group, header, bytes, sessions_bytes, checksums).encoded;
         Ok(Self { manifest, sessions: Bytes::new(), content: Content::Small(small.into()) })
     }
 

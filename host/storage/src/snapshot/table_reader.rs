@@ -1,9 +1,9 @@
 //! Reads a snapshot that is stored as RocksDB table files.
 
 use super::{
-    group_folder::{GroupFolder, damaged},
+    group_directory::{GroupDirectory, damaged},
     manifest::{Manifest, TableFiles},
-    snapshot_dir::table,
+    snapshot_dir::table_file_name,
 };
 use crate::{
     StorageError,
@@ -31,7 +31,7 @@ pub(super) struct TableReader {
     manifest: Arc<Manifest>,
     /// Opened on the first read, because most callers only need the snapshot's header.
     stream: Option<StoreStream>,
-    store: Arc<GroupFolder>,
+    store: Arc<GroupDirectory>,
     directory: PathBuf,
     offset: u64,
     buffered: Bytes,
@@ -39,17 +39,17 @@ pub(super) struct TableReader {
 
 impl TableReader {
     pub(super) fn open(
-        store: &Arc<GroupFolder>,
+        store: &Arc<GroupDirectory>,
         manifest: Arc<Manifest>,
         from: &Path,
         tables: &TableFiles,
     ) -> Result<Self, StorageError> {
-        let directory = store.reading_folder();
+        let directory = store.new_reader_directory();
         let reader =
             Self { manifest, stream: None, store: store.clone(), directory, offset: 0, buffered: Bytes::new() };
         create_directory(&reader.directory)?;
-        for number in 0..tables.bytes.len() {
-            let (from, to) = (from.join(table(number)), reader.directory.join(table(number)));
+        for number in 0..tables.sizes.len() {
+            let (from, to) = (from.join(table_file_name(number)), reader.directory.join(table_file_name(number)));
             fs::hard_link(&from, to).map_err(StorageError::io("link", &from))?;
         }
         Ok(reader)
@@ -67,16 +67,16 @@ impl TableReader {
     }
 
     fn open_stream(&self) -> Result<StoreStream, StorageError> {
-        let super::manifest::Form::Tables(tables) = &self.manifest.form else {
+        let super::manifest::DataForm::Tables(tables) = &self.manifest.form else {
             return Err(damaged(&self.manifest, "it is not stored as tables"));
         };
         let cache = Cache::new_lru_cache(CACHE_BYTES);
-        let lock = self.store.folder_lock();
-        let database = Arc::new(OpenDatabase::to_look_into(&self.directory.join("database"), &cache, lock)?);
-        let paths = (0..tables.bytes.len()).map(|number| self.directory.join(table(number))).collect();
+        let lock = self.store.directory_lock();
+        let database = Arc::new(OpenDatabase::open_scratch(&self.directory.join("database"), &cache, lock)?);
+        let paths = (0..tables.sizes.len()).map(|number| self.directory.join(table_file_name(number))).collect();
         ingest(&database, paths)?;
         let group = self.store.group;
-        let view = View::of_now(database, group, DataKeys::new(group, tables.incarnation));
+        let view = View::with_snapshot(database, group, DataKeys::new(group, tables.incarnation));
         Ok(StoreStream::new(self.manifest.info.header.clone(), Arc::new(view)))
     }
 }

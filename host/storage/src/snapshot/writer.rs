@@ -1,9 +1,9 @@
 //! Writes a new local snapshot in checksummed chunks, and installs it once it is complete.
 
 use super::{
-    group_folder::GroupFolder,
+    group_directory::GroupDirectory,
     manifest::{Manifest, SNAPSHOT_CHUNK_BYTES},
-    snapshot_dir::{DATA, MANIFEST, SnapshotDir},
+    snapshot_dir::{DATA_FILE, MANIFEST_FILE, SnapshotDir},
     snapshot_index::Origin,
 };
 use crate::{
@@ -21,7 +21,7 @@ use std::{
 
 /// Writes a snapshot into a temporary directory, which is removed on drop.
 pub(super) struct Writer {
-    store: Arc<GroupFolder>,
+    store: Arc<GroupDirectory>,
     header: SnapshotHeader,
     directory: PathBuf,
     file: IncrementalSyncFile,
@@ -32,16 +32,16 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn begin(store: Arc<GroupFolder>, header: &SnapshotHeader) -> Result<Self, StorageError> {
+    pub(super) fn begin(store: Arc<GroupDirectory>, header: &SnapshotHeader) -> Result<Self, StorageError> {
         let directory = {
             let mut snapshots = store.lock();
-            store.prepare(&mut snapshots)?;
-            SnapshotDir::Taking { number: snapshots.next_number() }.path(&store.path)
+            store.ensure_directory(&mut snapshots)?;
+            SnapshotDir::Writing { number: snapshots.next_number() }.path(&store.path)
         };
         // The parent is not synced: the directory must survive a power failure only once it is complete and
         // renamed.
         fs::create_dir(&directory).map_err(StorageError::io("create the directory", &directory))?;
-        let data = directory.join(DATA);
+        let data = directory.join(DATA_FILE);
         let file = File::create(&data).map_err(StorageError::io("create", &data))?;
         Ok(Self {
             store,
@@ -63,7 +63,7 @@ impl Writer {
     }
 
     fn complete(mut self) -> Result<SnapshotInfo, StorageError> {
-        let data = self.directory.join(DATA);
+        let data = self.directory.join(DATA_FILE);
         // The sessions are written last, because the snapshot's log position is not known until now.
         let sessions = self.header.point.tables.encode();
         self.header.point.tables = self.header.point.tables.without_rows();
@@ -76,7 +76,7 @@ impl Writer {
         let checksums = std::mem::take(&mut self.chunk_crc32c);
         let (group, header) = (self.store.group, self.header.clone());
         let manifest = Manifest::new(group, header, self.bytes, sessions_bytes, checksums);
-        write_file_atomically(&self.directory.join(MANIFEST), &manifest.bytes)?;
+        write_file_atomically(&self.directory.join(MANIFEST_FILE), &manifest.encoded)?;
         // After a successful install, `drop` finds no directory. After a failed one, it removes the files.
         self.store.install(&self.directory, manifest, Origin::Own)
     }
@@ -103,7 +103,7 @@ impl Write for Writer {
 
 impl SnapshotWriter for Writer {
     fn read_back(&mut self) -> Result<Box<dyn Read + Send>, HostFault> {
-        let data = self.directory.join(DATA);
+        let data = self.directory.join(DATA_FILE);
         let file = File::open(&data).map_err(StorageError::io("open", &data))?;
         let written = file.take(self.bytes);
         Ok(Box::new(written.chain(Cursor::new(self.chunk.clone()))))

@@ -33,34 +33,34 @@ use std::{
 };
 
 /// The marker file that is created in the database's directory when corruption is detected while it is open.
-const DAMAGED: &str = "DAMAGED";
+const DAMAGE_MARKER: &str = "DAMAGED";
 /// The capacity of a node's value cache, in addition to the block cache.
 const VALUE_CACHE_BYTES_MAX: usize = 16 << 20;
 /// The maximum number of open table files in a scratch database.
-const LOOKED_INTO_FILES_MAX: i32 = 64;
+const SCRATCH_OPEN_FILES_MAX: i32 = 64;
 /// A range with more keys, or more deleted ones, is removed with a range tombstone.
 const SINGLE_DELETES_MAX: u64 = 64;
 /// The path extension of a quarantined database.
-const ASIDE: &str = "damaged";
+const QUARANTINE_EXTENSION: &str = "damaged";
 /// The path extension of the directory in which table files are staged for ingestion.
-const LOADING: &str = "loading";
+const LOADING_EXTENSION: &str = "loading";
 
 /// Renames a damaged database, replacing any database that was quarantined earlier. Returns the new path.
 ///
 /// A replica with local snapshots rebuilds its state from them and its log. Any other fails to open, and is
 /// replaced.
-fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
-    let aside = path.with_extension(ASIDE);
+fn quarantine(path: &Path) -> Result<PathBuf, StorageError> {
+    let quarantined = path.with_extension(QUARANTINE_EXTENSION);
     if path.exists() {
-        if aside.exists() {
-            remove_directory(&aside)?;
+        if quarantined.exists() {
+            remove_directory(&quarantined)?;
         }
-        fs::rename(path, &aside).map_err(StorageError::io("set aside", path))?;
+        fs::rename(path, &quarantined).map_err(StorageError::io("set aside", path))?;
     }
     if let Some(parent) = path.parent() {
         sync_directory(parent)?;
     }
-    Ok(aside)
+    Ok(quarantined)
 }
 
 /// The open RocksDB instance, with the caches and sync state that all groups share.
@@ -100,24 +100,24 @@ impl OpenDatabase {
     }
 
     /// Creates a private scratch database, used only to ingest table files and read them back.
-    pub(crate) fn to_look_into(
+    pub(crate) fn open_scratch(
         path: &Path,
         cache: &Cache,
         lock: Arc<DirectoryLock>,
     ) -> Result<Self, StorageError> {
         let families = [("default", FamilyKind::Store)];
-        let budget = DatabaseBudget { cache: cache.clone(), table_files_max: LOOKED_INTO_FILES_MAX };
+        let budget = DatabaseBudget { cache: cache.clone(), table_files_max: SCRATCH_OPEN_FILES_MAX };
         let db = database::open(path, true, WalRecovery::Prefix, &families, &budget)?;
         Ok(Self::new(db, path, cache, lock))
     }
 
     /// Returns the staging directory for table files. It is next to the database, so it is on the same disk.
-    pub(super) fn loading_folder(&self) -> PathBuf {
-        self.path.with_extension(LOADING)
+    pub(super) fn loading_directory(&self) -> PathBuf {
+        self.path.with_extension(LOADING_EXTENSION)
     }
 
     pub(super) fn write(&self, writes: WriteBatch) -> Result<(), StorageError> {
-        self.db.write(writes).map_err(|error| self.failed("be written", error))
+        self.db.write(writes).map_err(|error| self.convert_error("be written", error))
     }
 
     /// Writes a batch together with the deletion of a range of a group's keys, which must have no concurrent writer.
@@ -132,7 +132,7 @@ impl OpenDatabase {
     ) -> Result<(), StorageError> {
         // A crash can bring back a key that an unlogged commit has deleted, and that a scan does not find.
         let is_logged = !self.unlogged().contains(&group);
-        match is_logged.then(|| self.few_keys(first, end)).flatten() {
+        match is_logged.then(|| self.keys_if_few(first, end)).flatten() {
             Some(keys) => keys.iter().for_each(|key| writes.delete(key)),
             None => writes.delete_range(first, end),
         }
@@ -147,7 +147,7 @@ impl OpenDatabase {
     }
 
     /// Returns all keys in a range, or `None` if there are too many or the read fails.
-    fn few_keys(&self, first: &[u8], end: &[u8]) -> Option<Vec<Vec<u8>>> {
+    fn keys_if_few(&self, first: &[u8], end: &[u8]) -> Option<Vec<Vec<u8>>> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(end);
         options.set_max_skippable_internal_keys(SINGLE_DELETES_MAX);
@@ -175,26 +175,26 @@ impl OpenDatabase {
     pub(super) fn commit(&self, group: GroupId, writes: WriteBatch) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.disable_wal(self.unlogged().contains(&group));
-        self.db.write_opt(writes, &options).map_err(|error| self.failed("be written", error))
+        self.db.write_opt(writes, &options).map_err(|error| self.convert_error("be written", error))
     }
 
     /// Makes the group's commits so far survive a power failure.
     pub(super) fn sync_commits(&self, group: GroupId) -> Result<(), StorageError> {
         if self.unlogged().contains(&group) {
             let flushed = self.flushes.run(|| self.db.latest_sequence_number(), |_| self.db.flush());
-            flushed.map_err(|error| self.failed("be synced", error))?;
+            flushed.map_err(|error| self.convert_error("be synced", error))?;
         } else {
             self.sync()?;
         }
         // A growing database is synced regularly, and by threads that may block.
-        self.adapt();
+        self.tune();
         Ok(())
     }
 
     /// Adapts the memtables and compactions to the table files. A failure affects only performance and disk usage.
-    fn adapt(&self) {
-        let fitted = database::resize_memtables(&self.db, &self.memtable_bytes);
-        if let Err(error) = fitted.and_then(|()| self.tombstones.review(&self.db)) {
+    fn tune(&self) {
+        let resized = database::resize_memtables(&self.db, &self.memtable_bytes);
+        if let Err(error) = resized.and_then(|()| self.tombstones.review(&self.db)) {
             tracing::warn!(path = %self.path.display(), %error, "failed to adapt the database options to its size");
         }
     }
@@ -207,30 +207,30 @@ impl OpenDatabase {
         };
         self.syncs
             .run(|| self.db.latest_sequence_number(), sync)
-            .map_err(|error| self.failed("be synced", error))
+            .map_err(|error| self.convert_error("be synced", error))
     }
 
     /// Converts a RocksDB error. Corruption also marks the database as damaged, so that it is recreated at
     /// the next open.
-    pub(super) fn failed(&self, action: &'static str, error: rocksdb::Error) -> StorageError {
+    pub(super) fn convert_error(&self, action: &'static str, error: rocksdb::Error) -> StorageError {
         if error.kind() != ErrorKind::Corruption {
             return StorageError::database(action, &self.path)(error);
         }
-        self.note_damage();
+        self.mark_damaged();
         StorageError::DamagedStateDatabase { path: self.path.clone(), message: error.into_string() }
     }
 
     /// Converts the error of a failed read of `group`'s state.
-    pub(super) fn read_failed(&self, group: GroupId, error: rocksdb::Error) -> StorageError {
+    pub(super) fn convert_read_error(&self, group: GroupId, error: rocksdb::Error) -> StorageError {
         if error.kind() != ErrorKind::Corruption {
             return read_error(group, None, &self.path, error);
         }
-        self.failed("be read", error)
+        self.convert_error("be read", error)
     }
 
-    fn note_damage(&self) {
+    fn mark_damaged(&self) {
         self.is_damaged.store(true, Ordering::Relaxed);
-        if let Err(error) = write_file_atomically(&self.path.join(DAMAGED), &[]) {
+        if let Err(error) = write_file_atomically(&self.path.join(DAMAGE_MARKER), &[]) {
             tracing::error!(path = %self.path.display(), %error, "failed to mark the database as damaged");
         }
     }
@@ -243,8 +243,8 @@ pub(crate) fn ingest(database: &OpenDatabase, paths: Vec<PathBuf>) -> Result<(),
     }
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);
-    let taken = database.db.ingest_external_file_opts(&options, paths);
-    taken.map_err(|error| database.failed("be written", error))
+    let result = database.db.ingest_external_file_opts(&options, paths);
+    result.map_err(|error| database.convert_error("be written", error))
 }
 
 /// The database that holds the key-value stores of all groups on a node.
@@ -263,11 +263,11 @@ impl StateDatabase {
     ) -> Result<Self, StorageError> {
         let families = [("default", FamilyKind::Store)];
         let open = |may_create| database::open(path, may_create, WalRecovery::Prefix, &families, budget);
-        let noted = path.join(DAMAGED).exists();
-        let opened = if noted { None } else { Some(open(may_create)) };
+        let is_marked_damaged = path.join(DAMAGE_MARKER).exists();
+        let opened = if is_marked_damaged { None } else { Some(open(may_create)) };
         let db = match opened {
             None | Some(Err(StorageError::DamagedDatabase { .. } | StorageError::Missing { .. })) => {
-                let aside = set_aside(path)?;
+                let aside = quarantine(path)?;
                 tracing::error!(
                     path = %path.display(),
                     aside = %aside.display(),
@@ -280,9 +280,9 @@ impl StateDatabase {
         };
         database::flush_on_tombstone_scans(&db, path)?;
         let database = OpenDatabase::new(db, path, &budget.cache, lock);
-        database.adapt();
+        database.tune();
         // Loads that a crash interrupted start over.
-        remove_directory(&database.loading_folder())?;
+        remove_directory(&database.loading_directory())?;
         let database = Arc::new(database);
         Ok(Self { database, handles: Mutex::default() })
     }
@@ -293,7 +293,7 @@ impl StateDatabase {
             if handle.replica == replica && handle.is_alive() {
                 return Ok(Arc::new(GroupState::new(handle)));
             }
-            handle.kill();
+            handle.invalidate();
         }
         let incarnation = match Incarnation::read(&self.database, group)? {
             Some((owner, incarnation)) if owner == replica => incarnation,
@@ -318,7 +318,7 @@ impl StateDatabase {
         let path = &self.database.path;
         let records = self.database.db.iterator_opt(IteratorMode::Start, options);
         let groups = records.map(|record| {
-            let (key, _) = record.map_err(|error| self.database.failed("be read", error))?;
+            let (key, _) = record.map_err(|error| self.database.convert_error("be read", error))?;
             keys::group_of(&key).ok_or_else(|| StorageError::DamagedRecord {
                 path: path.clone(),
                 detail: "the key of a group's state".into(),
@@ -330,7 +330,7 @@ impl StateDatabase {
     pub(crate) fn destroy(&self, group: GroupId) -> Result<(), StorageError> {
         let mut handles = self.handles.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(handle) = handles.remove(&group).and_then(|handle| handle.upgrade()) {
-            handle.kill();
+            handle.invalidate();
         }
         let mut writes = WriteBatch::default();
         writes.delete(keys::group(group));

@@ -52,7 +52,7 @@ impl GroupState {
     /// commits. A process crash loses them, just as a power failure loses commits that were not
     /// [flushed](Self::flush).
     pub fn gather(&self) {
-        self.handle.gathered().is_open = true;
+        self.handle.buffered().is_enabled = true;
     }
 
     /// Writes the buffered commits, and makes later commits write through.
@@ -60,8 +60,8 @@ impl GroupState {
     /// # Errors
     /// Fails if the database fails. The commits stay buffered: the next commit writes them, or fails as well.
     pub fn end_gathering(&self) -> Result<(), StorageError> {
-        self.handle.gathered().is_open = false;
-        self.handle.write_gathered()
+        self.handle.buffered().is_enabled = false;
+        self.handle.write_buffered()
     }
 
     /// Syncs all commits that have left the buffer, which includes every commit visible to a `view`. Returns
@@ -78,12 +78,12 @@ impl GroupState {
 
     /// Returns the applied point with its session rows, which are written atomically with it.
     fn applied_with_sessions(&self) -> Result<Option<AppliedPoint>, StorageError> {
-        self.handle.write_gathered()?;
+        self.handle.write_buffered()?;
         let Some(mut point) = self.applied_point()? else { return Ok(None) };
         let Handle { database, group, .. } = &*self.handle;
         let group = *group;
         let incarnation = *self.handle.lock();
-        let (prefix, end) = keys::sessions(group, self.handle.alive(incarnation)?.number);
+        let (prefix, end) = keys::sessions(group, self.handle.require_alive(incarnation)?.number);
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(prefix.clone());
         options.set_iterate_upper_bound(end);
@@ -96,7 +96,7 @@ impl GroupState {
             rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
             cursor.next();
         }
-        cursor.status().map_err(|error| database.read_failed(group, error))?;
+        cursor.status().map_err(|error| database.convert_read_error(group, error))?;
         point.tables.load(rows).map_err(|fault| corruption(group, None, fault.to_string()))?;
         Ok(Some(point))
     }
@@ -105,8 +105,8 @@ impl GroupState {
         let Handle { database, group, .. } = &*self.handle;
         let group = *group;
         let incarnation = *self.handle.lock();
-        let key = keys::point(group, self.handle.alive(incarnation)?.number);
-        let record = database.db.get(&key).map_err(|error| database.read_failed(group, error))?;
+        let key = keys::point(group, self.handle.require_alive(incarnation)?.number);
+        let record = database.db.get(&key).map_err(|error| database.convert_read_error(group, error))?;
         let Some(record) = record else { return Ok(None) };
         let payload = unseal(&key, &record).map_err(|what| corruption(group, None, what))?;
         AppliedPoint::decode(payload).map(Some).map_err(|fault| corruption(group, None, fault.to_string()))
@@ -115,9 +115,9 @@ impl GroupState {
     fn load(&self) -> Result<Loader, StorageError> {
         let Handle { database, group, replica, .. } = &*self.handle;
         let mut incarnation = self.handle.lock();
-        let next = self.handle.alive(*incarnation)?.begin(database, *group, *replica, true)?;
+        let next = self.handle.require_alive(*incarnation)?.begin(database, *group, *replica, true)?;
         *incarnation = Some(next);
-        self.handle.gathered().clear();
+        self.handle.buffered().clear();
         Ok(Loader::new(self.handle.clone(), next))
     }
 
@@ -129,9 +129,9 @@ impl GroupState {
     /// Chooses the incarnation number for a state that is being received at `index`. The current incarnation
     /// is unaffected.
     pub(crate) fn incarnation_for(&self, index: u64) -> Result<u64, StorageError> {
-        let current = self.handle.alive(*self.handle.lock())?;
+        let current = self.handle.require_alive(*self.handle.lock())?;
         let spaced = index.saturating_mul(INCARNATIONS_PER_INDEX);
-        Ok(current.next(self.handle.group)?.max(spaced).min(u64::MAX - 1))
+        Ok(current.next_number(self.handle.group)?.max(spaced).min(u64::MAX - 1))
     }
 
     /// Registers table files that hold the complete state at `point`, keyed under `incarnation`, for later
@@ -147,11 +147,11 @@ impl GroupState {
         let prepared = self.handle.prepared().take();
         let Some(prepared) = prepared.filter(|prepared| prepared.point == *point) else { return Ok(false) };
         let mut incarnation = self.handle.lock();
-        let current = self.handle.alive(*incarnation)?;
+        let current = self.handle.require_alive(*incarnation)?;
         if prepared.incarnation <= current.number {
             return Ok(false);
         }
-        let folder = database.loading_folder().join(format!("{group}-{}", prepared.incarnation));
+        let folder = database.loading_directory().join(format!("{group}-{}", prepared.incarnation));
         let tables = match Tables::linked(folder, prepared.tables.iter().map(PathBuf::as_path)) {
             Ok(tables) => tables,
             Err(error) => {
@@ -160,9 +160,9 @@ impl GroupState {
                 return Ok(false);
             }
         };
-        let next = current.begin_as(prepared.incarnation, database, *group, *replica, true)?;
+        let next = current.begin_with_number(prepared.incarnation, database, *group, *replica, true)?;
         *incarnation = Some(next);
-        self.handle.gathered().clear();
+        self.handle.buffered().clear();
         // Sync the incarnation record first. If a crash lost it but kept the tables, the next load would
         // reuse the number and inherit their keys.
         database.sync()?;
@@ -183,23 +183,23 @@ impl GroupState {
     fn view_by(&self, make: impl FnOnce(Incarnation, DataKeys) -> View) -> Result<View, StorageError> {
         // Hold the lock, so that this incarnation's keys are not deleted before the view exists.
         let incarnation = self.handle.lock();
-        let current = self.handle.alive(*incarnation)?;
+        let current = self.handle.require_alive(*incarnation)?;
         Ok(make(current, DataKeys::new(self.handle.group, current.number)))
     }
 }
 
 impl StateStore for GroupState {
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
-        self.handle.write_gathered()?;
+        self.handle.write_buffered()?;
         let view = self.view_by(|incarnation, data| {
-            let view = View::of_now(self.database().clone(), self.group(), data);
+            let view = View::with_snapshot(self.database().clone(), self.group(), data);
             view.with_cache(self.handle.cache_version(incarnation))
         });
         Ok(Arc::new(view?))
     }
 
     fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
-        let written = self.view_by(|_, data| View::of_latest(self.database().clone(), self.group(), data))?;
+        let written = self.view_by(|_, data| View::latest(self.database().clone(), self.group(), data))?;
         Ok(Arc::new(WriterView { handle: self.handle.clone(), written }))
     }
 
@@ -212,7 +212,7 @@ impl StateStore for GroupState {
     }
 
     fn sync(&self) -> Result<(), HostFault> {
-        self.handle.write_gathered()?;
+        self.handle.write_buffered()?;
         // Only large states are synced this way, and rarely enough that each sync can afford a memtable flush.
         self.database().bypass_wal(self.group());
         Ok(self.database().sync_commits(self.group())?)

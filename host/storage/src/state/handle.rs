@@ -2,7 +2,7 @@
 
 use super::{
     database::OpenDatabase,
-    gathered::{self, Gathered},
+    commit_buffer::{self, CommitBuffer},
     incarnation::Incarnation,
     keys::{self, DataKeys},
     pair_buffer::Pair,
@@ -28,7 +28,7 @@ pub(super) struct Handle {
     /// The current incarnation, or `None` once the state is destroyed. Locked during every write.
     incarnation: Mutex<Option<Incarnation>>,
     /// The buffered commits of the current incarnation. Lock order: after `incarnation`.
-    gathered: Mutex<Gathered>,
+    buffered: Mutex<CommitBuffer>,
     /// The value cache namespace of an incarnation, with its range deletions. Used only while `incarnation`
     /// is locked.
     cached: Mutex<Option<(Incarnation, Namespace, Deletions)>>,
@@ -54,7 +54,7 @@ impl Handle {
             group,
             replica,
             incarnation: Mutex::new(Some(incarnation)),
-            gathered: Mutex::default(),
+            buffered: Mutex::default(),
             cached: Mutex::default(),
             prepared: Mutex::default(),
         }
@@ -64,15 +64,15 @@ impl Handle {
         self.incarnation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn gathered(&self) -> MutexGuard<'_, Gathered> {
-        self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn buffered(&self) -> MutexGuard<'_, CommitBuffer> {
+        self.buffered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn prepared(&self) -> MutexGuard<'_, Option<Prepared>> {
         self.prepared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn alive(&self, incarnation: Option<Incarnation>) -> Result<Incarnation, StorageError> {
+    pub(super) fn require_alive(&self, incarnation: Option<Incarnation>) -> Result<Incarnation, StorageError> {
         incarnation.ok_or(StorageError::StaleHandle { group: self.group, subject: "keys" })
     }
 
@@ -80,7 +80,7 @@ impl Handle {
         self.lock().is_some()
     }
 
-    pub(super) fn kill(&self) {
+    pub(super) fn invalidate(&self) {
         *self.lock() = None;
     }
 
@@ -88,58 +88,58 @@ impl Handle {
     /// `point`.
     pub(super) fn commit(&self, changes: &StoreChanges, point: &AppliedPoint) -> Result<(), StorageError> {
         let incarnation = self.lock();
-        let current = self.alive(*incarnation)?;
+        let current = self.require_alive(*incarnation)?;
         if current.loading {
             return Err(StorageError::IncompleteLoad { group: self.group });
         }
-        let mut gathered = self.gathered();
-        if gathered.takes(changes) {
-            gathered.add(changes, point.encode());
+        let mut buffered = self.buffered();
+        if buffered.accepts(changes) {
+            buffered.add(changes, point.encode());
             return Ok(());
         }
-        let mut writes = self.batch_of(&gathered, current, gathered::bytes_of(changes));
+        let mut writes = self.build_batch(&buffered, current, commit_buffer::estimated_bytes(changes));
         let data = DataKeys::new(self.group, current.number);
         for range in changes.removed.iter().filter(|range| !range.is_empty()) {
             writes.delete_range(data.key(&range.start), data.end(range.end.as_deref()));
         }
-        self.put_keys(&mut writes, current, gathered::keys_of(changes));
-        self.put_sessions(&mut writes, current, changes.rows.iter().map(gathered::pair));
+        self.put_keys(&mut writes, current, commit_buffer::changed_keys(changes));
+        self.put_sessions(&mut writes, current, changes.rows.iter().map(commit_buffer::pair));
         self.put_point(&mut writes, current, &point.encode());
-        self.write(writes, &mut gathered, changes)
+        self.write(writes, &mut buffered, changes)
     }
 
     /// Writes all buffered commits to the database. If the write fails, they stay buffered.
-    pub(super) fn write_gathered(&self) -> Result<(), StorageError> {
+    pub(super) fn write_buffered(&self) -> Result<(), StorageError> {
         let incarnation = self.lock();
-        let current = self.alive(*incarnation)?;
-        let mut gathered = self.gathered();
-        let Some(point) = gathered.point() else { return Ok(()) };
-        let mut writes = self.batch_of(&gathered, current, 0);
+        let current = self.require_alive(*incarnation)?;
+        let mut buffered = self.buffered();
+        let Some(point) = buffered.point() else { return Ok(()) };
+        let mut writes = self.build_batch(&buffered, current, 0);
         self.put_point(&mut writes, current, point);
-        self.write(writes, &mut gathered, &StoreChanges::default())
+        self.write(writes, &mut buffered, &StoreChanges::default())
     }
 
     /// Writes a batch that consists of the buffered commits followed by `changes`.
     fn write(
         &self,
         writes: WriteBatch,
-        gathered: &mut Gathered,
+        buffered: &mut CommitBuffer,
         changes: &StoreChanges,
     ) -> Result<(), StorageError> {
         let mut cached = self.cached();
         // After a failed write, any cached value may be wrong.
-        let known = cached.take();
+        let cache_entry = cached.take();
         self.database.commit(self.group, writes)?;
-        if let Some((incarnation, namespace, mut deletions)) = known {
+        if let Some((incarnation, namespace, mut deletions)) = cache_entry {
             // In the order of the batch: a range deletion also covers the buffered keys.
             let values = &self.database.values;
-            values.update(namespace, gathered.keys().iter());
+            values.update(namespace, buffered.keys().iter());
             if values.delete(&mut deletions, &changes.removed) {
-                values.update(namespace, gathered::keys_of(changes));
+                values.update(namespace, commit_buffer::changed_keys(changes));
                 *cached = Some((incarnation, namespace, deletions));
             }
         }
-        gathered.clear();
+        buffered.clear();
         Ok(())
     }
 
@@ -163,11 +163,11 @@ impl Handle {
 
     /// Builds a batch of the buffered commits, without their applied point. Reserves `more_bytes` of extra
     /// capacity, because a growing batch is copied each time it doubles.
-    fn batch_of(&self, gathered: &Gathered, incarnation: Incarnation, more_bytes: usize) -> WriteBatch {
-        let mut writes = WriteBatch::with_capacity_bytes(gathered.bytes() + more_bytes + POINT_BYTES);
-        if gathered.point().is_some() {
-            self.put_keys(&mut writes, incarnation, gathered.keys().sorted().into_iter());
-            self.put_sessions(&mut writes, incarnation, gathered.sessions());
+    fn build_batch(&self, buffered: &CommitBuffer, incarnation: Incarnation, more_bytes: usize) -> WriteBatch {
+        let mut writes = WriteBatch::with_capacity_bytes(buffered.bytes() + more_bytes + POINT_BYTES);
+        if buffered.point().is_some() {
+            self.put_keys(&mut writes, incarnation, buffered.keys().sorted().into_iter());
+            self.put_sessions(&mut writes, incarnation, buffered.sessions());
         }
         writes
     }

@@ -28,16 +28,16 @@ impl Incarnation {
         group: GroupId,
     ) -> Result<Option<(ReplicaId, Self)>, StorageError> {
         let key = keys::group(group);
-        let record = database.db.get(&key).map_err(|error| database.read_failed(group, error))?;
+        let record = database.db.get(&key).map_err(|error| database.convert_read_error(group, error))?;
         let Some(record) = record else { return Ok(None) };
-        let payload = unseal(&key, &record).map_err(|what| corruption(group, None, what))?;
+        let payload = unseal(&key, &record).map_err(|reason| corruption(group, None, reason))?;
         let StateRecord { replica, incarnation, loading } =
             StateRecord::decode(payload).map_err(|error| corruption(group, None, error.to_string()))?;
         Ok(Some((ReplicaId(replica), Self { number: incarnation, loading })))
     }
 
     /// Returns the number of the next incarnation.
-    pub(super) fn next(self, group: GroupId) -> Result<u64, StorageError> {
+    pub(super) fn next_number(self, group: GroupId) -> Result<u64, StorageError> {
         let number = self.number.checked_add(1).filter(|number| *number < u64::MAX);
         number.ok_or_else(|| corruption(group, None, "its state has run out of incarnation numbers"))
     }
@@ -50,11 +50,11 @@ impl Incarnation {
         replica: ReplicaId,
         loading: bool,
     ) -> Result<Self, StorageError> {
-        self.begin_as(self.next(group)?, database, group, replica, loading)
+        self.begin_with_number(self.next_number(group)?, database, group, replica, loading)
     }
 
     /// Like `begin`, but with the given `number`, which must be higher than the current one.
-    pub(super) fn begin_as(
+    pub(super) fn begin_with_number(
         self,
         number: u64,
         database: &OpenDatabase,

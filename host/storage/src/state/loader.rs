@@ -35,7 +35,7 @@ impl Loader {
 
     /// Fails if another load has started, or the state has been destroyed.
     fn check_current(&self, current: Option<Incarnation>) -> Result<(), StorageError> {
-        if self.handle.alive(current)? == self.incarnation {
+        if self.handle.require_alive(current)? == self.incarnation {
             return Ok(());
         }
         Err(StorageError::StaleHandle { group: self.handle.group, subject: "keys of an unfinished load" })
@@ -55,7 +55,7 @@ impl Loader {
                 }
                 let pairs = mem::take(pairs);
                 let Handle { database, group, .. } = &*self.handle;
-                let directory = database.loading_folder().join(format!("{group}-{}", self.incarnation.number));
+                let directory = database.loading_directory().join(format!("{group}-{}", self.incarnation.number));
                 let mut tables = Tables::begin(database, directory, self.data.clone())?;
                 tables.put(pairs)?;
                 self.pairs = StagedPairs::InTables(tables);

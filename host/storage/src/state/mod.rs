@@ -2,7 +2,7 @@
 //! Raft log can replay them. Callers must flush a state before they compact its log.
 
 mod database;
-mod gathered;
+mod commit_buffer;
 mod group;
 mod handle;
 mod incarnation;

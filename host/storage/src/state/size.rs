@@ -11,10 +11,10 @@ use rocksdb::WriteBatch;
 
 pub(super) fn read(handle: &Handle) -> Result<Option<StateSize>, StorageError> {
     let (database, group) = (&handle.database, handle.group);
-    let key = keys::size(group, handle.alive(*handle.lock())?.number);
-    let record = database.db.get(&key).map_err(|error| database.read_failed(group, error))?;
+    let key = keys::size(group, handle.require_alive(*handle.lock())?.number);
+    let record = database.db.get(&key).map_err(|error| database.convert_read_error(group, error))?;
     let Some(record) = record else { return Ok(None) };
-    let payload = unseal(&key, &record).map_err(|what| corruption(group, None, what))?;
+    let payload = unseal(&key, &record).map_err(|reason| corruption(group, None, reason))?;
     let ([index, bytes], []) = payload.as_chunks::<8>() else {
         return Err(corruption(group, None, "the record of its size has the wrong length"));
     };
@@ -27,7 +27,7 @@ pub(super) fn read(handle: &Handle) -> Result<Option<StateSize>, StorageError> {
 
 pub(super) fn write(handle: &Handle, size: StateSize) -> Result<(), StorageError> {
     let incarnation = handle.lock();
-    let key = keys::size(handle.group, handle.alive(*incarnation)?.number);
+    let key = keys::size(handle.group, handle.require_alive(*incarnation)?.number);
     let mut writes = WriteBatch::default();
     writes.put(&key, seal(&key, &[&size.index.to_be_bytes(), &size.bytes.to_be_bytes()]));
     handle.database.commit(handle.group, writes)

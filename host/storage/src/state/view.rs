@@ -37,13 +37,13 @@ pub(crate) struct View {
 
 impl View {
     /// Creates a point-in-time view of the current state.
-    pub(crate) fn of_now(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
+    pub(crate) fn with_snapshot(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
         let snapshot = OwnedSnapshot::new(database.clone(), |database| database.db.snapshot());
         Self { database, get_options: OnceLock::new(), snapshot: Some(snapshot), group, data, version: None }
     }
 
     /// Creates a view without a snapshot, in which each read sees the latest writes.
-    pub(super) fn of_latest(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
+    pub(super) fn latest(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
         Self { database, get_options: OnceLock::new(), snapshot: None, group, data, version: None }
     }
 
@@ -55,7 +55,7 @@ impl View {
     fn read(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         let options = self.get_options.get_or_init(|| self.options());
         let value = self.database.db.get_opt(self.data.key(key), options);
-        Ok(value.map_err(|error| self.failed(error))?.map(Bytes::from))
+        Ok(value.map_err(|error| self.convert_error(error))?.map(Bytes::from))
     }
 
     fn options(&self) -> ReadOptions {
@@ -66,21 +66,21 @@ impl View {
         options
     }
 
-    fn failed(&self, error: rocksdb::Error) -> StorageError {
-        self.database.read_failed(self.group, error)
+    fn convert_error(&self, error: rocksdb::Error) -> StorageError {
+        self.database.convert_read_error(self.group, error)
     }
 
     fn visit(
         &self,
         range: &ScanRange,
-        is_once: bool,
+        is_one_time: bool,
         visit: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<(), StorageError> {
         if range.limit == 0 || range.keys.is_empty() {
             return Ok(());
         }
         let mut options = self.options();
-        options.fill_cache(!is_once);
+        options.fill_cache(!is_one_time);
         options.set_iterate_lower_bound(self.data.key(&range.keys.start));
         options.set_iterate_upper_bound(self.data.end(range.keys.end.as_deref()));
         let skipped_before = skipped_by_thread();
@@ -114,7 +114,7 @@ impl View {
         if self.database.tombstones.note_scan(skipped_by_thread().saturating_sub(skipped_before)) {
             self.compact_scanned(range, cursor.key());
         }
-        cursor.status().map_err(|error| self.failed(error))
+        cursor.status().map_err(|error| self.convert_error(error))
     }
 
     /// Compacts the part of `range` that a scan has read. `reached` is `None` if the scan read all of it.
@@ -160,18 +160,18 @@ pub(super) struct WriterView {
 
 impl StoreView for WriterView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-        let gathered = self.handle.gathered().keys().get(key).map(|value| value.map(Bytes::copy_from_slice));
-        gathered.map_or_else(|| self.written.get(key), Ok)
+        let buffered = self.handle.buffered().keys().get(key).map(|value| value.map(Bytes::copy_from_slice));
+        buffered.map_or_else(|| self.written.get(key), Ok)
     }
 
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
         // The buffer is unordered, so write it to the database before scanning.
-        self.handle.write_gathered()?;
+        self.handle.write_buffered()?;
         self.written.scan(range)
     }
 
     fn visit_once(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
-        self.handle.write_gathered()?;
+        self.handle.write_buffered()?;
         self.written.visit_once(range, visit)
     }
 }

@@ -1,8 +1,8 @@
 //! Fuzz target for segment replay. See `tests/fuzz/README.md`.
 
 use super::{
-    HEAD_BYTES, Place, RecordReader, Replayed, Segment, SegmentWriter, replay,
-    sectors::{self, BLOCK_BYTES, SECTOR_BYTES, Sectors},
+    WRITE_HEADER_BYTES, EntryLocation, RecordReader, SegmentEnd, Segment, SegmentWriter, replay,
+    sectors::{self, BLOCK_BYTES, SECTOR_BYTES, SectorBuffer},
 };
 use crate::{
     raft::{
@@ -67,8 +67,8 @@ pub fn run(input: &[u8]) -> bool {
 }
 
 fn stamped(segment: u64, content: &[u8]) -> Vec<u8> {
-    let mut blocks = Sectors::default();
-    blocks.begin(segment, sectors::bytes_with(content.len()).next_multiple_of(BLOCK_BYTES));
+    let mut blocks = SectorBuffer::default();
+    blocks.begin(segment, sectors::sector_bytes_for(content.len()).next_multiple_of(BLOCK_BYTES));
     blocks.put(content);
     blocks.finish(<[u8]>::to_vec)
 }
@@ -84,7 +84,7 @@ fn replay_forged(segment: &Arc<Segment>, length: [u8; 4], message: &[u8]) -> boo
     let replayed = replay(segment, |write, offset| {
         count += 1;
         assert_eq!(count, 1, "the same write is replayed again");
-        assert_eq!(offset as usize, HEAD_BYTES + changes_bytes as usize);
+        assert_eq!(offset as usize, WRITE_HEADER_BYTES + changes_bytes as usize);
         let mut overlay = Overlay::default();
         overlay.add_write(segment, write, offset);
         for group in each_update(write).filter_map(|(group, _)| overlay.group(group)) {
@@ -101,7 +101,7 @@ fn replay_forged(segment: &Arc<Segment>, length: [u8; 4], message: &[u8]) -> boo
 struct ExpectedWrite {
     /// The arguments that replay must pass to its callback.
     expected: (SegmentWrite, u32),
-    entries: Vec<(LogEntry, Place)>,
+    entries: Vec<(LogEntry, EntryLocation)>,
     /// The byte range of the write's sectors, without padding.
     sectors: Range<usize>,
 }
@@ -127,10 +127,10 @@ fn write_all(segment: &Arc<Segment>, text: &[u8]) -> Vec<ExpectedWrite> {
         let mut located = Vec::new();
         for entry in &entries {
             let bytes = u32::try_from(entry_record_bytes(entry)).expect("entries are small");
-            located.push((entry.clone(), Place { segment: segment.clone(), offset, bytes }));
+            located.push((entry.clone(), EntryLocation { segment: segment.clone(), offset, bytes }));
             offset += bytes;
         }
-        let end = sectors::bytes_with(offset as usize);
+        let end = sectors::sector_bytes_for(offset as usize);
         all.push(ExpectedWrite { expected, entries: located, sectors: start..end });
         start = end.next_multiple_of(BLOCK_BYTES);
     }
@@ -172,7 +172,7 @@ fn replay_damaged(segment: &Arc<Segment>, text: &[u8], damage: u8, position: usi
     let survivors = &written[..survivors.expect("the loss of a synced write is reported")];
     assert_eq!(found, survivors.iter().map(|write| write.expected.clone()).collect::<Vec<_>>());
     let offset = survivors.last().map_or(0, |write| write.sectors.end.next_multiple_of(BLOCK_BYTES));
-    assert_eq!(end, Replayed::Open { offset: offset as u64 });
+    assert_eq!(end, SegmentEnd::Open { offset: offset as u64 });
     let mut reader = RecordReader::default();
     for (entry, location) in survivors.iter().flat_map(|write| &write.entries) {
         let record = reader.read(location).expect("the entry is inside the file");

@@ -19,7 +19,7 @@ mod replay;
 mod sectors;
 mod writer;
 
-pub(super) use replay::{Replayed, replay};
+pub(super) use replay::{SegmentEnd, replay};
 pub(super) use writer::SegmentWriter;
 
 use crate::{StorageError, disk::list_names, record};
@@ -36,7 +36,7 @@ use std::{
 pub(super) const SEGMENT_BYTES: u64 = 8 << 20;
 const EXTENSION: &str = ".segment";
 /// The size of a write's header, which is a record of two lengths.
-const HEAD_BYTES: usize = record::HEADER_BYTES + 8;
+const WRITE_HEADER_BYTES: usize = record::HEADER_BYTES + 8;
 
 /// A segment file. It is not reused while any reference to this value exists.
 #[derive(Debug)]
@@ -46,16 +46,16 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    pub(super) fn in_folder(folder: &Path, number: u64) -> Self {
-        Self { number, path: folder.join(format!("{number:08}{EXTENSION}")) }
+    pub(super) fn in_directory(directory: &Path, number: u64) -> Self {
+        Self { number, path: directory.join(format!("{number:08}{EXTENSION}")) }
     }
 
     /// Lists the segments in a directory, oldest first.
-    pub(super) fn all_in(folder: &Path) -> Result<Vec<Self>, StorageError> {
+    pub(super) fn list(directory: &Path) -> Result<Vec<Self>, StorageError> {
         let number = |name: &String| name.strip_suffix(EXTENSION)?.parse::<u64>().ok();
-        let mut numbers: Vec<_> = list_names(folder)?.iter().filter_map(number).collect();
+        let mut numbers: Vec<_> = list_names(directory)?.iter().filter_map(number).collect();
         numbers.sort_unstable();
-        Ok(numbers.into_iter().map(|number| Self::in_folder(folder, number)).collect())
+        Ok(numbers.into_iter().map(|number| Self::in_directory(directory, number)).collect())
     }
 
     pub(super) fn remove(&self) -> Result<(), StorageError> {
@@ -75,7 +75,7 @@ impl Segment {
 
 /// The location of an entry's record in a segment.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct EntryLocation {
     pub(super) segment: Arc<Segment>,
     /// The offset in the segment's content, which excludes the sector stamps.
     pub(super) offset: u32,
@@ -85,17 +85,17 @@ pub(super) struct Place {
 /// Reads entry records from segments, with one open file at a time.
 #[derive(Default)]
 pub(super) struct RecordReader {
-    open: Option<(u64, File)>,
+    open_file: Option<(u64, File)>,
 }
 
 impl RecordReader {
     /// Reads the raw record, without validating it.
-    pub(super) fn read(&mut self, place: &Place) -> Result<Bytes, StorageError> {
-        self.read_sectors(place).map_err(StorageError::io("read", &place.segment.path))
+    pub(super) fn read(&mut self, location: &EntryLocation) -> Result<Bytes, StorageError> {
+        self.read_sectors(location).map_err(StorageError::io("read", &location.segment.path))
     }
 
-    fn read_sectors(&mut self, Place { segment, offset, bytes }: &Place) -> io::Result<Bytes> {
-        let file = match &mut self.open {
+    fn read_sectors(&mut self, EntryLocation { segment, offset, bytes }: &EntryLocation) -> io::Result<Bytes> {
+        let file = match &mut self.open_file {
             Some((number, file)) if *number == segment.number => file,
             open => &mut open.insert((segment.number, File::open(&segment.path)?)).1,
         };
@@ -103,6 +103,6 @@ impl RecordReader {
         let span = sectors::span(&content);
         let mut read = vec![0; span.len()];
         file.read_exact_at(&mut read, span.start as u64)?;
-        Ok(sectors::without_stamps(read, span.start).into())
+        Ok(sectors::strip_stamps(read, span.start).into())
     }
 }

@@ -4,7 +4,7 @@
 //! never acknowledged.
 
 use super::{
-    HEAD_BYTES, Segment,
+    WRITE_HEADER_BYTES, Segment,
     sectors::{self, BLOCK_BYTES, SECTOR_BYTES},
 };
 use crate::{StorageError, disk::read_from_disk, raft::updates::each_update, record::unseal};
@@ -14,18 +14,18 @@ use std::{io::ErrorKind, ops::Range};
 
 /// The state in which replay found the end of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::raft) enum Replayed {
+pub(in crate::raft) enum SegmentEnd {
     /// The segment has an end marker, so the next segment exists.
-    Ended,
+    Sealed,
     /// The segment is still open, and its next write starts at `offset`.
     Open { offset: u64 },
 }
 
 /// A complete write that was read from a segment.
-struct Found {
+struct ParsedWrite {
     write: SegmentWrite,
     /// The offset of the first entry's record.
-    entries: u32,
+    entries_offset: u32,
     bytes: usize,
 }
 
@@ -35,36 +35,36 @@ struct Found {
 /// If the file is missing or corrupt. A torn last write is skipped, and entry records are not validated here.
 pub(in crate::raft) fn replay(
     segment: &Segment,
-    mut take: impl FnMut(&SegmentWrite, u32),
-) -> Result<Replayed, StorageError> {
+    mut on_write: impl FnMut(&SegmentWrite, u32),
+) -> Result<SegmentEnd, StorageError> {
     let path = &segment.path;
     let file = read_from_disk(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => StorageError::Missing { path: path.clone() },
         _ => StorageError::io("read", path)(error),
     })?;
-    let damaged = |offset: usize, what: &str| segment.damaged(format!("byte {offset}: {what}"));
+    let damaged = |offset: usize, detail: &str| segment.damaged(format!("byte {offset}: {detail}"));
     let mut offset = 0;
-    while let Some(found) = write_at(segment, &file, offset).map_err(|what| damaged(offset, &what))? {
-        if found.write.is_last {
-            return Ok(Replayed::Ended);
+    while let Some(parsed) = parse_write(segment, &file, offset).map_err(|detail| damaged(offset, &detail))? {
+        if parsed.write.is_last {
+            return Ok(SegmentEnd::Sealed);
         }
-        take(&found.write, found.entries);
-        offset += found.bytes;
+        on_write(&parsed.write, parsed.entries_offset);
+        offset += parsed.bytes;
     }
     let mut blocks = file.get(offset..).unwrap_or_default().chunks(BLOCK_BYTES);
-    let begins = |block: &[u8]| sectors::begins_write(block, segment.number);
-    let is_begun = blocks.next().is_some_and(begins);
-    if blocks.any(begins) {
+    let starts_write = |block: &[u8]| sectors::begins_write(block, segment.number);
+    let has_torn_write = blocks.next().is_some_and(starts_write);
+    if blocks.any(starts_write) {
         return Err(damaged(offset, "sectors of a write are missing, and another write follows it"));
     }
-    if is_begun {
+    if has_torn_write {
         tracing::warn!(path = %path.display(), offset, "skipped an incomplete write");
     }
-    Ok(Replayed::Open { offset: offset as u64 })
+    Ok(SegmentEnd::Open { offset: offset as u64 })
 }
 
 /// Parses the write that starts at `offset`. Returns `None` if any of its sectors was never written.
-fn write_at(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<Found>, String> {
+fn parse_write(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<ParsedWrite>, String> {
     let is_written = |bytes: usize| {
         let sectors = file.get(offset..offset + bytes).map(|sectors| sectors.chunks(SECTOR_BYTES));
         sectors
@@ -73,40 +73,40 @@ fn write_at(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<Foun
     let (start, key) = (sectors::content_before(offset), segment.key(offset as u64));
     let content = |part: Range<usize>| {
         let span = sectors::span(&(start + part.start..start + part.end));
-        sectors::without_stamps(file.get(span.clone()).unwrap_or_default().to_vec(), span.start)
+        sectors::strip_stamps(file.get(span.clone()).unwrap_or_default().to_vec(), span.start)
     };
     if !is_written(SECTOR_BYTES) {
         return Ok(None);
     }
-    let head = content(0..HEAD_BYTES);
-    let (&[all, changes], []) = unseal(&key, &head)?.as_chunks() else {
+    let header = content(0..WRITE_HEADER_BYTES);
+    let (&[total, changes], []) = unseal(&key, &header)?.as_chunks() else {
         return Err("a write header has an invalid length".to_owned());
     };
-    let bytes = sectors::bytes_with(u32::from_le_bytes(all) as usize);
+    let bytes = sectors::sector_bytes_for(u32::from_le_bytes(total) as usize);
     if !is_written(bytes) {
         return Ok(None);
     }
-    let before_entries = HEAD_BYTES + u32::from_le_bytes(changes) as usize;
-    let write = SegmentWrite::decode(unseal(&key, &content(HEAD_BYTES..before_entries))?)
+    let before_entries = WRITE_HEADER_BYTES + u32::from_le_bytes(changes) as usize;
+    let write = SegmentWrite::decode(unseal(&key, &content(WRITE_HEADER_BYTES..before_entries))?)
         .map_err(|error| format!("a write cannot be read: {error}"))?;
-    check_bounds(&write, before_entries, u32::from_le_bytes(all))?;
-    let entries = u32::try_from(start + before_entries).map_err(|_| "the file is too long")?;
-    Ok(Some(Found { write, entries, bytes: bytes.next_multiple_of(BLOCK_BYTES) }))
+    check_bounds(&write, before_entries, u32::from_le_bytes(total))?;
+    let entries_offset = u32::try_from(start + before_entries).map_err(|_| "the file is too long")?;
+    Ok(Some(ParsedWrite { write, entries_offset, bytes: bytes.next_multiple_of(BLOCK_BYTES) }))
 }
 
 /// Checksums do not prove that lengths are consistent. Replay advances by `content_bytes`, and readers allocate by
 /// the lengths of the entries.
 fn check_bounds(write: &SegmentWrite, before_entries: usize, content_bytes: u32) -> Result<(), String> {
-    let mut needed = before_entries as u64;
+    let mut declared = before_entries as u64;
     for (_, update) in each_update(write) {
         let Update::Appended(entries) = update else { continue };
         if entries.first.checked_add(entries.record_bytes.len() as u64).is_none() {
             return Err(format!("the entries from index {} exceed the largest index", entries.first));
         }
-        needed += entries.record_bytes.iter().copied().map(u64::from).sum::<u64>();
+        declared += entries.record_bytes.iter().copied().map(u64::from).sum::<u64>();
     }
-    if needed > u64::from(content_bytes) {
-        return Err(format!("a write of {content_bytes} bytes declares {needed} bytes of records"));
+    if declared > u64::from(content_bytes) {
+        return Err(format!("a write of {content_bytes} bytes declares {declared} bytes of records"));
     }
     Ok(())
 }

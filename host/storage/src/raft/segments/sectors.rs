@@ -13,7 +13,7 @@ pub(super) const SECTOR_BYTES: usize = 512;
 const STAMP_BYTES: usize = 8;
 const CONTENT_BYTES: usize = SECTOR_BYTES - STAMP_BYTES;
 /// A larger buffer is freed rather than reused for the next write.
-const KEPT_BYTES_MAX: usize = 1 << 20;
+const REUSED_BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// Builds a stamp: a 32-bit word and its complement, so that corruption does not turn it into another
 /// segment's stamp.
@@ -27,8 +27,8 @@ fn stamp(segment: u64, begins_write: bool) -> [u8; STAMP_BYTES] {
 pub(super) fn is_unwritten(sector: &[u8], segment: u64) -> bool {
     let Some(found) = sector.first_chunk().filter(|_| sector.len() >= SECTOR_BYTES) else { return true };
     let word = u64::from_le_bytes(*found);
-    let is_whole = *found == stamp(word >> 1, word & 1 == 1);
-    word == 0 || (is_whole && *found != stamp(segment, word & 1 == 1))
+    let is_valid = *found == stamp(word >> 1, word & 1 == 1);
+    word == 0 || (is_valid && *found != stamp(segment, word & 1 == 1))
 }
 
 /// Whether this sector is the first of a write to `segment`.
@@ -42,7 +42,7 @@ pub(super) fn content_before(offset: usize) -> usize {
 }
 
 /// Returns the total size of the sectors needed for `content` bytes.
-pub(super) fn bytes_with(content: usize) -> usize {
+pub(super) fn sector_bytes_for(content: usize) -> usize {
     content.div_ceil(CONTENT_BYTES) * SECTOR_BYTES
 }
 
@@ -55,20 +55,20 @@ pub(super) fn span(content: &Range<usize>) -> Range<usize> {
 }
 
 /// Removes the stamps from the bytes of a [`span`] that starts at file offset `offset`.
-pub(super) fn without_stamps(mut bytes: Vec<u8>, offset: usize) -> Vec<u8> {
-    let mut kept = bytes.len().min(SECTOR_BYTES - offset % SECTOR_BYTES);
-    for start in (kept + STAMP_BYTES..bytes.len()).step_by(SECTOR_BYTES) {
+pub(super) fn strip_stamps(mut bytes: Vec<u8>, offset: usize) -> Vec<u8> {
+    let mut length = bytes.len().min(SECTOR_BYTES - offset % SECTOR_BYTES);
+    for start in (length + STAMP_BYTES..bytes.len()).step_by(SECTOR_BYTES) {
         let end = bytes.len().min(start + CONTENT_BYTES);
-        bytes.copy_within(start..end, kept);
-        kept += end - start;
+        bytes.copy_within(start..end, length);
+        length += end - start;
     }
-    bytes.truncate(kept);
+    bytes.truncate(length);
     bytes
 }
 
 /// A buffer that builds the sectors of one write, aligned for direct I/O.
 #[derive(Default)]
-pub(super) struct Sectors {
+pub(super) struct SectorBuffer {
     memory: Vec<u8>,
     /// The offset of the first aligned block in `memory`.
     start: usize,
@@ -77,7 +77,7 @@ pub(super) struct Sectors {
     segment: u64,
 }
 
-impl Sectors {
+impl SectorBuffer {
     /// Starts a write of `bytes` bytes, which must be a multiple of the block size.
     pub(super) fn begin(&mut self, segment: u64, bytes: usize) {
         self.memory.clear();
@@ -92,15 +92,15 @@ impl Sectors {
     pub(super) fn put(&mut self, mut content: &[u8]) {
         while !content.is_empty() {
             let filled = self.memory.len() - self.start;
-            let room = if filled.is_multiple_of(SECTOR_BYTES) {
+            let free = if filled.is_multiple_of(SECTOR_BYTES) {
                 self.memory.extend_from_slice(&stamp(self.segment, filled == 0));
                 CONTENT_BYTES
             } else {
                 SECTOR_BYTES - filled % SECTOR_BYTES
             };
-            let piece;
-            (piece, content) = content.split_at(room.min(content.len()));
-            self.memory.extend_from_slice(piece);
+            let chunk;
+            (chunk, content) = content.split_at(free.min(content.len()));
+            self.memory.extend_from_slice(chunk);
         }
     }
 
@@ -109,7 +109,7 @@ impl Sectors {
         assert!(self.memory.len() <= self.start + self.bytes, "a write has more content than its declared size");
         self.memory.resize(self.start + self.bytes, 0);
         let written = write(&self.memory[self.start..]);
-        if self.memory.capacity() > KEPT_BYTES_MAX {
+        if self.memory.capacity() > REUSED_BUFFER_BYTES_MAX {
             self.memory = Vec::new();
         }
         written
@@ -122,11 +122,11 @@ mod tests {
     use crate::testing::Numbers;
 
     #[test]
-    fn any_part_of_the_content_is_found_again_between_the_stamps() {
-        let (mut numbers, mut sectors) = (Numbers(3), Sectors::default());
-        let content = numbers.bytes(3 * CONTENT_BYTES);
+    fn any_content_range_round_trips() {
+        let (mut rng, mut sectors) = (Numbers(3), SectorBuffer::default());
+        let content = rng.bytes(3 * CONTENT_BYTES);
         sectors.begin(9, BLOCK_BYTES);
-        content.chunks(100).for_each(|piece| sectors.put(piece));
+        content.chunks(100).for_each(|chunk| sectors.put(chunk));
         let file = sectors.finish(|blocks| {
             assert_eq!(blocks.as_ptr().addr() % BLOCK_BYTES, 0);
             blocks.to_vec()
@@ -136,18 +136,18 @@ mod tests {
         let edges: Vec<_> = edges.filter(|edge| *edge <= content.len()).collect();
         for part in edges.iter().flat_map(|start| edges.iter().map(|end| *start..*end.max(start))) {
             let span = span(&part);
-            assert_eq!(without_stamps(file[span.clone()].to_vec(), span.start), content[part]);
+            assert_eq!(strip_stamps(file[span.clone()].to_vec(), span.start), content[part]);
         }
     }
 
     #[test]
-    fn a_damaged_stamp_passes_neither_for_that_of_another_segment_nor_for_none() {
+    fn corrupt_stamp_is_not_mistaken_for_unwritten_sector() {
         let sector = |stamp: [u8; STAMP_BYTES]| [&stamp[..], &[0; CONTENT_BYTES]].concat();
         assert!(is_unwritten(&sector(stamp(8, true)), 9) && is_unwritten(&sector([0; STAMP_BYTES]), 9));
-        let whole = sector(stamp(9, false));
-        assert!(!is_unwritten(&whole, 9) && is_unwritten(&whole[..SECTOR_BYTES - 1], 9));
+        let intact = sector(stamp(9, false));
+        assert!(!is_unwritten(&intact, 9) && is_unwritten(&intact[..SECTOR_BYTES - 1], 9));
         for bit in 0..8 * STAMP_BYTES {
-            let mut damaged = whole.clone();
+            let mut damaged = intact.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             assert!(!is_unwritten(&damaged, 9) && !begins_write(&damaged, 9), "bit {bit}");
         }

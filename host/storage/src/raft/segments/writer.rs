@@ -1,8 +1,8 @@
 //! Appends synced writes to the newest log segment, with direct I/O.
 
 use super::{
-    HEAD_BYTES, SEGMENT_BYTES, Segment,
-    sectors::{self, BLOCK_BYTES, Sectors},
+    WRITE_HEADER_BYTES, SEGMENT_BYTES, Segment,
+    sectors::{self, BLOCK_BYTES, SectorBuffer},
 };
 use crate::{
     StorageError,
@@ -32,7 +32,7 @@ pub(in crate::raft) struct SegmentWriter {
     offset: u64,
     /// The length of the file.
     length: u64,
-    sectors: Sectors,
+    sectors: SectorBuffer,
 }
 
 impl SegmentWriter {
@@ -46,7 +46,7 @@ impl SegmentWriter {
             Ok((file.metadata()?.len(), file))
         };
         let (length, file) = open().map_err(StorageError::io("open", &segment.path))?;
-        Ok(Self { segment, file, offset: 0, length, sectors: Sectors::default() })
+        Ok(Self { segment, file, offset: 0, length, sectors: SectorBuffer::default() })
     }
 
     /// Reopens a segment after its last complete write, and syncs it, because the previous process may not
@@ -59,7 +59,7 @@ impl SegmentWriter {
             sync(&file).map(|()| file)
         };
         let file = open().map_err(StorageError::io("resume writing to", &segment.path))?;
-        Ok(Self { segment, file, offset, length: offset, sectors: Sectors::default() })
+        Ok(Self { segment, file, offset, length: offset, sectors: SectorBuffer::default() })
     }
 
     pub(in crate::raft) fn segment(&self) -> &Arc<Segment> {
@@ -81,14 +81,14 @@ impl SegmentWriter {
     pub(in crate::raft) fn write(&mut self, updates: &Updates<'_>) -> Result<u32, StorageError> {
         let key = self.segment.key(self.offset);
         let changes = seal(&key, &[&updates.write.encode_to_vec()]);
-        let before_entries = HEAD_BYTES + changes.len();
+        let before_entries = WRITE_HEADER_BYTES + changes.len();
         let content =
             before_entries + updates.entries().map(|(_, entry)| entry_record_bytes(entry)).sum::<usize>();
         if content > WRITE_BYTES_MAX {
             let (bytes, bytes_max) = (content as u64, WRITE_BYTES_MAX as u64);
             return Err(StorageError::TooLarge { subject: "a write to the log", bytes, bytes_max });
         }
-        let bytes = sectors::bytes_with(content).next_multiple_of(BLOCK_BYTES);
+        let bytes = sectors::sector_bytes_for(content).next_multiple_of(BLOCK_BYTES);
         let end = self.offset + bytes as u64;
         let should_preallocate = end < SEGMENT_BYTES && bytes <= SMALL_WRITE_BYTES_MAX;
         let zeros = if end > self.length && should_preallocate { PREALLOCATION_BYTES } else { 0 };

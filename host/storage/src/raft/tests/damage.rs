@@ -13,7 +13,7 @@ const OTHER: GroupId = GroupId(8);
 
 /// Creates two groups whose logs are entirely in the database.
 fn two_groups(disk: &Disk) -> Arc<RaftStore> {
-    let raft = with_entries(created(disk, &[G, OTHER]));
+    let raft = with_entries(create_store(disk, &[G, OTHER]));
     purge_all(&raft);
     raft
 }
@@ -64,7 +64,7 @@ fn flipped_or_truncated_entry_is_detected() {
     }
     assert_damaged(&raft, Some(5));
     put_entry_record(&raft, 5, &intact);
-    assert_eq!(all(&raft, G), entries(2..=9, 1));
+    assert_eq!(all_entries(&raft, G), entries(2..=9, 1));
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn malformed_key_is_reported_as_damaged_record() {
 #[test]
 fn crash_loses_only_the_torn_last_write() {
     let disk = Disk::new();
-    let raft = with_entries(created_as_it_is(&disk, &[G, OTHER]));
+    let raft = with_entries(create_store_without_joining(&disk, &[G, OTHER]));
     let hard_state = HardState { term: 3, vote: None, commit: 5 };
     let wal_bytes = |disk: &Disk| {
         let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
@@ -193,7 +193,7 @@ fn crash_loses_only_the_torn_last_write() {
         let (wal, _) = wal_bytes(&torn);
         fs::File::options().write(true).open(&wal).unwrap().set_len(length).unwrap();
         let raft = torn.open().raft();
-        assert_eq!(all(&raft, G), entries(2..=9, 1), "torn at {length}");
+        assert_eq!(all_entries(&raft, G), entries(2..=9, 1), "torn at {length}");
         assert_eq!(raft.hard_state(G).unwrap().term, 1);
     }
     let raft = disk.crash();
@@ -203,7 +203,7 @@ fn crash_loses_only_the_torn_last_write() {
 #[test]
 fn damaged_wal_is_not_mistaken_for_shorter_log() {
     let disk = Disk::new();
-    let _raft = with_entries(created_as_it_is(&disk, &[G, OTHER]));
+    let _raft = with_entries(create_store_without_joining(&disk, &[G, OTHER]));
     let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
     let length = usize::try_from(records_bytes(&wal)).unwrap();
     let mut refused = 0;
@@ -216,7 +216,7 @@ fn damaged_wal_is_not_mistaken_for_shorter_log() {
                 refused += 1;
             }
             // The flipped byte was unused.
-            Ok(directory) => assert_eq!(all(&directory.raft(), G), entries(2..=9, 1), "{offset}"),
+            Ok(directory) => assert_eq!(all_entries(&directory.raft(), G), entries(2..=9, 1), "{offset}"),
         }
     }
     assert!(refused > 10, "{refused}");

@@ -15,25 +15,25 @@ fn compact(raft: &RaftStore, group: GroupId, point: LogPoint) -> Result<(), Stor
 #[test]
 fn appended_entries_survive_reopening() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=5, 1)).unwrap();
     append(&raft, G, entries(6..=9, 3)).unwrap();
     drop(raft);
     let raft = disk.open().raft();
-    assert_eq!(raft.extent(G).unwrap(), (at(1, 1), at(9, 3)));
+    assert_eq!(raft.log_bounds(G).unwrap(), (log_point(1, 1), log_point(9, 3)));
     let expected: Vec<_> = entries(2..=5, 1).into_iter().chain(entries(6..=9, 3)).collect();
-    assert_eq!(all(&raft, G), expected);
+    assert_eq!(all_entries(&raft, G), expected);
 }
 
 #[test]
 fn log_bytes_counts_only_live_entries() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G, GroupId(8)]);
+    let raft = create_store(&disk, &[G, GroupId(8)]);
     assert_eq!(raft.log_bytes(G).unwrap(), 0);
     append(&raft, G, entries(2..=9, 1)).unwrap();
     append(&raft, GroupId(8), entries(2..=3, 1)).unwrap();
     assert_eq!(raft.log_bytes(G).unwrap(), 8 * 3);
-    compact(&raft, G, at(5, 1)).unwrap();
+    compact(&raft, G, log_point(5, 1)).unwrap();
     append(&raft, G, entries(8..=8, 2)).unwrap();
     assert_eq!(raft.log_bytes(G).unwrap(), 3 * 3, "entries 6 and 7, and the replaced entry 8");
     assert!(matches!(raft.log_bytes(GroupId(9)), Err(StorageError::NoReplica { .. })));
@@ -42,17 +42,17 @@ fn log_bytes_counts_only_live_entries() {
 #[test]
 fn completed_write_survives_a_crash() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=50, 1)).unwrap();
     let after = disk.crash();
-    assert_eq!(all(&after.open().raft(), G), entries(2..=50, 1));
+    assert_eq!(all_entries(&after.open().raft(), G), entries(2..=50, 1));
 }
 
 #[test]
 fn conflicting_append_replaces_the_whole_tail() {
     for (old_last, is_purged) in [(20, false), (500, true)] {
         let disk = Disk::new();
-        let raft = created(&disk, &[G, GroupId(8)]);
+        let raft = create_store(&disk, &[G, GroupId(8)]);
         append(&raft, G, entries(2..=old_last, 1)).unwrap();
         append(&raft, GroupId(8), entries(2..=old_last, 1)).unwrap();
         if is_purged {
@@ -60,23 +60,23 @@ fn conflicting_append_replaces_the_whole_tail() {
         }
         append(&raft, G, entries(10..=12, 2)).unwrap();
         let expected: Vec<_> = entries(2..=9, 1).into_iter().chain(entries(10..=12, 2)).collect();
-        assert_eq!(all(&raft, G), expected);
+        assert_eq!(all_entries(&raft, G), expected);
         // If the old tail were still stored, it would reappear once the log reaches it.
         append(&raft, G, entries([13], 2)).unwrap();
         drop(raft);
         let raft = disk.open().raft();
-        assert_eq!(raft.extent(G).unwrap().1, at(13, 2));
+        assert_eq!(raft.log_bounds(G).unwrap().1, log_point(13, 2));
         assert!(raft.load().unwrap().damaged.is_empty());
-        assert_eq!(all(&raft, GroupId(8)), entries(2..=old_last, 1));
+        assert_eq!(all_entries(&raft, GroupId(8)), entries(2..=old_last, 1));
     }
 }
 
 #[test]
 fn non_contiguous_entries_are_refused() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=5, 2)).unwrap();
-    compact(&raft, G, at(3, 2)).unwrap();
+    compact(&raft, G, log_point(3, 2)).unwrap();
     let invalid = [
         entries([7], 2),
         entries([3], 2),
@@ -90,34 +90,34 @@ fn non_contiguous_entries_are_refused() {
         let error = append(&raft, G, entries.clone()).unwrap_err();
         assert!(matches!(error, StorageError::InvalidLogOperation { group: G, .. }), "{entries:?}: {error}");
     }
-    assert_eq!(all(&raft, G), entries(4..=5, 2));
+    assert_eq!(all_entries(&raft, G), entries(4..=5, 2));
 }
 
 #[test]
 fn maximum_index_is_refused() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     let mut batch = RaftBatch::new();
-    batch.restore(G, at(u64::MAX - 2, 5), Configuration::default());
+    batch.restore(G, log_point(u64::MAX - 2, 5), Configuration::default());
     raft.write(batch).unwrap();
     append(&raft, G, entries([u64::MAX - 1], 5)).unwrap();
     assert!(matches!(append(&raft, G, entries([u64::MAX], 5)), Err(StorageError::InvalidLogOperation { .. })));
-    assert_eq!(all(&raft, G), entries([u64::MAX - 1], 5));
+    assert_eq!(all_entries(&raft, G), entries([u64::MAX - 1], 5));
 }
 
 #[test]
 fn compacted_log_starts_after_compaction_point() {
     for last in [20, 500] {
         let disk = Disk::new();
-        let raft = created(&disk, &[G, GroupId(6), GroupId(8)]);
+        let raft = create_store(&disk, &[G, GroupId(6), GroupId(8)]);
         for group in [G, GroupId(6), GroupId(8)] {
             append(&raft, group, entries(2..=last, 1)).unwrap();
         }
-        compact(&raft, G, at(last - 5, 1)).unwrap();
+        compact(&raft, G, log_point(last - 5, 1)).unwrap();
         drop(raft);
         let raft = disk.open().raft();
-        assert_eq!(raft.extent(G).unwrap(), (at(last - 5, 1), at(last, 1)));
-        assert_eq!(all(&raft, G), entries(last - 4..=last, 1));
+        assert_eq!(raft.log_bounds(G).unwrap(), (log_point(last - 5, 1), log_point(last, 1)));
+        assert_eq!(all_entries(&raft, G), entries(last - 4..=last, 1));
         assert_eq!(raft.load_replica(G).unwrap().configuration, Configuration::new(members(&[71, 72])));
         let error = raft.entries(G, last - 5, last, 100).unwrap_err();
         assert!(
@@ -125,7 +125,7 @@ fn compacted_log_starts_after_compaction_point() {
             "{error}"
         );
         for group in [GroupId(6), GroupId(8)] {
-            assert_eq!(all(&raft, group), entries(2..=last, 1));
+            assert_eq!(all_entries(&raft, group), entries(2..=last, 1));
         }
     }
 }
@@ -133,7 +133,7 @@ fn compacted_log_starts_after_compaction_point() {
 #[test]
 fn dropped_entries_are_deleted_from_the_database() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     let stored = || {
         purge_all(&raft);
         let records =
@@ -141,9 +141,9 @@ fn dropped_entries_are_deleted_from_the_database() {
         records.map(|record| keys::entry_index(G, &record.unwrap().0).unwrap()).collect::<Vec<_>>()
     };
     append(&raft, G, entries(2..=300, 1)).unwrap();
-    compact(&raft, G, at(290, 1)).unwrap();
+    compact(&raft, G, log_point(290, 1)).unwrap();
     assert_eq!(stored(), (291..=300).collect::<Vec<_>>());
-    compact(&raft, G, at(298, 1)).unwrap();
+    compact(&raft, G, log_point(298, 1)).unwrap();
     assert_eq!(stored(), [299, 300]);
     append(&raft, G, entries([299], 2)).unwrap();
     assert_eq!(stored(), [299]);
@@ -156,33 +156,33 @@ fn dropped_entries_are_deleted_from_the_database() {
 #[test]
 fn fully_compacted_log_accepts_new_entries() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=9, 4)).unwrap();
-    compact(&raft, G, at(9, 4)).unwrap();
+    compact(&raft, G, log_point(9, 4)).unwrap();
     drop(raft);
     let raft = disk.open().raft();
-    assert_eq!(raft.extent(G).unwrap(), (at(9, 4), at(9, 4)));
+    assert_eq!(raft.log_bounds(G).unwrap(), (log_point(9, 4), log_point(9, 4)));
     append(&raft, G, entries([10], 4)).unwrap();
-    assert_eq!(all(&raft, G), entries([10], 4));
+    assert_eq!(all_entries(&raft, G), entries([10], 4));
 }
 
 #[test]
 fn stale_compaction_is_ignored_and_one_past_the_end_refused() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    compact(&raft, G, at(6, 1)).unwrap();
-    compact(&raft, G, at(4, 1)).unwrap();
-    assert_eq!(raft.extent(G).unwrap().0, at(6, 1));
-    assert!(matches!(compact(&raft, G, at(10, 1)), Err(StorageError::InvalidLogOperation { .. })));
-    assert_eq!(all(&raft, G), entries(7..=9, 1));
+    compact(&raft, G, log_point(6, 1)).unwrap();
+    compact(&raft, G, log_point(4, 1)).unwrap();
+    assert_eq!(raft.log_bounds(G).unwrap().0, log_point(6, 1));
+    assert!(matches!(compact(&raft, G, log_point(10, 1)), Err(StorageError::InvalidLogOperation { .. })));
+    assert_eq!(all_entries(&raft, G), entries(7..=9, 1));
 }
 
 #[test]
 fn restored_snapshot_replaces_the_log() {
     for index in [5, 100] {
         let disk = Disk::new();
-        let raft = created(&disk, &[G]);
+        let raft = create_store(&disk, &[G]);
         append(&raft, G, entries(2..=9, 1)).unwrap();
         let configuration = Configuration::new(members(&[71, 74]));
         let hard_state = HardState { term: 6, vote: Some(ReplicaId(74)), commit: index };
@@ -190,14 +190,14 @@ fn restored_snapshot_replaces_the_log() {
         batch.persist(Persist {
             group: G,
             sequence: 1,
-            restored: Some(RestoredLog { truncated: at(index, 5), configuration: configuration.clone() }),
+            restored: Some(RestoredLog { truncated: log_point(index, 5), configuration: configuration.clone() }),
             entries: entries([index + 1], 6),
             hard_state: Some(hard_state),
         });
         raft.write(batch).unwrap();
         drop(raft);
         let replica = disk.open().raft().load_replica(G).unwrap();
-        assert_eq!(replica.truncated, at(index, 5));
+        assert_eq!(replica.truncated, log_point(index, 5));
         assert_eq!(replica.configuration, configuration);
         assert_eq!(replica.entries, entries([index + 1], 6));
         assert_eq!(replica.hard_state, hard_state);
@@ -207,36 +207,36 @@ fn restored_snapshot_replaces_the_log() {
 #[test]
 fn snapshot_before_log_start_is_refused() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    compact(&raft, G, at(6, 1)).unwrap();
+    compact(&raft, G, log_point(6, 1)).unwrap();
     let mut batch = RaftBatch::new();
-    batch.restore(G, at(5, 1), Configuration::default());
+    batch.restore(G, log_point(5, 1), Configuration::default());
     assert!(matches!(raft.write(batch), Err(StorageError::InvalidLogOperation { .. })));
-    assert_eq!(all(&raft, G), entries(7..=9, 1));
+    assert_eq!(all_entries(&raft, G), entries(7..=9, 1));
 }
 
 #[test]
 fn batch_is_written_atomically() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G, GroupId(8)]);
+    let raft = create_store(&disk, &[G, GroupId(8)]);
     let mut batch = RaftBatch::new();
     batch.append(G, entries(2..=3, 1));
     batch.set_hard_state(G, HardState { term: 9, vote: None, commit: 3 });
     batch.append(GroupId(8), entries([5], 1));
     assert!(matches!(raft.write(batch), Err(StorageError::InvalidLogOperation { group: GroupId(8), .. })));
-    assert_eq!(raft.extent(G).unwrap(), (at(1, 1), at(1, 1)));
+    assert_eq!(raft.log_bounds(G).unwrap(), (log_point(1, 1), log_point(1, 1)));
     append(&raft, G, entries([2], 1)).unwrap();
     drop(raft);
     let raft = disk.open().raft();
-    assert_eq!(all(&raft, G), entries([2], 1));
+    assert_eq!(all_entries(&raft, G), entries([2], 1));
     assert_eq!(raft.hard_state(G).unwrap().term, 1);
 }
 
 #[test]
 fn read_respects_size_limit_but_returns_one_entry() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
     // Each entry has three bytes of data.
     assert_eq!(raft.entries(G, 3, 9, 0).unwrap(), entries([3], 1));
@@ -252,7 +252,7 @@ fn read_respects_size_limit_but_returns_one_entry() {
 #[test]
 fn load_returns_newest_entries_and_full_index() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     let configuration = EntryBody::Configuration(Configuration::new(members(&[71, 79]))).encode();
     let mut log = vec![LogEntry { index: 2, term: 1, data: configuration }];
     for index in 3..=40 {
@@ -263,7 +263,7 @@ fn load_returns_newest_entries_and_full_index() {
     // By default, 256 KiB of entries are loaded.
     assert_eq!(replica.entries, log[log.len() - 8..]);
     assert_eq!(replica.log, LogIndex::from_entries(&log).unwrap());
-    assert_eq!(replica.last, at(40, 5));
+    assert_eq!(replica.last, log_point(40, 5));
     let state = replica.clone().into_raft_state();
     assert_eq!((state.log, state.entries), (replica.log, replica.entries));
 }
@@ -271,7 +271,7 @@ fn load_returns_newest_entries_and_full_index() {
 #[test]
 fn history_returns_only_committed_entries() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     let body = |index| EntryBody::commands(index, [Bytes::from_static(b"command")]);
     let entry = |index| LogEntry { index, term: 1, data: body(index).encode() };
     append(&raft, G, (2..=9).map(entry).collect()).unwrap();
@@ -294,7 +294,7 @@ fn history_returns_only_committed_entries() {
 #[test]
 fn history_error_names_the_undecodable_entry() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, vec![LogEntry { index: 2, term: 1, data: Bytes::from_static(&[9, 9]) }]).unwrap();
     let history = GroupHistory::open(raft, G).unwrap();
     history.committed_through(2);

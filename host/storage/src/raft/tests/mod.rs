@@ -22,36 +22,36 @@ fn entries(indexes: impl IntoIterator<Item = u64>, term: u64) -> Vec<LogEntry> {
     indexes.into_iter().map(entry).collect()
 }
 
-fn at(index: u64, term: u64) -> LogPoint {
+fn log_point(index: u64, term: u64) -> LogPoint {
     LogPoint { index, term }
 }
 
 /// Builds an entry of term 2 with a payload of `bytes` nonzero bytes.
-fn large(index: u64, bytes: usize) -> LogEntry {
+fn large_entry(index: u64, bytes: usize) -> LogEntry {
     let content = Numbers(index).bytes(bytes.min(1_000)).into_iter().map(|byte| byte | 1).collect::<Vec<_>>();
     let data = [&[1, 1], &content.repeat(bytes.div_ceil(1_000))[..bytes]].concat();
     LogEntry { index, term: 2, data: data.into() }
 }
 
 /// Seals the newest segment and starts the next, as if it were full.
-fn begin_segment(raft: &RaftStore) {
+fn rotate_segment(raft: &RaftStore) {
     raft.segments.lock().unwrap().as_mut().unwrap().rotate().unwrap();
 }
 
 /// Moves everything written so far from the segments into the database.
 fn purge_all(raft: &RaftStore) {
-    begin_segment(raft);
+    rotate_segment(raft);
     raft.segments.lock().unwrap().as_ref().unwrap().purger().purge_all().unwrap();
 }
 
-fn created(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
+fn create_store(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
     disk.open().join(&founded()).unwrap();
-    created_as_it_is(disk, groups)
+    create_store_without_joining(disk, groups)
 }
 
 /// Creates the groups without joining a cluster. A new directory then has format 1, and writes go directly to
 /// the database.
-fn created_as_it_is(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
+fn create_store_without_joining(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
     let raft = disk.open().raft();
     let mut batch = RaftBatch::new();
     for group in groups {
@@ -67,8 +67,8 @@ fn append(raft: &RaftStore, group: GroupId, entries: Vec<LogEntry>) -> Result<()
     raft.write(batch)
 }
 
-fn all(raft: &RaftStore, group: GroupId) -> Vec<LogEntry> {
-    let (truncated, last) = raft.extent(group).unwrap();
+fn all_entries(raft: &RaftStore, group: GroupId) -> Vec<LogEntry> {
+    let (truncated, last) = raft.log_bounds(group).unwrap();
     if truncated == last {
         return Vec::new();
     }

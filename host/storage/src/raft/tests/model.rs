@@ -17,7 +17,7 @@ struct ModelLog {
 impl ModelLog {
     fn new(replica: ReplicaId) -> Self {
         let hard_state = HardState { term: 1, vote: None, commit: 1 };
-        Self { truncated: at(1, 1), entries: Vec::new(), hard_state, term: 1, replica }
+        Self { truncated: log_point(1, 1), entries: Vec::new(), hard_state, term: 1, replica }
     }
 
     fn last(&self) -> LogPoint {
@@ -80,7 +80,7 @@ fn random_histories_match_the_model() {
         let mut rng = Numbers(seed);
         let mut disk = Disk::new();
         let groups = [GroupId(0), GroupId(1), GroupId(255), GroupId(256), GroupId(u64::MAX)];
-        let mut raft = created_as_it_is(&disk, &groups);
+        let mut raft = create_store_without_joining(&disk, &groups);
         let mut models: BTreeMap<_, _> = groups.iter().map(|group| (*group, ModelLog::new(R))).collect();
         for round in 0..150 {
             if round == FORMAT_1_ROUNDS {
@@ -107,7 +107,7 @@ fn random_histories_match_the_model() {
                     raft = disk.open().raft();
                 }
                 // The oldest segment is purged concurrently, together with updates from later segments.
-                2..=6 if round >= FORMAT_1_ROUNDS => begin_segment(&raft),
+                2..=6 if round >= FORMAT_1_ROUNDS => rotate_segment(&raft),
                 7 if round >= FORMAT_1_ROUNDS => purge_all(&raft),
                 _ => {}
             }
@@ -115,16 +115,16 @@ fn random_histories_match_the_model() {
             let found = slots::read_slots(&raft.database).unwrap();
             for (group, model) in &models {
                 assert_eq!(
-                    found[group].held(*group).unwrap().last,
+                    found[group].intact(*group).unwrap().last,
                     model.last(),
                     "seed {seed}, round {round}"
                 );
                 assert_eq!(
-                    raft.extent(*group).unwrap(),
+                    raft.log_bounds(*group).unwrap(),
                     (model.truncated, model.last()),
                     "seed {seed}, round {round}"
                 );
-                assert_eq!(all(&raft, *group), model.entries, "seed {seed}, round {round}, group {group}");
+                assert_eq!(all_entries(&raft, *group), model.entries, "seed {seed}, round {round}, group {group}");
                 assert_eq!(raft.hard_state(*group).unwrap(), model.hard_state, "seed {seed}, round {round}");
                 let is_removed = |replica| raft.is_removed(*group, ReplicaId(replica)).unwrap();
                 assert!((R.0..model.replica.0).all(is_removed) && !is_removed(model.replica.0));

@@ -18,7 +18,7 @@ fn plugin() -> (PluginDigest, Bytes) {
 #[test]
 fn plugin_survives_a_crash() {
     let disk = Disk::new();
-    let raft = created(&disk, &[]);
+    let raft = create_store(&disk, &[]);
     let (digest, bytes) = plugin();
     let small = Bytes::from_static(b"small");
     assert_eq!(raft.plugin(digest).unwrap(), None);
@@ -36,7 +36,7 @@ fn plugin_survives_a_crash() {
 #[test]
 fn digest_mismatch_is_refused() {
     let disk = Disk::new();
-    let raft = created(&disk, &[]);
+    let raft = create_store(&disk, &[]);
     let (digest, _) = plugin();
     let error = raft.put_plugin(digest, &Bytes::from_static(b"other")).unwrap_err();
     assert!(matches!(error, StorageError::DigestMismatch { expected, .. } if expected == digest), "{error}");
@@ -46,7 +46,7 @@ fn digest_mismatch_is_refused() {
 #[test]
 fn removed_plugin_stays_removed() {
     let disk = Disk::new();
-    let raft = created(&disk, &[]);
+    let raft = create_store(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
     raft.remove_plugin(digest).unwrap();
@@ -61,7 +61,7 @@ fn removed_plugin_stays_removed() {
 #[test]
 fn blob_file_of_removed_plugin_is_deleted() {
     let disk = Disk::new();
-    let raft = created(&disk, &[]);
+    let raft = create_store(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
     raft.database.db.flush_cf(raft.database.family(keys::PLUGINS_FAMILY)).unwrap();
@@ -78,7 +78,7 @@ fn blob_file_of_removed_plugin_is_deleted() {
 #[test]
 fn damaged_plugin_is_detected_and_can_be_replaced() {
     let disk = Disk::new();
-    let raft = created(&disk, &[]);
+    let raft = create_store(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
     let family = raft.database.family(keys::PLUGINS_FAMILY);
@@ -101,7 +101,7 @@ fn damaged_plugin_is_detected_and_can_be_replaced() {
 #[test]
 fn plugin_with_damaged_record_counts_as_absent() {
     let disk = Disk::new();
-    let raft = created(&disk, &[]);
+    let raft = create_store(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
     raft.database.db.put(keys::plugin(digest), b"nonsense").unwrap();
@@ -116,7 +116,7 @@ fn plugin_with_damaged_record_counts_as_absent() {
 #[test]
 fn damaged_blob_file_is_detected() {
     let disk = Disk::new();
-    let raft = created(&disk, &[]);
+    let raft = create_store(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
     raft.database.db.flush_cf(raft.database.family(keys::PLUGINS_FAMILY)).unwrap();

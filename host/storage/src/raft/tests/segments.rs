@@ -46,18 +46,18 @@ struct LastWrite {
 impl LastWrite {
     /// Writes an entry of `bytes` bytes, into a reused segment file if `is_reused` is set.
     fn perform(disk: &Disk, bytes: usize, is_reused: bool) -> Self {
-        let raft = created(disk, &[G, OTHER]);
+        let raft = create_store(disk, &[G, OTHER]);
         if is_reused {
-            (2..40).for_each(|index| append(&raft, OTHER, vec![large(index, 3_000)]).unwrap());
+            (2..40).for_each(|index| append(&raft, OTHER, vec![large_entry(index, 3_000)]).unwrap());
             let file = fs::metadata(newest_segment(disk)).unwrap().ino();
             purge_all(&raft);
-            begin_segment(&raft);
+            rotate_segment(&raft);
             assert_eq!(fs::metadata(newest_segment(disk)).unwrap().ino(), file);
         }
         append(&raft, G, entries(2..=9, 1)).unwrap();
-        let (previous_log, before) = (all(&raft, G), fs::read(newest_segment(disk)).unwrap());
+        let (previous_log, before) = (all_entries(&raft, G), fs::read(newest_segment(disk)).unwrap());
         let mut batch = RaftBatch::new();
-        batch.append(G, vec![large(10, bytes)]);
+        batch.append(G, vec![large_entry(10, bytes)]);
         batch.set_hard_state(G, HardState { term: 2, vote: None, commit: 5 });
         raft.write(batch).unwrap();
         let after = fs::read(newest_segment(disk)).unwrap();
@@ -73,10 +73,10 @@ impl LastWrite {
     /// reopening.
     fn assert_dropped(&self, disk: &Disk, context: &str) {
         let raft = disk.try_open().unwrap_or_else(|error| panic!("{context}: {error}")).raft();
-        assert_eq!((all(&raft, G), raft.hard_state(G).unwrap().term), (self.previous_log.clone(), 1), "{context}");
+        assert_eq!((all_entries(&raft, G), raft.hard_state(G).unwrap().term), (self.previous_log.clone(), 1), "{context}");
         append(&raft, G, entries([10], 3)).unwrap();
         drop(raft);
-        assert_eq!(all(&disk.open().raft(), G), [self.previous_log.clone(), entries([10], 3)].concat(), "{context}");
+        assert_eq!(all_entries(&disk.open().raft(), G), [self.previous_log.clone(), entries([10], 3)].concat(), "{context}");
     }
 }
 
@@ -114,7 +114,7 @@ fn sectors_of_torn_write_never_complete_the_next_write() {
     let raft = torn.open().raft();
     let mut before = fs::read(newest_segment(&torn)).unwrap();
     before.resize(before.len().max(write.sectors[0] + BLOCK), 0);
-    append(&raft, G, vec![LogEntry { term: 3, ..large(10, 900) }]).unwrap();
+    append(&raft, G, vec![LogEntry { term: 3, ..large_entry(10, 900) }]).unwrap();
     drop(raft);
     let file = File::options().write(true).open(newest_segment(&torn)).unwrap();
     file.write_all_at(&before[write.sectors[1]..][..SECTOR], write.sectors[1] as u64).unwrap();
@@ -142,7 +142,7 @@ fn flipped_byte_is_refused_or_confined_to_its_group() {
         for _ in ["in the segment", "in the database"] {
             assert!(raft.load_replica(OTHER).is_ok(), "{offset}");
             match raft.load_replica(G) {
-                Ok(replica) => assert_eq!(replica.entries, all(&write.raft, G), "{offset}"),
+                Ok(replica) => assert_eq!(replica.entries, all_entries(&write.raft, G), "{offset}"),
                 Err(StorageError::Corruption { group: G, index: Some(10), .. }) => confined += 1,
                 Err(error) => panic!("{offset}: {error}"),
             }
@@ -167,10 +167,10 @@ fn missing_sector_before_last_write_is_refused() {
 
 /// Creates a store with three unpurged segments.
 fn three_segments(disk: &Disk) -> Arc<RaftStore> {
-    let raft = created(disk, &[G]);
-    append(&raft, G, vec![large(2, 1_500_000)]).unwrap();
+    let raft = create_store(disk, &[G]);
+    append(&raft, G, vec![large_entry(2, 1_500_000)]).unwrap();
     for index in [3, 4] {
-        begin_segment(&raft);
+        rotate_segment(&raft);
         append(&raft, G, entries([index], 2)).unwrap();
     }
     assert_eq!(segments(disk).len(), 3);
@@ -201,8 +201,8 @@ fn failed_sync_stops_writes_and_keeps_earlier_ones() {
     // Fail the sync of the directory, of the end marker, and of the write itself.
     for successful_syncs in 0..3 {
         let disk = Disk::new();
-        let raft = created(&disk, &[G]);
-        let previous_log = vec![large(2, usize::try_from(SEGMENT_BYTES).unwrap())];
+        let raft = create_store(&disk, &[G]);
+        let previous_log = vec![large_entry(2, usize::try_from(SEGMENT_BYTES).unwrap())];
         append(&raft, G, previous_log.clone()).unwrap();
         disk.fail_sync(successful_syncs);
         for _ in ["the write", "the next one"] {
@@ -211,9 +211,9 @@ fn failed_sync_stops_writes_and_keeps_earlier_ones() {
         }
         drop(raft);
         let raft = disk.open().raft();
-        assert!(all(&raft, G).starts_with(&previous_log), "{successful_syncs}");
+        assert!(all_entries(&raft, G).starts_with(&previous_log), "{successful_syncs}");
         append(&raft, G, entries([3, 4], 2)).unwrap();
-        assert_eq!(disk.crash().open().raft().extent(G).unwrap().1, at(4, 2), "{successful_syncs}");
+        assert_eq!(disk.crash().open().raft().log_bounds(G).unwrap().1, log_point(4, 2), "{successful_syncs}");
     }
 }
 
@@ -231,7 +231,7 @@ fn startup_syncs_the_last_two_segments() {
 #[test]
 fn large_compacted_or_removed_log_is_reclaimed_without_purge() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G, OTHER]);
+    let raft = create_store(&disk, &[G, OTHER]);
     // Use random data, because the database would compress repetitive data.
     let random = |index| LogEntry {
         index,
@@ -246,7 +246,7 @@ fn large_compacted_or_removed_log_is_reclaimed_without_purge() {
     let stored =
         || raft.database.db.iterator_cf(raft.database.family(keys::LOG_FAMILY), IteratorMode::Start).count();
     assert_eq!(stored(), 24);
-    compact(&raft, G, at(11, 2));
+    compact(&raft, G, log_point(11, 2));
     assert_eq!(stored(), 14);
     let mut batch = RaftBatch::new();
     batch.remove(OTHER, R);
@@ -254,16 +254,16 @@ fn large_compacted_or_removed_log_is_reclaimed_without_purge() {
     assert_eq!(stored(), 2);
     let restarted = disk.crash();
     let raft = restarted.open().raft();
-    assert!(all(&raft, G) == log[10..] && raft.replica(OTHER).unwrap().is_none());
+    assert!(all_entries(&raft, G) == log[10..] && raft.replica(OTHER).unwrap().is_none());
 }
 
 #[test]
 fn small_writes_rarely_extend_the_file() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     let mut lengths = std::collections::BTreeSet::new();
     for index in 2..200 {
-        append(&raft, G, vec![large(index, 8_000)]).unwrap();
+        append(&raft, G, vec![large_entry(index, 8_000)]).unwrap();
         lengths.insert(fs::metadata(newest_segment(&disk)).unwrap().len());
     }
     assert!((2..=5).contains(&lengths.len()), "{lengths:?}");
@@ -273,7 +273,7 @@ fn small_writes_rarely_extend_the_file() {
 fn entries_compacted_before_purge_never_reach_the_database() {
     let disk = Disk::new();
     let raft = three_segments(&disk);
-    compact(&raft, G, at(4, 2));
+    compact(&raft, G, log_point(4, 2));
     purge_all(&raft);
     let log = raft.database.family(keys::LOG_FAMILY);
     assert_eq!(raft.database.db.property_int_value_cf(log, "rocksdb.total-sst-files-size"), Ok(Some(0)));
@@ -282,38 +282,38 @@ fn entries_compacted_before_purge_never_reach_the_database() {
 #[test]
 fn segment_count_is_bounded_without_compaction() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
-    let log: Vec<_> = (2..2 * SEGMENTS_MAX as u64).map(|index| large(index, 1_100_000)).collect();
+    let raft = create_store(&disk, &[G]);
+    let log: Vec<_> = (2..2 * SEGMENTS_MAX as u64).map(|index| large_entry(index, 1_100_000)).collect();
     for entry in &log {
         append(&raft, G, vec![entry.clone()]).unwrap();
-        begin_segment(&raft);
+        rotate_segment(&raft);
     }
     assert!(segments(&disk).len() <= SEGMENTS_MAX + 10, "{}", segments(&disk).len());
     drop(raft);
-    assert!(all(&disk.open().raft(), G) == log);
+    assert!(all_entries(&disk.open().raft(), G) == log);
 }
 
 #[test]
 fn concurrent_reads_survive_compaction_purge_and_file_reuse() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
-                let (truncated, last) = raft.extent(G).unwrap();
+                let (truncated, last) = raft.log_bounds(G).unwrap();
                 match raft.entries(G, truncated.index + 1, last.index, 0) {
-                    Ok(read) => assert!(read.iter().all(|entry| *entry == large(entry.index, 600))),
+                    Ok(read) => assert!(read.iter().all(|entry| *entry == large_entry(entry.index, 600))),
                     Err(StorageError::Compacted { .. }) => {}
                     Err(error) => assert_eq!(truncated, last, "{error}"),
                 }
             }
         });
-        append(&raft, G, (2..27).map(|index| large(index, 600)).collect()).unwrap();
+        append(&raft, G, (2..27).map(|index| large_entry(index, 600)).collect()).unwrap();
         for first in (27..1_500).step_by(25) {
-            append(&raft, G, (first..first + 25).map(|index| large(index, 600)).collect()).unwrap();
-            begin_segment(&raft);
-            (first - 24..=first).for_each(|index| compact(&raft, G, at(index, 2)));
+            append(&raft, G, (first..first + 25).map(|index| large_entry(index, 600)).collect()).unwrap();
+            rotate_segment(&raft);
+            (first - 24..=first).for_each(|index| compact(&raft, G, log_point(index, 2)));
         }
         is_done.store(true, Ordering::Relaxed);
     });
@@ -322,25 +322,25 @@ fn concurrent_reads_survive_compaction_purge_and_file_reuse() {
 #[test]
 fn startup_finds_log_end_when_purge_precedes_hard_state() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
-    append(&raft, G, vec![large(2, 1_500_000)]).unwrap();
-    begin_segment(&raft);
+    let raft = create_store(&disk, &[G]);
+    append(&raft, G, vec![large_entry(2, 1_500_000)]).unwrap();
+    rotate_segment(&raft);
     let mut batch = RaftBatch::new();
     batch.set_hard_state(G, HardState { term: 2, vote: None, commit: 2 });
     raft.write(batch).unwrap();
     raft.segments.lock().unwrap().as_ref().unwrap().purger().purge_all().unwrap();
-    assert_eq!(slots::read_slots(&raft.database).unwrap()[&G].held(G).unwrap().last, at(2, 2));
+    assert_eq!(slots::read_slots(&raft.database).unwrap()[&G].intact(G).unwrap().last, log_point(2, 2));
 }
 
 #[test]
 fn segment_file_is_not_reused_while_being_read() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
     let reading = raft.scan(G, 2, 9);
     for index in 10..13 {
         purge_all(&raft);
-        append(&raft, G, vec![large(index, 20_000)]).unwrap();
+        append(&raft, G, vec![large_entry(index, 20_000)]).unwrap();
     }
     assert_eq!(reading.collect::<Result<Vec<_>, _>>().unwrap(), entries(2..=9, 1));
 }
@@ -348,7 +348,7 @@ fn segment_file_is_not_reused_while_being_read() {
 #[test]
 fn purge_preserves_vote_of_damaged_replica() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
+    let raft = create_store(&disk, &[G]);
     purge_all(&raft);
     let vote = HardState { term: 9, vote: Some(R), commit: 1 };
     let mut batch = RaftBatch::new();

@@ -30,10 +30,10 @@ fn manifest(database: &Path) -> PathBuf {
 
 /// Creates a store, and returns it with the start and end offsets of its last write in the WAL file.
 fn last_write(disk: &Disk, bytes: usize) -> (Arc<RaftStore>, u64, u64) {
-    let raft = created_as_it_is(disk, &[G]);
+    let raft = create_store_without_joining(disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
     let before = records_bytes(&newest_wal(disk));
-    append(&raft, G, vec![large(10, bytes)]).unwrap();
+    append(&raft, G, vec![large_entry(10, bytes)]).unwrap();
     let after = records_bytes(&newest_wal(disk));
     // Pad the file with zeros, as format 2 did.
     File::options().write(true).open(newest_wal(disk)).unwrap().set_len(after + 2 * BLOCK).unwrap();
@@ -52,10 +52,10 @@ fn last_write_with_missing_pages_is_dropped() {
         let torn = disk.crash();
         clear(&newest_wal(&torn), from, to);
         let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
-        assert_eq!(all(&opened.raft(), G), entries(2..=9, 1), "zeros from {from} to {to}");
-        append(&opened.raft(), G, vec![large(10, 9)]).unwrap();
+        assert_eq!(all_entries(&opened.raft(), G), entries(2..=9, 1), "zeros from {from} to {to}");
+        append(&opened.raft(), G, vec![large_entry(10, 9)]).unwrap();
         drop(opened);
-        assert_eq!(all(&torn.open().raft(), G).len(), 9, "zeros from {from} to {to}");
+        assert_eq!(all_entries(&torn.open().raft(), G).len(), 9, "zeros from {from} to {to}");
     }
 }
 
@@ -66,15 +66,15 @@ fn last_write_with_missing_sector_is_dropped_at_any_offset() {
         let disk = Disk::new();
         let (raft, before, after) = last_write(&disk, 1_000);
         let bytes = (after + 2 * SECTOR).next_multiple_of(SECTOR) - after - (after - before - 1_000) - shift;
-        append(&raft, G, vec![large(11, usize::try_from(bytes).unwrap())]).unwrap();
-        let (previous_log, before) = (all(&raft, G), records_bytes(&newest_wal(&disk)));
-        append(&raft, G, vec![large(12, 600)]).unwrap();
+        append(&raft, G, vec![large_entry(11, usize::try_from(bytes).unwrap())]).unwrap();
+        let (previous_log, before) = (all_entries(&raft, G), records_bytes(&newest_wal(&disk)));
+        append(&raft, G, vec![large_entry(12, 600)]).unwrap();
         let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), records_bytes(&newest_wal(&disk)));
         for (from, to) in [(before, boundary), (boundary, after)] {
             let torn = disk.crash();
             clear(&newest_wal(&torn), from, to);
             let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
-            assert_eq!(all(&opened.raft(), G), previous_log, "zeros from {from} to {to}");
+            assert_eq!(all_entries(&opened.raft(), G), previous_log, "zeros from {from} to {to}");
         }
     }
 }
@@ -106,14 +106,14 @@ fn trailing_zeros_in_older_wal_are_refused_only_over_a_write() {
     let (raft, before, after) = last_write(&disk, 100);
     let older = newest_wal(&disk);
     flush(&raft, &[keys::RECORDS_FAMILY]);
-    append(&raft, G, vec![large(11, 9)]).unwrap();
+    append(&raft, G, vec![large_entry(11, 9)]).unwrap();
     assert_ne!(newest_wal(&disk), older);
     let zeros_from = |offset| {
         let crashed = disk.crash();
         clear(&crashed.path().join("raft").join(older.file_name().unwrap()), offset, after + BLOCK);
         crashed
     };
-    assert_eq!(all(&zeros_from(after).open().raft(), G), all(&raft, G));
+    assert_eq!(all_entries(&zeros_from(after).open().raft(), G), all_entries(&raft, G));
     let error = zeros_from(before).try_open().unwrap_err();
     assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{error}");
 }
@@ -125,12 +125,12 @@ fn leftover_zero_padded_wal_is_harmless() {
     let (oldest, content) = (newest_wal(&disk), fs::read(newest_wal(&disk)).unwrap());
     for index in [11, 12] {
         flush(&raft, &[keys::RECORDS_FAMILY, keys::LOG_FAMILY]);
-        append(&raft, G, vec![large(index, 9)]).unwrap();
+        append(&raft, G, vec![large_entry(index, 9)]).unwrap();
     }
     assert_eq!(files(&disk.path().join("raft"), ".log").len(), 1);
     let crashed = disk.crash();
     fs::write(crashed.path().join("raft").join(oldest.file_name().unwrap()), content).unwrap();
-    assert_eq!(all(&crashed.open().raft(), G), all(&raft, G));
+    assert_eq!(all_entries(&crashed.open().raft(), G), all_entries(&raft, G));
 }
 
 #[test]
@@ -140,9 +140,9 @@ fn missing_page_before_last_write_is_refused() {
     let overhead = after - before - 16_300;
     // End this write at a block boundary, so that the next block holds no fragment of it.
     let bytes = BLOCK - after - overhead;
-    append(&raft, G, vec![large(11, usize::try_from(bytes).unwrap())]).unwrap();
+    append(&raft, G, vec![large_entry(11, usize::try_from(bytes).unwrap())]).unwrap();
     assert_eq!(records_bytes(&newest_wal(&disk)), BLOCK);
-    append(&raft, G, vec![large(12, 9)]).unwrap();
+    append(&raft, G, vec![large_entry(12, 9)]).unwrap();
     for from in [before, after] {
         let damaged = disk.crash();
         clear(&newest_wal(&damaged), from, from + PAGE);
@@ -154,7 +154,7 @@ fn missing_page_before_last_write_is_refused() {
 #[test]
 fn torn_manifest_update_is_rolled_back() {
     let disk = Disk::new();
-    let raft = created_as_it_is(&disk, &[G]);
+    let raft = create_store_without_joining(&disk, &[G]);
     let family = raft.database.family(keys::LOG_FAMILY);
     raft.database.db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
     let path = manifest(&disk.path().join("raft"));
@@ -168,5 +168,5 @@ fn torn_manifest_update_is_rolled_back() {
     let boundary = (2..).find_map(flush).unwrap();
     let torn = disk.crash();
     clear(&manifest(&torn.path().join("raft")), boundary, length(&path));
-    assert_eq!(all(&torn.open().raft(), G), all(&raft, G));
+    assert_eq!(all_entries(&torn.open().raft(), G), all_entries(&raft, G));
 }

@@ -15,9 +15,9 @@ struct Peer {
 impl Peer {
     fn new(length: usize) -> Self {
         let disk = Disk::new();
-        let (directory, store) = snapshots(&disk);
+        let (directory, store) = open_snapshots(&disk);
         let content = content(9, length);
-        take(&store, 9, &content);
+        take_snapshot(&store, 9, &content);
         Self { _disk: disk, _directory: directory, store, content }
     }
 
@@ -47,7 +47,7 @@ fn received_snapshot_is_installed_durably() {
     for length in [0, 5, CHUNK, 2 * CHUNK + 5] {
         let peer = Peer::new(length);
         let disk = Disk::new();
-        let (directory, store) = snapshots(&disk);
+        let (directory, store) = open_snapshots(&disk);
         let mut incoming = peer.receive(&store);
         assert_eq!(incoming.info().header, header(9));
         peer.send(&mut incoming, length);
@@ -56,9 +56,9 @@ fn received_snapshot_is_installed_durably() {
         let after = disk.crash();
         drop((directory, store));
         for disk in [disk, after] {
-            let (_directory, store) = snapshots(&disk);
-            assert_eq!(read(&store, 9).unwrap(), peer.content);
-            assert_eq!(names(&disk).len(), 1);
+            let (_directory, store) = open_snapshots(&disk);
+            assert_eq!(read_snapshot(&store, 9).unwrap(), peer.content);
+            assert_eq!(entry_names(&disk).len(), 1);
         }
     }
 }
@@ -85,7 +85,7 @@ fn snapshot_file_is_readable_at_any_offset() {
 fn interrupted_transfer_resumes_after_last_complete_chunk() {
     let peer = Peer::new(3 * CHUNK);
     let disk = Disk::new();
-    let (directory, store) = snapshots(&disk);
+    let (directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, CHUNK + 1000);
     drop(incoming);
@@ -95,30 +95,30 @@ fn interrupted_transfer_resumes_after_last_complete_chunk() {
     drop(incoming);
     drop((directory, store));
     // The transfer also resumes after a restart.
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     assert!(store.list().is_empty());
     let mut incoming = peer.receive(&store);
     assert_eq!(incoming.received_bytes(), u64::try_from(2 * CHUNK).unwrap());
     peer.send(&mut incoming, 3 * CHUNK);
     incoming.finish().unwrap();
-    assert_eq!(read(&store, 9).unwrap(), peer.content);
+    assert_eq!(read_snapshot(&store, 9).unwrap(), peer.content);
 }
 
 #[test]
 fn resumed_transfer_requests_corrupt_chunk_again() {
     let peer = Peer::new(3 * CHUNK);
     let disk = Disk::new();
-    let (directory, store) = snapshots(&disk);
+    let (directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 3 * CHUNK);
     drop((incoming, directory, store));
-    crate::testing::flip(&group_folder(&disk).join(&names(&disk)[0]).join("data"), CHUNK + 9);
-    let (_directory, store) = snapshots(&disk);
+    crate::testing::flip(&group_directory(&disk).join(&entry_names(&disk)[0]).join("data"), CHUNK + 9);
+    let (_directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     assert_eq!(incoming.received_bytes(), u64::try_from(CHUNK).unwrap());
     peer.send(&mut incoming, 3 * CHUNK);
     incoming.finish().unwrap();
-    assert_eq!(read(&store, 9).unwrap(), peer.content);
+    assert_eq!(read_snapshot(&store, 9).unwrap(), peer.content);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn data_of_failed_sync_is_requested_again() {
     };
     for successful_syncs in 0.. {
         let disk = Disk::new();
-        let (_directory, store) = snapshots(&disk);
+        let (_directory, store) = open_snapshots(&disk);
         disk.fail_sync(successful_syncs);
         let Err(error) = transfer(&store) else {
             assert!(successful_syncs > 5, "the manifest, the data and their directories must all be synced");
@@ -146,7 +146,7 @@ fn data_of_failed_sync_is_requested_again() {
             assert_eq!(peer.receive(&store).received_bytes(), 0, "{error}");
         }
         transfer(&store).unwrap();
-        assert_eq!(read(&store, 9).unwrap(), peer.content);
+        assert_eq!(read_snapshot(&store, 9).unwrap(), peer.content);
     }
 }
 
@@ -154,7 +154,7 @@ fn data_of_failed_sync_is_requested_again() {
 fn write_at_wrong_offset_is_refused() {
     let peer = Peer::new(1000);
     let disk = Disk::new();
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     incoming.write(0, &peer.content[..10]).unwrap();
     for offset in [0, 9, 11, u64::MAX] {
@@ -167,14 +167,14 @@ fn write_at_wrong_offset_is_refused() {
     incoming.write(10, &[]).unwrap();
     incoming.write(10, &peer.content[10..]).unwrap();
     incoming.finish().unwrap();
-    assert_eq!(read(&store, 9).unwrap(), peer.content);
+    assert_eq!(read_snapshot(&store, 9).unwrap(), peer.content);
 }
 
 #[test]
 fn damaged_chunk_is_refused_and_requested_again() {
     let peer = Peer::new(2 * CHUNK + 10);
     let disk = Disk::new();
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, CHUNK);
     let mut damaged = peer.content[CHUNK..2 * CHUNK].to_vec();
@@ -186,26 +186,26 @@ fn damaged_chunk_is_refused_and_requested_again() {
     assert_eq!(incoming.received_bytes(), offset);
     peer.send(&mut incoming, 2 * CHUNK + 10);
     incoming.finish().unwrap();
-    assert_eq!(read(&store, 9).unwrap(), peer.content);
+    assert_eq!(read_snapshot(&store, 9).unwrap(), peer.content);
 }
 
 #[test]
 fn more_bytes_than_announced_are_refused() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 100);
     assert!(matches!(incoming.write(100, b"more"), Err(StorageError::SnapshotDamaged { .. })));
     incoming.finish().unwrap();
-    assert_eq!(read(&store, 9).unwrap(), peer.content);
+    assert_eq!(read_snapshot(&store, 9).unwrap(), peer.content);
 }
 
 #[test]
 fn incomplete_transfer_fails_but_retains_its_data() {
     let peer = Peer::new(2 * CHUNK);
     let disk = Disk::new();
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, CHUNK);
     assert!(matches!(incoming.finish(), Err(StorageError::SnapshotDamaged { .. })));
@@ -217,7 +217,7 @@ fn incomplete_transfer_fails_but_retains_its_data() {
 fn only_one_snapshot_is_received_at_a_time() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let first = peer.receive(&store);
     assert!(matches!(store.receive(&peer.manifest(), 100), Err(StorageError::SnapshotRefused { .. })));
     drop(first);
@@ -228,43 +228,43 @@ fn only_one_snapshot_is_received_at_a_time() {
 fn already_stored_snapshot_completes_immediately() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 100);
     let info = incoming.finish().unwrap();
     let again = peer.receive(&store);
     assert_eq!(again.received_bytes(), 100);
     assert_eq!(again.finish().unwrap(), info);
-    assert_eq!(names(&disk).len(), 1);
+    assert_eq!(entry_names(&disk).len(), 1);
 }
 
 #[test]
 fn another_snapshot_replaces_an_interrupted_transfer() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (_directory, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 50);
     drop(incoming);
     // The same index, but different content.
-    let manifest = manifest::Manifest::new(G, header(9), 3, 0, vec![crc32c::crc32c(b"new")]).bytes;
+    let manifest = manifest::Manifest::new(G, header(9), 3, 0, vec![crc32c::crc32c(b"new")]).encoded;
     let other = store.receive(&manifest, 3).unwrap();
     assert_eq!(other.received_bytes(), 0);
     drop(other);
-    let later = manifest::Manifest::new(G, header(10), 3, 0, vec![crc32c::crc32c(b"new")]).bytes;
+    let later = manifest::Manifest::new(G, header(10), 3, 0, vec![crc32c::crc32c(b"new")]).encoded;
     let later = store.receive(&later, 3).unwrap();
-    assert_eq!(names(&disk).len(), 1);
+    assert_eq!(entry_names(&disk).len(), 1);
     drop(later);
     // A newer local snapshot makes the transfer obsolete.
-    take(&store, 11, b"eleven");
-    assert_eq!(names(&disk).len(), 1);
+    take_snapshot(&store, 11, b"eleven");
+    assert_eq!(entry_names(&disk).len(), 1);
 }
 
 #[test]
 fn invalid_manifest_is_refused() {
     let peer = Peer::new(100);
     let disk = Disk::new();
-    let (directory, store) = snapshots(&disk);
+    let (directory, store) = open_snapshots(&disk);
     let assert_refused = |manifest: &Bytes, total_bytes| {
         let error = store.receive(manifest, total_bytes).unwrap_err();
         assert!(matches!(error, StorageError::SnapshotRefused { group: G, .. }), "{error}");
@@ -272,21 +272,21 @@ fn invalid_manifest_is_refused() {
     assert_refused(&peer.manifest(), 99);
     assert_refused(&Bytes::new(), 0);
     assert_refused(&Bytes::from(vec![1; MANIFEST_BYTES_MAX + 1]), 100);
-    assert_refused(&manifest::Manifest::new(G, header(9), 100, 0, vec![]).bytes, 100);
-    assert_refused(&manifest::Manifest::new(G, header(9), u64::MAX, 0, vec![1]).bytes, u64::MAX);
+    assert_refused(&manifest::Manifest::new(G, header(9), 100, 0, vec![]).encoded, 100);
+    assert_refused(&manifest::Manifest::new(G, header(9), u64::MAX, 0, vec![1]).encoded, u64::MAX);
     let other_group = directory.snapshots(quorate_types::GroupId(8)).unwrap();
     assert!(matches!(other_group.receive(&peer.manifest(), 100), Err(StorageError::SnapshotRefused { .. })));
-    assert!(!group_folder(&disk).exists());
+    assert!(!group_directory(&disk).exists());
 }
 
 #[test]
 fn transfer_without_manifest_is_removed_on_open() {
     let disk = Disk::new();
-    let (directory, store) = snapshots(&disk);
+    let (directory, store) = open_snapshots(&disk);
     drop((directory, store));
-    let leftover = group_folder(&disk).join("incoming-9-2");
+    let leftover = group_directory(&disk).join("incoming-9-2");
     fs::create_dir_all(&leftover).unwrap();
     fs::write(leftover.join("data"), "x").unwrap();
-    let _snapshots = snapshots(&disk);
-    assert!(names(&disk).is_empty());
+    let _snapshots = open_snapshots(&disk);
+    assert!(entry_names(&disk).is_empty());
 }

@@ -33,21 +33,21 @@ fn header(index: u64) -> SnapshotHeader {
 }
 
 fn content(index: u64, length: usize) -> Vec<u8> {
-    let mut numbers = Numbers(index);
+    let mut rng = Numbers(index);
     // Repeat a random pattern for speed. Its length is prime, so the chunks still differ.
-    let part = numbers.bytes(10_007);
-    let mut content = part.repeat(length / part.len() + 1);
+    let pattern = rng.bytes(10_007);
+    let mut content = pattern.repeat(length / pattern.len() + 1);
     content.truncate(length);
     content
 }
 
-fn take(store: &SnapshotStore, index: u64, content: &[u8]) -> SnapshotInfo {
+fn take_snapshot(store: &SnapshotStore, index: u64, content: &[u8]) -> SnapshotInfo {
     let mut writer = store.begin(&header(index)).unwrap();
     writer.write_all(content).unwrap();
     writer.finish().unwrap()
 }
 
-fn read(store: &SnapshotStore, index: u64) -> std::io::Result<Vec<u8>> {
+fn read_snapshot(store: &SnapshotStore, index: u64) -> std::io::Result<Vec<u8>> {
     let mut content = Vec::new();
     store.read(index).unwrap().read_to_end(&mut content)?;
     Ok(content)
@@ -57,16 +57,16 @@ fn indexes(store: &SnapshotStore) -> Vec<u64> {
     store.list().iter().map(|info| info.header.point.index).collect()
 }
 
-fn group_folder(disk: &Disk) -> PathBuf {
+fn group_directory(disk: &Disk) -> PathBuf {
     disk.path().join("snapshots").join(G.to_string())
 }
 
-fn names(disk: &Disk) -> Vec<String> {
-    crate::disk::list_names(&group_folder(disk)).unwrap()
+fn entry_names(disk: &Disk) -> Vec<String> {
+    crate::disk::list_names(&group_directory(disk)).unwrap()
 }
 
-fn snapshots(disk: &Disk) -> (DataDirectory, Arc<SnapshotStore>) {
-    let folder = disk.open();
-    let store = folder.snapshots(G).unwrap();
-    (folder, store)
+fn open_snapshots(disk: &Disk) -> (DataDirectory, Arc<SnapshotStore>) {
+    let directory = disk.open();
+    let store = directory.snapshots(G).unwrap();
+    (directory, store)
 }

@@ -5,8 +5,8 @@ use super::*;
 /// Transfers a snapshot at this index from another node to `store`.
 fn receive(store: &SnapshotStore, index: u64) -> Result<SnapshotInfo, StorageError> {
     let disk = Disk::new();
-    let (_folder, peer) = snapshots(&disk);
-    take(&peer, index, b"received");
+    let (_directory, peer) = open_snapshots(&disk);
+    take_snapshot(&peer, index, b"received");
     let mut incoming = store.receive(&peer.send(index).unwrap().manifest(), 8)?;
     if incoming.received_bytes() == 0 {
         incoming.write(0, b"received").unwrap();
@@ -17,34 +17,34 @@ fn receive(store: &SnapshotStore, index: u64) -> Result<SnapshotInfo, StorageErr
 #[test]
 fn discarding_redundant_snapshots_spares_a_newer_received_one() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
-    take(&store, 3, b"three");
-    take(&store, 5, b"five");
+    let (_directory, store) = open_snapshots(&disk);
+    take_snapshot(&store, 3, b"three");
+    take_snapshot(&store, 5, b"five");
     receive(&store, 9).unwrap();
     store.discard_through(5).unwrap();
-    assert_eq!((indexes(&store), names(&disk).len()), (vec![9], 1));
+    assert_eq!((indexes(&store), entry_names(&disk).len()), (vec![9], 1));
 }
 
 #[test]
-fn one_that_raft_has_no_use_for_leaves_nothing() {
+fn declined_snapshot_is_removed() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
-    take(&store, 5, b"five");
+    let (_directory, store) = open_snapshots(&disk);
+    take_snapshot(&store, 5, b"five");
     receive(&store, 9).unwrap();
     assert_eq!(indexes(&store), [5, 9]);
-    assert_eq!(names(&disk).len(), 2);
+    assert_eq!(entry_names(&disk).len(), 2);
     store.remove_unused(9).unwrap();
     assert_eq!(indexes(&store), [5]);
-    assert_eq!(names(&disk).len(), 1);
+    assert_eq!(entry_names(&disk).len(), 1);
     store.remove_unused(9).unwrap();
     store.remove_unused(5).unwrap();
     assert_eq!(indexes(&store), [5], "a local snapshot is never removed as unused");
 }
 
 #[test]
-fn one_that_is_loaded_is_this_replicas_own() {
+fn loaded_snapshot_becomes_the_replicas_own() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     receive(&store, 9).unwrap();
     assert_eq!(store.newest().unwrap(), None, "Raft has not accepted the snapshot yet");
     store.open(9).unwrap();
@@ -55,24 +55,24 @@ fn one_that_is_loaded_is_this_replicas_own() {
 }
 
 #[test]
-fn one_that_was_delivered_twice_stays_until_raft_has_no_use_for_it_twice() {
+fn snapshot_is_retained_until_every_delivery_is_declined() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     receive(&store, 9).unwrap();
     receive(&store, 9).unwrap();
     store.remove_unused(9).unwrap();
     assert_eq!(indexes(&store), [9]);
     store.remove_unused(9).unwrap();
-    assert_eq!(names(&disk).len(), 0);
+    assert_eq!(entry_names(&disk).len(), 0);
 }
 
 #[test]
-fn one_that_is_removed_while_it_is_announced_again_is_asked_for_again() {
+fn snapshot_removed_during_redelivery_is_requested_again() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let peer_disk = Disk::new();
-    let (_peer_folder, peer) = snapshots(&peer_disk);
-    take(&peer, 9, b"received");
+    let (_peer_directory, peer) = open_snapshots(&peer_disk);
+    take_snapshot(&peer, 9, b"received");
     let manifest = peer.send(9).unwrap().manifest();
     receive(&store, 9).unwrap();
     let again = store.receive(&manifest, 8).unwrap();
@@ -83,41 +83,41 @@ fn one_that_is_removed_while_it_is_announced_again_is_asked_for_again() {
 }
 
 #[test]
-fn one_that_raft_may_not_take_makes_no_other_superfluous() {
+fn pending_snapshot_makes_no_other_obsolete() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
-    take(&store, 5, b"five");
-    take(&store, 6, b"six");
+    let (_directory, store) = open_snapshots(&disk);
+    take_snapshot(&store, 5, b"five");
+    take_snapshot(&store, 6, b"six");
     receive(&store, 8).unwrap();
     receive(&store, 9).unwrap();
     assert_eq!(indexes(&store), [5, 6, 8, 9]);
     store.open(9).unwrap();
     assert_eq!(indexes(&store), [6, 9], "the usual number of snapshots is retained");
-    assert_eq!(names(&disk).len(), 2);
+    assert_eq!(entry_names(&disk).len(), 2);
 }
 
 #[test]
-fn one_that_was_overtaken_goes_when_the_next_is_taken() {
+fn newer_local_snapshot_removes_a_pending_one() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     receive(&store, 8).unwrap();
-    take(&store, 9, b"nine");
+    take_snapshot(&store, 9, b"nine");
     assert_eq!(indexes(&store), [9]);
-    assert_eq!(names(&disk).len(), 1);
+    assert_eq!(entry_names(&disk).len(), 1);
 }
 
 #[test]
-fn one_that_does_not_belong_to_the_log_is_removed_at_the_start() {
+fn snapshot_beyond_the_log_is_removed_at_startup() {
     let disk = Disk::new();
-    let (folder, store) = snapshots(&disk);
-    take(&store, 5, b"five");
+    let (directory, store) = open_snapshots(&disk);
+    take_snapshot(&store, 5, b"five");
     receive(&store, 9).unwrap();
-    drop((folder, store));
-    let (folder, store) = snapshots(&disk);
+    drop((directory, store));
+    let (directory, store) = open_snapshots(&disk);
     let ends_at = |last: u64| move |info: &SnapshotInfo| info.header.point.index <= last;
     assert_eq!(store.remove_foreign(ends_at(9)).unwrap(), [0_u64; 0]);
     assert_eq!(store.remove_foreign(ends_at(8)).unwrap(), [9]);
     assert_eq!(store.remove_foreign(ends_at(8)).unwrap(), [0_u64; 0]);
-    drop((folder, store));
-    assert_eq!(indexes(&snapshots(&disk).1), [5]);
+    drop((directory, store));
+    assert_eq!(indexes(&open_snapshots(&disk).1), [5]);
 }

@@ -22,7 +22,7 @@ fn sessions(count: u64) -> Tables {
     sessions
 }
 
-fn take_with(store: &SnapshotStore, index: u64, content: &[u8], sessions: &Tables) -> SnapshotHeader {
+fn take_with_sessions(store: &SnapshotStore, index: u64, content: &[u8], sessions: &Tables) -> SnapshotHeader {
     let mut writer = store.begin(&header(index)).unwrap();
     writer.write_all(content).unwrap();
     let mut header = header(index);
@@ -32,7 +32,7 @@ fn take_with(store: &SnapshotStore, index: u64, content: &[u8], sessions: &Table
     header
 }
 
-fn opened(store: &SnapshotStore, index: u64) -> (SnapshotHeader, Vec<u8>) {
+fn open_and_read(store: &SnapshotStore, index: u64) -> (SnapshotHeader, Vec<u8>) {
     let (header, mut reader) = store.open(index).unwrap();
     let mut content = Vec::new();
     reader.read_to_end(&mut content).unwrap();
@@ -41,55 +41,55 @@ fn opened(store: &SnapshotStore, index: u64) -> (SnapshotHeader, Vec<u8>) {
 }
 
 #[test]
-fn sessions_read_back_wherever_chunks_end() {
+fn sessions_round_trip_at_any_chunk_boundary() {
     let disk = Disk::new();
-    let (_folder, store) = snapshots(&disk);
+    let (_directory, store) = open_snapshots(&disk);
     let bytes = sessions(10).encode().len();
     // In the last case, the sessions alone span several chunks.
     let lengths = [0, 1, CHUNK - bytes, CHUNK - bytes / 2, CHUNK, 2 * CHUNK + 17, CHUNK - 5];
     for (index, length) in (10..).zip(lengths) {
         let sessions = sessions(if length == CHUNK - 5 { 80_000 } else { 10 });
         let content = content(index, length);
-        let header = take_with(&store, index, &content, &sessions);
-        assert_eq!(opened(&store, index), (header, content), "{length} bytes");
+        let header = take_with_sessions(&store, index, &content, &sessions);
+        assert_eq!(open_and_read(&store, index), (header, content), "{length} bytes");
     }
 }
 
 #[test]
-fn sessions_come_with_a_snapshot_that_was_sent() {
+fn sent_snapshot_includes_sessions() {
     let (disk, other) = (Disk::new(), Disk::new());
-    let (_folder, store) = snapshots(&disk);
-    let header = take_with(&store, 5, b"content", &sessions(3));
-    let (_folder, received) = snapshots(&other);
+    let (_directory, store) = open_snapshots(&disk);
+    let header = take_with_sessions(&store, 5, b"content", &sessions(3));
+    let (_directory, received) = open_snapshots(&other);
     let mut sent = store.send(5).unwrap();
     let (manifest, total) = (sent.manifest(), sent.total_bytes());
     let mut incoming = received.receive(&manifest, total).unwrap();
     let bytes = sent.read_at(0, usize::try_from(total).unwrap()).unwrap();
     incoming.write(0, &bytes).unwrap();
     incoming.finish().unwrap();
-    assert_eq!(opened(&received, 5), (header, b"content".to_vec()));
+    assert_eq!(open_and_read(&received, 5), (header, b"content".to_vec()));
 }
 
 #[test]
-fn damaged_sessions_are_seen_when_the_snapshot_is_opened() {
+fn damaged_sessions_are_detected_on_open() {
     let disk = Disk::new();
-    let (folder, store) = snapshots(&disk);
-    take_with(&store, 5, b"content", &sessions(3));
-    drop((folder, store));
-    let name = names(&disk).pop().unwrap();
-    flip(&group_folder(&disk).join(name).join("data"), 20);
-    let (_folder, store) = snapshots(&disk);
+    let (directory, store) = open_snapshots(&disk);
+    take_with_sessions(&store, 5, b"content", &sessions(3));
+    drop((directory, store));
+    let name = entry_names(&disk).pop().unwrap();
+    flip(&group_directory(&disk).join(name).join("data"), 20);
+    let (_directory, store) = open_snapshots(&disk);
     assert!(matches!(store.read(5), Err(StorageError::Corruption { group: G, index: Some(5), .. })));
 }
 
 /// Creates a state at index 40 with `values` values of about 70 kB, and `count` sessions.
-fn with_sessions(
+fn state_with_sessions(
     disk: &Disk,
     values: usize,
     count: u64,
 ) -> (Arc<SnapshotStore>, Arc<GroupState>, AppliedPoint) {
-    let folder = disk.open();
-    let (store, state) = (folder.snapshots(G).unwrap(), folder.state(G, R).unwrap());
+    let directory = disk.open();
+    let (store, state) = (directory.snapshots(G).unwrap(), directory.state(G, R).unwrap());
     let value = Bytes::from(Numbers(5).bytes(70_000));
     let pairs = (0..values).map(|key| (format!("key-{key:03}").into(), value.slice(key..))).collect();
     let expected = AppliedPoint { tables: sessions(count), ..point(40) };
@@ -100,16 +100,16 @@ fn with_sessions(
 }
 
 #[test]
-fn sessions_come_with_a_state_that_is_sent_as_a_stream() {
+fn streamed_state_includes_sessions() {
     for (values, count) in [(60, 60_000), (60, 3), (60, 0), (1, 3), (1, 60_000)] {
         let (from, disk) = (Disk::new(), Disk::new());
-        let (store, state, expected) = with_sessions(&from, values, count);
-        let of_store = SnapshotHeader { kind: MachineKind::Store, ..header(40) };
-        let sent = SnapshotHeader { point: expected.clone(), ..of_store };
+        let (store, state, expected) = state_with_sessions(&from, values, count);
+        let store_header = SnapshotHeader { kind: MachineKind::Store, ..header(40) };
+        let sent = SnapshotHeader { point: expected.clone(), ..store_header };
         let source = || store.send_stream(StoreStream::new(sent.clone(), state.view().unwrap())).unwrap();
         let open = |disk: &Disk| {
-            let folder = disk.open();
-            (folder.snapshots(G).unwrap(), folder.state(G, R).unwrap())
+            let directory = disk.open();
+            (directory.snapshots(G).unwrap(), directory.state(G, R).unwrap())
         };
         let mut disk = disk;
         // Interrupt the transfer and crash repeatedly, both within the sessions and within the state.

@@ -124,7 +124,7 @@ fn streamed_state_is_ingested_and_kept_as_snapshot() {
     assert_eq!(to.state.applied().unwrap(), Some(point(40)));
     assert!(!to.state.take_in(&point(40)).unwrap(), "once");
 
-    let content = read(&to.store, 40).unwrap();
+    let content = read_snapshot(&to.store, 40).unwrap();
     let mut source = from.source(40);
     let sent: Vec<u8> = std::iter::successors(Some(Bytes::new()), {
         let mut offset = 0;
@@ -138,7 +138,7 @@ fn streamed_state_is_ingested_and_kept_as_snapshot() {
     .collect();
     assert!(content == sent, "the snapshot reads back as the stream that was sent");
     assert_eq!(content.len() as u64, info.bytes);
-    assert!(names(&disk).iter().all(|name| !name.starts_with("reading")), "{:?}", names(&disk));
+    assert!(entry_names(&disk).iter().all(|name| !name.starts_with("reading")), "{:?}", entry_names(&disk));
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn transfer_of_another_state_starts_over() {
     let mut incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
     assert_eq!(incoming.received_bytes(), Some(0));
     assert!(send(&mut source, &mut incoming, u64::MAX / 2));
-    assert_eq!(names(&disk).len(), 1, "the earlier transfer's files are removed");
+    assert_eq!(entry_names(&disk).len(), 1, "the earlier transfer's files are removed");
     incoming.finish().unwrap();
     assert!(to.state.take_in(&point(41)).unwrap());
     assert!(to.pairs() == pairs(2));
@@ -276,10 +276,10 @@ fn damaged_table_is_detected_on_read() {
     to.store.open(40).unwrap();
     let Node { directory, store, state } = to;
     drop((store, state, directory));
-    let table = group_folder(&disk).join(&names(&disk)[0]).join("0.sst");
+    let table = group_directory(&disk).join(&entry_names(&disk)[0]).join("0.sst");
     flip(&table, 1_000_000);
     let to = Node::open(&disk);
-    let fault = HostFault::from(read(&to.store, 40).unwrap_err());
+    let fault = HostFault::from(read_snapshot(&to.store, 40).unwrap_err());
     assert!(fault.is_damage(), "{fault}");
     drop(to);
     std::fs::remove_file(table).unwrap();

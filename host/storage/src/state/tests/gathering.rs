@@ -1,7 +1,7 @@
 //! Tests of commits that are buffered in memory.
 
 use super::*;
-use crate::{state::gathered::GATHERED_BYTES_MAX, testing::Numbers};
+use crate::{state::commit_buffer::BUFFERED_BYTES_MAX, testing::Numbers};
 use quorate_replica::in_memory::MemoryStore;
 
 /// Returns the applied index and the keys that would survive if the process were killed now.
@@ -41,7 +41,7 @@ fn so_much_is_gathered_and_a_key_that_is_set_again_counts_once() {
     let state = state(&disk);
     state.gather();
     let large = |name: &str| StoreChanges {
-        keys: [(key(name), Some(key(vec![7; GATHERED_BYTES_MAX * 2 / 5])))].into(),
+        keys: [(key(name), Some(key(vec![7; BUFFERED_BYTES_MAX * 2 / 5])))].into(),
         ..StoreChanges::default()
     };
     for index in 2..10 {

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 
 /// The buffer limit per group. A commit that would exceed it is written immediately, together with the
 /// buffer.
-pub(super) const GATHERED_BYTES_MAX: usize = 1 << 20;
+pub(super) const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Default)]
-pub(super) struct Gathered {
+pub(super) struct CommitBuffer {
     /// Whether new commits are buffered rather than written directly.
-    pub(super) is_open: bool,
+    pub(super) is_enabled: bool,
     keys: PairBuffer,
     sessions: BTreeMap<Bytes, Option<Bytes>>,
     sessions_bytes: usize,
@@ -29,25 +29,25 @@ pub(super) fn pair<'a>((key, value): (&'a Bytes, Option<&'a Bytes>)) -> Pair<'a>
 }
 
 /// Returns the state machine keys that a commit sets or deletes.
-pub(super) fn keys_of(changes: &StoreChanges) -> impl Iterator<Item = Pair<'_>> {
+pub(super) fn changed_keys(changes: &StoreChanges) -> impl Iterator<Item = Pair<'_>> {
     changes.keys.iter().map(|(key, value)| pair((key, value.as_ref())))
 }
 
 /// Estimates the size of these changes in a write batch.
-pub(super) fn bytes_of(changes: &StoreChanges) -> usize {
-    keys_of(changes).chain(changes.rows.iter().map(pair)).map(PairBuffer::bytes_of).sum()
+pub(super) fn estimated_bytes(changes: &StoreChanges) -> usize {
+    changed_keys(changes).chain(changes.rows.iter().map(pair)).map(PairBuffer::bytes_of).sum()
 }
 
-impl Gathered {
+impl CommitBuffer {
     /// Returns whether a commit with these changes can be buffered. Range deletions cannot, because they
     /// would have to be checked against every key.
-    pub(super) fn takes(&self, changes: &StoreChanges) -> bool {
-        self.is_open && changes.removed.is_empty() && self.bytes() + bytes_of(changes) <= GATHERED_BYTES_MAX
+    pub(super) fn accepts(&self, changes: &StoreChanges) -> bool {
+        self.is_enabled && changes.removed.is_empty() && self.bytes() + estimated_bytes(changes) <= BUFFERED_BYTES_MAX
     }
 
     /// Buffers a commit. The caller must first check that the buffer [accepts](Self::accepts) it.
     pub(super) fn add(&mut self, changes: &StoreChanges, point: Vec<u8>) {
-        keys_of(changes).for_each(|pair| self.keys.set(pair));
+        changed_keys(changes).for_each(|pair| self.keys.set(pair));
         for (row, value) in changes.rows.iter() {
             self.sessions_bytes += PairBuffer::bytes_of(pair((row, value)));
             if let Some(replaced) = self.sessions.insert(row.clone(), value.cloned()) {
@@ -77,6 +77,6 @@ impl Gathered {
 
     /// Empties the buffer after its commits have been written or have become obsolete.
     pub(super) fn clear(&mut self) {
-        *self = Self { is_open: self.is_open, ..Self::default() };
+        *self = Self { is_enabled: self.is_enabled, ..Self::default() };
     }
 }

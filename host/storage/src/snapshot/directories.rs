@@ -1,6 +1,6 @@
 //! Opens, closes and removes the snapshot directories of a node's groups.
 
-use super::{group_folder::GroupFolder, store::SnapshotStore};
+use super::{group_directory::GroupDirectory, store::SnapshotStore};
 use crate::{
     StorageError,
     disk::{list_names, remove_directory, sync_directory},
@@ -14,18 +14,18 @@ use std::{
 };
 
 /// The snapshots of all groups of a node.
-pub(crate) struct SnapshotFolders {
+pub(crate) struct SnapshotDirectories {
     path: PathBuf,
     /// The number of snapshots that each group retains.
-    pub(crate) kept: Arc<AtomicUsize>,
+    pub(crate) retained_count: Arc<AtomicUsize>,
     /// The groups that are currently open.
-    stores: Mutex<BTreeMap<GroupId, Weak<GroupFolder>>>,
+    stores: Mutex<BTreeMap<GroupId, Weak<GroupDirectory>>>,
     lock: Arc<DirectoryLock>,
 }
 
-impl SnapshotFolders {
-    pub(crate) fn new(path: PathBuf, kept: usize, lock: Arc<DirectoryLock>) -> Self {
-        Self { path, kept: Arc::new(kept.into()), stores: Mutex::default(), lock }
+impl SnapshotDirectories {
+    pub(crate) fn new(path: PathBuf, retained_count: usize, lock: Arc<DirectoryLock>) -> Self {
+        Self { path, retained_count: Arc::new(retained_count.into()), stores: Mutex::default(), lock }
     }
 
     pub(crate) fn group(&self, group: GroupId) -> Result<Arc<SnapshotStore>, StorageError> {
@@ -34,7 +34,7 @@ impl SnapshotFolders {
             return Ok(Arc::new(SnapshotStore::new(store)));
         }
         let path = self.path.join(group.to_string());
-        let store = Arc::new(GroupFolder::open(path, group, self.kept.clone(), self.lock.clone())?);
+        let store = Arc::new(GroupDirectory::open(path, group, self.retained_count.clone(), self.lock.clone())?);
         stores.insert(group, Arc::downgrade(&store));
         Ok(Arc::new(SnapshotStore::new(store)))
     }
