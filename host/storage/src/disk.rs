@@ -14,14 +14,14 @@ use std::{
 /// would falsely succeed. The data must be rewritten or discarded.
 pub(crate) fn sync(file: &File) -> io::Result<()> {
     #[cfg(test)]
-    crate::testing::sync_may_fail(file)?;
+    crate::testing::check_injected_sync_failure(file)?;
     file.sync_all()
 }
 
 /// Like [`sync`], but skips the file's timestamps (`fdatasync`).
 pub(crate) fn sync_data(file: &File) -> io::Result<()> {
     #[cfg(test)]
-    crate::testing::sync_may_fail(file)?;
+    crate::testing::check_injected_sync_failure(file)?;
     file.sync_data()
 }
 

@@ -22,26 +22,26 @@ pub(crate) fn identity() -> NodeIdentity {
 }
 
 /// Returns the identity of a cluster that nodes 1 and 2 bootstrapped.
-pub(crate) fn founded() -> ClusterIdentity {
-    let founders = BTreeMap::from([(NodeId(1), FolderId(7)), (NodeId(2), FolderId(u64::MAX))]);
-    ClusterIdentity { id: ClusterId::of("test", &founders), founders }
+pub(crate) fn cluster_identity() -> ClusterIdentity {
+    let initial_nodes = BTreeMap::from([(NodeId(1), FolderId(7)), (NodeId(2), FolderId(u64::MAX))]);
+    ClusterIdentity { id: ClusterId::of("test", &initial_nodes), founders: initial_nodes }
 }
 
 /// The maximum number of attempts to copy a disk whose files keep changing.
-const ATTEMPTS_MAX: u32 = 1_000;
+const COPY_ATTEMPTS_MAX: u32 = 1_000;
 
 /// The paths under which a sync will fail, each with the number of syncs that succeed first.
 static FAILING_SYNCS: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
 
 /// Returns an error if a test has injected a failure for this sync.
-pub(crate) fn sync_may_fail(file: &File) -> io::Result<()> {
+pub(crate) fn check_injected_sync_failure(file: &File) -> io::Result<()> {
     let path = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
     let mut failing = FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner);
-    let Some((disk, left)) = failing.iter_mut().find(|(disk, _)| path.starts_with(disk)) else {
+    let Some((disk, remaining)) = failing.iter_mut().find(|(disk, _)| path.starts_with(disk)) else {
         return Ok(());
     };
-    if *left > 0 {
-        *left -= 1;
+    if *remaining > 0 {
+        *remaining -= 1;
         return Ok(());
     }
     let disk = disk.clone();
@@ -73,9 +73,9 @@ impl Disk {
     }
 
     /// Makes one sync of any file on this disk fail, after `successes` syncs have succeeded.
-    pub(crate) fn fail_sync(&self, succeed: u32) {
+    pub(crate) fn fail_sync(&self, successes: u32) {
         let disk = self.root.path().to_owned();
-        FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner).insert(disk, succeed);
+        FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner).insert(disk, successes);
     }
 
     /// Makes the next sync of this file fail.
@@ -87,12 +87,12 @@ impl Disk {
     pub(crate) fn crash(&self) -> Self {
         // RocksDB deletes files in the background, so a copy is consistent only if no file changed while it
         // was made.
-        for _ in 0..ATTEMPTS_MAX {
-            let before = listing(&self.path()).ok();
+        for _ in 0..COPY_ATTEMPTS_MAX {
+            let before = list_files(&self.path()).ok();
             let copy = Self::new();
-            if copy_folder(&self.path(), &copy.path()).is_ok()
+            if copy_directory(&self.path(), &copy.path()).is_ok()
                 && before.is_some()
-                && listing(&self.path()).ok() == before
+                && list_files(&self.path()).ok() == before
             {
                 return copy;
             }
@@ -102,12 +102,12 @@ impl Disk {
 }
 
 /// Lists all files under a directory with their sizes, sorted. Can fail if files are deleted concurrently.
-fn listing(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
+fn list_files(directory: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let (path, metadata) = entry.and_then(|entry| Ok((entry.path(), entry.metadata()?)))?;
         if metadata.is_dir() {
-            found.extend(listing(&path)?);
+            found.extend(list_files(&path)?);
         } else {
             found.push((path, metadata.len()));
         }
@@ -116,13 +116,13 @@ fn listing(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     Ok(found)
 }
 
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
-            copy_folder(&entry.path(), &target)?;
+            copy_directory(&entry.path(), &target)?;
         } else {
             fs::copy(entry.path(), target)?;
         }
@@ -131,11 +131,11 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Returns the sorted paths of the files in a directory whose names end with `suffix`.
-pub(crate) fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
-    let mut files: Vec<_> = fs::read_dir(folder)
+pub(crate) fn files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
+    let mut files: Vec<_> = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
-        .filter(|path| path.to_string_lossy().ends_with(ending))
+        .filter(|path| path.to_string_lossy().ends_with(suffix))
         .collect();
     files.sort();
     files
@@ -149,13 +149,13 @@ pub(crate) fn flip(path: &Path, offset: usize) {
 }
 
 /// Writes zeros over a part of a file.
-pub(crate) fn clear(path: &Path, from: u64, to: u64) {
+pub(crate) fn zero_range(path: &Path, from: u64, to: u64) {
     let file = File::options().write(true).open(path).unwrap();
     file.write_all_at(&vec![0; usize::try_from(to - from).unwrap()], from).unwrap();
 }
 
 /// Returns the length of the intact records at the start of a write-ahead file.
-pub(crate) fn records_bytes(path: &Path) -> u64 {
+pub(crate) fn intact_records_bytes(path: &Path) -> u64 {
     let broken = crate::log_file::LogFile::read(path).unwrap().broken;
     broken.map_or_else(|| fs::metadata(path).unwrap().len(), |broken| broken.offset)
 }
@@ -183,9 +183,9 @@ pub(crate) fn point(index: u64) -> AppliedPoint {
 }
 
 /// A deterministic pseudorandom number generator.
-pub(crate) struct Numbers(pub(crate) u64);
+pub(crate) struct TestRng(pub(crate) u64);
 
-impl Numbers {
+impl TestRng {
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         // The xorshift64* algorithm.
         self.0 ^= self.0 >> 12;

@@ -78,7 +78,7 @@ impl ApplyWorker {
             ApplyEffect::Compile(plugin) => {
                 handles.control.send(ControlInput::Blocked { group: shared.group, plugin });
             }
-            ApplyEffect::BufferWrites => shared.state.gather(),
+            ApplyEffect::BufferWrites => shared.state.start_buffering(),
             ApplyEffect::FlushWrites => self.flush_writes(),
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(wake, after),
             ApplyEffect::Attest { to, attestation } => {

@@ -142,7 +142,7 @@ impl ApplyWorker {
     }
 
     fn flush_writes(&mut self) {
-        if let Err(error) = self.shared.state.end_gathering() {
+        if let Err(error) = self.shared.state.stop_buffering() {
             // The next entry hits the same error, which stops the replica.
             tracing::debug!(group = %self.shared.info.name, %error, "failed to flush buffered state changes");
         }

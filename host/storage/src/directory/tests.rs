@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     NewReplica, RaftBatch,
-    testing::{Disk, G, R, founded, identity, members, point},
+    testing::{Disk, G, R, cluster_identity, identity, members, point},
 };
 use quorate_replica::ports::Snapshots;
 use quorate_replica::ports::{StateStore, StoreChanges};
@@ -43,7 +43,7 @@ fn directory_id_is_stable_and_unique() {
 
 #[test]
 fn joining_a_cluster_is_permanent() {
-    for cluster in [founded(), ClusterIdentity { founders: BTreeMap::new(), ..founded() }] {
+    for cluster in [cluster_identity(), ClusterIdentity { founders: BTreeMap::new(), ..cluster_identity() }] {
         let disk = Disk::new();
         assert_eq!(disk.open().cluster(), None);
         let before = fs::read_to_string(identity_file(&disk)).unwrap();
@@ -55,7 +55,7 @@ fn joining_a_cluster_is_permanent() {
         let directory = disk.open();
         assert_eq!(directory.cluster(), Some(cluster.clone()));
         directory.join(&cluster).unwrap();
-        let other = ClusterIdentity { id: ClusterId::of("test", &BTreeMap::new()), ..founded() };
+        let other = ClusterIdentity { id: ClusterId::of("test", &BTreeMap::new()), ..cluster_identity() };
         assert!(matches!(directory.join(&other), Err(StorageError::ClusterMismatch { .. })));
         assert_eq!(directory.cluster(), Some(cluster));
     }
@@ -68,7 +68,7 @@ fn format_2_upgrade_keeps_replicas_and_adds_segments() {
     batch.create(NewReplica::bootstrap(G, R, members(&[71, 72, 73])));
     disk.open().raft().write(batch).unwrap();
     let before = disk.open().raft().load_replica(G).unwrap();
-    joined.open().join(&founded()).unwrap();
+    joined.open().join(&cluster_identity()).unwrap();
     fs::copy(identity_file(&joined), identity_file(&disk)).unwrap();
     edit_identity(&disk, "format = 3", "format = 2");
     assert_eq!(disk.open().raft().load_replica(G).unwrap(), before);
@@ -109,7 +109,7 @@ fn format_increases_only_on_finalization() {
         assert!(fs::read_to_string(identity_file(&disk)).unwrap().contains(&format!("format = {format}\n")));
         assert_eq!(disk.open().format(), format);
     };
-    disk.open().join(&founded()).unwrap();
+    disk.open().join(&cluster_identity()).unwrap();
     disk.open().finalize(Level::AUTOMATIC_MAX).unwrap();
     has_format(3);
     disk.open().finalize(Level::EXECUTION).unwrap();
@@ -219,7 +219,7 @@ fn open_stores_keep_the_directory_locked() {
 #[test]
 fn truncated_or_corrupt_identity_file_is_refused() {
     let disk = Disk::new();
-    disk.open().join(&founded()).unwrap();
+    disk.open().join(&cluster_identity()).unwrap();
     let intact = fs::read(identity_file(&disk)).unwrap();
     for length in 0..intact.len() {
         fs::write(identity_file(&disk), &intact[..length]).unwrap();

@@ -169,7 +169,7 @@ impl IncomingTables {
         let info = self.store.install(&directory, manifest, Origin::Received { deliveries: 1 })?;
         if let Some((installed, _)) = self.store.tables_at(info.header.point.index) {
             let paths = (0..count).map(|number| installed.join(table_file_name(number))).collect();
-            self.state.prepared(point, incarnation, paths);
+            self.state.set_prepared(point, incarnation, paths);
         }
         Ok(info)
     }

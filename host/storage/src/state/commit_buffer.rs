@@ -35,7 +35,7 @@ pub(super) fn changed_keys(changes: &StoreChanges) -> impl Iterator<Item = Pair<
 
 /// Estimates the size of these changes in a write batch.
 pub(super) fn estimated_bytes(changes: &StoreChanges) -> usize {
-    changed_keys(changes).chain(changes.rows.iter().map(pair)).map(PairBuffer::bytes_of).sum()
+    changed_keys(changes).chain(changes.rows.iter().map(pair)).map(PairBuffer::estimated_bytes).sum()
 }
 
 impl CommitBuffer {
@@ -49,9 +49,9 @@ impl CommitBuffer {
     pub(super) fn add(&mut self, changes: &StoreChanges, point: Vec<u8>) {
         changed_keys(changes).for_each(|pair| self.keys.set(pair));
         for (row, value) in changes.rows.iter() {
-            self.sessions_bytes += PairBuffer::bytes_of(pair((row, value)));
+            self.sessions_bytes += PairBuffer::estimated_bytes(pair((row, value)));
             if let Some(replaced) = self.sessions.insert(row.clone(), value.cloned()) {
-                self.sessions_bytes -= PairBuffer::bytes_of((row, replaced.as_deref()));
+                self.sessions_bytes -= PairBuffer::estimated_bytes((row, replaced.as_deref()));
             }
         }
         self.point = Some(point);

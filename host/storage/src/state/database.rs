@@ -319,7 +319,7 @@ impl StateDatabase {
         let records = self.database.db.iterator_opt(IteratorMode::Start, options);
         let groups = records.map(|record| {
             let (key, _) = record.map_err(|error| self.database.convert_error("be read", error))?;
-            keys::group_of(&key).ok_or_else(|| StorageError::DamagedRecord {
+            keys::parse_group(&key).ok_or_else(|| StorageError::DamagedRecord {
                 path: path.clone(),
                 detail: "the key of a group's state".into(),
             })

@@ -7,7 +7,7 @@ use super::{
     keys::{self, DataKeys},
     loader::Loader,
     size,
-    tables::Tables,
+    tables::StagedTables,
     view::{View, WriterView},
 };
 use crate::{StorageError, damage::corruption, record::unseal};
@@ -51,7 +51,7 @@ impl GroupState {
     /// Starts buffering commits in memory, up to 1 MiB, so that many become one write. Views include buffered
     /// commits. A process crash loses them, just as a power failure loses commits that were not
     /// [flushed](Self::flush).
-    pub fn gather(&self) {
+    pub fn start_buffering(&self) {
         self.handle.buffered().is_enabled = true;
     }
 
@@ -59,7 +59,7 @@ impl GroupState {
     ///
     /// # Errors
     /// Fails if the database fails. The commits stay buffered: the next commit writes them, or fails as well.
-    pub fn end_gathering(&self) -> Result<(), StorageError> {
+    pub fn stop_buffering(&self) -> Result<(), StorageError> {
         self.handle.buffered().is_enabled = false;
         self.handle.write_buffered()
     }
@@ -112,7 +112,7 @@ impl GroupState {
         AppliedPoint::decode(payload).map(Some).map_err(|fault| corruption(group, None, fault.to_string()))
     }
 
-    fn load(&self) -> Result<Loader, StorageError> {
+    fn start_load(&self) -> Result<Loader, StorageError> {
         let Handle { database, group, replica, .. } = &*self.handle;
         let mut incarnation = self.handle.lock();
         let next = self.handle.require_alive(*incarnation)?.begin(database, *group, *replica, true)?;
@@ -136,13 +136,13 @@ impl GroupState {
 
     /// Registers table files that hold the complete state at `point`, keyed under `incarnation`, for later
     /// ingestion.
-    pub(crate) fn prepared(&self, point: AppliedPoint, incarnation: u64, tables: Vec<PathBuf>) {
+    pub(crate) fn set_prepared(&self, point: AppliedPoint, incarnation: u64, tables: Vec<PathBuf>) {
         *self.handle.prepared() = Some(Prepared { point, incarnation, tables });
     }
 
     /// Ingests the table files prepared for `point`. Returns `false` if there are none, or they can no longer
     /// be used.
-    fn take_prepared(&self, point: &AppliedPoint) -> Result<bool, StorageError> {
+    fn ingest_prepared(&self, point: &AppliedPoint) -> Result<bool, StorageError> {
         let Handle { database, group, replica, .. } = &*self.handle;
         let prepared = self.handle.prepared().take();
         let Some(prepared) = prepared.filter(|prepared| prepared.point == *point) else { return Ok(false) };
@@ -151,8 +151,8 @@ impl GroupState {
         if prepared.incarnation <= current.number {
             return Ok(false);
         }
-        let folder = database.loading_directory().join(format!("{group}-{}", prepared.incarnation));
-        let tables = match Tables::linked(folder, prepared.tables.iter().map(PathBuf::as_path)) {
+        let directory = database.loading_directory().join(format!("{group}-{}", prepared.incarnation));
+        let tables = match StagedTables::linked(directory, prepared.tables.iter().map(PathBuf::as_path)) {
             Ok(tables) => tables,
             Err(error) => {
                 tracing::warn!(%group, %error, "failed to ingest the snapshot's tables directly; reading them \
@@ -166,7 +166,7 @@ impl GroupState {
         // Sync the incarnation record first. If a crash lost it but kept the tables, the next load would
         // reuse the number and inherit their keys.
         database.sync()?;
-        tables.take_in(database)?;
+        tables.ingest_into(database)?;
         let complete = Incarnation { loading: false, ..next };
         let mut writes = WriteBatch::default();
         complete.put(&mut writes, *group, *replica);
@@ -180,18 +180,18 @@ impl GroupState {
         Ok(true)
     }
 
-    fn view_by(&self, make: impl FnOnce(Incarnation, DataKeys) -> View) -> Result<View, StorageError> {
+    fn view_with(&self, create_view: impl FnOnce(Incarnation, DataKeys) -> View) -> Result<View, StorageError> {
         // Hold the lock, so that this incarnation's keys are not deleted before the view exists.
         let incarnation = self.handle.lock();
         let current = self.handle.require_alive(*incarnation)?;
-        Ok(make(current, DataKeys::new(self.handle.group, current.number)))
+        Ok(create_view(current, DataKeys::new(self.handle.group, current.number)))
     }
 }
 
 impl StateStore for GroupState {
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         self.handle.write_buffered()?;
-        let view = self.view_by(|incarnation, data| {
+        let view = self.view_with(|incarnation, data| {
             let view = View::with_snapshot(self.database().clone(), self.group(), data);
             view.with_cache(self.handle.cache_version(incarnation))
         });
@@ -199,7 +199,7 @@ impl StateStore for GroupState {
     }
 
     fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
-        let written = self.view_by(|_, data| View::latest(self.database().clone(), self.group(), data))?;
+        let written = self.view_with(|_, data| View::latest(self.database().clone(), self.group(), data))?;
         Ok(Arc::new(WriterView { handle: self.handle.clone(), written }))
     }
 
@@ -227,11 +227,11 @@ impl StateStore for GroupState {
     }
 
     fn take_in(&self, point: &AppliedPoint) -> Result<bool, HostFault> {
-        Ok(self.take_prepared(point)?)
+        Ok(self.ingest_prepared(point)?)
     }
 
     fn begin_load(&self) -> Result<Box<dyn StateLoader>, HostFault> {
-        Ok(Box::new(self.load()?))
+        Ok(Box::new(self.start_load()?))
     }
 }
 

@@ -157,8 +157,8 @@ impl Handle {
         let (values, mut cached) = (&self.database.values, self.cached());
         cached.take_if(|(owner, ..)| *owner != incarnation);
         let (_, namespace, deletions) =
-            cached.get_or_insert_with(|| (incarnation, values.namespace(), Deletions::default()));
-        Some(values.version(*namespace).after(deletions))
+            cached.get_or_insert_with(|| (incarnation, values.new_namespace(), Deletions::default()));
+        Some(values.version(*namespace).with_deletions(deletions))
     }
 
     /// Builds a batch of the buffered commits, without their applied point. Reserves `more_bytes` of extra
@@ -181,7 +181,7 @@ impl Handle {
     ) {
         let (data, mut buffer) = (DataKeys::new(self.group, incarnation.number), Vec::new());
         for (key, value) in pairs {
-            let key = data.key_in(&mut buffer, key);
+            let key = data.key_into(&mut buffer, key);
             match value {
                 Some(value) => writes.put(key, value),
                 None => writes.delete(key),

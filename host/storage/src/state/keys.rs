@@ -23,7 +23,7 @@ pub(super) fn group(group: GroupId) -> Vec<u8> {
 }
 
 /// Parses the group ID from the key of a group's record.
-pub(super) fn group_of(key: &[u8]) -> Option<GroupId> {
+pub(super) fn parse_group(key: &[u8]) -> Option<GroupId> {
     key.strip_prefix(&[GROUP])?.try_into().ok().map(u64::from_be_bytes).map(GroupId)
 }
 
@@ -70,7 +70,7 @@ impl DataKeys {
     }
 
     /// Like `key`, but reuses `buffer` instead of allocating.
-    pub(super) fn key_in<'a>(&self, buffer: &'a mut Vec<u8>, key: &[u8]) -> &'a [u8] {
+    pub(super) fn key_into<'a>(&self, buffer: &'a mut Vec<u8>, key: &[u8]) -> &'a [u8] {
         buffer.clear();
         buffer.extend_from_slice(&self.prefix);
         buffer.extend_from_slice(key);

@@ -1,6 +1,6 @@
 //! Replaces a group's state with key-value pairs loaded from a snapshot.
 
-use super::{handle::Handle, incarnation::Incarnation, keys::DataKeys, tables::Tables};
+use super::{handle::Handle, incarnation::Incarnation, keys::DataKeys, tables::StagedTables};
 use crate::StorageError;
 use bytes::Bytes;
 use quorate_replica::ports::{AppliedPoint, HostFault, StateLoader};
@@ -24,7 +24,7 @@ pub(super) struct Loader {
 /// The pairs received so far.
 enum StagedPairs {
     InMemory(Vec<(Bytes, Bytes)>, u64),
-    InTables(Tables),
+    InTables(StagedTables),
 }
 
 impl Loader {
@@ -56,7 +56,7 @@ impl Loader {
                 let pairs = mem::take(pairs);
                 let Handle { database, group, .. } = &*self.handle;
                 let directory = database.loading_directory().join(format!("{group}-{}", self.incarnation.number));
-                let mut tables = Tables::begin(database, directory, self.data.clone())?;
+                let mut tables = StagedTables::begin(database, directory, self.data.clone())?;
                 tables.put(pairs)?;
                 self.pairs = StagedPairs::InTables(tables);
                 Ok(())
@@ -86,7 +86,7 @@ impl Loader {
                 // Sync the incarnation record first. If a crash lost it but kept the tables, the next load
                 // would reuse the number and inherit their keys.
                 database.sync()?;
-                tables.take_in(database)?;
+                tables.ingest_into(database)?;
             }
         }
         let complete = Incarnation { loading: false, ..self.incarnation };

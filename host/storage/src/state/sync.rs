@@ -14,10 +14,10 @@ pub(super) enum SyncMethod {
 
 /// Runs one sync at a time. Callers that wait for the same sync share the next one.
 #[derive(Default)]
-pub(super) struct SharedSync(Mutex<Last>);
+pub(super) struct SharedSync(Mutex<LastSync>);
 
 #[derive(Clone, Copy, Default)]
-enum Last {
+enum LastSync {
     #[default]
     None,
     Covered {
@@ -36,14 +36,14 @@ impl SharedSync {
         let needed = latest();
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let method = match *last {
-            Last::Covered { sequence } if sequence >= needed => return Ok(()),
-            Last::None | Last::Covered { .. } => SyncMethod::Wal,
-            Last::Failed => SyncMethod::Rewrite,
+            LastSync::Covered { sequence } if sequence >= needed => return Ok(()),
+            LastSync::None | LastSync::Covered { .. } => SyncMethod::Wal,
+            LastSync::Failed => SyncMethod::Rewrite,
         };
         let sequence = latest();
-        *last = Last::Failed;
+        *last = LastSync::Failed;
         sync(method)?;
-        *last = Last::Covered { sequence };
+        *last = LastSync::Covered { sequence };
         Ok(())
     }
 }

@@ -17,50 +17,50 @@ use std::{
 
 /// The table files of one load. They are written outside the database and then ingested unchanged, so no pair
 /// passes through the WAL, a memtable or a compaction.
-pub(super) struct Tables {
-    folder: PathBuf,
+pub(super) struct StagedTables {
+    directory: PathBuf,
     writer: Option<TableWriter<()>>,
     /// The paths of the tables, set once all are on disk.
     paths: Vec<PathBuf>,
 }
 
-impl Tables {
+impl StagedTables {
     /// Starts writing into `directory`, which is emptied first, and removed on drop.
     pub(super) fn begin(
         database: &Arc<OpenDatabase>,
-        folder: PathBuf,
+        directory: PathBuf,
         data: DataKeys,
     ) -> Result<Self, StorageError> {
-        let mut tables = Self::empty(folder)?;
+        let mut tables = Self::empty(directory)?;
         tables.writer =
-            Some(TableWriter::begin(database, tables.folder.clone(), data, 0, |_: &Table, ()| Ok(()))?);
+            Some(TableWriter::begin(database, tables.directory.clone(), data, 0, |_: &Table, ()| Ok(()))?);
         Ok(tables)
     }
 
     /// Stages hard links to existing table files, so that ingestion leaves the originals in place.
     pub(super) fn linked<'a>(
-        folder: PathBuf,
-        kept: impl IntoIterator<Item = &'a Path>,
+        directory: PathBuf,
+        sources: impl IntoIterator<Item = &'a Path>,
     ) -> Result<Self, StorageError> {
-        let mut tables = Self::empty(folder)?;
-        for (number, from) in kept.into_iter().enumerate() {
-            let to = tables.folder.join(format!("{number}.sst"));
+        let mut tables = Self::empty(directory)?;
+        for (number, from) in sources.into_iter().enumerate() {
+            let to = tables.directory.join(format!("{number}.sst"));
             fs::hard_link(from, &to).map_err(StorageError::io("link", from))?;
             tables.paths.push(to);
         }
         Ok(tables)
     }
 
-    fn empty(folder: PathBuf) -> Result<Self, StorageError> {
-        remove_directory(&folder)?;
-        create_directory(&folder)?;
-        Ok(Self { folder, writer: None, paths: Vec::new() })
+    fn empty(directory: PathBuf) -> Result<Self, StorageError> {
+        remove_directory(&directory)?;
+        create_directory(&directory)?;
+        Ok(Self { directory, writer: None, paths: Vec::new() })
     }
 
     /// Appends pairs, whose keys must follow all earlier ones.
     pub(super) fn put(&mut self, page: Page) -> Result<(), StorageError> {
-        let is_taken = self.writer.as_ref().is_some_and(|writer| writer.put(page, ()));
-        if is_taken { Ok(()) } else { self.close() }
+        let is_accepted = self.writer.as_ref().is_some_and(|writer| writer.put(page, ()));
+        if is_accepted { Ok(()) } else { self.close() }
     }
 
     /// Ends the input, and waits until all pairs are on disk.
@@ -72,15 +72,15 @@ impl Tables {
     }
 
     /// Durably ingests the tables into the database.
-    pub(super) fn take_in(mut self, database: &OpenDatabase) -> Result<(), StorageError> {
+    pub(super) fn ingest_into(mut self, database: &OpenDatabase) -> Result<(), StorageError> {
         ingest(database, mem::take(&mut self.paths))
     }
 }
 
-impl Drop for Tables {
+impl Drop for StagedTables {
     fn drop(&mut self) {
         self.writer = None;
-        if let Err(error) = remove_directory(&self.folder) {
+        if let Err(error) = remove_directory(&self.directory) {
             tracing::warn!(%error, "failed to remove the temporary files of a load; they will be removed at the \
                 next start");
         }

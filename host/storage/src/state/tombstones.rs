@@ -46,7 +46,7 @@ pub(super) struct Tombstones {
 
 impl Tombstones {
     /// Counts the tombstones that a scan skipped. Returns whether its keys should be [compacted](Self::compact).
-    pub(super) fn note_scan(&self, skipped: u64) -> bool {
+    pub(super) fn record_scan(&self, skipped: u64) -> bool {
         skipped >= SKIPPED_PER_SCAN_MIN
             && self.skipped.fetch_add(skipped, Ordering::Relaxed) + skipped >= SKIPPED_PER_COMPACTION
     }

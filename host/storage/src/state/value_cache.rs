@@ -48,7 +48,7 @@ pub(super) struct Version {
 
 impl Version {
     /// Attaches the namespace's range deletions so far to this version.
-    pub(super) fn after(self, deletions: &Deletions) -> Self {
+    pub(super) fn with_deletions(self, deletions: &Deletions) -> Self {
         Self { deletions: deletions.clone(), ..self }
     }
 }
@@ -59,7 +59,7 @@ pub(super) struct Deletions(Option<Arc<Vec<(KeyRange, u64)>>>);
 
 impl Deletions {
     /// Returns the time of the last deletion that covers the key, or 0.
-    fn time_of(&self, key: &[u8]) -> u64 {
+    fn deletion_time(&self, key: &[u8]) -> u64 {
         let last = self.0.as_ref().and_then(|all| all.iter().rfind(|(range, _)| range.contains(key)));
         last.map_or(0, |(_, time)| *time)
     }
@@ -180,7 +180,7 @@ impl ValueCache {
     }
 
     /// Allocates a new, unused namespace.
-    pub(super) fn namespace(&self) -> Namespace {
+    pub(super) fn new_namespace(&self) -> Namespace {
         Namespace(self.tick())
     }
 
@@ -196,7 +196,7 @@ impl ValueCache {
         key: &[u8],
         read: impl FnOnce() -> Result<Option<Bytes>, E>,
     ) -> Result<Option<Bytes>, E> {
-        let (namespace, time, deleted) = (version.namespace, version.time, version.deletions.time_of(key));
+        let (namespace, time, deleted) = (version.namespace, version.time, version.deletions.deletion_time(key));
         let id = (namespace, key);
         let hash = self.hasher.hash_one(id);
         if let Some(entry) = self.shard(hash).entries.find_mut(hash, |entry| entry.id() == id)
@@ -276,9 +276,9 @@ mod tests {
     }
 
     #[test]
-    fn writes_update_cached_values_and_leave_the_others() {
+    fn writes_update_only_their_cached_values() {
         let cache = ValueCache::new(CACHE_BYTES);
-        let group = cache.namespace();
+        let group = cache.new_namespace();
         assert_eq!([b"a", b"b"].map(|key| hits(&cache, &cache.version(group), key, None)), [false, false]);
         let large = [7; PAIR_BYTES_MAX];
         for (value, is_cached) in
@@ -293,7 +293,7 @@ mod tests {
     #[test]
     fn an_old_view_neither_adds_its_value_nor_sees_a_newer_one() {
         let cache = ValueCache::new(CACHE_BYTES);
-        let group = cache.namespace();
+        let group = cache.new_namespace();
         let old = &cache.version(group);
         let Ok(_) = cache.get(old, b"a", || {
             // The write overtakes a read that has already missed.
@@ -308,23 +308,23 @@ mod tests {
     #[test]
     fn adjacent_range_deletions_invalidate_only_their_keys() {
         let (cache, mut deletions) = (ValueCache::new(CACHE_BYTES), Deletions::default());
-        let (group, value) = (cache.namespace(), Some(&b"value"[..]));
+        let (group, value) = (cache.new_namespace(), Some(&b"value"[..]));
         let old = &cache.version(group);
         assert_eq!([[0], [50]].map(|key| hits(&cache, old, &key, value)), [false, false]);
         for start in (1..100).rev() {
             let slice = KeyRange { start: vec![start].into(), end: Some(vec![start + 1].into()) };
             assert!(cache.delete(&mut deletions, &[slice]));
         }
-        let new = &cache.version(group).after(&deletions);
+        let new = &cache.version(group).with_deletions(&deletions);
         assert!(hits(&cache, new, &[0], value));
         assert_eq!([(); 2].map(|()| hits(&cache, new, &[50], None)), [false, true]);
         assert!(!hits(&cache, old, &[50], value));
     }
 
     #[test]
-    fn eviction_keeps_the_limit_and_spares_a_hot_key() {
+    fn eviction_respects_the_limit_and_keeps_a_hot_key() {
         let (cache, value) = (ValueCache::new(CACHE_BYTES), Some(&[7; 1_024][..]));
-        let version = &cache.version(cache.namespace());
+        let version = &cache.version(cache.new_namespace());
         assert!(!hits(&cache, version, b"hot", value));
         for key in 0..20_000_u32 {
             assert!(hits(&cache, version, b"hot", value), "after {key} other keys");

@@ -111,7 +111,7 @@ impl View {
                 cursor.next();
             }
         }
-        if self.database.tombstones.note_scan(skipped_by_thread().saturating_sub(skipped_before)) {
+        if self.database.tombstones.record_scan(skipped_by_thread().saturating_sub(skipped_before)) {
             self.compact_scanned(range, cursor.key());
         }
         cursor.status().map_err(|error| self.convert_error(error))

@@ -119,11 +119,11 @@ impl SectorBuffer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Numbers;
+    use crate::testing::TestRng;
 
     #[test]
     fn any_content_range_round_trips() {
-        let (mut rng, mut sectors) = (Numbers(3), SectorBuffer::default());
+        let (mut rng, mut sectors) = (TestRng(3), SectorBuffer::default());
         let content = rng.bytes(3 * CONTENT_BYTES);
         sectors.begin(9, BLOCK_BYTES);
         content.chunks(100).for_each(|chunk| sectors.put(chunk));

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     StorageError,
     raft::keys,
-    testing::{files, flip, records_bytes},
+    testing::{files, flip, intact_records_bytes},
 };
 use quorate_consensus::HardState;
 use std::fs;
@@ -179,7 +179,7 @@ fn crash_loses_only_the_torn_last_write() {
     let hard_state = HardState { term: 3, vote: None, commit: 5 };
     let wal_bytes = |disk: &Disk| {
         let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
-        (wal.clone(), records_bytes(&wal))
+        (wal.clone(), intact_records_bytes(&wal))
     };
     let (_, before) = wal_bytes(&disk);
     let mut batch = RaftBatch::new();
@@ -205,7 +205,7 @@ fn damaged_wal_is_not_mistaken_for_shorter_log() {
     let disk = Disk::new();
     let _raft = with_entries(create_store_without_joining(&disk, &[G, OTHER]));
     let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
-    let length = usize::try_from(records_bytes(&wal)).unwrap();
+    let length = usize::try_from(intact_records_bytes(&wal)).unwrap();
     let mut refused = 0;
     for offset in (0..length).step_by(length / 20) {
         let damaged = disk.crash();

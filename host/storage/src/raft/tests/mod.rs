@@ -9,7 +9,7 @@ mod segments;
 mod torn_writes;
 
 use super::*;
-use crate::testing::{Disk, G, Numbers, R, founded, members};
+use crate::testing::{Disk, G, TestRng, R, cluster_identity, members};
 use bytes::Bytes;
 use quorate_consensus::{LogEntry, LogPoint};
 use quorate_types::GroupId;
@@ -28,7 +28,7 @@ fn log_point(index: u64, term: u64) -> LogPoint {
 
 /// Builds an entry of term 2 with a payload of `bytes` nonzero bytes.
 fn large_entry(index: u64, bytes: usize) -> LogEntry {
-    let content = Numbers(index).bytes(bytes.min(1_000)).into_iter().map(|byte| byte | 1).collect::<Vec<_>>();
+    let content = TestRng(index).bytes(bytes.min(1_000)).into_iter().map(|byte| byte | 1).collect::<Vec<_>>();
     let data = [&[1, 1], &content.repeat(bytes.div_ceil(1_000))[..bytes]].concat();
     LogEntry { index, term: 2, data: data.into() }
 }
@@ -45,7 +45,7 @@ fn purge_all(raft: &RaftStore) {
 }
 
 fn create_store(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
-    disk.open().join(&founded()).unwrap();
+    disk.open().join(&cluster_identity()).unwrap();
     create_store_without_joining(disk, groups)
 }
 

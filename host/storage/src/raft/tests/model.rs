@@ -28,7 +28,7 @@ impl ModelLog {
 const FORMAT_1_ROUNDS: u32 = 30;
 
 /// Applies one random change to the model, and adds it to the batch.
-fn random_change(rng: &mut Numbers, group: GroupId, model: &mut ModelLog, batch: &mut RaftBatch) {
+fn random_change(rng: &mut TestRng, group: GroupId, model: &mut ModelLog, batch: &mut RaftBatch) {
     let (first, last) = (model.truncated.index + 1, model.last().index);
     match rng.below(10) {
         0..=4 => {
@@ -77,7 +77,7 @@ fn random_change(rng: &mut Numbers, group: GroupId, model: &mut ModelLog, batch:
 #[test]
 fn random_histories_match_the_model() {
     for seed in 1..=3 {
-        let mut rng = Numbers(seed);
+        let mut rng = TestRng(seed);
         let mut disk = Disk::new();
         let groups = [GroupId(0), GroupId(1), GroupId(255), GroupId(256), GroupId(u64::MAX)];
         let mut raft = create_store_without_joining(&disk, &groups);
@@ -86,7 +86,7 @@ fn random_histories_match_the_model() {
             if round == FORMAT_1_ROUNDS {
                 drop(raft);
                 let directory = disk.open();
-                directory.join(&founded()).unwrap();
+                directory.join(&cluster_identity()).unwrap();
                 raft = directory.raft();
             }
             let mut batch = RaftBatch::new();

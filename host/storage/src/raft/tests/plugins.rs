@@ -4,14 +4,14 @@ use super::*;
 use crate::{
     StorageError,
     raft::keys,
-    testing::{Numbers, files, flip},
+    testing::{TestRng, files, flip},
 };
 use quorate_types::PluginDigest;
 use std::fs;
 
 /// Returns a plugin that is large enough for a RocksDB blob file.
 fn plugin() -> (PluginDigest, Bytes) {
-    let bytes = Bytes::from(Numbers(5).bytes(200_000));
+    let bytes = Bytes::from(TestRng(5).bytes(200_000));
     (PluginDigest::of(&bytes), bytes)
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     StorageError,
     raft::{purge::SEGMENTS_MAX, segments::SEGMENT_BYTES},
-    testing::{clear, files, flip},
+    testing::{zero_range, files, flip},
 };
 use quorate_consensus::{Configuration, HardState};
 use rocksdb::IteratorMode;
@@ -110,7 +110,7 @@ fn sectors_of_torn_write_never_complete_the_next_write() {
     let disk = Disk::new();
     let write = LastWrite::perform(&disk, 1_000, false);
     let torn = disk.crash();
-    clear(&newest_segment(&torn), write.sectors[0] as u64, write.sectors[1] as u64);
+    zero_range(&newest_segment(&torn), write.sectors[0] as u64, write.sectors[1] as u64);
     let raft = torn.open().raft();
     let mut before = fs::read(newest_segment(&torn)).unwrap();
     before.resize(before.len().max(write.sectors[0] + BLOCK), 0);
@@ -159,7 +159,7 @@ fn missing_sector_before_last_write_is_refused() {
     append(&write.raft, G, entries([11], 2)).unwrap();
     for sector in &write.sectors {
         let damaged = disk.crash();
-        clear(&newest_segment(&damaged), *sector as u64, (sector + SECTOR) as u64);
+        zero_range(&newest_segment(&damaged), *sector as u64, (sector + SECTOR) as u64);
         let error = damaged.try_open().unwrap_err();
         assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{sector}: {error}");
     }
@@ -236,7 +236,7 @@ fn large_compacted_or_removed_log_is_reclaimed_without_purge() {
     let random = |index| LogEntry {
         index,
         term: 2,
-        data: [vec![1, 1], Numbers(index).bytes(1 << 20)].concat().into(),
+        data: [vec![1, 1], TestRng(index).bytes(1 << 20)].concat().into(),
     };
     let log: Vec<_> = (2..14).map(random).collect();
     for group in [G, OTHER] {

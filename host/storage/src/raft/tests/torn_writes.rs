@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     StorageError,
     raft::keys,
-    testing::{clear, files, flip, records_bytes},
+    testing::{zero_range, files, flip, intact_records_bytes},
 };
 use std::{
     fs::{self, File},
@@ -32,9 +32,9 @@ fn manifest(database: &Path) -> PathBuf {
 fn last_write(disk: &Disk, bytes: usize) -> (Arc<RaftStore>, u64, u64) {
     let raft = create_store_without_joining(disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    let before = records_bytes(&newest_wal(disk));
+    let before = intact_records_bytes(&newest_wal(disk));
     append(&raft, G, vec![large_entry(10, bytes)]).unwrap();
-    let after = records_bytes(&newest_wal(disk));
+    let after = intact_records_bytes(&newest_wal(disk));
     // Pad the file with zeros, as format 2 did.
     File::options().write(true).open(newest_wal(disk)).unwrap().set_len(after + 2 * BLOCK).unwrap();
     (raft, before, after)
@@ -50,7 +50,7 @@ fn last_write_with_missing_pages_is_dropped() {
     let first_page = (before, before.next_multiple_of(PAGE));
     for (from, to) in parts.chain([(before, after), first_page]) {
         let torn = disk.crash();
-        clear(&newest_wal(&torn), from, to);
+        zero_range(&newest_wal(&torn), from, to);
         let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
         assert_eq!(all_entries(&opened.raft(), G), entries(2..=9, 1), "zeros from {from} to {to}");
         append(&opened.raft(), G, vec![large_entry(10, 9)]).unwrap();
@@ -67,12 +67,12 @@ fn last_write_with_missing_sector_is_dropped_at_any_offset() {
         let (raft, before, after) = last_write(&disk, 1_000);
         let bytes = (after + 2 * SECTOR).next_multiple_of(SECTOR) - after - (after - before - 1_000) - shift;
         append(&raft, G, vec![large_entry(11, usize::try_from(bytes).unwrap())]).unwrap();
-        let (previous_log, before) = (all_entries(&raft, G), records_bytes(&newest_wal(&disk)));
+        let (previous_log, before) = (all_entries(&raft, G), intact_records_bytes(&newest_wal(&disk)));
         append(&raft, G, vec![large_entry(12, 600)]).unwrap();
-        let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), records_bytes(&newest_wal(&disk)));
+        let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), intact_records_bytes(&newest_wal(&disk)));
         for (from, to) in [(before, boundary), (boundary, after)] {
             let torn = disk.crash();
-            clear(&newest_wal(&torn), from, to);
+            zero_range(&newest_wal(&torn), from, to);
             let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
             assert_eq!(all_entries(&opened.raft(), G), previous_log, "zeros from {from} to {to}");
         }
@@ -110,7 +110,7 @@ fn trailing_zeros_in_older_wal_are_refused_only_over_a_write() {
     assert_ne!(newest_wal(&disk), older);
     let zeros_from = |offset| {
         let crashed = disk.crash();
-        clear(&crashed.path().join("raft").join(older.file_name().unwrap()), offset, after + BLOCK);
+        zero_range(&crashed.path().join("raft").join(older.file_name().unwrap()), offset, after + BLOCK);
         crashed
     };
     assert_eq!(all_entries(&zeros_from(after).open().raft(), G), all_entries(&raft, G));
@@ -141,11 +141,11 @@ fn missing_page_before_last_write_is_refused() {
     // End this write at a block boundary, so that the next block holds no fragment of it.
     let bytes = BLOCK - after - overhead;
     append(&raft, G, vec![large_entry(11, usize::try_from(bytes).unwrap())]).unwrap();
-    assert_eq!(records_bytes(&newest_wal(&disk)), BLOCK);
+    assert_eq!(intact_records_bytes(&newest_wal(&disk)), BLOCK);
     append(&raft, G, vec![large_entry(12, 9)]).unwrap();
     for from in [before, after] {
         let damaged = disk.crash();
-        clear(&newest_wal(&damaged), from, from + PAGE);
+        zero_range(&newest_wal(&damaged), from, from + PAGE);
         let error = damaged.try_open().unwrap_err();
         assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{error}");
     }
@@ -167,6 +167,6 @@ fn torn_manifest_update_is_rolled_back() {
     };
     let boundary = (2..).find_map(flush).unwrap();
     let torn = disk.crash();
-    clear(&manifest(&torn.path().join("raft")), boundary, length(&path));
+    zero_range(&manifest(&torn.path().join("raft")), boundary, length(&path));
     assert_eq!(all_entries(&torn.open().raft(), G), all_entries(&raft, G));
 }

@@ -10,7 +10,7 @@ mod streams;
 use super::*;
 use crate::{
     DataDirectory, StorageError,
-    testing::{Disk, G, Numbers, point},
+    testing::{Disk, G, TestRng, point},
 };
 use quorate_replica::ports::{SnapshotHeader, SnapshotInfo, Snapshots};
 use quorate_types::{MachineKind, PluginDigest};
@@ -33,7 +33,7 @@ fn header(index: u64) -> SnapshotHeader {
 }
 
 fn content(index: u64, length: usize) -> Vec<u8> {
-    let mut rng = Numbers(index);
+    let mut rng = TestRng(index);
     // Repeat a random pattern for speed. Its length is prime, so the chunks still differ.
     let pattern = rng.bytes(10_007);
     let mut content = pattern.repeat(length / pattern.len() + 1);

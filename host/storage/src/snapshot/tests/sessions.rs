@@ -90,7 +90,7 @@ fn state_with_sessions(
 ) -> (Arc<SnapshotStore>, Arc<GroupState>, AppliedPoint) {
     let directory = disk.open();
     let (store, state) = (directory.snapshots(G).unwrap(), directory.state(G, R).unwrap());
-    let value = Bytes::from(Numbers(5).bytes(70_000));
+    let value = Bytes::from(TestRng(5).bytes(70_000));
     let pairs = (0..values).map(|key| (format!("key-{key:03}").into(), value.slice(key..))).collect();
     let expected = AppliedPoint { tables: sessions(count), ..point(40) };
     let mut loader = state.begin_load().unwrap();

@@ -66,7 +66,7 @@ impl Node {
 
 /// Builds a few MiB of pairs with incompressible values.
 fn pairs(seed: u64) -> Pairs {
-    let mut rng = Numbers(seed);
+    let mut rng = TestRng(seed);
     let value = Bytes::from(rng.bytes(70_000));
     (0..60).map(|key| (format!("key-{key:03}").into(), value.slice(key * 7..))).collect()
 }

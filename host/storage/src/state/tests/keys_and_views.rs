@@ -1,24 +1,24 @@
 //! Tests of commits, range deletions, scans and view isolation.
 
 use super::*;
-use crate::testing::Numbers;
+use crate::testing::TestRng;
 use quorate_types::GroupId;
 use std::collections::BTreeMap;
 
 #[test]
-fn a_view_shows_what_was_there_when_it_was_made() {
+fn view_is_a_point_in_time_snapshot() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let state = folder.state(G, R).unwrap();
+    let directory = disk.open();
+    let state = directory.state(G, R).unwrap();
     state.commit(puts(&["a", "b"]), &point(2)).unwrap();
     let before = state.view().unwrap();
     state.commit(puts(&["c"]), &point(3)).unwrap();
     state.commit(removes(&[range("a", None)]), &point(4)).unwrap();
     state.begin_load().unwrap();
-    folder.destroy(G).unwrap();
-    drop((folder, state));
+    directory.destroy(G).unwrap();
+    drop((directory, state));
     // The view alone keeps the database open.
-    assert_eq!(keys_of(&*before, &ScanRange::everything()), ["a", "b"]);
+    assert_eq!(scan_keys(&*before, &ScanRange::everything()), ["a", "b"]);
     assert_eq!(before.get(b"a").unwrap(), Some(key("a")));
     assert_eq!(before.get(b"c").unwrap(), None);
 }
@@ -49,26 +49,26 @@ fn ranges_are_removed_before_keys_are_set() {
 }
 
 #[test]
-fn a_range_without_end_stays_within_its_group() {
+fn unbounded_range_deletion_stays_within_its_group() {
     let disk = Disk::new();
-    let folder = disk.open();
+    let directory = disk.open();
     let groups = [GroupId(6), G, GroupId(8)];
     for group in groups {
-        folder.state(group, R).unwrap().commit(puts(&["a", "z"]), &point(2)).unwrap();
+        directory.state(group, R).unwrap().commit(puts(&["a", "z"]), &point(2)).unwrap();
     }
-    folder.state(G, R).unwrap().commit(removes(&[KeyRange::all()]), &point(3)).unwrap();
+    directory.state(G, R).unwrap().commit(removes(&[KeyRange::all()]), &point(3)).unwrap();
     for group in groups {
-        let left: &[&str] = if group == G { &[] } else { &["a", "z"] };
-        let state = folder.state(group, R).unwrap();
-        assert_eq!(all_keys(&state), left);
+        let remaining: &[&str] = if group == G { &[] } else { &["a", "z"] };
+        let state = directory.state(group, R).unwrap();
+        assert_eq!(all_keys(&state), remaining);
         let backwards = ScanRange { reverse: true, ..ScanRange::everything() };
-        assert_eq!(keys_of(&*state.view().unwrap(), &backwards).len(), left.len());
+        assert_eq!(scan_keys(&*state.view().unwrap(), &backwards).len(), remaining.len());
     }
-    assert_eq!(folder.state(G, R).unwrap().applied().unwrap(), Some(point(3)));
+    assert_eq!(directory.state(G, R).unwrap().applied().unwrap(), Some(point(3)));
 }
 
 #[test]
-fn a_range_that_is_empty_removes_nothing() {
+fn empty_range_deletes_nothing() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a", "b", "c"]), &point(2)).unwrap();
@@ -77,13 +77,13 @@ fn a_range_that_is_empty_removes_nothing() {
 }
 
 #[test]
-fn scans_keep_their_range_direction_and_limits() {
+fn scans_respect_range_direction_and_limits() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a", "b", "c", "d"]), &point(2)).unwrap();
     let view = state.view().unwrap();
     let scan = |start, end, limit, bytes_max, reverse| {
-        keys_of(&*view, &ScanRange { keys: range(start, end), limit, bytes_max, reverse })
+        scan_keys(&*view, &ScanRange { keys: range(start, end), limit, bytes_max, reverse })
     };
     assert_eq!(scan("b", Some("d"), 9, u64::MAX, false), ["b", "c"]);
     assert_eq!(scan("b", Some("d"), 9, u64::MAX, true), ["c", "b"]);
@@ -95,15 +95,15 @@ fn scans_keep_their_range_direction_and_limits() {
     assert_eq!(scan("", None, 9, 0, false), ["a"]);
     assert_eq!(scan("", None, 9, 5, true), ["d", "c"]);
     assert_eq!(scan("", None, 9, 6, false), ["a", "b", "c"]);
-    for nothing in
+    for result in
         [scan("", None, 0, 9, false), scan("c", Some("c"), 9, 9, false), scan("d", Some("a"), 9, 9, true)]
     {
-        assert!(nothing.is_empty());
+        assert!(result.is_empty());
     }
 }
 
 #[test]
-fn any_bytes_make_a_key() {
+fn keys_can_be_arbitrary_bytes() {
     let disk = Disk::new();
     let state = state(&disk);
     let keys: Vec<&[u8]> =
@@ -122,28 +122,28 @@ fn any_bytes_make_a_key() {
 }
 
 #[test]
-fn random_changes_give_what_a_plain_map_gives() {
+fn random_changes_match_a_btree_map() {
     let disk = Disk::new();
-    let mut numbers = Numbers(11);
+    let mut random = TestRng(11);
     let mut state = state(&disk);
-    let mut plain: BTreeMap<Bytes, Bytes> = BTreeMap::new();
+    let mut model: BTreeMap<Bytes, Bytes> = BTreeMap::new();
     for index in 2..150 {
         let mut changes = StoreChanges::default();
         let mut name = || {
-            key([b'a' + u8::try_from(numbers.below(5)).unwrap(), u8::try_from(numbers.below(256)).unwrap()])
+            key([b'a' + u8::try_from(random.below(5)).unwrap(), u8::try_from(random.below(256)).unwrap()])
         };
         if index % 7 == 0 {
             let (one, other) = (name(), name());
             let removed = KeyRange { start: one.clone().min(other.clone()), end: Some(one.max(other)) };
-            plain.retain(|key, _| !removed.contains(key));
+            model.retain(|key, _| !removed.contains(key));
             changes.removed.push(removed);
         }
         for number in 0..10 {
             let name = name();
             let value = (number % 3 != 0).then(|| key(format!("{index}.{number}")));
             match &value {
-                Some(value) => plain.insert(name.clone(), value.clone()),
-                None => plain.remove(&name),
+                Some(value) => model.insert(name.clone(), value.clone()),
+                None => model.remove(&name),
             };
             changes.keys.insert(name, value);
         }
@@ -152,9 +152,9 @@ fn random_changes_give_what_a_plain_map_gives() {
             drop(state);
             state = super::state(&disk);
         }
-        let from = KeyRange { start: key([b'a' + u8::try_from(numbers.below(5)).unwrap()]), end: None };
+        let from = KeyRange { start: key([b'a' + u8::try_from(random.below(5)).unwrap()]), end: None };
         let expected: Vec<_> =
-            plain.range(from.start.clone()..).map(|(k, v)| (k.clone(), v.clone())).collect();
+            model.range(from.start.clone()..).map(|(k, v)| (k.clone(), v.clone())).collect();
         let view = state.view().unwrap();
         let scan = ScanRange { keys: from, ..ScanRange::everything() };
         assert_eq!(view.scan(&scan).unwrap(), expected);

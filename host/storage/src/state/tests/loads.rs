@@ -7,7 +7,7 @@ fn pairs(keys: &[&str]) -> Vec<(Bytes, Bytes)> {
     keys.iter().map(|text| (key(text), key("loaded"))).collect()
 }
 
-fn begun(state: &GroupState, keys: &[&str]) -> Box<dyn StateLoader> {
+fn start_load(state: &GroupState, keys: &[&str]) -> Box<dyn StateLoader> {
     let mut load = state.begin_load().unwrap();
     load.put(pairs(keys)).unwrap();
     load
@@ -18,7 +18,7 @@ fn a_load_replaces_everything() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a", "b"]), &point(2)).unwrap();
-    let mut load = begun(&state, &["b", "c"]);
+    let mut load = start_load(&state, &["b", "c"]);
     load.put(pairs(&["d"])).unwrap();
     load.put(Vec::new()).unwrap();
     load.finish(&point(50)).unwrap();
@@ -30,7 +30,7 @@ fn a_load_replaces_everything() {
 }
 
 #[test]
-fn a_load_of_nothing_starts_from_nothing() {
+fn empty_load_creates_an_empty_state() {
     let disk = Disk::new();
     let state = state(&disk);
     state.begin_load().unwrap().finish(&point(1)).unwrap();
@@ -43,72 +43,72 @@ fn a_finished_load_survives_a_crash() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a"]), &point(2)).unwrap();
-    begun(&state, &["b"]).finish(&point(50)).unwrap();
-    let after = disk.crash();
-    let again = super::state(&after);
-    assert_eq!(again.applied().unwrap(), Some(point(50)));
-    assert_eq!(all_keys(&again), ["b"]);
+    start_load(&state, &["b"]).finish(&point(50)).unwrap();
+    let crashed = disk.crash();
+    let reopened = super::state(&crashed);
+    assert_eq!(reopened.applied().unwrap(), Some(point(50)));
+    assert_eq!(all_keys(&reopened), ["b"]);
 }
 
 #[test]
-fn a_load_that_is_not_finished_leaves_no_applied_point() {
+fn unfinished_load_leaves_no_applied_point() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a"]), &point(2)).unwrap();
-    let load = begun(&first, &["b"]);
+    let load = start_load(&first, &["b"]);
     assert_eq!(first.applied().unwrap(), None);
     drop(load);
     // Check the running state and the state after a crash, and then the state after a clean shutdown.
-    let after = disk.crash();
-    for state in [first, state(&after)] {
+    let crashed = disk.crash();
+    for state in [first, state(&crashed)] {
         assert_eq!(state.applied().unwrap(), None);
         let fault = state.commit(puts(&["c"]), &point(3)).unwrap_err();
         assert!(fault.to_string().contains("load a snapshot first"), "{fault}");
     }
-    let again = state(&disk);
-    assert_eq!(again.applied().unwrap(), None);
-    assert!(again.commit(puts(&["c"]), &point(3)).is_err());
-    begun(&again, &["d"]).finish(&point(60)).unwrap();
-    assert_eq!(all_keys(&again), ["d"]);
-    again.commit(puts(&["e"]), &point(61)).unwrap();
+    let reopened = state(&disk);
+    assert_eq!(reopened.applied().unwrap(), None);
+    assert!(reopened.commit(puts(&["c"]), &point(3)).is_err());
+    start_load(&reopened, &["d"]).finish(&point(60)).unwrap();
+    assert_eq!(all_keys(&reopened), ["d"]);
+    reopened.commit(puts(&["e"]), &point(61)).unwrap();
 }
 
 #[test]
-fn a_load_that_was_overtaken_can_do_nothing() {
+fn superseded_load_fails() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let state = folder.state(G, R).unwrap();
-    let mut old = begun(&state, &["old"]);
-    let new = begun(&state, &["new"]);
+    let directory = disk.open();
+    let state = directory.state(G, R).unwrap();
+    let mut old = start_load(&state, &["old"]);
+    let new = start_load(&state, &["new"]);
     assert!(old.put(pairs(&["older"])).is_err());
     assert!(old.finish(&point(40)).is_err());
     new.finish(&point(50)).unwrap();
     assert_eq!((all_keys(&state), state.applied().unwrap()), (vec!["new".to_owned()], Some(point(50))));
 
-    let mut lost = begun(&state, &["lost"]);
-    folder.destroy(G).unwrap();
+    let mut lost = start_load(&state, &["lost"]);
+    directory.destroy(G).unwrap();
     assert!(lost.put(pairs(&["x"])).is_err());
     assert!(lost.finish(&point(60)).is_err());
 }
 
 #[test]
-fn commits_of_others_during_a_load_are_not_lost_in_a_crash() {
+fn commits_of_other_groups_during_a_load_survive_a_crash() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let other = folder.state(quorate_types::GroupId(8), R).unwrap();
-    let state = folder.state(G, R).unwrap();
-    let load = begun(&state, &["b"]);
+    let directory = disk.open();
+    let other = directory.state(quorate_types::GroupId(8), R).unwrap();
+    let state = directory.state(G, R).unwrap();
+    let load = start_load(&state, &["b"]);
     other.commit(puts(&["o"]), &point(2)).unwrap();
-    let after = disk.crash();
+    let crashed = disk.crash();
     drop(load);
-    let folder = after.open();
-    let other = folder.state(quorate_types::GroupId(8), R).unwrap();
+    let directory = crashed.open();
+    let other = directory.state(quorate_types::GroupId(8), R).unwrap();
     assert_eq!((all_keys(&other), other.applied().unwrap()), (vec!["o".to_owned()], Some(point(2))));
-    assert_eq!(folder.state(G, R).unwrap().applied().unwrap(), None);
+    assert_eq!(directory.state(G, R).unwrap().applied().unwrap(), None);
 }
 
 /// Returns `count` pairs of 64 KiB each, for loads that are too large for a single write batch.
-fn many(begin: usize, count: usize) -> Vec<(Bytes, Bytes)> {
+fn large_pairs(begin: usize, count: usize) -> Vec<(Bytes, Bytes)> {
     let pair = |number: usize| {
         let value = vec![u8::try_from(number % 251).unwrap(); 64 << 10];
         (key(format!("key-{number:06}")), Bytes::from(value))
@@ -121,7 +121,7 @@ fn all_pairs(state: &GroupState) -> Vec<(Bytes, Bytes)> {
 }
 
 /// Counts the entries in the staging directory for loads.
-fn leftovers(disk: &Disk) -> usize {
+fn staged_loads(disk: &Disk) -> usize {
     std::fs::read_dir(disk.path().join("state.loading")).map_or(0, Iterator::count)
 }
 
@@ -134,58 +134,58 @@ fn a_large_load_replaces_everything_and_survives_a_crash() {
     let mut load = first.begin_load().unwrap();
     // The pages vary in size, and fill more than one table.
     for (begin, count) in [(0, 1), (1, 40), (41, 0), (41, 700)] {
-        load.put(many(begin, count)).unwrap();
+        load.put(large_pairs(begin, count)).unwrap();
     }
     load.finish(&point(50)).unwrap();
     first.commit(puts(&["key-000003", "last"]), &point(51)).unwrap();
-    let mut expected = many(0, 741);
+    let mut expected = large_pairs(0, 741);
     expected[3].1 = key("key-000003");
     expected.push((key("last"), key("last")));
     assert!(all_pairs(&first) == expected);
-    assert_eq!(keys_of(&*before, &ScanRange::everything()), ["a", "key-000003", "z"], "a view never changes");
-    assert_eq!(leftovers(&disk), 0);
-    let after = disk.crash();
-    let again = state(&after);
-    assert!(again.applied().unwrap().unwrap().index >= 50);
-    assert!(all_pairs(&again)[4..741] == expected[4..741]);
+    assert_eq!(scan_keys(&*before, &ScanRange::everything()), ["a", "key-000003", "z"], "a view never changes");
+    assert_eq!(staged_loads(&disk), 0);
+    let crashed = disk.crash();
+    let reopened = state(&crashed);
+    assert!(reopened.applied().unwrap().unwrap().index >= 50);
+    assert!(all_pairs(&reopened)[4..741] == expected[4..741]);
     // A second large load replaces the first.
-    let mut load = again.begin_load().unwrap();
-    load.put(many(100, 30)).unwrap();
+    let mut load = reopened.begin_load().unwrap();
+    load.put(large_pairs(100, 30)).unwrap();
     load.finish(&point(60)).unwrap();
-    assert!(all_pairs(&again) == many(100, 30));
+    assert!(all_pairs(&reopened) == large_pairs(100, 30));
 }
 
 #[test]
-fn a_large_load_that_is_not_finished_leaves_nothing() {
+fn unfinished_large_load_leaves_no_files() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a"]), &point(2)).unwrap();
     let mut load = first.begin_load().unwrap();
-    load.put(many(0, 60)).unwrap();
-    assert_eq!((first.applied().unwrap(), leftovers(&disk)), (None, 1));
-    let after = disk.crash();
+    load.put(large_pairs(0, 60)).unwrap();
+    assert_eq!((first.applied().unwrap(), staged_loads(&disk)), (None, 1));
+    let crashed = disk.crash();
     drop(load);
-    assert_eq!(leftovers(&disk), 0);
-    let again = state(&after);
-    assert_eq!((again.applied().unwrap(), leftovers(&after)), (None, 0));
-    let mut load = again.begin_load().unwrap();
-    load.put(many(30, 60)).unwrap();
+    assert_eq!(staged_loads(&disk), 0);
+    let reopened = state(&crashed);
+    assert_eq!((reopened.applied().unwrap(), staged_loads(&crashed)), (None, 0));
+    let mut load = reopened.begin_load().unwrap();
+    load.put(large_pairs(30, 60)).unwrap();
     load.finish(&point(60)).unwrap();
-    assert!(all_pairs(&again) == many(30, 60));
+    assert!(all_pairs(&reopened) == large_pairs(30, 60));
 }
 
 #[test]
-fn a_large_load_that_was_overtaken_can_do_nothing() {
+fn superseded_large_load_fails() {
     let disk = Disk::new();
     let state = state(&disk);
     let mut old = state.begin_load().unwrap();
-    old.put(many(0, 60)).unwrap();
+    old.put(large_pairs(0, 60)).unwrap();
     let mut new = state.begin_load().unwrap();
-    new.put(many(10, 60)).unwrap();
-    assert!(old.put(many(60, 1)).is_err());
+    new.put(large_pairs(10, 60)).unwrap();
+    assert!(old.put(large_pairs(60, 1)).is_err());
     assert!(old.finish(&point(40)).is_err());
     new.finish(&point(50)).unwrap();
-    assert!(all_pairs(&state) == many(10, 60));
+    assert!(all_pairs(&state) == large_pairs(10, 60));
 }
 
 #[test]
@@ -193,25 +193,25 @@ fn keys_of_a_large_load_must_ascend() {
     let disk = Disk::new();
     let state = state(&disk);
     let mut load = state.begin_load().unwrap();
-    load.put(many(100, 60)).unwrap();
+    load.put(large_pairs(100, 60)).unwrap();
     // The writer thread detects the error, which is returned by `finish` at the latest.
-    let told = load.put(many(0, 60)).and_then(|()| load.finish(&point(50)));
-    assert!(told.is_err());
+    let result = load.put(large_pairs(0, 60)).and_then(|()| load.finish(&point(50)));
+    assert!(result.is_err());
     assert_eq!(state.applied().unwrap(), None);
 }
 
 #[test]
-fn a_destroyed_state_of_any_size_leaves_no_key_to_its_successor() {
+fn destroyed_state_of_any_size_leaves_no_keys() {
     let disk = Disk::new();
-    let folder = disk.open();
+    let directory = disk.open();
     for count in [1, 62, 63, 64, 65, 200] {
         let keys: Vec<_> = (0..count).map(|number| number.to_string()).collect();
         let keys: Vec<_> = keys.iter().map(String::as_str).collect();
-        folder.state(G, R).unwrap().commit(puts(&keys), &point(2)).unwrap();
+        directory.state(G, R).unwrap().commit(puts(&keys), &point(2)).unwrap();
         // Without the tombstones of earlier rounds, the number of keys decides how they are deleted.
-        folder.state(G, R).unwrap().database().db.compact_range(None::<&[u8]>, None::<&[u8]>);
-        folder.destroy(G).unwrap();
-        let successor = folder.state(G, R).unwrap();
+        directory.state(G, R).unwrap().database().db.compact_range(None::<&[u8]>, None::<&[u8]>);
+        directory.destroy(G).unwrap();
+        let successor = directory.state(G, R).unwrap();
         assert_eq!((all_keys(&successor), successor.applied().unwrap()), (Vec::new(), None), "{count} keys");
     }
 }

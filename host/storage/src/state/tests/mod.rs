@@ -1,7 +1,7 @@
 //! Tests of the state database, and their shared helpers.
 
-mod gathering;
-mod kept_values;
+mod buffering;
+mod cached_values;
 mod keys_and_views;
 mod loads;
 mod missing_writes;
@@ -34,13 +34,13 @@ fn removes(ranges: &[KeyRange]) -> StoreChanges {
     StoreChanges { removed: ranges.to_vec(), ..StoreChanges::default() }
 }
 
-fn keys_of(view: &dyn StoreView, scan: &ScanRange) -> Vec<String> {
+fn scan_keys(view: &dyn StoreView, scan: &ScanRange) -> Vec<String> {
     let pairs = view.scan(scan).unwrap();
     pairs.into_iter().map(|(key, _)| String::from_utf8(key.to_vec()).unwrap()).collect()
 }
 
 fn all_keys(state: &GroupState) -> Vec<String> {
-    keys_of(&*state.view().unwrap(), &ScanRange::everything())
+    scan_keys(&*state.view().unwrap(), &ScanRange::everything())
 }
 
 fn state(disk: &Disk) -> Arc<GroupState> {

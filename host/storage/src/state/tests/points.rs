@@ -76,7 +76,7 @@ fn new_replica_starts_empty_and_invalidates_the_old_state() {
     assert!(all_keys(&new).is_empty());
     assert!(old.commit(puts(&["b"]), &point(3)).is_err());
     assert!(matches!(old.flush(), Err(StorageError::StaleHandle { group: G, .. })));
-    assert_eq!(keys_of(&*view, &ScanRange::everything()), ["a"]);
+    assert_eq!(scan_keys(&*view, &ScanRange::everything()), ["a"]);
     new.commit(puts(&["n"]), &point(9)).unwrap();
     drop((directory, old, view, new));
     let new = disk.open().state(G, ReplicaId(79)).unwrap();

@@ -17,7 +17,7 @@ fn sessions(rows: &[(Bytes, Bytes)]) -> Tables {
     sessions
 }
 
-fn with(index: u64, rows: &[(Bytes, Bytes)]) -> AppliedPoint {
+fn point_with_sessions(index: u64, rows: &[(Bytes, Bytes)]) -> AppliedPoint {
     AppliedPoint { tables: sessions(rows), ..point(index) }
 }
 
@@ -29,62 +29,62 @@ fn changes(set: &[(Bytes, Bytes)], removed: &[(Bytes, Bytes)]) -> StoreChanges {
 }
 
 #[test]
-fn rows_are_written_with_the_point_and_survive_the_process() {
+fn session_rows_are_committed_with_the_point_and_survive_a_crash() {
     let disk = Disk::new();
     let state = state(&disk);
     let (one, two, other) = (row(1, 5), row(2, 6), row(1, 7));
-    state.commit(changes(&[one.clone(), two.clone()], &[]), &with(2, &[one.clone(), two.clone()])).unwrap();
+    state.commit(changes(&[one.clone(), two.clone()], &[]), &point_with_sessions(2, &[one.clone(), two.clone()])).unwrap();
     assert_eq!(all_keys(&state), ["a"], "session rows are hidden from the state machine");
-    let expected = with(3, std::slice::from_ref(&other));
+    let expected = point_with_sessions(3, std::slice::from_ref(&other));
     state.commit(changes(&[other], &[two]), &expected).unwrap();
     assert_eq!(state.applied().unwrap(), Some(expected.clone()));
     state.flush().unwrap();
-    let after = disk.crash();
-    assert_eq!(super::state(&after).applied().unwrap(), Some(expected));
+    let crashed = disk.crash();
+    assert_eq!(super::state(&crashed).applied().unwrap(), Some(expected));
 }
 
 #[test]
-fn a_load_brings_its_own_sessions_in_place_of_those_before() {
+fn load_replaces_existing_sessions() {
     let disk = Disk::new();
     let state = state(&disk);
-    state.commit(changes(&[row(1, 5)], &[]), &with(2, &[row(1, 5)])).unwrap();
+    state.commit(changes(&[row(1, 5)], &[]), &point_with_sessions(2, &[row(1, 5)])).unwrap();
     let mut loader = state.begin_load().unwrap();
     assert_eq!(state.applied().unwrap(), None);
     loader.put(vec![(key("b"), key("b"))]).unwrap();
-    let expected = with(9, &[row(2, 6), row(3, 7)]);
+    let expected = point_with_sessions(9, &[row(2, 6), row(3, 7)]);
     loader.finish(&expected).unwrap();
     assert_eq!(state.applied().unwrap(), Some(expected.clone()));
     drop(state);
-    let again = super::state(&disk.crash());
-    assert_eq!((again.applied().unwrap(), all_keys(&again)), (Some(expected), vec!["b".to_owned()]));
+    let reopened = super::state(&disk.crash());
+    assert_eq!((reopened.applied().unwrap(), all_keys(&reopened)), (Some(expected), vec!["b".to_owned()]));
 }
 
 #[test]
-fn sessions_without_any_key_of_the_machine_survive_a_load() {
+fn load_with_only_sessions_survives_a_crash() {
     let disk = Disk::new();
     let state = state(&disk);
-    let expected = with(9, &[row(2, 6)]);
+    let expected = point_with_sessions(9, &[row(2, 6)]);
     state.begin_load().unwrap().finish(&expected).unwrap();
     assert_eq!(super::state(&disk.crash()).applied().unwrap(), Some(expected));
 }
 
 #[test]
-fn another_replica_begins_without_them() {
+fn new_replica_starts_without_sessions() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let old = folder.state(G, R).unwrap();
-    old.commit(changes(&[row(1, 5)], &[]), &with(2, &[row(1, 5)])).unwrap();
-    let new = folder.state(G, ReplicaId(79)).unwrap();
+    let directory = disk.open();
+    let old = directory.state(G, R).unwrap();
+    old.commit(changes(&[row(1, 5)], &[]), &point_with_sessions(2, &[row(1, 5)])).unwrap();
+    let new = directory.state(G, ReplicaId(79)).unwrap();
     new.commit(puts(&[]), &point(3)).unwrap();
     assert_eq!(new.applied().unwrap(), Some(point(3)));
 }
 
 #[test]
-fn a_row_that_is_damaged_is_told_and_not_read() {
+fn corrupt_session_row_is_reported_as_an_error() {
     let disk = Disk::new();
     let state = state(&disk);
-    let nonsense = (key("no session"), key("nothing"));
-    state.commit(changes(&[nonsense], &[]), &point(2)).unwrap();
+    let invalid_row = (key("no session"), key("nothing"));
+    state.commit(changes(&[invalid_row], &[]), &point(2)).unwrap();
     let error = state.applied().unwrap_err().to_string();
     assert!(error.contains("sessions"), "{error}");
 }

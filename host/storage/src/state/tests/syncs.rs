@@ -9,7 +9,7 @@ const SIZE: StateSize = StateSize { index: 2, bytes: 1 << 40, table_bytes: None 
 fn a_sync_includes_buffered_commits_and_the_recorded_size() {
     let disk = Disk::new();
     let before = state(&disk);
-    before.gather();
+    before.start_buffering();
     before.commit(puts(&["a"]), &point(2)).unwrap();
     before.record_size(SIZE).unwrap();
     before.sync().unwrap();
@@ -20,7 +20,7 @@ fn a_sync_includes_buffered_commits_and_the_recorded_size() {
 }
 
 #[test]
-fn a_load_forgets_the_recorded_size() {
+fn load_clears_the_recorded_size() {
     let disk = Disk::new();
     let state = state(&disk);
     state.record_size(SIZE).unwrap();
@@ -29,19 +29,19 @@ fn a_load_forgets_the_recorded_size() {
 }
 
 #[test]
-fn commits_after_a_sync_bypass_the_wal_and_a_kill_leaves_no_gap() {
+fn unlogged_commits_after_a_sync_leave_no_gap_on_crash() {
     let disk = Disk::new();
-    let folder = disk.open();
-    let open = || folder.state(G, R).unwrap();
-    let after_a_kill = || all_keys(&state(&disk.crash()));
+    let directory = disk.open();
+    let open = || directory.state(G, R).unwrap();
+    let state_after_crash = || all_keys(&state(&disk.crash()));
     open().commit(puts(&["a"]), &point(2)).unwrap();
     open().sync().unwrap();
     open().commit(puts(&["b"]), &point(3)).unwrap();
     open().commit(puts(&["c"]), &point(4)).unwrap();
-    assert_eq!(after_a_kill(), ["a"]);
+    assert_eq!(state_after_crash(), ["a"]);
     open().sync().unwrap();
-    assert_eq!(after_a_kill(), ["a", "b", "c"]);
+    assert_eq!(state_after_crash(), ["a", "b", "c"]);
     open().commit(puts(&["d"]), &point(5)).unwrap();
     assert_eq!(open().flush().unwrap(), Some(point(5)));
-    assert_eq!(after_a_kill(), ["a", "b", "c", "d"]);
+    assert_eq!(state_after_crash(), ["a", "b", "c", "d"]);
 }

@@ -1,7 +1,7 @@
 //! Tests of the value cache that views share.
 
 use super::*;
-use crate::testing::Numbers;
+use crate::testing::TestRng;
 use quorate_replica::in_memory::MemoryStore;
 use quorate_types::GroupId;
 
@@ -11,21 +11,21 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 type Views = (Arc<dyn StoreView>, Arc<dyn StoreView>);
 
 #[test]
-fn each_view_shows_its_moment_of_its_group_whatever_others_have_read() {
+fn views_stay_isolated_despite_the_shared_cache() {
     let disk = Disk::new();
-    let (folder, mut random) = (disk.open(), Numbers(7));
-    let open = |group| (folder.state(group, R).unwrap(), MemoryStore::default());
+    let (directory, mut random) = (disk.open(), TestRng(7));
+    let open = |group| (directory.state(group, R).unwrap(), MemoryStore::default());
     let mut groups = [G, GroupId(G.0 + 1)].map(open);
     let mut views = Vec::<Views>::new();
-    let below = |random: &mut Numbers, end: usize| usize::try_from(random.below(end as u64)).unwrap();
+    let below = |random: &mut TestRng, end: usize| usize::try_from(random.below(end as u64)).unwrap();
     for index in 2..1_500 {
         let (state, model) = &mut groups[below(&mut random, 2)];
         let (name, value) = (key(NAMES[below(&mut random, NAMES.len())]), key(index.to_string()));
         match random.below(40) {
             0..6 => {
                 let keys = [(name, (random.below(4) > 0).then_some(value))].into();
-                let removed = Vec::from_iter((random.below(8) == 0).then(|| range("b", Some("d"))));
-                let changes = StoreChanges { keys, removed, ..StoreChanges::default() };
+                let removed_ranges = Vec::from_iter((random.below(8) == 0).then(|| range("b", Some("d"))));
+                let changes = StoreChanges { keys, removed: removed_ranges, ..StoreChanges::default() };
                 state.commit(changes.clone(), &point(index)).unwrap();
                 model.commit(changes, &point(index)).unwrap();
             }
@@ -39,11 +39,11 @@ fn each_view_shows_its_moment_of_its_group_whatever_others_have_read() {
                 }
             }
             7 => {
-                folder.destroy(state.group()).unwrap();
+                directory.destroy(state.group()).unwrap();
                 (*state, *model) = open(state.group());
             }
-            8 => state.gather(),
-            9 => state.end_gathering().unwrap(),
+            8 => state.start_buffering(),
+            9 => state.stop_buffering().unwrap(),
             _ => views.push((state.view().unwrap(), model.view().unwrap())),
         }
         views.drain(..views.len().saturating_sub(8));

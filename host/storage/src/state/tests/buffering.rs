@@ -1,45 +1,45 @@
 //! Tests of commits that are buffered in memory.
 
 use super::*;
-use crate::{state::commit_buffer::BUFFERED_BYTES_MAX, testing::Numbers};
+use crate::{state::commit_buffer::BUFFERED_BYTES_MAX, testing::TestRng};
 use quorate_replica::in_memory::MemoryStore;
 
 /// Returns the applied index and the keys that would survive if the process were killed now.
-fn after_a_kill(disk: &Disk) -> (Option<u64>, Vec<String>) {
-    let again = state(&disk.crash());
-    (again.applied().unwrap().map(|point| point.index), all_keys(&again))
+fn state_after_crash(disk: &Disk) -> (Option<u64>, Vec<String>) {
+    let reopened = state(&disk.crash());
+    (reopened.applied().unwrap().map(|point| point.index), all_keys(&reopened))
 }
 
 #[test]
-fn a_killed_process_loses_what_is_gathered_with_its_point_and_nothing_else() {
+fn crash_loses_only_buffered_commits() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a"]), &point(2)).unwrap();
-    state.gather();
+    state.start_buffering();
     state.commit(puts(&["b"]), &point(3)).unwrap();
     assert_eq!(state.flush().unwrap(), Some(point(2)), "the log must keep the buffered entry");
-    assert_eq!(after_a_kill(&disk), (Some(2), vec!["a".to_owned()]));
-    state.end_gathering().unwrap();
-    assert_eq!(after_a_kill(&disk).0, Some(3));
+    assert_eq!(state_after_crash(&disk), (Some(2), vec!["a".to_owned()]));
+    state.stop_buffering().unwrap();
+    assert_eq!(state_after_crash(&disk).0, Some(3));
     state.commit(puts(&["c"]), &point(4)).unwrap();
-    assert_eq!(after_a_kill(&disk), (Some(4), ["a", "b", "c"].map(str::to_owned).to_vec()));
+    assert_eq!(state_after_crash(&disk), (Some(4), ["a", "b", "c"].map(str::to_owned).to_vec()));
 }
 
 #[test]
-fn what_a_snapshot_has_seen_is_flushed() {
+fn flush_covers_commits_visible_to_a_view() {
     let disk = Disk::new();
     let state = state(&disk);
-    state.gather();
+    state.start_buffering();
     state.commit(puts(&["a"]), &point(2)).unwrap();
     drop(state.view().unwrap());
     assert_eq!(state.flush().unwrap(), Some(point(2)));
 }
 
 #[test]
-fn so_much_is_gathered_and_a_key_that_is_set_again_counts_once() {
+fn buffer_limit_counts_an_overwritten_key_once() {
     let disk = Disk::new();
     let state = state(&disk);
-    state.gather();
+    state.start_buffering();
     let large = |name: &str| StoreChanges {
         keys: [(key(name), Some(key(vec![7; BUFFERED_BYTES_MAX * 2 / 5])))].into(),
         ..StoreChanges::default()
@@ -54,10 +54,10 @@ fn so_much_is_gathered_and_a_key_that_is_set_again_counts_once() {
 }
 
 #[test]
-fn a_load_keeps_nothing_of_what_was_gathered() {
+fn load_discards_buffered_commits() {
     let disk = Disk::new();
     let state = state(&disk);
-    state.gather();
+    state.start_buffering();
     state.commit(puts(&["a"]), &point(2)).unwrap();
     state.begin_load().unwrap().finish(&point(9)).unwrap();
     assert_eq!(state.view_of_writer().unwrap().get(b"a").unwrap(), None);
@@ -65,12 +65,12 @@ fn a_load_keeps_nothing_of_what_was_gathered() {
 }
 
 #[test]
-fn views_show_the_same_however_commits_are_gathered() {
+fn buffering_does_not_affect_views() {
     const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
     let disk = Disk::new();
     let (state, model) = (state(&disk), MemoryStore::default());
-    let mut random = Numbers(7);
-    let name = |random: &mut Numbers| NAMES[usize::try_from(random.below(6)).unwrap()];
+    let mut random = TestRng(7);
+    let name = |random: &mut TestRng| NAMES[usize::try_from(random.below(6)).unwrap()];
     let all = |view: &Arc<dyn StoreView>| view.scan(&ScanRange::everything()).unwrap();
     let mut earlier = (state.view().unwrap(), model.view().unwrap());
     for index in 2..2_000 {
@@ -84,16 +84,16 @@ fn views_show_the_same_however_commits_are_gathered() {
         }
         state.commit(changes.clone(), &point(index)).unwrap();
         model.commit(changes, &point(index)).unwrap();
-        let (own, expected) = (state.view_of_writer().unwrap(), model.view().unwrap());
+        let (writer_view, expected) = (state.view_of_writer().unwrap(), model.view().unwrap());
         match random.below(20) {
-            0 => state.end_gathering().unwrap(),
-            1 => assert_eq!(all(&own), all(&expected), "entry {index}"),
+            0 => state.stop_buffering().unwrap(),
+            1 => assert_eq!(all(&writer_view), all(&expected), "entry {index}"),
             2 => earlier = (state.view().unwrap(), expected.clone()),
             3 => assert_eq!(state.applied().unwrap(), Some(point(index))),
-            _ => state.gather(),
+            _ => state.start_buffering(),
         }
         for name in NAMES.map(str::as_bytes) {
-            assert_eq!(own.get(name).unwrap(), expected.get(name).unwrap(), "entry {index}");
+            assert_eq!(writer_view.get(name).unwrap(), expected.get(name).unwrap(), "entry {index}");
         }
         assert_eq!(all(&earlier.0), all(&earlier.1), "entry {index}");
     }
