@@ -11,7 +11,7 @@ use quorate_replica::{
 };
 use quorate_runtime::{
     ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, QueryResult, ReplicaRole, ReplicaState,
-    ReplicaView, RequestError, RetainedEventsView, Submitted, Upgrade, WatchMessage,
+    ReplicaView, RequestError, RetainedEventsView, AppliedCommand, Upgrade, WatchMessage,
 };
 use quorate_types::{
     CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, MachineKind, Member, MemberRole, NodeId,
@@ -101,11 +101,11 @@ fn outcome(outcome: Outcome, fuel: u64) -> v1::Outcome {
     v1::Outcome { result: Some(result), fuel }
 }
 
-pub(super) fn submitted(submitted: Submitted) -> v1::SubmitResponse {
+pub(super) fn submitted(submitted: AppliedCommand) -> v1::SubmitResponse {
     v1::SubmitResponse {
         position: Some(position(submitted.position)),
         outcome: Some(outcome(submitted.outcome, submitted.fuel)),
-        repeated: submitted.repeated,
+        repeated: submitted.is_duplicate,
     }
 }
 

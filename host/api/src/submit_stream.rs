@@ -16,7 +16,7 @@ use futures::{
 use quorate_consensus::Command;
 use quorate_proto::v1::{self, submit_stream_response};
 use quorate_runtime::{
-    BatchedCommand, BatchedOutcome, Batches, Deadline, Destination, NodeHandle, RequestError, Submitted,
+    BatchedCommand, BatchedOutcome, Batches, Deadline, Destination, NodeHandle, RequestError, AppliedCommand,
     current_trace,
 };
 use quorate_types::{GroupId, GroupName};
@@ -32,7 +32,7 @@ use tonic::Status;
 const WAITING_ANSWERS_MAX: usize = 256;
 
 /// The zero-based offset of a command in its stream, and the command's result.
-pub(super) type Outcome = (u64, Result<Submitted, ApiError>);
+pub(super) type Outcome = (u64, Result<AppliedCommand, ApiError>);
 type Answer = Result<v1::SubmitStreamResponse, Status>;
 type Answers = mpsc::Sender<Answer>;
 pub(super) type Responses = BoxStream<'static, Answer>;
@@ -240,7 +240,7 @@ struct Pipeline {
     submit: Box<dyn Submit>,
     group: String,
     /// The client's sequence number of each command, in stream order, and its result once that is known.
-    untold: VecDeque<(u64, Option<Result<Submitted, ApiError>>)>,
+    untold: VecDeque<(u64, Option<Result<AppliedCommand, ApiError>>)>,
     /// The stream offset of the first command in `unanswered`.
     first: u64,
     /// The newest commands, which have not been submitted yet and will form one batch.
@@ -324,11 +324,11 @@ impl Pipeline {
 }
 
 /// Whether this result stops the pipeline, because later commands would otherwise be applied out of order.
-fn breaks(outcome: &Result<Submitted, ApiError>) -> bool {
+fn breaks(outcome: &Result<AppliedCommand, ApiError>) -> bool {
     outcome.as_ref().is_err_and(|error| !error.is_the_requests_own())
 }
 
-fn response(sequence: u64, result: Result<Submitted, ApiError>) -> v1::SubmitStreamResponse {
+fn response(sequence: u64, result: Result<AppliedCommand, ApiError>) -> v1::SubmitStreamResponse {
     let result = match result {
         Ok(submitted) => submit_stream_response::Result::Applied(convert::submitted(submitted)),
         Err(error) => submit_stream_response::Result::Failure(error.to_failure()),

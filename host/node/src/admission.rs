@@ -8,44 +8,44 @@ use quorate_types::{Acquaintance, Admission, ClusterIdentity, FolderId, Greeting
 /// Looks up what the cluster knows about `node` with this data directory. `local_cluster` is the cluster
 /// identity stored in the local data directory.
 #[must_use]
-pub fn acquaintance(
+pub fn recognize_peer(
     catalog: &CatalogState,
-    own: Option<&ClusterIdentity>,
+    local_cluster: Option<&ClusterIdentity>,
     node: NodeId,
-    folder: FolderId,
+    directory: FolderId,
 ) -> Acquaintance {
     if catalog.was_removed(node) && !planted!(HearRemoved) {
         return Acquaintance::Removed;
     }
     // The initial nodes are known before they are registered, and before the catalog has been read.
-    let founder = || own.and_then(|own| own.founders.get(&node).copied());
-    match catalog.node(node).map(|known| known.folder).or_else(founder) {
+    let initial_directory = || local_cluster.and_then(|local_cluster| local_cluster.founders.get(&node).copied());
+    match catalog.node(node).map(|known| known.folder).or_else(initial_directory) {
         None => Acquaintance::None,
-        Some(known) if known == folder => Acquaintance::Known,
+        Some(known) if known == directory => Acquaintance::Known,
         Some(_) => Acquaintance::OtherFolder,
     }
 }
 
 /// Decides whether to accept a peer that sent this handshake.
 #[must_use]
-pub fn admission(catalog: &CatalogState, own: Option<&ClusterIdentity>, greeting: &Greeting) -> Admission {
-    let Greeting { node, folder, cluster, reads, .. } = *greeting;
-    if own.is_some_and(|own| cluster.is_some_and(|other| other != own.id)) {
+pub fn admit_peer(catalog: &CatalogState, local_cluster: Option<&ClusterIdentity>, handshake: &Greeting) -> Admission {
+    let Greeting { node, folder: directory, cluster, reads: max_level, .. } = *handshake;
+    if local_cluster.is_some_and(|local_cluster| cluster.is_some_and(|other| other != local_cluster.id)) {
         return Admission::OtherCluster;
     }
     // A cluster has an ID only if all its nodes support `Level::NAMED`. The data directory shows this before
     // the catalog has been read.
-    let level = if own.is_some() { catalog.level().max(Level::NAMED) } else { catalog.level() };
+    let level = if local_cluster.is_some() { catalog.level().max(Level::NAMED) } else { catalog.level() };
     // Checked first, because an older node that is refused for its data directory stops participating, even
     // if it belongs to another cluster.
-    if reads < level {
+    if max_level < level {
         return Admission::Behind { level };
     }
-    match acquaintance(catalog, own, node, folder) {
+    match recognize_peer(catalog, local_cluster, node, directory) {
         Acquaintance::OtherFolder => Admission::OtherFolder,
         Acquaintance::Removed => Admission::Removed,
         // A joining node must adopt the cluster ID first.
-        Acquaintance::None if own.is_some() && cluster.is_none() => Admission::Unknown,
+        Acquaintance::None if local_cluster.is_some() && cluster.is_none() => Admission::Unknown,
         Acquaintance::None | Acquaintance::Known => Admission::Welcome,
     }
 }
@@ -57,23 +57,23 @@ mod tests {
     use quorate_types::{ClusterId, Level, PlacementMode, Position};
     use std::collections::BTreeMap;
 
-    fn folder(node: u64) -> FolderId {
+    fn directory(node: u64) -> FolderId {
         FolderId(node + 100)
     }
 
     /// Returns the identity of a cluster with the initial nodes 1 and 2.
-    fn own() -> ClusterIdentity {
-        let founders: BTreeMap<_, _> = [1, 2].map(|node| (NodeId(node), folder(node))).into();
+    fn local_cluster() -> ClusterIdentity {
+        let founders: BTreeMap<_, _> = [1, 2].map(|node| (NodeId(node), directory(node))).into();
         ClusterIdentity { id: ClusterId::of("blue", &founders), founders }
     }
 
-    fn greeting(node: u64, cluster: Option<ClusterId>) -> Greeting {
-        Greeting { node: NodeId(node), folder: folder(node), cluster, reads: Level::READ, run: 1 }
+    fn handshake(node: u64, cluster: Option<ClusterId>) -> Greeting {
+        Greeting { node: NodeId(node), folder: directory(node), cluster, reads: Level::READ, run: 1 }
     }
 
     fn register(node: u64) -> Change {
         let (address, engine_fingerprint) = (format!("{node}:1"), "engine".to_owned());
-        Change::RegisterNode { node: NodeId(node), address, engine_fingerprint, folder: folder(node) }
+        Change::RegisterNode { node: NodeId(node), address, engine_fingerprint, folder: directory(node) }
     }
 
     fn catalog(changes: impl IntoIterator<Item = Change>) -> CatalogState {
@@ -86,52 +86,52 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_one_cluster_hear_each_other_before_they_are_registered() {
-        let (empty, own) = (CatalogState::default(), own());
-        let heard = |greeting| admission(&empty, Some(&own), &greeting);
-        assert_eq!(heard(greeting(2, Some(own.id))), Admission::Welcome);
-        assert_eq!(heard(greeting(9, Some(own.id))), Admission::Welcome, "the node has adopted the cluster ID");
-        assert_eq!(heard(greeting(2, None)), Admission::Welcome, "the initial node has not stored the cluster ID yet");
-        assert_eq!(heard(greeting(9, None)), Admission::Unknown);
-        let emptied = Greeting { folder: FolderId(7), ..greeting(2, None) };
-        assert_eq!(heard(emptied), Admission::OtherFolder);
-        let strange = ClusterId::of("blue", &BTreeMap::new());
-        assert_eq!(heard(greeting(2, Some(strange))), Admission::OtherCluster);
+    fn cluster_members_are_accepted_before_registration() {
+        let (empty, local_cluster) = (CatalogState::default(), local_cluster());
+        let admit = |handshake| admit_peer(&empty, Some(&local_cluster), &handshake);
+        assert_eq!(admit(handshake(2, Some(local_cluster.id))), Admission::Welcome);
+        assert_eq!(admit(handshake(9, Some(local_cluster.id))), Admission::Welcome, "the node has adopted the cluster ID");
+        assert_eq!(admit(handshake(2, None)), Admission::Welcome, "the initial node has not stored the cluster ID yet");
+        assert_eq!(admit(handshake(9, None)), Admission::Unknown);
+        let emptied = Greeting { folder: FolderId(7), ..handshake(2, None) };
+        assert_eq!(admit(emptied), Admission::OtherFolder);
+        let other_cluster = ClusterId::of("blue", &BTreeMap::new());
+        assert_eq!(admit(handshake(2, Some(other_cluster))), Admission::OtherCluster);
     }
 
     #[test]
-    fn a_cluster_without_an_id_hears_whoever_has_the_folder_that_it_knows() {
+    fn cluster_without_id_checks_only_the_data_directory() {
         let catalog = catalog([register(1)]);
-        let heard = |greeting| admission(&catalog, None, &greeting);
-        assert_eq!(heard(greeting(1, None)), Admission::Welcome);
+        let admit = |handshake| admit_peer(&catalog, None, &handshake);
+        assert_eq!(admit(handshake(1, None)), Admission::Welcome);
         assert_eq!(
-            heard(greeting(2, None)),
+            admit(handshake(2, None)),
             Admission::Welcome,
             "initial nodes are accepted before they are registered"
         );
-        assert_eq!(heard(Greeting { folder: FolderId(7), ..greeting(1, None) }), Admission::OtherFolder);
-        assert_eq!(heard(greeting(1, Some(own().id))), Admission::Welcome, "the peer learned the cluster ID first");
+        assert_eq!(admit(Greeting { folder: FolderId(7), ..handshake(1, None) }), Admission::OtherFolder);
+        assert_eq!(admit(handshake(1, Some(local_cluster().id))), Admission::Welcome, "the peer learned the cluster ID first");
     }
 
     #[test]
-    fn a_node_that_was_removed_is_told_so_whatever_folder_it_has() {
+    fn removed_node_is_refused_with_any_data_directory() {
         let raise = Change::RaiseLevel {
             is_new: false,
             placement_mode: PlacementMode::Advise,
             level: Level::READ,
-            cluster: own().id,
+            cluster: local_cluster().id,
             readers: vec![NodeId(1), NodeId(2)],
         };
         let catalog = catalog([register(1), register(2), raise, Change::RemoveNode { node: NodeId(2) }]);
-        for (cluster, folder) in [(Some(own().id), folder(2)), (None, FolderId(7))] {
-            let greeting = Greeting { folder, ..greeting(2, cluster) };
-            assert_eq!(admission(&catalog, Some(&own()), &greeting), Admission::Removed);
+        for (cluster, directory) in [(Some(local_cluster().id), directory(2)), (None, FolderId(7))] {
+            let handshake = Greeting { folder: directory, ..handshake(2, cluster) };
+            assert_eq!(admit_peer(&catalog, Some(&local_cluster()), &handshake), Admission::Removed);
         }
     }
 
     #[test]
-    fn who_cannot_read_what_is_written_is_told_so_and_nothing_else() {
-        let (level, cluster) = (Level::READ, own().id);
+    fn outdated_level_takes_precedence_over_other_refusals() {
+        let (level, cluster) = (Level::READ, local_cluster().id);
         let raise = Change::RaiseLevel {
             is_new: false,
             placement_mode: PlacementMode::Advise,
@@ -140,17 +140,17 @@ mod tests {
             readers: vec![NodeId(1)],
         };
         let catalog = catalog([register(1), raise]);
-        for folder in [folder(1), FolderId(7)] {
-            let old = Greeting { folder, reads: Level::FIRST, ..greeting(1, None) };
-            assert_eq!(admission(&catalog, Some(&own()), &old), Admission::Behind { level });
+        for directory in [directory(1), FolderId(7)] {
+            let old = Greeting { folder: directory, reads: Level::FIRST, ..handshake(1, None) };
+            assert_eq!(admit_peer(&catalog, Some(&local_cluster()), &old), Admission::Behind { level });
         }
     }
 
     #[test]
-    fn a_cluster_with_an_id_hears_no_older_node_while_its_catalog_has_yet_to_be_read() {
-        let (own, old) = (own(), Greeting { reads: Level::FIRST, ..greeting(2, None) });
-        let heard = |own| admission(&CatalogState::default(), own, &old);
-        assert_eq!(heard(Some(&own)), Admission::Behind { level: Level::NAMED });
-        assert_eq!(heard(None), Admission::Welcome, "the cluster has no ID yet");
+    fn cluster_with_id_refuses_old_node_before_reading_catalog() {
+        let (local_cluster, old) = (local_cluster(), Greeting { reads: Level::FIRST, ..handshake(2, None) });
+        let admit = |local_cluster| admit_peer(&CatalogState::default(), local_cluster, &old);
+        assert_eq!(admit(Some(&local_cluster)), Admission::Behind { level: Level::NAMED });
+        assert_eq!(admit(None), Admission::Welcome, "the cluster has no ID yet");
     }
 }

@@ -30,7 +30,7 @@ mod rights;
 mod runs;
 pub mod watching;
 
-pub use admission::{acquaintance, admission};
+pub use admission::{recognize_peer, admit_peer};
 pub use bootstrap::{Answers, Bootstrap, BootstrapStep, BootstrapWait, NotMet};
 pub use delivery::{Delivery, HeldReplicas, Receipt, deliver, receive_snapshot, requests_of};
 pub use hand_over::successor_at_stop;

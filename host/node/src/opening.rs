@@ -72,7 +72,7 @@ pub enum NotOpened {
     #[error("{0}")]
     Refused(String),
     /// The node has no capacity for another plugin instance.
-    #[error("{}", BlockedOn::Room)]
+    #[error("{}", BlockedOn::InstanceCapacity)]
     NoRoom,
     /// A fault that a retry may avoid.
     #[error("{0}")]

@@ -4,7 +4,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     requests::BatchedCommand,
-    view::{Consistency, QueryResult, Submitted},
+    view::{Consistency, QueryResult, AppliedCommand},
     watches::{Watch, Watches},
 };
 use bytes::Bytes;
@@ -154,7 +154,7 @@ impl Routing {
         name: &Allowed<GroupName>,
         command: Command,
         deadline: Deadline,
-    ) -> Result<Submitted, RequestError> {
+    ) -> Result<AppliedCommand, RequestError> {
         loop {
             let destination = self.resolve(name, deadline).await?;
             let group = self.select(&destination, &command)?;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_catalog::{Alarm, Origin, Phase, RangePolicy, ShardedGroup, Upgrade};
 pub use quorate_node::{
     TermOfLeader,
-    applying::{SnapshotTaken, Submitted},
+    applying::{SnapshotTaken, AppliedCommand},
     control::ReplicaState,
     requests::Consistency,
 };

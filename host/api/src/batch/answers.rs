@@ -5,7 +5,7 @@ use quorate_proto::{
     batch::MESSAGE_BYTES_MAX,
     v1::{self, batched_answer::Result as Answer, outcome},
 };
-use quorate_runtime::{QueryResult, Submitted};
+use quorate_runtime::{QueryResult, AppliedCommand};
 use quorate_types::GroupId;
 use std::mem;
 
@@ -14,7 +14,7 @@ const ANSWER_FRAME_BYTES: usize = 128;
 /// The estimated encoded size of a failure.
 const FAILURE_BYTES: usize = 1024;
 
-pub(super) fn submitted(sequence: u64, outcome: Result<Submitted, ApiError>) -> v1::BatchedAnswer {
+pub(super) fn submitted(sequence: u64, outcome: Result<AppliedCommand, ApiError>) -> v1::BatchedAnswer {
     answer(sequence, outcome.map(|submitted| Answer::Applied(convert::submitted(submitted))))
 }
 
@@ -92,7 +92,7 @@ mod tests {
         let outcome = Outcome::Reply(vec![7; bytes].into());
         submitted(
             sequence,
-            Ok(Submitted { position: Position::default(), outcome, fuel: 1, repeated: false }),
+            Ok(AppliedCommand { position: Position::default(), outcome, fuel: 1, is_duplicate: false }),
         )
     }
 

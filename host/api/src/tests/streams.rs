@@ -13,7 +13,7 @@ use quorate_proto::{
     v1::{SubmitStreamRequest, SubmitStreamResponse, submit_stream_response::Result as Answer},
 };
 use quorate_replica::ports::Outcome;
-use quorate_runtime::{RequestError, Submitted};
+use quorate_runtime::{RequestError, AppliedCommand};
 use quorate_types::{GroupId, GroupName, Position};
 use std::{
     future::poll_fn,
@@ -92,7 +92,7 @@ impl Group {
 
     /// Runs a command according to its text: `hold…` waits for `release_held`, `full` and `large` are refused
     /// immediately, and `…lost` is accepted but ends with an unknown outcome.
-    async fn submit(&self, command: Bytes) -> Result<Submitted, RequestError> {
+    async fn submit(&self, command: Bytes) -> Result<AppliedCommand, RequestError> {
         let group = GroupId(7);
         match &command[..] {
             b"full" => return Err(RequestError::Overloaded { queue: "the inbox" }),
@@ -109,7 +109,7 @@ impl Group {
             return Err(RequestError::OutcomeUnknown { group, why: "it was lost" });
         }
         let (position, outcome) = (Position::default(), Outcome::Reply(command));
-        Ok(Submitted { position, outcome, fuel: 5, repeated: false })
+        Ok(AppliedCommand { position, outcome, fuel: 5, is_duplicate: false })
     }
 }
 

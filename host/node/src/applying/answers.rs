@@ -13,7 +13,7 @@ use quorate_types::{Position, RangeRefusal};
 
 /// The result of an applied command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Submitted {
+pub struct AppliedCommand {
     /// The command's position in the log. For a duplicate, the position at which it was first applied.
     pub position: Position,
     /// The reply, rejection or trap.
@@ -21,14 +21,14 @@ pub struct Submitted {
     /// The fuel that the command consumed. A trap is charged the whole budget.
     pub fuel: u64,
     /// Whether an earlier request with the same ticket or idempotency key already applied the command.
-    pub repeated: bool,
+    pub is_duplicate: bool,
 }
 
 /// The answer to a committed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The command was applied.
-    Submitted(Submitted),
+    Applied(AppliedCommand),
     /// The command was not applied, because the group is frozen.
     Frozen,
     /// The command had no effect, because the group's storage quota is exhausted.
@@ -40,11 +40,11 @@ pub enum Answer {
     /// The command was not applied: the range does not serve its routing key.
     RangeRefused(RangeRefusal),
     /// The control entry (`Order`) was applied.
-    Ordered,
+    OrderApplied,
     /// The membership change was applied, with this result.
-    Configured(Configuration),
+    MembersChanged(Configuration),
     /// The request was committed, but this replica will never report its outcome.
-    Lost,
+    OutcomeUnknown,
 }
 
 /// The events and log lines that a plugin emitted during one call.
@@ -76,10 +76,10 @@ impl AppliedEntry {
         let Self { entry, requests, result } = self;
         let EntryResult { index, commands, configuration, checkpoint: _, activation: _, range: _ } = result;
         if let Some(configuration) = configuration {
-            return all(requests, &Answer::Configured(configuration));
+            return answer_all(requests, &Answer::MembersChanged(configuration));
         }
         if commands.is_empty() {
-            return all(requests, &Answer::Ordered);
+            return answer_all(requests, &Answer::OrderApplied);
         }
         let time_ms = entry.body.time_ms().unwrap_or_default();
         let submitted =
@@ -88,8 +88,8 @@ impl AppliedEntry {
         let mut answers = Vec::with_capacity(requests.len());
         for (ordinal, call) in (0_u32..).zip(commands) {
             let position = Position { index, ordinal, time_ms };
-            let Call { outcome, fuel, events, event_key, logs, repeats, timers: _ } = call;
-            let repeats = repeats.filter(|_| !planted!(RepeatIsNew));
+            let Call { outcome, fuel, events, event_key, logs, repeats: duplicate_of, timers: _ } = call;
+            let repeats = duplicate_of.filter(|_| !planted!(RepeatIsNew));
             if !events.is_empty() || !logs.is_empty() {
                 let key = submitted.get(ordinal as usize).and_then(|command| command.routing().event_key());
                 output(PluginOutput { position, key: key.cloned().or(event_key), events, logs });
@@ -101,11 +101,11 @@ impl AppliedEntry {
                 Outcome::Session(SessionAnswer::Refused(refusal)) => Answer::SessionRefused(refusal),
                 Outcome::Retention(RetentionAnswer::Refused(refusal)) => Answer::RetentionRefused(refusal),
                 Outcome::Range(refusal) => Answer::RangeRefused(refusal),
-                outcome => Answer::Submitted(Submitted {
+                outcome => Answer::Applied(AppliedCommand {
                     position: repeats.unwrap_or(position),
                     outcome,
                     fuel,
-                    repeated: repeats.is_some(),
+                    is_duplicate: repeats.is_some(),
                 }),
             };
             answers.push((request, answer));
@@ -114,11 +114,11 @@ impl AppliedEntry {
     }
 }
 
-fn all(requests: impl IntoIterator<Item = RequestId>, answer: &Answer) -> Vec<(RequestId, Answer)> {
+fn answer_all(requests: impl IntoIterator<Item = RequestId>, answer: &Answer) -> Vec<(RequestId, Answer)> {
     requests.into_iter().map(|request| (request, answer.clone())).collect()
 }
 
 /// Answers committed requests whose outcome this replica will never report.
-pub(super) fn lost(requests: impl IntoIterator<Item = RequestId>) -> Vec<(RequestId, Answer)> {
-    all(requests, &Answer::Lost)
+pub(super) fn unknown_outcomes(requests: impl IntoIterator<Item = RequestId>) -> Vec<(RequestId, Answer)> {
+    answer_all(requests, &Answer::OutcomeUnknown)
 }

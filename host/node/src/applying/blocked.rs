@@ -13,9 +13,9 @@ pub enum BlockedOn {
     /// The plugin has not been compiled on this node yet.
     Plugin(CodeId),
     /// The node has no capacity for another plugin instance.
-    Room,
+    InstanceCapacity,
     /// The next entry switches to the checkpoint at this index, which is still being prepared.
-    Preparation(u64),
+    CheckpointPreparation(u64),
 }
 
 impl fmt::Display for BlockedOn {
@@ -24,11 +24,11 @@ impl fmt::Display for BlockedOn {
             Self::Plugin(code) => {
                 write!(formatter, "waiting for plugin {code} to be fetched and compiled")
             }
-            Self::Room => formatter.write_str(
+            Self::InstanceCapacity => formatter.write_str(
                 "waiting for a free plugin instance: this node has reached \
                  plugin_instances_max or plugin_memory_bytes_max",
             ),
-            Self::Preparation(index) => {
+            Self::CheckpointPreparation(index) => {
                 write!(formatter, "waiting for the checkpoint at entry {index} to be prepared")
             }
         }
@@ -42,11 +42,11 @@ impl BlockedOn {
             return Some(Self::Plugin(plugin));
         }
         if replica.lacks_room_for(body) {
-            return Some(Self::Room);
+            return Some(Self::InstanceCapacity);
         }
         match body {
             EntryBody::TakeOver { checkpoint, .. } if checkpoints.is_preparing(*checkpoint) => {
-                Some(Self::Preparation(*checkpoint))
+                Some(Self::CheckpointPreparation(*checkpoint))
             }
             _ => None,
         }
@@ -54,56 +54,56 @@ impl BlockedOn {
 }
 
 /// Tracks whether a replica is blocked, and why.
-pub(super) struct Blocked {
-    on: Option<BlockedOn>,
+pub(super) struct BlockedState {
+    reason: Option<BlockedOn>,
     /// The interval between checks for free instance capacity.
-    room_pause: Duration,
+    capacity_poll_interval: Duration,
 }
 
-impl Blocked {
-    pub(super) fn new(room_pause: Duration) -> Self {
-        Self { on: None, room_pause }
+impl BlockedState {
+    pub(super) fn new(capacity_poll_interval: Duration) -> Self {
+        Self { reason: None, capacity_poll_interval }
     }
 
-    pub(super) fn on(&self) -> Option<BlockedOn> {
-        self.on
+    pub(super) fn reason(&self) -> Option<BlockedOn> {
+        self.reason
     }
 
     /// Suspends applying until the resource is available. No entry is lost.
-    pub(super) fn block<W>(&mut self, on: BlockedOn, effects: &mut Effects<W>) {
-        self.on = Some(on);
-        match on {
+    pub(super) fn block<W>(&mut self, reason: BlockedOn, effects: &mut Effects<W>) {
+        self.reason = Some(reason);
+        match reason {
             BlockedOn::Plugin(code) => effects.push(ApplyEffect::Compile(code)),
-            BlockedOn::Room => self.look_later(effects),
+            BlockedOn::InstanceCapacity => self.schedule_capacity_poll(effects),
             // This wait is brief and needs no operator action, so it is not reported.
-            BlockedOn::Preparation(_) => return,
+            BlockedOn::CheckpointPreparation(_) => return,
         }
-        effects.extend([ApplyEffect::Notice(Notice::Blocked(on)), ApplyEffect::Changed]);
+        effects.extend([ApplyEffect::Notice(Notice::Blocked(reason)), ApplyEffect::PublishStatus]);
     }
 
     /// Resumes applying if the replica was blocked for this reason.
-    pub(super) fn unblock<W>(&mut self, on: BlockedOn, effects: &mut Effects<W>) {
-        if self.on != Some(on) {
+    pub(super) fn unblock<W>(&mut self, reason: BlockedOn, effects: &mut Effects<W>) {
+        if self.reason != Some(reason) {
             return;
         }
-        self.on = None;
-        if !matches!(on, BlockedOn::Preparation(_)) {
-            effects.extend([ApplyEffect::Notice(Notice::Unblocked(on)), ApplyEffect::Changed]);
+        self.reason = None;
+        if !matches!(reason, BlockedOn::CheckpointPreparation(_)) {
+            effects.extend([ApplyEffect::Notice(Notice::Unblocked(reason)), ApplyEffect::PublishStatus]);
         }
     }
 
-    pub(super) fn look_for_room<W>(&mut self, replica: &Replica, effects: &mut Effects<W>) {
-        if self.on != Some(BlockedOn::Room) {
+    pub(super) fn poll_capacity<W>(&mut self, replica: &Replica, effects: &mut Effects<W>) {
+        if self.reason != Some(BlockedOn::InstanceCapacity) {
             return;
         }
         if replica.plugin().has_room() {
-            self.unblock(BlockedOn::Room, effects);
+            self.unblock(BlockedOn::InstanceCapacity, effects);
         } else {
-            self.look_later(effects);
+            self.schedule_capacity_poll(effects);
         }
     }
 
-    fn look_later<W>(&self, effects: &mut Effects<W>) {
-        effects.push(ApplyEffect::WakeAfter { wake: Wake::Room, after: self.room_pause });
+    fn schedule_capacity_poll<W>(&self, effects: &mut Effects<W>) {
+        effects.push(ApplyEffect::WakeAfter { wake: Wake::InstanceCapacity, after: self.capacity_poll_interval });
     }
 }

@@ -5,9 +5,9 @@ use quorate_types::MachineKind;
 use std::{mem, time::Duration};
 
 /// How long commits stay buffered. A node that is killed applies them again.
-const BUFFERED_FOR: Duration = Duration::from_secs(1);
+const BUFFER_DURATION: Duration = Duration::from_secs(1);
 /// A group is busy if its entries arrive less than this apart. A slower one would buffer too few to justify a timer.
-const BUSY_WITHIN: Duration = Duration::from_secs(1);
+const BUSY_ENTRY_GAP_MAX: Duration = Duration::from_secs(1);
 
 /// Tracks whether one replica's commits are being buffered.
 pub(super) struct Buffering {
@@ -28,10 +28,10 @@ impl Buffering {
         match input {
             ApplyInput::Entries(_) if self.is_allowed => {
                 let gap = self.last_entries.replace(now).map(|last| now.saturating_sub(last));
-                if !self.is_active && gap.is_some_and(|gap| gap < BUSY_WITHIN) {
+                if !self.is_active && gap.is_some_and(|gap| gap < BUSY_ENTRY_GAP_MAX) {
                     self.is_active = true;
                     effects.push(ApplyEffect::BufferWrites);
-                    effects.push(ApplyEffect::WakeAfter { wake: Wake::FlushWrites, after: BUFFERED_FOR });
+                    effects.push(ApplyEffect::WakeAfter { wake: Wake::FlushWrites, after: BUFFER_DURATION });
                 }
             }
             ApplyInput::Woken(Wake::FlushWrites) => self.flush(effects),

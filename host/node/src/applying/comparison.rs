@@ -11,34 +11,34 @@ use quorate_replica::{
 };
 use quorate_types::{Attestation, MemberRole, ReplicaId};
 
-pub(super) struct Comparison {
-    place: ReplicaPlace,
+pub(super) struct DigestComparison {
+    location: ReplicaPlace,
     /// The number of entries that must call the state machine between two comparisons.
-    pub(super) entries_between: u64,
+    pub(super) interval_entries: u64,
     /// The digests that the replicas have reported. Used only on the leader.
-    noted: Attestations,
+    attestations: Attestations,
 }
 
-impl Comparison {
-    pub(super) fn new(place: ReplicaPlace, entries_between: u64) -> Self {
-        Self { place, entries_between, noted: Attestations::default() }
+impl DigestComparison {
+    pub(super) fn new(location: ReplicaPlace, interval_entries: u64) -> Self {
+        Self { location, interval_entries, attestations: Attestations::default() }
     }
 
     /// On the leader, starts a comparison once enough entries have called the state machine.
-    pub(super) fn ask_if_due<W>(&self, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
-        self.ask_after(self.entries_between.max(1), replica, leads, effects);
+    pub(super) fn start_if_due<W>(&self, replica: &Replica, is_leader: bool, effects: &mut Effects<W>) {
+        self.start_after(self.interval_entries.max(1), replica, is_leader, effects);
     }
 
     /// On the leader, starts a comparison if any entry has called the state machine since the last one.
-    pub(super) fn ask_if_new<W>(&self, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
-        self.ask_after(1, replica, leads, effects);
+    pub(super) fn start_if_changed<W>(&self, replica: &Replica, is_leader: bool, effects: &mut Effects<W>) {
+        self.start_after(1, replica, is_leader, effects);
     }
 
-    fn ask_after<W>(&self, entries_min: u64, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
+    fn start_after<W>(&self, entries_min: u64, replica: &Replica, is_leader: bool, effects: &mut Effects<W>) {
         // The catalog is exempt: its state machine is not a plugin, and its members are not replaced.
-        if leads && !self.place.group.is_catalog() && replica.unattested_entries() >= entries_min {
+        if is_leader && !self.location.group.is_catalog() && replica.unattested_entries() >= entries_min {
             let body = EntryBody::ComputeDigest { time_ms: 0 };
-            effects.push(ApplyEffect::Tell(GroupInput::ProposeEntry(body)));
+            effects.push(ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body)));
         }
     }
 
@@ -50,39 +50,39 @@ impl Comparison {
         effects: &mut Effects<W>,
     ) {
         let Some(Attested { index, digest }) = replica.applied().attested else { return };
-        let ReplicaPlace { group, replica: id, .. } = self.place;
+        let ReplicaPlace { group, replica: id, .. } = self.location;
         let attestation = Attestation { group, replica: id, index, digest: digest.0 };
         if lifecycle.leads() {
-            self.take(&attestation, replica, true, effects);
+            self.on_attestation(&attestation, replica, true, effects);
         } else if let Some(leader) = lifecycle.leader() {
-            effects.push(ApplyEffect::Attest { to: leader.node, attestation });
+            effects.push(ApplyEffect::SendAttestation { to: leader.node, attestation });
         }
     }
 
     /// On the leader, records a member's digest, and acts on the result of the comparison.
-    pub(super) fn take<W>(
+    pub(super) fn on_attestation<W>(
         &mut self,
         attestation: &Attestation,
         replica: &Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) {
         let configuration = &replica.applied().configuration;
-        if !leads || configuration.member(attestation.replica).is_none() {
+        if !is_leader || configuration.member(attestation.replica).is_none() {
             return;
         }
         let voters = configuration.members.iter().filter(|member| member.role == MemberRole::Voter);
         let voters: Vec<ReplicaId> = voters.map(|member| member.replica).collect();
         let attested = Attested { index: attestation.index, digest: StateDigest(attestation.digest) };
-        let notice = match self.noted.take(attestation.replica, attested, &voters) {
+        let notice = match self.attestations.take(attestation.replica, attested, &voters) {
             Finding::Nothing => return,
-            Finding::Agreed => Notice::Agreed { index: attested.index },
+            Finding::Agreed => Notice::DigestsMatch { index: attested.index },
             Finding::Verdict { attested: Attested { index, digest }, agreed } => {
                 let body = EntryBody::VerifyDigest { time_ms: 0, index, digest: digest.0, agreed };
-                effects.push(ApplyEffect::Tell(GroupInput::ProposeEntry(body)));
-                Notice::Differs { index, agreed }
+                effects.push(ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body)));
+                Notice::Diverged { index, agreed }
             }
-            Finding::Undecided { index, agreed } => Notice::Undecided { index, agreed },
+            Finding::Undecided { index, agreed } => Notice::DivergedWithoutMajority { index, agreed },
         };
         effects.push(ApplyEffect::Notice(notice));
     }

@@ -17,11 +17,11 @@ pub(super) type Effects<W> = Vec<ApplyEffect<W>>;
 #[allow(clippy::large_enum_variant)] // There are one or two per entry, and they are executed immediately.
 pub enum ApplyEffect<W> {
     /// Pass this input to the group's Raft worker.
-    Tell(GroupInput),
+    NotifyRaft(GroupInput),
     /// Remove the replica from its Raft worker.
-    Close,
+    CloseRaft,
     /// Publish the replica's changed status. It must be visible before any later effect answers a request.
-    Changed,
+    PublishStatus,
     /// The leader changes that the plugin has been notified of, oldest first.
     LeadersSeen(Vec<TermOfLeader>),
     /// An entry was applied: deliver the plugin's output, and answer the waiting requests.
@@ -40,14 +40,14 @@ pub enum ApplyEffect<W> {
         /// The state that the query reads.
         point: ReadPoint,
         /// The caller that waits for the answer.
-        who: W,
+        waiter: W,
     },
     /// The replica has applied the index that this caller waited for.
-    Reached(W),
+    IndexReached(W),
     /// Fail a caller's request.
     Refused {
-        who: W,
-        why: NotServed,
+        waiter: W,
+        reason: ReplicaRefusal,
     },
     /// Run a lifecycle callback on an observer, after all earlier callbacks.
     Callback {
@@ -56,11 +56,11 @@ pub enum ApplyEffect<W> {
         event: LifecycleEvent,
     },
     /// Run the callbacks whose own read point was no longer reachable at this newer point.
-    Moment(ReadPoint),
+    CallbackReadPoint(ReadPoint),
     /// Replace an observer that has failed.
-    Renew {
+    ReplaceObserver {
         /// The index among the replica's observers.
-        number: usize,
+        slot: usize,
         /// The replacement.
         observer: Observer,
     },
@@ -68,21 +68,21 @@ pub enum ApplyEffect<W> {
     ReleaseObservers,
     /// Write this snapshot, and make it as durable as the state. Answered by
     /// [`SnapshotWritten`](super::ApplyInput::SnapshotWritten).
-    Save(StoreSnapshot),
+    SaveSnapshot(StoreSnapshot),
     /// Run this sync in the background. Answered by [`StateSynced`](super::ApplyInput::StateSynced).
     Sync(StateSync),
     /// Measure this state in the background. Answered by [`StateMeasured`](super::ApplyInput::StateMeasured).
     Measure(StoreSnapshot),
     /// A new snapshot is on disk.
-    Saved(SnapshotInfo),
+    SnapshotSaved(SnapshotInfo),
     /// Answer a caller that requested a snapshot.
     SnapshotTaken {
-        who: W,
-        taken: SnapshotTaken,
+        waiter: W,
+        snapshot: SnapshotTaken,
     },
     /// Answer a caller that requested the current state.
     State {
-        who: W,
+        waiter: W,
         state: StoreSnapshot,
     },
     /// Delete a received snapshot that will not be used.
@@ -102,13 +102,13 @@ pub enum ApplyEffect<W> {
         after: Duration,
     },
     /// Send the replica's digest to the leader. Delivery is best effort.
-    Attest {
+    SendAttestation {
         /// The leader's node.
         to: NodeId,
         attestation: Attestation,
     },
     /// Discard the permanently broken replica, so that a new one replaces it.
-    GiveUp {
+    Discard {
         /// The broken replica, whose state is preserved for diagnosis.
         replica: Box<Replica>,
         fault: ReplicaFault,
@@ -122,10 +122,10 @@ pub enum ApplyEffect<W> {
 
 /// The reason why a replica cannot serve a read, snapshot or state request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NotServed {
+pub enum ReplicaRefusal {
     /// The replica has stopped.
     Stopped {
-        why: String,
+        reason: String,
     },
     /// The replica was closed.
     Closed,
@@ -133,11 +133,11 @@ pub enum NotServed {
     NotLeader,
     /// The state cannot be read.
     Unreadable {
-        why: String,
+        reason: String,
     },
     /// The snapshot failed.
-    NotSaved {
-        why: String,
+    SaveFailed {
+        reason: String,
     },
 }
 
@@ -169,19 +169,19 @@ pub enum Notice {
         index: u64,
     },
     /// All replicas have the same digest.
-    Agreed {
+    DigestsMatch {
         /// The index at which the digests were compared.
         index: u64,
     },
     /// A replica has diverged from the majority of its group.
-    Differs {
+    Diverged {
         /// The index at which the digests were compared.
         index: u64,
         /// The last index at which all digests matched, or 0 if unknown.
         agreed: u64,
     },
     /// The replicas' digests differ, and no digest has a majority.
-    Undecided {
+    DivergedWithoutMajority {
         /// The index at which the digests were compared.
         index: u64,
         /// The last index at which all digests matched, or 0 if unknown.
@@ -192,7 +192,7 @@ pub enum Notice {
         plugin: PluginDigest,
     },
     /// An upgrade failed, and the group keeps its current plugin.
-    NotActivated {
+    ActivationFailed {
         /// The plugin that failed to activate.
         plugin: PluginDigest,
         /// The error message.
@@ -206,7 +206,7 @@ pub enum Notice {
         failure: Option<String>,
     },
     /// The plugin could not be checkpointed.
-    NotCheckpointed {
+    CheckpointFailed {
         /// The failure that the plugin's call returned.
         failure: CallFailure,
     },
@@ -218,12 +218,12 @@ pub enum Notice {
     /// The whole state was read, and has this size.
     Measured(StateSize),
     /// The state could not be read.
-    NotMeasured {
+    MeasurementFailed {
         /// The error message.
         why: String,
     },
     /// A snapshot could not be written, or the state could not be synced.
-    NotSaved {
+    SaveFailed {
         /// The error message.
         why: String,
     },

@@ -10,11 +10,11 @@ use quorate_replica::{Replica, ReplicaFault};
 pub(super) fn propose<W>(
     is_full: bool,
     replica: &Replica,
-    leads: bool,
+    is_leader: bool,
     effects: &mut Effects<W>,
 ) -> Result<(), ReplicaFault> {
-    let is_said = replica.applied().full.is_some() == is_full;
-    if !leads || is_said {
+    let is_recorded = replica.applied().full.is_some() == is_full;
+    if !is_leader || is_recorded {
         return Ok(());
     }
     let order = if is_full {
@@ -22,6 +22,6 @@ pub(super) fn propose<W>(
     } else {
         Order::Room
     };
-    effects.push(ApplyEffect::Tell(GroupInput::ProposeEntry(EntryBody::Order { time_ms: 0, order })));
+    effects.push(ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(EntryBody::Order { time_ms: 0, order })));
     Ok(())
 }

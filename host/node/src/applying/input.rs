@@ -28,29 +28,29 @@ pub enum ApplyInput<W> {
         at: Duration,
     },
     /// The replica is the leader, and Raft has delivered all entries of earlier terms.
-    Established {
+    LeaderEstablished {
         term: u64,
     },
     /// The group has started hibernating.
-    FellAsleep,
+    Hibernated,
     /// A read that can be served once `index` is applied.
     Read {
         index: u64,
-        who: W,
+        waiter: W,
         /// Whether to run a query. If `false`, the caller only waits for `index` to be applied.
-        wants_state: bool,
+        runs_query: bool,
     },
     /// A caller requests a snapshot. Answered by [`SnapshotTaken`](super::ApplyEffect::SnapshotTaken) or
     /// [`Refused`](super::ApplyEffect::Refused).
-    SnapshotAsked(W),
+    SnapshotRequested(W),
     /// The snapshot interval has elapsed. A snapshot is taken if enough has changed.
     SnapshotDue,
     /// A follower needs a snapshot of `index_min` or later.
-    SnapshotWanted {
+    FollowerNeedsSnapshot {
         index_min: u64,
     },
     /// A caller requests the current state of a store machine, to send it to another node.
-    StateAsked(W),
+    StateRequested(W),
     /// The outcome of [`SaveSnapshot`](super::ApplyEffect::SaveSnapshot).
     SnapshotWritten(Result<Box<SnapshotInfo>, String>),
     /// The outcome of [`Sync`](super::ApplyEffect::Sync).
@@ -88,11 +88,11 @@ pub enum ApplyInput<W> {
     Woken(Wake),
     /// The observer can no longer reach a callback's read point. Answered by
     /// [`CallbackReadPoint`](super::ApplyEffect::CallbackReadPoint).
-    MomentMissed,
+    CallbackReadPointMissed,
     /// An observer has failed, and must be replaced.
     ObserverFailed {
         /// The index among the replica's observers.
-        number: usize,
+        slot: usize,
         fault: ReplicaFault,
     },
     /// Raft or the log writer has hit a fatal error for this replica.
@@ -111,11 +111,11 @@ pub enum Wake {
     /// A timer of the plugin may be due.
     Timers,
     /// Check whether there is capacity for another plugin instance.
-    Room,
+    InstanceCapacity,
     /// Retry the preparation of a checkpoint.
-    Preparation,
+    CheckpointPreparation,
     /// The followers have had time to prepare the checkpoint, so propose the takeover.
-    TakeOver,
+    Takeover,
     /// Commits have been buffered for long enough.
     FlushWrites,
 }

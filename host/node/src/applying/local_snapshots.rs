@@ -31,7 +31,7 @@ pub struct LocalSnapshotPolicy {
 
 /// How urgently a replica needs a local snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Need {
+pub(super) enum SnapshotNeed {
     /// The synced state is enough.
     None,
     /// A missing snapshot is written when the next one is due.
@@ -41,17 +41,17 @@ pub(super) enum Need {
 }
 
 impl LocalSnapshotPolicy {
-    pub(super) fn need(&self, configuration: &Configuration, state_bytes: u64, lacks_snapshot: bool) -> Need {
+    pub(super) fn need(&self, configuration: &Configuration, state_bytes: u64, lacks_snapshot: bool) -> SnapshotNeed {
         if self.level < Level::SYNCED_STATE && !planted!(SyncBeforeFinalized) {
-            return Need::Periodic;
+            return SnapshotNeed::Periodic;
         }
         let count = |role| configuration.members.iter().filter(|member| member.role == role).count();
         let (voters, witnesses) = (count(MemberRole::Voter), count(MemberRole::Witness));
         match self.mode {
-            LocalSnapshots::Always => Need::Immediate,
-            LocalSnapshots::Never => Need::None,
-            LocalSnapshots::Auto if voters <= 1 && planted!(SoleReplicaUnsaved) => Need::None,
-            LocalSnapshots::Auto if voters <= 1 => Need::Immediate,
+            LocalSnapshots::Always => SnapshotNeed::Immediate,
+            LocalSnapshots::Never => SnapshotNeed::None,
+            LocalSnapshots::Auto if voters <= 1 && planted!(SoleReplicaUnsaved) => SnapshotNeed::None,
+            LocalSnapshots::Auto if voters <= 1 => SnapshotNeed::Immediate,
             LocalSnapshots::Auto => {
                 let is_replaceable = if lacks_snapshot {
                     // A learner may be replacing a voter. Snapshots would double the disk usage of the survivors.
@@ -61,7 +61,7 @@ impl LocalSnapshotPolicy {
                 } else {
                     !configuration.is_joint() && survives_state_loss(voters, witnesses)
                 };
-                if is_replaceable && state_bytes > self.bytes_max { Need::None } else { Need::Periodic }
+                if is_replaceable && state_bytes > self.bytes_max { SnapshotNeed::None } else { SnapshotNeed::Periodic }
             }
         }
     }

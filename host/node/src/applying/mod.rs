@@ -23,9 +23,9 @@ mod steps;
 mod syncing;
 mod timers;
 
-pub use answers::{Answer, AppliedEntry, PluginOutput, Submitted};
+pub use answers::{Answer, AppliedEntry, PluginOutput, AppliedCommand};
 pub use blocked::BlockedOn;
-pub use effect::{ApplyEffect, NotServed, Notice, SnapshotTaken};
+pub use effect::{ApplyEffect, ReplicaRefusal, Notice, SnapshotTaken};
 pub use input::{ApplyInput, Wake};
 pub use local_snapshots::{LocalSnapshotPolicy, LocalSnapshots};
 pub use policy::ApplyPolicy;
@@ -35,7 +35,7 @@ use effect::Effects;
 use quorate_consensus::{Configuration, Now};
 use quorate_replica::{CheckpointPolicy, Replica, ReplicaFault, ports::LifecycleEvent};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
-use running::{RunningReplica, Stop};
+use running::{RunningReplica, StopReason};
 
 /// Identifies a replica by its group, its ID and its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl<W> Applier<W> {
     pub fn set_intervals(&mut self, checkpoints: CheckpointPolicy, entries_between_comparisons: u64) {
         if let Some(running) = &mut self.running {
             running.replica.set_checkpoint_policy(checkpoints);
-            running.comparison.entries_between = entries_between_comparisons;
+            running.comparison.interval_entries = entries_between_comparisons;
         }
     }
 
@@ -106,7 +106,7 @@ impl<W> Applier<W> {
     pub fn take(&mut self, now: Now, input: ApplyInput<W>, effects: &mut Vec<ApplyEffect<W>>) {
         self.buffering.observe(now.monotonic, &input, effects);
         let Some(running) = &mut self.running else { return self.refuse(input, effects) };
-        if let Err(stop) = running.take(now, input, effects) {
+        if let Err(stop) = running.handle(now, input, effects) {
             self.stop(stop, effects);
         }
     }
@@ -122,29 +122,29 @@ impl<W> Applier<W> {
 
     /// Stops the replica after a failure or a close, and fails its pending requests. The group continues
     /// without it.
-    fn stop(&mut self, stop: Stop, effects: &mut Effects<W>) {
+    fn stop(&mut self, stop: StopReason, effects: &mut Effects<W>) {
         let Some(running) = self.running.take() else { return };
         let (why, lasting) = match stop {
-            Stop::Fault(fault) => {
+            StopReason::Fault(fault) => {
                 if fault.is_disk_full() {
                     effects.push(ApplyEffect::DiskFull(fault.to_string()));
                 }
                 (fault.to_string(), Some(fault).filter(ReplicaFault::lasts))
             }
-            Stop::Told(why) => (why, None),
-            Stop::Closed => {
-                running.tell_plugin(LifecycleEvent::Shutdown, effects);
-                running.let_go(&NotServed::Closed, effects);
+            StopReason::External(why) => (why, None),
+            StopReason::Closed => {
+                running.notify_plugin(LifecycleEvent::Shutdown, effects);
+                running.shut_down(&ReplicaRefusal::Closed, effects);
                 return;
             }
         };
         self.failure = Some(why.clone());
-        effects.extend([ApplyEffect::Notice(Notice::Stopped { why: why.clone() }), ApplyEffect::Changed]);
-        effects.push(ApplyEffect::Close);
-        running.tell_plugin(LifecycleEvent::Error { message: why.clone() }, effects);
-        let replica = running.let_go(&NotServed::Stopped { why }, effects);
+        effects.extend([ApplyEffect::Notice(Notice::Stopped { why: why.clone() }), ApplyEffect::PublishStatus]);
+        effects.push(ApplyEffect::CloseRaft);
+        running.notify_plugin(LifecycleEvent::Error { message: why.clone() }, effects);
+        let replica = running.shut_down(&ReplicaRefusal::Stopped { reason: why }, effects);
         if let Some(fault) = lasting {
-            effects.push(ApplyEffect::GiveUp { replica: Box::new(replica), fault });
+            effects.push(ApplyEffect::Discard { replica: Box::new(replica), fault });
         }
     }
 
@@ -153,11 +153,11 @@ impl<W> Applier<W> {
         match input {
             ApplyInput::Entries(entries) => {
                 let requests = entries.into_iter().flat_map(|(_, requests)| requests);
-                effects.push(ApplyEffect::Answered(answers::lost(requests)));
+                effects.push(ApplyEffect::Answered(answers::unknown_outcomes(requests)));
             }
-            ApplyInput::Read { who, .. } | ApplyInput::SnapshotAsked(who) | ApplyInput::StateAsked(who) => {
-                let why = self.failure.clone().map_or(NotServed::Closed, |why| NotServed::Stopped { why });
-                effects.push(ApplyEffect::Refused { who, why });
+            ApplyInput::Read { waiter: who, .. } | ApplyInput::SnapshotRequested(who) | ApplyInput::StateRequested(who) => {
+                let why = self.failure.clone().map_or(ReplicaRefusal::Closed, |why| ReplicaRefusal::Stopped { reason: why });
+                effects.push(ApplyEffect::Refused { waiter: who, reason: why });
             }
             ApplyInput::SnapshotUnused { index } => effects.push(ApplyEffect::RemoveSnapshot { index }),
             _ => {}
@@ -182,14 +182,14 @@ mod tests {
             let replica = opened.expect("the replica opens").replica;
             let mut applier: Applier<()> = Applier::new(place, ApplyPolicy::default(), replica);
             let (now, mut effects) = (Now { monotonic: Duration::ZERO, wall_ms: 0 }, Vec::new());
-            applier.take(now, ApplyInput::ObserverFailed { number: 1, fault }, &mut effects);
+            applier.take(now, ApplyInput::ObserverFailed { slot: 1, fault }, &mut effects);
             effects
         };
-        let gives_up = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::GiveUp { .. });
-        let stops = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::Close);
+        let gives_up = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::Discard { .. });
+        let stops = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::CloseRaft);
         let wrong = effects_of(ReplicaFault::Diverged { base: 1, index: 3 });
         assert!(wrong.iter().any(gives_up) && wrong.iter().any(stops), "a diverged replica is replaced");
         let late = effects_of(ReplicaFault::Behind { index: 3 });
-        assert!(matches!(late[..], [ApplyEffect::Renew { number: 1, .. }]), "only the observer is replaced");
+        assert!(matches!(late[..], [ApplyEffect::ReplaceObserver { slot: 1, .. }]), "only the observer is replaced");
     }
 }

@@ -3,9 +3,9 @@
 //! snapshots](super::local_snapshots) is synced and measured instead.
 
 use super::{
-    ApplyEffect, NotServed, Notice, SnapshotTaken,
+    ApplyEffect, ReplicaRefusal, Notice, SnapshotTaken,
     effect::Effects,
-    local_snapshots::{LocalSnapshotPolicy, Need},
+    local_snapshots::{LocalSnapshotPolicy, SnapshotNeed},
     syncing::{Syncing, allow_compaction},
 };
 use quorate_consensus::{EntryBody, GroupInput, LogPoint};
@@ -21,21 +21,21 @@ pub(super) struct Snapshots<W> {
     /// The kind of checkpoint that the leader proposes.
     mode: CheckpointMode,
     /// The callers that wait for a snapshot, each with the applied index at the time of its request.
-    asked: Vec<(W, u64)>,
+    waiters: Vec<(W, u64)>,
     /// Whether a snapshot is being written.
     is_writing: bool,
     /// The minimum index of the state that a follower is waiting for.
-    wanted_from: Option<u64>,
+    follower_index_min: Option<u64>,
     /// The applied index before which a failed snapshot is not retried.
     retry_from: u64,
     /// The number of entries to apply after a failed snapshot before the next attempt.
     retry_entries: u64,
     pub(super) policy: LocalSnapshotPolicy,
     /// The policy's verdict at the last [review](Self::review).
-    need: Need,
+    need: SnapshotNeed,
     /// The index of the last snapshot that a caller requested. That snapshot is kept until the next regular
     /// sync.
-    requested: Option<u64>,
+    last_requested_index: Option<u64>,
     pub(super) syncing: Syncing,
 }
 
@@ -43,79 +43,79 @@ impl<W> Snapshots<W> {
     pub(super) fn new(retry_entries: u64) -> Self {
         Self {
             mode: CheckpointMode::default(),
-            asked: Vec::new(),
+            waiters: Vec::new(),
             is_writing: false,
-            wanted_from: None,
+            follower_index_min: None,
             retry_from: 0,
             retry_entries,
             policy: LocalSnapshotPolicy::default(),
-            need: Need::Periodic,
-            requested: None,
+            need: SnapshotNeed::Periodic,
+            last_requested_index: None,
             syncing: Syncing::default(),
         }
     }
 
-    pub(super) fn propose_by(&mut self, mode: CheckpointMode) {
+    pub(super) fn set_mode(&mut self, mode: CheckpointMode) {
         self.mode = mode;
     }
 
     /// Handles a caller's request for a snapshot.
-    pub(super) fn ask(
+    pub(super) fn request(
         &mut self,
-        who: W,
+        waiter: W,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
-        if is_memory(replica) && !leads {
-            effects.push(ApplyEffect::Refused { who, why: NotServed::NotLeader });
+        if is_memory(replica) && !is_leader {
+            effects.push(ApplyEffect::Refused { waiter, reason: ReplicaRefusal::NotLeader });
             return Ok(());
         }
-        self.asked.push((who, replica.applied().index));
-        self.begin(replica, leads, effects)
+        self.waiters.push((waiter, replica.applied().index));
+        self.begin(replica, is_leader, effects)
     }
 
     /// Takes a snapshot if `is_due`, unless a recent attempt has failed.
-    pub(super) fn take_if(
+    pub(super) fn snapshot_if(
         &mut self,
         is_due: bool,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         if is_due && replica.applied().index >= self.retry_from {
-            return self.save_or_measure(replica, leads, effects);
+            return self.save_or_measure(replica, is_leader, effects);
         }
-        if self.need == Need::None { self.syncing.sync_if_due(replica, effects) } else { Ok(()) }
+        if self.need == SnapshotNeed::None { self.syncing.sync_if_due(replica, effects) } else { Ok(()) }
     }
 
     /// The snapshot interval has elapsed. A missing local snapshot is due even if the group is idle.
     pub(super) fn interval_elapsed(
         &mut self,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
-        if self.need == Need::None {
+        if self.need == SnapshotNeed::None {
             // Otherwise, an idle group would keep its log after a restart or a failed sync.
             self.syncing.request_through(replica.applied().index);
         } else if replica.lacks_local_snapshot()? {
-            return self.begin(replica, leads, effects);
+            return self.begin(replica, is_leader, effects);
         }
-        self.take_if(replica.checkpoint_due_by_time(), replica, leads, effects)
+        self.snapshot_if(replica.checkpoint_due_by_time(), replica, is_leader, effects)
     }
 
     /// Updates the state's known size and allows log compaction, with a snapshot only if the replica keeps them.
     pub(super) fn save_or_measure(
         &mut self,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
-        if self.need == Need::None {
+        if self.need == SnapshotNeed::None {
             self.syncing.measure(replica, effects)
         } else {
-            self.begin(replica, leads, effects)
+            self.begin(replica, is_leader, effects)
         }
     }
 
@@ -123,7 +123,7 @@ impl<W> Snapshots<W> {
     pub(super) fn review(
         &mut self,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         if is_memory(replica) {
@@ -134,13 +134,13 @@ impl<W> Snapshots<W> {
         let state_bytes = replica.state_size()?.map_or(0, |size| size.bytes) + replica.adopted_bytes();
         self.need = self.policy.need(&replica.applied().configuration, state_bytes, lacks_snapshot);
         match self.need {
-            Need::Immediate if lacks_snapshot => self.begin(replica, leads, effects),
-            Need::Immediate | Need::Periodic => Ok(()),
-            Need::None => {
+            SnapshotNeed::Immediate if lacks_snapshot => self.begin(replica, is_leader, effects),
+            SnapshotNeed::Immediate | SnapshotNeed::Periodic => Ok(()),
+            SnapshotNeed::None => {
                 let newest = replica.newest_snapshot()?.map(|newest| newest.header.point.index);
                 // If work is in flight, its completion triggers another review.
                 let is_busy = self.is_writing || self.syncing.is_in_flight();
-                if !is_busy && newest.is_some() && newest != self.requested {
+                if !is_busy && newest.is_some() && newest != self.last_requested_index {
                     self.syncing.request();
                 }
                 self.syncing.sync_if_due(replica, effects)
@@ -151,13 +151,13 @@ impl<W> Snapshots<W> {
     fn begin(
         &mut self,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         if is_memory(replica) {
             // Only one checkpoint may be in progress at a time.
-            if leads && replica.checkpoint_under_way().is_none() {
-                effects.push(ApplyEffect::Tell(proposal(self.mode)));
+            if is_leader && replica.checkpoint_under_way().is_none() {
+                effects.push(ApplyEffect::NotifyRaft(checkpoint_proposal(self.mode)));
             }
             return Ok(());
         }
@@ -166,7 +166,7 @@ impl<W> Snapshots<W> {
         }
         if let Some(snapshot) = replica.snapshot()? {
             self.is_writing = true;
-            effects.push(ApplyEffect::Save(snapshot));
+            effects.push(ApplyEffect::SaveSnapshot(snapshot));
             return Ok(());
         }
         match replica.newest_snapshot()? {
@@ -174,8 +174,8 @@ impl<W> Snapshots<W> {
             Some(_) if self.syncing.is_in_flight() => {}
             Some(newest) => self.answer((&newest).into(), effects),
             None => {
-                let why = NotServed::NotSaved { why: "nothing has been applied yet".to_owned() };
-                self.refuse_all(&why, effects);
+                let reason = ReplicaRefusal::SaveFailed { reason: "nothing has been applied yet".to_owned() };
+                self.refuse_all(&reason, effects);
             }
         }
         Ok(())
@@ -183,17 +183,17 @@ impl<W> Snapshots<W> {
 
     /// Handles a follower's need for a snapshot. A memory machine must write a snapshot first, whereas a
     /// store machine streams its live state.
-    pub(super) fn want(
+    pub(super) fn request_for_follower(
         &mut self,
         index_min: u64,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         if is_memory(replica) {
-            return self.begin(replica, leads, effects);
+            return self.begin(replica, is_leader, effects);
         }
-        self.wanted_from = Some(index_min);
+        self.follower_index_min = Some(index_min);
         self.offer_state(replica, effects);
         Ok(())
     }
@@ -201,101 +201,101 @@ impl<W> Snapshots<W> {
     /// Offers the live state to Raft for a waiting follower, once the required index has been applied.
     pub(super) fn offer_state(&mut self, replica: &Replica, effects: &mut Effects<W>) {
         let (index, term) = (replica.applied().index, replica.applied().term);
-        if self.wanted_from.take_if(|wanted| index >= *wanted).is_some() {
+        if self.follower_index_min.take_if(|wanted| index >= *wanted).is_some() {
             // Raft ignores a point beyond the applied index that it knows.
-            effects.push(ApplyEffect::Tell(GroupInput::Applied { index }));
-            effects.push(ApplyEffect::Tell(GroupInput::SnapshotStreamable(LogPoint { index, term })));
+            effects.push(ApplyEffect::NotifyRaft(GroupInput::Applied { index }));
+            effects.push(ApplyEffect::NotifyRaft(GroupInput::SnapshotStreamable(LogPoint { index, term })));
         }
     }
 
     /// Handles the outcome of writing a snapshot.
-    pub(super) fn written(
+    pub(super) fn on_written(
         &mut self,
         written: Result<Box<SnapshotInfo>, String>,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         self.is_writing = false;
         match written {
             Ok(info) => {
-                self.taken(*info, effects);
-                self.review(replica, leads, effects)?;
+                self.on_taken(*info, effects);
+                self.review(replica, is_leader, effects)?;
             }
-            Err(why) => {
+            Err(reason) => {
                 // The log cannot be compacted until a later attempt succeeds.
                 self.retry_from = replica.applied().index + self.retry_entries;
-                effects.push(ApplyEffect::Notice(Notice::NotSaved { why: why.clone() }));
-                self.refuse_all(&NotServed::NotSaved { why }, effects);
+                effects.push(ApplyEffect::Notice(Notice::SaveFailed { why: reason.clone() }));
+                self.refuse_all(&ReplicaRefusal::SaveFailed { reason }, effects);
             }
         }
         // Callers that arrived during the write may need a newer snapshot.
-        if self.asked.is_empty() { Ok(()) } else { self.begin(replica, leads, effects) }
+        if self.waiters.is_empty() { Ok(()) } else { self.begin(replica, is_leader, effects) }
     }
 
     /// Handles the outcome of a sync.
-    pub(super) fn synced(
+    pub(super) fn on_synced(
         &mut self,
         outcome: Result<(), String>,
         replica: &mut Replica,
-        leads: bool,
+        is_leader: bool,
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         let has_succeeded = outcome.is_ok();
-        self.syncing.synced(outcome, effects);
-        if !self.asked.is_empty() {
-            self.begin(replica, leads, effects)?;
+        self.syncing.on_synced(outcome, effects);
+        if !self.waiters.is_empty() {
+            self.begin(replica, is_leader, effects)?;
         }
         // A review would immediately repeat a failed sync.
-        if has_succeeded { self.review(replica, leads, effects) } else { Ok(()) }
+        if has_succeeded { self.review(replica, is_leader, effects) } else { Ok(()) }
     }
 
     /// Announces a new snapshot, allows log compaction up to it, and answers the callers that it satisfies.
-    pub(super) fn taken(&mut self, info: SnapshotInfo, effects: &mut Effects<W>) {
+    pub(super) fn on_taken(&mut self, info: SnapshotInfo, effects: &mut Effects<W>) {
         let (index, term) = (info.header.point.index, info.header.point.term);
         let taken = SnapshotTaken::from(&info);
-        effects.push(ApplyEffect::Saved(info));
+        effects.push(ApplyEffect::SnapshotSaved(info));
         allow_compaction(LogPoint { index, term }, effects);
         self.answer(taken, effects);
     }
 
     /// Handles a failed checkpoint at `index`: the plugin could not save its state, or could not load what it
     /// saved.
-    pub(super) fn failed(&mut self, index: u64, failure: CallFailure, effects: &mut Effects<W>) {
+    pub(super) fn on_checkpoint_failed(&mut self, index: u64, failure: CallFailure, effects: &mut Effects<W>) {
         self.retry_from = index + self.retry_entries;
-        let why = NotServed::NotSaved { why: failure.to_string() };
+        let reason = ReplicaRefusal::SaveFailed { reason: failure.to_string() };
         // Emit the notice first, so that a refused caller finds the failure among the group's alarms.
-        effects.push(ApplyEffect::Notice(Notice::NotCheckpointed { failure }));
-        self.refuse_all(&why, effects);
+        effects.push(ApplyEffect::Notice(Notice::CheckpointFailed { failure }));
+        self.refuse_all(&reason, effects);
     }
 
     /// Fails a memory machine's snapshot requests after a loss of leadership, because their checkpoint may
     /// never commit.
-    pub(super) fn lead_lost(&mut self, replica: &Replica, effects: &mut Effects<W>) {
+    pub(super) fn on_leadership_lost(&mut self, replica: &Replica, effects: &mut Effects<W>) {
         if is_memory(replica) {
-            self.refuse_all(&NotServed::NotLeader, effects);
+            self.refuse_all(&ReplicaRefusal::NotLeader, effects);
         }
     }
 
     /// Fails all pending snapshot requests.
-    pub(super) fn refuse_all(&mut self, why: &NotServed, effects: &mut Effects<W>) {
-        let refused = mem::take(&mut self.asked).into_iter();
-        effects.extend(refused.map(|(who, _)| ApplyEffect::Refused { who, why: why.clone() }));
+    pub(super) fn refuse_all(&mut self, reason: &ReplicaRefusal, effects: &mut Effects<W>) {
+        let refused = mem::take(&mut self.waiters).into_iter();
+        effects.extend(refused.map(|(waiter, _)| ApplyEffect::Refused { waiter, reason: reason.clone() }));
     }
 
     fn answer(&mut self, taken: SnapshotTaken, effects: &mut Effects<W>) {
-        for (who, _) in self.asked.extract_if(.., |(_, index)| *index <= taken.index) {
-            self.requested = Some(taken.index);
-            effects.push(ApplyEffect::SnapshotTaken { who, taken });
+        for (waiter, _) in self.waiters.extract_if(.., |(_, index)| *index <= taken.index) {
+            self.last_requested_index = Some(taken.index);
+            effects.push(ApplyEffect::SnapshotTaken { waiter, snapshot: taken });
         }
     }
 }
 
 /// Answers a request for the current state of a store machine.
-pub(super) fn give_state<W>(who: W, replica: &Replica, effects: &mut Effects<W>) -> Result<(), ReplicaFault> {
+pub(super) fn serve_state<W>(waiter: W, replica: &Replica, effects: &mut Effects<W>) -> Result<(), ReplicaFault> {
     effects.push(match replica.state_now()? {
-        Some(state) => ApplyEffect::State { who, state },
-        None => ApplyEffect::Refused { who, why: NotServed::Closed },
+        Some(state) => ApplyEffect::State { waiter, state },
+        None => ApplyEffect::Refused { waiter, reason: ReplicaRefusal::Closed },
     });
     Ok(())
 }
@@ -304,7 +304,7 @@ fn is_memory(replica: &Replica) -> bool {
     replica.kind() == MachineKind::Memory
 }
 
-fn proposal(mode: CheckpointMode) -> GroupInput {
+fn checkpoint_proposal(mode: CheckpointMode) -> GroupInput {
     match mode {
         CheckpointMode::Inline => GroupInput::ProposeCheckpoint,
         CheckpointMode::Background => {
@@ -330,15 +330,15 @@ mod tests {
         let (mut snapshots, mut effects, mut answers) = (Snapshots::new(1), Vec::new(), Vec::new());
         for caller in ["first", "second"] {
             host.append(EntryBody::commands(1, [Command::new("add a 1")])).expect("applies");
-            snapshots.ask(caller, &mut host.replica, true, &mut effects).expect("no fault");
+            snapshots.request(caller, &mut host.replica, true, &mut effects).expect("no fault");
         }
         while !effects.is_empty() {
             match effects.remove(0) {
-                ApplyEffect::Save(snapshot) => {
+                ApplyEffect::SaveSnapshot(snapshot) => {
                     let info = Box::new(snapshot.write().expect("writes"));
-                    snapshots.written(Ok(info), &mut host.replica, true, &mut effects).expect("no fault");
+                    snapshots.on_written(Ok(info), &mut host.replica, true, &mut effects).expect("no fault");
                 }
-                ApplyEffect::SnapshotTaken { who, taken } => answers.push((who, taken.index)),
+                ApplyEffect::SnapshotTaken { waiter, snapshot: taken } => answers.push((waiter, taken.index)),
                 _ => {}
             }
         }

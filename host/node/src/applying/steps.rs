@@ -3,9 +3,9 @@
 
 use super::{
     AppliedEntry, ApplyEffect, BlockedOn, Notice,
-    checkpoints::propose_take_over,
+    checkpoints::propose_takeover,
     effect::Effects,
-    running::{RunningReplica, Stop},
+    running::{RunningReplica, StopReason},
 };
 use crate::RoleChange;
 use quorate_consensus::{CommittedEntry, EntryBody, GroupInput, LogPoint, Now, RequestId};
@@ -21,13 +21,13 @@ pub(super) enum Step {
     Entries(VecDeque<(CommittedEntry, Vec<RequestId>)>),
     Restore(LogPoint),
     Role(RoleChange),
-    Established { term: u64 },
+    LeaderEstablished { term: u64 },
 }
 
 impl<W> RunningReplica<W> {
     /// Runs the next queued step. Returns whether there may be more work.
-    pub(super) fn advance(&mut self, now: Now, effects: &mut Effects<W>) -> Result<bool, Stop> {
-        if self.blocked.on().is_some() {
+    pub(super) fn advance(&mut self, now: Now, effects: &mut Effects<W>) -> Result<bool, StopReason> {
+        if self.blocked.reason().is_some() {
             return Ok(false);
         }
         match self.steps.front_mut() {
@@ -36,17 +36,17 @@ impl<W> RunningReplica<W> {
                 Some((entry, requests)) => self.apply(entry, requests, effects)?,
                 None => {
                     self.steps.pop_front();
-                    self.settle(now, effects)?;
+                    self.finish_batch(now, effects)?;
                 }
             },
             Some(&mut Step::Restore(point)) => self.restore(point, effects)?,
             Some(&mut Step::Role(change)) => {
                 self.steps.pop_front();
-                self.role_changed(now, change, effects);
+                self.on_role_changed(now, change, effects);
             }
-            Some(&mut Step::Established { term }) => {
+            Some(&mut Step::LeaderEstablished { term }) => {
                 self.steps.pop_front();
-                self.established(now, term, effects)?;
+                self.on_leader_established(now, term, effects)?;
             }
         }
         Ok(true)
@@ -57,119 +57,119 @@ impl<W> RunningReplica<W> {
         entry: CommittedEntry,
         requests: Vec<RequestId>,
         effects: &mut Effects<W>,
-    ) -> Result<(), Stop> {
-        if let Some(on) = BlockedOn::for_entry(&self.replica, &self.checkpoints, &entry.body) {
-            self.put_back(entry, requests);
-            self.blocked.block(on, effects);
+    ) -> Result<(), StopReason> {
+        if let Some(reason) = BlockedOn::for_entry(&self.replica, &self.checkpoints, &entry.body) {
+            self.requeue(entry, requests);
+            self.blocked.block(reason, effects);
             return Ok(());
         }
-        self.applying = requests;
+        self.applying_requests = requests;
         let (code, adopted_bytes) = (self.replica.code(), self.replica.adopted_bytes());
         match self.replica.apply(&entry) {
             Ok(result) => {
-                let requests = mem::take(&mut self.applying);
+                let requests = mem::take(&mut self.applying_requests);
                 let changes_members = result.configuration.is_some();
-                self.applied(AppliedEntry { entry, requests, result }, effects);
+                self.on_applied(AppliedEntry { entry, requests, result }, effects);
                 if changes_members || self.replica.adopted_bytes() > adopted_bytes {
                     self.snapshots.review(&mut self.replica, self.lifecycle.leads(), effects)?;
                 }
                 // A memory machine has just saved a snapshot. A store machine needs one too, so that its next start and
                 // its new replicas do not depend on the old execution version.
-                let has_crossed = self.replica.code().execution != code.execution
+                let execution_version_changed = self.replica.code().execution != code.execution
                     && self.replica.kind() == MachineKind::Store;
                 if self.replica.code() != code {
                     // Without snapshots, a sync ends the dependence on the previous code.
                     self.snapshots.syncing.request();
                 }
-                self.snapshots.take_if(has_crossed, &mut self.replica, self.lifecycle.leads(), effects)?;
+                self.snapshots.snapshot_if(execution_version_changed, &mut self.replica, self.lifecycle.leads(), effects)?;
                 Ok(())
             }
             // The entry had no effect, and is retried once there is capacity.
             Err(fault) if fault.is_no_room() => {
-                let requests = mem::take(&mut self.applying);
-                self.put_back(entry, requests);
-                self.blocked.block(BlockedOn::Room, effects);
+                let requests = mem::take(&mut self.applying_requests);
+                self.requeue(entry, requests);
+                self.blocked.block(BlockedOn::InstanceCapacity, effects);
                 Ok(())
             }
             Err(fault) => Err(fault.into()),
         }
     }
 
-    fn put_back(&mut self, entry: CommittedEntry, requests: Vec<RequestId>) {
+    fn requeue(&mut self, entry: CommittedEntry, requests: Vec<RequestId>) {
         if let Some(Step::Entries(entries)) = self.steps.front_mut() {
             entries.push_front((entry, requests));
         }
     }
 
     /// Emits the effects of an applied entry: answers, callbacks, notices and digest reports.
-    fn applied(&mut self, applied: AppliedEntry, effects: &mut Effects<W>) {
+    fn on_applied(&mut self, applied: AppliedEntry, effects: &mut Effects<W>) {
         let EntryResult { index, checkpoint, activation, configuration, .. } = &applied.result;
         let (index, checkpoint, activation) = (*index, checkpoint.clone(), activation.clone());
         let configuration = configuration.clone();
         if let EntryBody::Timers { time_ms } = applied.entry.body {
-            self.timers.fired(time_ms);
+            self.timers.on_fired(time_ms);
         }
-        let asks_for_digest = matches!(applied.entry.body, EntryBody::ComputeDigest { .. });
-        effects.extend([ApplyEffect::Changed, ApplyEffect::Applied(applied)]);
+        let is_digest_request = matches!(applied.entry.body, EntryBody::ComputeDigest { .. });
+        effects.extend([ApplyEffect::PublishStatus, ApplyEffect::Applied(applied)]);
         if let Some(record) = activation {
-            self.activated(&record, effects);
+            self.on_activation(&record, effects);
         }
         if let Some(configuration) = configuration {
             let event = LifecycleEvent::ConfigurationCommitted { index, members: configuration.members };
-            self.tell_plugin(event, effects);
+            self.notify_plugin(event, effects);
         }
         match checkpoint {
-            Some(CheckpointResult::Taken(info)) => self.snapshots.taken(info, effects),
-            Some(CheckpointResult::Failed(failure)) => self.snapshots.failed(index, failure, effects),
+            Some(CheckpointResult::Taken(info)) => self.snapshots.on_taken(info, effects),
+            Some(CheckpointResult::Failed(failure)) => self.snapshots.on_checkpoint_failed(index, failure, effects),
             Some(CheckpointResult::UnderWay { .. }) | None => {}
         }
-        if asks_for_digest {
+        if is_digest_request {
             self.comparison.attest(&self.replica, &self.lifecycle, effects);
         }
     }
 
     /// Reports the outcome of an entry that changes the group's plugin or settings.
-    fn activated(&mut self, record: &ActivationRecord, effects: &mut Effects<W>) {
+    fn on_activation(&mut self, record: &ActivationRecord, effects: &mut Effects<W>) {
         if let Some(edit) = record.edit.clone() {
             effects.push(ApplyEffect::Notice(Notice::Reconfigured { edit, failure: record.failure.clone() }));
             return;
         }
         let plugin = record.plugin;
-        if let Some(why) = record.failure.clone() {
-            effects.push(ApplyEffect::Notice(Notice::NotActivated { plugin, why }));
+        if let Some(reason) = record.failure.clone() {
+            effects.push(ApplyEffect::Notice(Notice::ActivationFailed { plugin, why: reason }));
             return;
         }
         effects.push(ApplyEffect::Notice(Notice::Activated { plugin }));
         if let Some(term) = self.lifecycle.leading() {
             // Only the previous plugin has been notified of the leadership, so notify the new one.
-            self.tell_plugin(LifecycleEvent::LeaderStart { term }, effects);
+            self.notify_plugin(LifecycleEvent::LeaderStart { term }, effects);
         }
     }
 
     /// Runs the work that may have become due after a batch of entries has been applied.
-    fn settle(&mut self, now: Now, effects: &mut Effects<W>) -> Result<(), Stop> {
-        let leads = self.lifecycle.leads();
+    fn finish_batch(&mut self, now: Now, effects: &mut Effects<W>) -> Result<(), StopReason> {
+        let is_leader = self.lifecycle.leads();
         let index = self.replica.applied().index;
-        effects.push(ApplyEffect::Tell(GroupInput::Applied { index }));
-        self.reads.flush(&self.replica, effects);
-        self.checkpoints.hand_out(now, &mut self.replica, effects);
-        self.comparison.ask_if_due(&self.replica, leads, effects);
+        effects.push(ApplyEffect::NotifyRaft(GroupInput::Applied { index }));
+        self.reads.serve_ready(&self.replica, effects);
+        self.checkpoints.start_preparation(now, &mut self.replica, effects);
+        self.comparison.start_if_due(&self.replica, is_leader, effects);
         let is_due = self.replica.checkpoint_due();
-        self.snapshots.take_if(is_due, &mut self.replica, leads, effects)?;
+        self.snapshots.snapshot_if(is_due, &mut self.replica, is_leader, effects)?;
         self.snapshots.offer_state(&self.replica, effects);
-        self.timers.watch(now, &self.replica, leads, effects);
+        self.timers.schedule(now, &self.replica, is_leader, effects);
         Ok(())
     }
 
     /// Replaces the state with a snapshot received from another node.
-    fn restore(&mut self, point: LogPoint, effects: &mut Effects<W>) -> Result<(), Stop> {
-        if let Some(lacks) = self.replica.lacks_for_snapshot(point.index)? {
-            self.blocked.block(BlockedOn::Plugin(lacks), effects);
+    fn restore(&mut self, point: LogPoint, effects: &mut Effects<W>) -> Result<(), StopReason> {
+        if let Some(missing_plugin) = self.replica.lacks_for_snapshot(point.index)? {
+            self.blocked.block(BlockedOn::Plugin(missing_plugin), effects);
             return Ok(());
         }
         match self.replica.install_snapshot(point.index) {
             Err(fault) if fault.is_no_room() => {
-                self.blocked.block(BlockedOn::Room, effects);
+                self.blocked.block(BlockedOn::InstanceCapacity, effects);
                 return Ok(());
             }
             installed => installed?,
@@ -177,39 +177,39 @@ impl<W> RunningReplica<W> {
         self.steps.pop_front();
         let (index, time_ms) = (self.replica.applied().index, self.replica.applied().time_ms);
         let newest = self.replica.newest_snapshot()?;
-        effects.extend([ApplyEffect::Changed, ApplyEffect::Notice(Notice::Restored { index })]);
+        effects.extend([ApplyEffect::PublishStatus, ApplyEffect::Notice(Notice::Restored { index })]);
         if !crate::planted::planted!(GapUnreported) {
             effects.push(ApplyEffect::EventsSkipped);
         }
-        effects.extend(newest.map(ApplyEffect::Saved));
-        effects.push(ApplyEffect::Tell(GroupInput::Restored { index, time_ms }));
+        effects.extend(newest.map(ApplyEffect::SnapshotSaved));
+        effects.push(ApplyEffect::NotifyRaft(GroupInput::Restored { index, time_ms }));
         self.snapshots.review(&mut self.replica, self.lifecycle.leads(), effects)?;
-        self.reads.flush(&self.replica, effects);
+        self.reads.serve_ready(&self.replica, effects);
         Ok(())
     }
 
-    fn role_changed(&mut self, now: Now, change: RoleChange, effects: &mut Effects<W>) {
+    fn on_role_changed(&mut self, now: Now, change: RoleChange, effects: &mut Effects<W>) {
         for event in self.lifecycle.role_changed(change) {
-            self.tell_plugin(event, effects);
+            self.notify_plugin(event, effects);
         }
         effects.push(ApplyEffect::LeadersSeen(self.lifecycle.leaders_seen()));
-        self.timers.watch(now, &self.replica, self.lifecycle.leads(), effects);
+        self.timers.schedule(now, &self.replica, self.lifecycle.leads(), effects);
         if !self.lifecycle.leads() {
-            self.snapshots.lead_lost(&self.replica, effects);
+            self.snapshots.on_leadership_lost(&self.replica, effects);
         }
     }
 
     /// Handles the point at which a new leader has applied all entries of earlier terms.
-    fn established(&mut self, now: Now, term: u64, effects: &mut Effects<W>) -> Result<(), Stop> {
-        let own = self.place.member(&self.replica.applied().configuration);
-        if let Some(event) = self.lifecycle.established(term, own) {
-            self.tell_plugin(event, effects);
+    fn on_leader_established(&mut self, now: Now, term: u64, effects: &mut Effects<W>) -> Result<(), StopReason> {
+        let member = self.location.member(&self.replica.applied().configuration);
+        if let Some(event) = self.lifecycle.established(term, member) {
+            self.notify_plugin(event, effects);
             effects.push(ApplyEffect::LeadersSeen(self.lifecycle.leaders_seen()));
         }
-        propose_take_over(&self.replica, true, effects);
+        propose_takeover(&self.replica, true, effects);
         let is_due = self.replica.checkpoint_due();
-        self.snapshots.take_if(is_due, &mut self.replica, true, effects)?;
-        self.timers.watch(now, &self.replica, true, effects);
+        self.snapshots.snapshot_if(is_due, &mut self.replica, true, effects)?;
+        self.timers.schedule(now, &self.replica, true, effects);
         Ok(())
     }
 }

@@ -51,7 +51,7 @@ impl Syncing {
         Ok(())
     }
 
-    pub(super) fn synced<W>(&mut self, outcome: Result<(), String>, effects: &mut Effects<W>) {
+    pub(super) fn on_synced<W>(&mut self, outcome: Result<(), String>, effects: &mut Effects<W>) {
         let Some(point) = self.in_flight.take() else { return };
         match outcome {
             Ok(()) => {
@@ -59,7 +59,7 @@ impl Syncing {
                 effects.push(ApplyEffect::Notice(Notice::Synced { index: point.index }));
                 allow_compaction(point, effects);
             }
-            Err(why) => effects.push(ApplyEffect::Notice(Notice::NotSaved { why })),
+            Err(reason) => effects.push(ApplyEffect::Notice(Notice::SaveFailed { why: reason })),
         }
     }
 
@@ -74,12 +74,12 @@ impl Syncing {
             && let Some(state) = replica.begin_measurement()?
         {
             (self.is_measuring, self.is_requested) = (true, true);
-            effects.extend([ApplyEffect::Changed, ApplyEffect::Measure(state)]);
+            effects.extend([ApplyEffect::PublishStatus, ApplyEffect::Measure(state)]);
         }
         self.sync_if_due(replica, effects)
     }
 
-    pub(super) fn measured<W>(
+    pub(super) fn on_measured<W>(
         &mut self,
         outcome: Result<StateSize, String>,
         replica: &mut Replica,
@@ -88,7 +88,7 @@ impl Syncing {
         self.is_measuring = false;
         let notice = match outcome {
             Ok(size) => replica.record_size(size)?.then_some(Notice::Measured(size)),
-            Err(why) => Some(Notice::NotMeasured { why }),
+            Err(reason) => Some(Notice::MeasurementFailed { why: reason }),
         };
         effects.extend(notice.map(ApplyEffect::Notice));
         Ok(())
@@ -98,6 +98,6 @@ impl Syncing {
 /// Notifies Raft that the entries up to this point are durable outside the log.
 pub(super) fn allow_compaction<W>(point: LogPoint, effects: &mut Effects<W>) {
     // Raft ignores a point beyond the applied index that it knows.
-    effects.push(ApplyEffect::Tell(GroupInput::Applied { index: point.index }));
-    effects.push(ApplyEffect::Tell(GroupInput::SnapshotTaken(point)));
+    effects.push(ApplyEffect::NotifyRaft(GroupInput::Applied { index: point.index }));
+    effects.push(ApplyEffect::NotifyRaft(GroupInput::SnapshotTaken(point)));
 }

@@ -10,7 +10,7 @@ use std::{mem, time::Duration};
 /// The maximum sleep. It bounds how late a timer fires if the log time and the monotonic clock drift apart.
 const SLEEP_MAX: Duration = Duration::from_secs(30);
 /// The maximum time after the last firing for which due timers are delayed, so that they share one entry.
-const GATHERING_MS_MAX: u64 = 10;
+const COALESCING_MS_MAX: u64 = 10;
 
 /// The next action for a group's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,16 +44,16 @@ enum WakeUp {
     #[default]
     Idle,
     /// A sleep is pending until this log time, in milliseconds since the Unix epoch.
-    Asleep { until_ms: u64 },
+    Sleeping { until_ms: u64 },
     /// A timer entry has been proposed, and will be applied unless this replica loses its leadership.
     Proposed,
 }
 
 impl Timers {
     /// Schedules the next wake-up or proposal. Call it whenever the applied state or the leadership changes.
-    pub(super) fn watch<W>(&mut self, now: Now, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
+    pub(super) fn schedule<W>(&mut self, now: Now, replica: &Replica, is_leader: bool, effects: &mut Effects<W>) {
         let applied = replica.applied();
-        if !leads || self.is_paused || applied.holds_timers(replica.limits()) {
+        if !is_leader || self.is_paused || applied.holds_timers(replica.limits()) {
             if !planted!(WakeUpNotReset) {
                 self.reset();
             }
@@ -62,13 +62,13 @@ impl Timers {
         // An entry's timestamp is never earlier than that of the previous entry.
         let now_ms = self.time.milliseconds_at(now.monotonic).max(applied.time_ms);
         let next_ms = applied.timers.next_ms();
-        let next_ms = next_ms.map(|due_ms| self.fires_ms(due_ms, replica.limits().timer_delay_ms_min));
-        match self.wake_up.turn(next_ms, now_ms) {
+        let next_ms = next_ms.map(|due_ms| self.firing_time_ms(due_ms, replica.limits().timer_delay_ms_min));
+        match self.wake_up.next_step(next_ms, now_ms) {
             TimerStep::Nothing => {}
             TimerStep::Sleep(after) => effects.push(ApplyEffect::WakeAfter { wake: Wake::Timers, after }),
             TimerStep::Propose => {
                 self.proposed_ms = now_ms;
-                effects.push(ApplyEffect::Tell(GroupInput::ProposeTimers));
+                effects.push(ApplyEffect::NotifyRaft(GroupInput::ProposeTimers));
             }
         }
     }
@@ -76,11 +76,11 @@ impl Timers {
     /// Returns when a timer that is due at `due_ms` should fire. Each firing costs an entry on every replica,
     /// however many timers it covers, so firings are no more frequent than those of a timer that keeps
     /// rearming itself.
-    fn fires_ms(&self, due_ms: u64, delay_ms_min: u64) -> u64 {
-        due_ms.max(self.fired_ms.saturating_add(delay_ms_min.min(GATHERING_MS_MAX)))
+    fn firing_time_ms(&self, due_ms: u64, delay_ms_min: u64) -> u64 {
+        due_ms.max(self.fired_ms.saturating_add(delay_ms_min.min(COALESCING_MS_MAX)))
     }
 
-    pub(super) fn pause(&mut self, is_paused: bool) {
+    pub(super) fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
@@ -95,7 +95,7 @@ impl Timers {
     /// Handles an applied timer entry with this timestamp. An entry is never stamped before it is proposed,
     /// so an earlier timestamp means that the local estimate of the log time is ahead of Raft's, and must be
     /// corrected.
-    pub(super) fn fired(&mut self, time_ms: u64) {
+    pub(super) fn on_fired(&mut self, time_ms: u64) {
         self.reset();
         self.fired_ms = time_ms;
         let ahead_ms = mem::take(&mut self.proposed_ms).saturating_sub(time_ms);
@@ -110,7 +110,7 @@ impl Timers {
 
 impl WakeUp {
     /// Returns the next action, given the earliest timer's deadline and the current log time.
-    fn turn(&mut self, next_ms: Option<u64>, now_ms: u64) -> TimerStep {
+    fn next_step(&mut self, next_ms: Option<u64>, now_ms: u64) -> TimerStep {
         let Some(next_ms) = next_ms else {
             if *self != Self::Proposed {
                 *self = Self::Idle;
@@ -121,7 +121,7 @@ impl WakeUp {
             Self::Proposed => TimerStep::Nothing,
             // Let a sleep end too early and sleep again. That is cheaper than replacing it whenever a timer
             // is postponed.
-            Self::Asleep { until_ms } if until_ms <= next_ms && now_ms < until_ms => TimerStep::Nothing,
+            Self::Sleeping { until_ms } if until_ms <= next_ms && now_ms < until_ms => TimerStep::Nothing,
             _ if next_ms <= now_ms => {
                 *self = Self::Proposed;
                 TimerStep::Propose
@@ -129,7 +129,7 @@ impl WakeUp {
             _ => {
                 let sleep = Duration::from_millis(next_ms - now_ms).min(SLEEP_MAX);
                 let sleep_ms = u64::try_from(sleep.as_millis()).unwrap_or(u64::MAX);
-                *self = Self::Asleep { until_ms: now_ms.saturating_add(sleep_ms) };
+                *self = Self::Sleeping { until_ms: now_ms.saturating_add(sleep_ms) };
                 TimerStep::Sleep(sleep)
             }
         }
@@ -149,82 +149,82 @@ mod tests {
     }
 
     #[test]
-    fn the_time_of_a_group_advances_by_what_elapses_and_falls_back_to_what_its_entries_say() {
+    fn log_time_estimate_advances_and_is_corrected_by_entries() {
         let mut timers = Timers::default();
         timers.set_time(5_000, ms(100));
         assert_eq!(timers.time.milliseconds_at(ms(400)), 5_300);
         timers.proposed_ms = 5_300;
-        timers.fired(5_400);
+        timers.on_fired(5_400);
         assert_eq!(timers.time.milliseconds_at(ms(700)), 5_600, "a later timestamp needs no correction");
         timers.proposed_ms = 5_600;
-        timers.fired(5_550);
+        timers.on_fired(5_550);
         assert_eq!(timers.time.milliseconds_at(ms(700)), 5_550);
-        timers.fired(1);
+        timers.on_fired(1);
         assert_eq!(timers.time.milliseconds_at(ms(700)), 5_550, "another leader proposed that entry");
     }
 
     #[test]
-    fn timers_that_are_due_soon_behind_others_fire_together() {
+    fn timers_due_shortly_after_a_firing_are_coalesced() {
         let mut timers = Timers::default();
-        assert_eq!(timers.fires_ms(5_000, 10), 5_000);
-        timers.fired(5_000);
+        assert_eq!(timers.firing_time_ms(5_000, 10), 5_000);
+        timers.on_fired(5_000);
         assert_eq!(
-            [5_001, 5_009, 5_010, 5_011].map(|due_ms| timers.fires_ms(due_ms, 10)),
+            [5_001, 5_009, 5_010, 5_011].map(|due_ms| timers.firing_time_ms(due_ms, 10)),
             [5_010, 5_010, 5_010, 5_011]
         );
-        assert_eq!(timers.fires_ms(5_001, 1), 5_001, "the group's limits allow such a short delay");
+        assert_eq!(timers.firing_time_ms(5_001, 1), 5_001, "the group's limits allow such a short delay");
         assert_eq!(
-            timers.fires_ms(5_001, 60_000),
+            timers.firing_time_ms(5_001, 60_000),
             5_010,
             "a long minimum delay does not hold up other timers"
         );
     }
 
     #[test]
-    fn an_alarm_sleeps_until_the_first_timer_and_then_proposes_once() {
+    fn sleeps_until_the_first_timer_and_proposes_once() {
         let mut wake_up = WakeUp::default();
-        assert_eq!(wake_up.turn(None, 1_000), TimerStep::Nothing);
-        assert_eq!(wake_up.turn(Some(1_500), 1_000), sleep(500));
-        assert_eq!(wake_up.turn(Some(1_500), 1_200), TimerStep::Nothing, "a sleep is already pending");
+        assert_eq!(wake_up.next_step(None, 1_000), TimerStep::Nothing);
+        assert_eq!(wake_up.next_step(Some(1_500), 1_000), sleep(500));
+        assert_eq!(wake_up.next_step(Some(1_500), 1_200), TimerStep::Nothing, "a sleep is already pending");
         wake_up = WakeUp::Idle;
-        assert_eq!(wake_up.turn(Some(1_500), 1_500), TimerStep::Propose);
-        assert_eq!(wake_up.turn(Some(1_500), 1_600), TimerStep::Nothing, "the proposal is in flight");
+        assert_eq!(wake_up.next_step(Some(1_500), 1_500), TimerStep::Propose);
+        assert_eq!(wake_up.next_step(Some(1_500), 1_600), TimerStep::Nothing, "the proposal is in flight");
         wake_up = WakeUp::Idle;
-        assert_eq!(wake_up.turn(Some(1_500), 1_700), TimerStep::Propose, "leadership was lost and regained");
+        assert_eq!(wake_up.next_step(Some(1_500), 1_700), TimerStep::Propose, "leadership was lost and regained");
     }
 
     #[test]
-    fn an_earlier_timer_cuts_the_sleep_short_and_a_later_one_leaves_it() {
+    fn only_an_earlier_timer_shortens_the_sleep() {
         let mut wake_up = WakeUp::default();
-        assert_eq!(wake_up.turn(Some(5_000), 1_000), sleep(4_000));
+        assert_eq!(wake_up.next_step(Some(5_000), 1_000), sleep(4_000));
         assert_eq!(
-            wake_up.turn(Some(9_000), 1_100),
+            wake_up.next_step(Some(9_000), 1_100),
             TimerStep::Nothing,
             "a postponed timer does not replace the pending sleep"
         );
-        assert_eq!(wake_up.turn(Some(2_000), 1_200), sleep(800));
+        assert_eq!(wake_up.next_step(Some(2_000), 1_200), sleep(800));
         wake_up = WakeUp::Idle;
-        assert_eq!(wake_up.turn(Some(9_000), 2_000), sleep(7_000));
+        assert_eq!(wake_up.next_step(Some(9_000), 2_000), sleep(7_000));
     }
 
     #[test]
-    fn a_sleep_that_should_have_ended_is_not_waited_for() {
+    fn overdue_sleep_does_not_delay_the_proposal() {
         let mut wake_up = WakeUp::default();
-        assert_eq!(wake_up.turn(Some(5_000), 1_000), sleep(4_000));
-        assert_eq!(wake_up.turn(Some(5_000), 6_000), TimerStep::Propose, "the time was corrected");
+        assert_eq!(wake_up.next_step(Some(5_000), 1_000), sleep(4_000));
+        assert_eq!(wake_up.next_step(Some(5_000), 6_000), TimerStep::Propose, "the time was corrected");
     }
 
     #[test]
-    fn the_longest_sleep_is_bounded() {
+    fn sleep_duration_is_capped() {
         let mut wake_up = WakeUp::default();
-        assert_eq!(wake_up.turn(Some(u64::MAX), 0), TimerStep::Sleep(SLEEP_MAX));
+        assert_eq!(wake_up.next_step(Some(u64::MAX), 0), TimerStep::Sleep(SLEEP_MAX));
     }
 
     #[test]
-    fn timers_that_were_all_cancelled_leave_nothing_to_do() {
+    fn canceling_all_timers_clears_the_wake_up() {
         let mut wake_up = WakeUp::default();
-        wake_up.turn(Some(5_000), 1_000);
-        assert_eq!(wake_up.turn(None, 1_100), TimerStep::Nothing);
-        assert_eq!(wake_up.turn(Some(5_000), 1_200), sleep(3_800));
+        wake_up.next_step(Some(5_000), 1_000);
+        assert_eq!(wake_up.next_step(None, 1_100), TimerStep::Nothing);
+        assert_eq!(wake_up.next_step(Some(5_000), 1_200), sleep(3_800));
     }
 }

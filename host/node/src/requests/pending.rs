@@ -21,7 +21,7 @@ impl Came {
     /// If the request was refused, or if it is unknown whether it took effect.
     pub fn into_answer(self) -> Result<Answer, Unanswered> {
         match self {
-            Self::Answered(Answer::Lost) => Err(Refusal::LeadershipLost.into()),
+            Self::Answered(Answer::OutcomeUnknown) => Err(Refusal::LeadershipLost.into()),
             Self::Answered(answer) => Ok(answer),
             Self::Refused(refusal) => Err(refusal.into()),
         }

@@ -34,14 +34,14 @@ impl ApplyWorker {
     pub(super) fn execute(&mut self, effect: ApplyEffect<Caller>) {
         let (shared, handles) = (&self.shared, &self.handles);
         match effect {
-            ApplyEffect::Tell(event) => handles.inbox.push_feedback([Input::group(shared.group, event)]),
-            ApplyEffect::Close => handles.inbox.push_feedback([Input::Close { group: shared.group }]),
-            ApplyEffect::Changed => self.publish_progress(),
+            ApplyEffect::NotifyRaft(event) => handles.inbox.push_feedback([Input::group(shared.group, event)]),
+            ApplyEffect::CloseRaft => handles.inbox.push_feedback([Input::Close { group: shared.group }]),
+            ApplyEffect::PublishStatus => self.publish_progress(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
             ApplyEffect::Applied(applied) => self.on_applied(applied),
             ApplyEffect::EventsSkipped => shared.events.report_gap(),
             ApplyEffect::Answered(answers) => handles.waiters.answer(answers),
-            ApplyEffect::Query { point, who: Caller::Read(tickets) } => {
+            ApplyEffect::Query { point, waiter: Caller::Read(tickets) } => {
                 for ticket in self.observers.query(&point, tickets) {
                     let queue = "the group's query queue";
                     ticket.fail(ReadFailure::Error(RequestError::Overloaded { queue }));
@@ -49,20 +49,20 @@ impl ApplyWorker {
             }
             // Only reads ask for a state to query.
             ApplyEffect::Query { .. } => {}
-            ApplyEffect::Reached(who) => who.notify_index_reached(),
-            ApplyEffect::Refused { who: waiter, why: reason } => waiter.refuse(shared.group, reason),
+            ApplyEffect::IndexReached(who) => who.notify_index_reached(),
+            ApplyEffect::Refused { waiter, reason } => waiter.refuse(shared.group, reason),
             ApplyEffect::Callback { point, event } => {
                 self.observers.callback(ObserveWork::Callback { point, event });
             }
-            ApplyEffect::Moment(point) => self.observers.callback(ObserveWork::RetryCallbacks(point)),
-            ApplyEffect::Renew { number: slot, observer } => {
+            ApplyEffect::CallbackReadPoint(point) => self.observers.callback(ObserveWork::RetryCallbacks(point)),
+            ApplyEffect::ReplaceObserver { slot, observer } => {
                 self.observers.replace_observer(slot, ObserveWork::Replace(observer));
             }
             ApplyEffect::ReleaseObservers => self.observers.release(),
-            ApplyEffect::Save(snapshot) => write_snapshot(&handles.workers, shared, snapshot),
+            ApplyEffect::SaveSnapshot(snapshot) => write_snapshot(&handles.workers, shared, snapshot),
             ApplyEffect::Sync(sync) => sync_state(&handles.runtime, shared, sync),
             ApplyEffect::Measure(state) => measure_state(&handles.workers, shared, state),
-            ApplyEffect::Saved(info) => {
+            ApplyEffect::SnapshotSaved(info) => {
                 let index = info.header.point.index;
                 tracing::debug!(group = %shared.info.name, index, bytes = info.bytes, "snapshot taken");
                 handles.metrics.record_snapshot(info.bytes);
@@ -71,8 +71,8 @@ impl ApplyWorker {
                 progress.record_durable_index(index);
                 progress.snapshot = Some(info);
             }
-            ApplyEffect::SnapshotTaken { who: waiter, taken: snapshot } => waiter.send_snapshot_result(snapshot),
-            ApplyEffect::State { who: waiter, state } => waiter.send_state(state),
+            ApplyEffect::SnapshotTaken { waiter, snapshot } => waiter.send_snapshot_result(snapshot),
+            ApplyEffect::State { waiter, state } => waiter.send_state(state),
             ApplyEffect::RemoveSnapshot { index } => remove_snapshot(shared, index),
             ApplyEffect::PrepareCheckpoint(work) => prepare_checkpoint(&handles.runtime, shared, work),
             ApplyEffect::Compile(plugin) => {
@@ -81,12 +81,12 @@ impl ApplyWorker {
             ApplyEffect::BufferWrites => shared.state.start_buffering(),
             ApplyEffect::FlushWrites => self.flush_writes(),
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(wake, after),
-            ApplyEffect::Attest { to, attestation } => {
+            ApplyEffect::SendAttestation { to, attestation } => {
                 // Drop the attestation if the channel is full. The next digest comparison detects the same
                 // divergence.
                 let _ = handles.attestations.try_send((to, attestation));
             }
-            ApplyEffect::GiveUp { replica, fault } => {
+            ApplyEffect::Discard { replica, fault } => {
                 discard_replica(handles, shared.clone(), replica, fault.to_string());
             }
             ApplyEffect::DiskFull(why) => {
@@ -95,14 +95,14 @@ impl ApplyWorker {
             ApplyEffect::Notice(notice) => {
                 notices::log(shared, &notice);
                 match notice {
-                    Notice::NotCheckpointed { failure } => self.record_snapshot_failure(failure.to_string()),
-                    Notice::NotSaved { why } => self.record_snapshot_failure(why),
+                    Notice::CheckpointFailed { failure } => self.record_snapshot_failure(failure.to_string()),
+                    Notice::SaveFailed { why } => self.record_snapshot_failure(why),
                     Notice::Synced { index } => {
                         handles.metrics.state_syncs.add(1);
                         shared.progress().record_durable_index(index);
                     }
                     Notice::Measured(size) => shared.progress().record_size(size),
-                    Notice::NotMeasured { why } => {
+                    Notice::MeasurementFailed { why } => {
                         shared.progress().is_unreadable = true;
                         self.record_snapshot_failure(why);
                     }
@@ -123,10 +123,10 @@ impl ApplyWorker {
         let mut progress = self.shared.progress();
         progress.state = match (self.applier.failure(), self.applier.blocked_on()) {
             (Some(why), _) => ReplicaState::Failed { why: why.to_owned() },
-            (None, Some(on @ (BlockedOn::Plugin(_) | BlockedOn::Room))) => {
+            (None, Some(on @ (BlockedOn::Plugin(_) | BlockedOn::InstanceCapacity))) => {
                 ReplicaState::Starting { why: on.to_string() }
             }
-            (None, Some(BlockedOn::Preparation(_)) | None) => ReplicaState::Running,
+            (None, Some(BlockedOn::CheckpointPreparation(_)) | None) => ReplicaState::Running,
         };
         let Some(replica) = self.applier.replica() else {
             drop(progress);

@@ -12,18 +12,18 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
         Notice::Restored { index } => {
             tracing::info!(%group, index, "replica restored from a peer's snapshot");
         }
-        Notice::Agreed { index } => tracing::debug!(%group, index, "replica digests match"),
-        Notice::Differs { index, agreed } => {
+        Notice::DigestsMatch { index } => tracing::debug!(%group, index, "replica digests match"),
+        Notice::Diverged { index, agreed } => {
             tracing::error!(%group, index, agreed, "replica diverged from the majority of its group");
         }
-        Notice::Undecided { index, agreed } => tracing::error!(
+        Notice::DivergedWithoutMajority { index, agreed } => tracing::error!(
             %group, index, agreed,
             "replicas diverged and no majority agrees; cannot determine the correct state"
         ),
         Notice::Activated { plugin } => {
             tracing::info!(%group, %plugin, "group switched to another plugin version");
         }
-        Notice::NotActivated { plugin, why } => {
+        Notice::ActivationFailed { plugin, why } => {
             tracing::warn!(%group, %plugin, why, "upgrade failed; the group keeps its current plugin version");
         }
         Notice::Reconfigured { edit, failure: None } => {
@@ -32,15 +32,15 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
         Notice::Reconfigured { edit, failure: Some(why) } => {
             tracing::warn!(%group, %edit, why, "reconfiguration failed; the group keeps its current settings");
         }
-        Notice::NotCheckpointed { failure } => {
+        Notice::CheckpointFailed { failure } => {
             tracing::warn!(%group, %failure, "plugin checkpoint failed");
         }
-        Notice::NotSaved { why } => tracing::warn!(%group, why, "failed to write snapshot"),
+        Notice::SaveFailed { why } => tracing::warn!(%group, why, "failed to write snapshot"),
         Notice::Synced { index } => tracing::debug!(%group, index, "state synced"),
         Notice::Measured(size) => {
             tracing::debug!(%group, index = size.index, bytes = size.bytes, "state measured");
         }
-        Notice::NotMeasured { why } => tracing::warn!(%group, why, "failed to measure the state"),
+        Notice::MeasurementFailed { why } => tracing::warn!(%group, why, "failed to measure the state"),
         Notice::Stopped { why } => {
             tracing::error!(%group, replica = %shared.replica, why, "replica stopped");
         }

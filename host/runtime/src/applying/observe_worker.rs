@@ -88,7 +88,7 @@ impl ObserveWorker {
         let failure = match unanswered {
             None | Some(QueryOutcome::Answered(_)) => None,
             Some(QueryOutcome::Missed) if calls.is_empty() => {
-                let read = ApplyInput::Read { index: 0, who: Caller::Read(vec![ticket]), wants_state: true };
+                let read = ApplyInput::Read { index: 0, waiter: Caller::Read(vec![ticket]), runs_query: true };
                 return self.shared.send_to_apply(read);
             }
             Some(QueryOutcome::Missed) => None,
@@ -146,7 +146,7 @@ impl ObserveWorker {
                     }
                     callback.proposals.into_iter().for_each(|command| self.propose(command));
                 }
-                ObserveEffect::MomentMissed => self.shared.send_to_apply(ApplyInput::MomentMissed),
+                ObserveEffect::MomentMissed => self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed),
                 ObserveEffect::Failed(fault) => {
                     tracing::warn!(group = %self.shared.info.name, %fault, "callback failed with a host fault");
                     self.request_replacement(fault);
@@ -172,7 +172,7 @@ impl ObserveWorker {
     }
 
     fn request_replacement(&self, fault: ReplicaFault) {
-        self.shared.send_to_apply(ApplyInput::ObserverFailed { number: self.observer_index, fault });
+        self.shared.send_to_apply(ApplyInput::ObserverFailed { slot: self.observer_index, fault });
     }
 }
 

@@ -148,7 +148,7 @@ impl Backups {
 /// Returns a point-in-time view of a store machine's applied state.
 async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<ExportBase, RequestError> {
     let (reply, state) = oneshot::channel();
-    replica.apply(ApplyInput::StateAsked(Caller::State(reply)));
+    replica.apply(ApplyInput::StateRequested(Caller::State(reply)));
     let Ok(Ok(state)) = timeout(deadline.remaining(), state).await else {
         return Err(not_ready(replica.shared.group, "its replica is busy or has stopped"));
     };

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use crate::RequestError;
-use quorate_node::acquaintance;
+use quorate_node::recognize_peer;
 use quorate_types::{ClusterId, Greeting, Met, NodeId};
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ impl Cluster {
         let is_member = !matches!(*self.join_state.borrow(), JoinState::NotJoined(_));
         let cluster = self.identity.get().cloned();
         let (node, directory) = (handshake.node, handshake.folder);
-        let caller_status = acquaintance(&self.catalog_state(), cluster.as_ref(), node, directory);
+        let caller_status = recognize_peer(&self.catalog_state(), cluster.as_ref(), node, directory);
         Met { folder: self.directory, listed: self.configured_nodes(), is_member, cluster, knows: caller_status }
     }
 

@@ -145,7 +145,7 @@ impl Cluster {
 
     /// Decides whether to accept a peer that sent this handshake.
     pub(crate) fn admit_peer(&self, handshake: &Greeting) -> Admission {
-        match quorate_node::admission(&self.catalog_state(), self.identity.get(), handshake) {
+        match quorate_node::admit_peer(&self.catalog_state(), self.identity.get(), handshake) {
             Admission::Welcome => {
                 self.incarnations().hear(handshake, clock::monotonic(), self.config.election_timeout)
             }

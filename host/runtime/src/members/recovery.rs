@@ -56,7 +56,7 @@ impl Members {
         let request =
             Request::Recover { survivors: replicas, is_range: self.is_range(group, deadline).await };
         let configuration = match self.requests.send_raft_request(group, request, deadline).await {
-            Ok(Answer::Configured(configuration)) => configuration,
+            Ok(Answer::MembersChanged(configuration)) => configuration,
             Ok(other) => return refused(format!("unexpected response: {other:?}")),
             Err(Unanswered::Refused(Refusal::NotRecovered { cause })) => return refused(cause),
             Err(unanswered) => return Err(self.router.unanswered_error(group, 0, unanswered)),

@@ -1,7 +1,7 @@
 //! Preserves the client's address when a node forwards a call to another node.
 
 use super::Nodes;
-use quorate_node::acquaintance;
+use quorate_node::recognize_peer;
 use quorate_tls::ConnectionInfo;
 use quorate_types::{Acquaintance, NodeId};
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ impl Nodes {
         let (handshake, from) = self.cluster.peers.passed_on(header, connection)?;
         let (state, own_cluster) = (self.cluster.catalog_state(), self.cluster.identity.get());
         // Anyone could forge the header of a node that the cluster does not know.
-        let is_known = acquaintance(&state, own_cluster, handshake.node, handshake.folder) == Acquaintance::Known;
+        let is_known = recognize_peer(&state, own_cluster, handshake.node, handshake.folder) == Acquaintance::Known;
         is_known.then(|| {
             connection.note_node();
             from

@@ -125,7 +125,7 @@ async fn open_stored_snapshot(replica: &LocalReplica, message: RaftMessage) -> R
 /// message to match.
 async fn open_current_state(replica: &LocalReplica, message: RaftMessage) -> Result<OpenedSnapshot, String> {
     let (reply, state) = oneshot::channel();
-    replica.apply(ApplyInput::StateAsked(Caller::State(reply)));
+    replica.apply(ApplyInput::StateRequested(Caller::State(reply)));
     let state = state.await.map_err(|_| "the replica has stopped".to_owned())?;
     let stream = state.into_stream();
     let point = &stream.header().point;

@@ -157,16 +157,16 @@ impl RaftThread {
             Effect::SetLogTime { group, time_ms, at } => {
                 self.apply(group, ApplyInput::TimeSet { time_ms, at });
             }
-            Effect::LeaderEstablished { group, term } => self.apply(group, ApplyInput::Established { term }),
+            Effect::LeaderEstablished { group, term } => self.apply(group, ApplyInput::LeaderEstablished { term }),
             // Run the divergence check now. At its scheduled time it would wake the group, which would then
             // need a full idle period to hibernate again.
             Effect::HibernationImminent { group } if self.config.borrow().check_interval.is_some() => {
                 self.apply(group, ApplyInput::ComparisonDue);
             }
             Effect::HibernationImminent { .. } => {}
-            Effect::Hibernated { group } => self.apply(group, ApplyInput::FellAsleep),
+            Effect::Hibernated { group } => self.apply(group, ApplyInput::Hibernated),
             Effect::SnapshotWanted { group, index_min } => {
-                self.apply(group, ApplyInput::SnapshotWanted { index_min });
+                self.apply(group, ApplyInput::FollowerNeedsSnapshot { index_min });
             }
             Effect::DiskStalled(is_stalled) => self.health.set_stalled(is_stalled),
             Effect::ClockReportChanged(report) => {

@@ -6,7 +6,7 @@ use crate::{
     waiters::{ReadFailure, PendingRead},
 };
 use quorate_consensus::Refusal;
-use quorate_node::applying::NotServed;
+use quorate_node::applying::ReplicaRefusal;
 use quorate_replica::StoreSnapshot;
 use quorate_types::GroupId;
 use tokio::sync::oneshot;
@@ -23,10 +23,10 @@ pub(crate) enum Caller {
 
 impl Caller {
     /// Fails the request. The caller may no longer be waiting.
-    pub(crate) fn refuse(self, group: GroupId, why: NotServed) {
+    pub(crate) fn refuse(self, group: GroupId, why: ReplicaRefusal) {
         match self {
             Self::Read(tickets) => tickets.into_iter().for_each(|ticket| match why.clone() {
-                NotServed::Closed => ticket.refuse(Refusal::NoLocalReplica),
+                ReplicaRefusal::Closed => ticket.refuse(Refusal::NoLocalReplica),
                 why => ticket.fail(ReadFailure::Error(to_request_error(group, why))),
             }),
             Self::Snapshot(reply) => {
@@ -58,14 +58,14 @@ impl Caller {
     }
 }
 
-fn to_request_error(group: GroupId, why: NotServed) -> RequestError {
+fn to_request_error(group: GroupId, why: ReplicaRefusal) -> RequestError {
     match why {
-        NotServed::Stopped { why: reason } => RequestError::ReplicaFailed { group, why: reason },
-        NotServed::Closed => {
+        ReplicaRefusal::Stopped { reason } => RequestError::ReplicaFailed { group, why: reason },
+        ReplicaRefusal::Closed => {
             RequestError::ReplicaFailed { group, why: "the replica is being closed".to_owned() }
         }
-        NotServed::NotLeader => RequestError::NotLeader { group, leader: None },
-        NotServed::Unreadable { why: reason } => RequestError::QueryFailed { why: reason },
-        NotServed::NotSaved { why: reason } => RequestError::SnapshotFailed { why: reason },
+        ReplicaRefusal::NotLeader => RequestError::NotLeader { group, leader: None },
+        ReplicaRefusal::Unreadable { reason } => RequestError::QueryFailed { why: reason },
+        ReplicaRefusal::SaveFailed { reason } => RequestError::SnapshotFailed { why: reason },
     }
 }

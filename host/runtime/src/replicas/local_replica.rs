@@ -343,7 +343,7 @@ impl LocalReplica {
         let barriers: Vec<_> = tickets.extract_if(.., |ticket| ticket.requests.is_empty()).collect();
         for (tickets, runs_query) in [(barriers, false), (tickets, true)] {
             if !tickets.is_empty() {
-                self.apply(ApplyInput::Read { index, who: Caller::Read(tickets), wants_state: runs_query });
+                self.apply(ApplyInput::Read { index, waiter: Caller::Read(tickets), runs_query });
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::{
     counters::GroupCounters,
     replicas::{LocalReplica, ReplicaShared},
     traces::{TracedRequestGuard, Span, current_trace},
-    view::Submitted,
+    view::AppliedCommand,
     waiters::{Waiter, WaiterGuard, await_answer},
 };
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
@@ -50,7 +50,7 @@ impl Requests {
         group: GroupId,
         command: Command,
         call: Deadline,
-    ) -> Result<Submitted, RequestError> {
+    ) -> Result<AppliedCommand, RequestError> {
         let (bytes, deadline) = (command.size(), Instant::now() + call.remaining().min(TIMEOUT_MAX));
         let commands = vec![BatchedCommand { sequence: 0, command, deadline, span: None }];
         let (reply, answer) = oneshot::channel();

@@ -5,7 +5,7 @@ use super::{
     admission::{Batch, refuse_all},
     levels, refuse_catalog,
 };
-use crate::{RequestError, traces::Span, view::Submitted, waiters::BatchAnswers};
+use crate::{RequestError, traces::Span, view::AppliedCommand, waiters::BatchAnswers};
 use quorate_consensus::{Command, RequestId};
 use quorate_node::requests::Unanswered;
 use quorate_types::{GroupId, TraceContext};
@@ -31,7 +31,7 @@ pub struct BatchedCommand {
 }
 
 /// A command's sequence number and its outcome.
-pub type BatchedOutcome = (u64, Result<Submitted, RequestError>);
+pub type BatchedOutcome = (u64, Result<AppliedCommand, RequestError>);
 
 /// The unanswered commands of one client. Dropping this discards their outcomes, but does not cancel the
 /// commands.

@@ -16,7 +16,7 @@ use crate::{
     inbox::{InboxError, RaftInbox},
     replicas::{Caller, EventReceiver, ReplicaShared},
     traces::Traces,
-    view::{SnapshotTaken, Submitted},
+    view::{SnapshotTaken, AppliedCommand},
     waiters::{Waiter, Waiters, await_answer},
 };
 use quorate_consensus::{Command, Input, ReplicaStatus, Request};
@@ -90,7 +90,7 @@ impl Requests {
         group: GroupId,
         command: impl Into<Command>,
         deadline: Deadline,
-    ) -> Result<Submitted, RequestError> {
+    ) -> Result<AppliedCommand, RequestError> {
         refuse_catalog(group)?;
         let command = command.into();
         if !self.is_available(&command) {
@@ -108,7 +108,7 @@ impl Requests {
         group: GroupId,
         timeout_ms: u64,
         deadline: Deadline,
-    ) -> Result<Submitted, RequestError> {
+    ) -> Result<AppliedCommand, RequestError> {
         let catalog = self.router.cluster.catalog_state();
         let limit_ms = catalog.group(group).map_or(u64::MAX, |group| group.limits.session_timeout_ms_max);
         let timeout_ms = if timeout_ms == 0 { SESSION_TIMEOUT_MS_DEFAULT.min(limit_ms) } else { timeout_ms };
@@ -123,9 +123,9 @@ impl Requests {
         group: GroupId,
         bytes: usize,
         answer: Result<Answer, Unanswered>,
-    ) -> Result<Submitted, RequestError> {
+    ) -> Result<AppliedCommand, RequestError> {
         match answer {
-            Ok(Answer::Submitted(submitted)) => Ok(submitted),
+            Ok(Answer::Applied(submitted)) => Ok(submitted),
             Ok(Answer::SessionRefused(refusal)) => Err(RequestError::SessionRefused { group, refusal }),
             Ok(Answer::RetentionRefused(refusal)) => Err(self.router.retention_error(group, refusal)),
             Ok(Answer::RangeRefused(refusal)) => Err(self.router.range_error(group, refusal)),
@@ -159,7 +159,7 @@ impl Requests {
     pub async fn snapshot(&self, group: GroupId, deadline: Deadline) -> Result<SnapshotTaken, RequestError> {
         let replica = self.router.leading_replica(group)?;
         let (reply, answer) = oneshot::channel();
-        replica.apply(ApplyInput::SnapshotAsked(Caller::Snapshot(reply)));
+        replica.apply(ApplyInput::SnapshotRequested(Caller::Snapshot(reply)));
         drop(replica);
         match tokio::time::timeout(deadline.remaining(), answer).await {
             Ok(Ok(taken)) => taken,

@@ -2,7 +2,7 @@
 
 use crate::{
     Consistency, CreateGroup, Deadline, GroupView, NodeConfig, NodeHandle, ReplicaState, ReplicaView,
-    RequestError, RunningNode, Submitted, peers::PeerReceiver, replicas::Registry,
+    RequestError, RunningNode, AppliedCommand, peers::PeerReceiver, replicas::Registry,
 };
 use bytes::Bytes;
 use quorate_catalog::{Act, Allowed, At, Caller, CatalogState, Who};
@@ -143,7 +143,7 @@ impl Cluster {
     /// Makes a group release all its instances on a node, as if it had hibernated.
     pub(super) fn release_instances(&self, node_number: usize, group: GroupId) {
         let registry = self.registry(node_number);
-        registry.get(group).expect("the replica exists").apply(ApplyInput::FellAsleep);
+        registry.get(group).expect("the replica exists").apply(ApplyInput::Hibernated);
     }
 
     /// Stops a node's replica, as a host fault would.
@@ -244,7 +244,7 @@ impl Cluster {
 
     /// Submits a command to the group's leader, and retries until it is answered. A session ensures that it
     /// is applied exactly once, even across a leader change.
-    pub(super) async fn submit(&self, group: GroupId, text: &'static str) -> Submitted {
+    pub(super) async fn submit(&self, group: GroupId, text: &'static str) -> AppliedCommand {
         if self.slots.len() == 1 {
             // A single node cannot lose its leadership, so no session is needed.
             return self.submit_to_leader(group, &Command::new(command(text))).await;
@@ -264,7 +264,7 @@ impl Cluster {
 
     /// Submits a command to each running node in turn, until the leader answers. The command may be applied
     /// more than once.
-    async fn submit_to_leader(&self, group: GroupId, command: &Command) -> Submitted {
+    async fn submit_to_leader(&self, group: GroupId, command: &Command) -> AppliedCommand {
         wait_until("the group answers", || async {
             for node_number in self.running_nodes() {
                 match self.node(node_number).requests.submit(group, command.clone(), test_deadline()).await {

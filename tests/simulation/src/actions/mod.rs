@@ -110,7 +110,7 @@ impl Simulation {
             550..780 => self.ask_somewhere(group),
             780..830 => self.query_for_nobody(node, group),
             830..860 => self.if_has(FaultKind::Snapshots, |simulation| {
-                simulation.work(node, group, ApplyInput::SnapshotAsked(Caller::Operator));
+                simulation.work(node, group, ApplyInput::SnapshotRequested(Caller::Operator));
             }),
             860..890 => {
                 self.if_has(FaultKind::Observers, |simulation| simulation.fail_observer(node, group));

@@ -119,7 +119,7 @@ impl Simulation {
     /// Queries the plugin once the replica has applied `index`.
     fn read_state(&mut self, node: NodeId, group: GroupId, read: RequestId, index: u64) {
         let who = Caller::Client(read);
-        self.work(node, group, ApplyInput::Read { index, who, wants_state: true });
+        self.work(node, group, ApplyInput::Read { index, waiter: who, runs_query: true });
     }
 
     fn attempt_read(&mut self, read: RequestId) {

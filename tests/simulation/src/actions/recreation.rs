@@ -90,7 +90,7 @@ impl Simulation {
         let Some(session) = self.recreation.old_tickets.remove(&request) else { return };
         match answer {
             Answer::SessionRefused(SessionRefusal::Unknown { .. }) => self.coverage.old_tickets_refused += 1,
-            Answer::Lost => {}
+            Answer::OutcomeUnknown => {}
             _ => {
                 let what =
                     format!("group {group} answers session {session} of a deleted group with {answer:?}");

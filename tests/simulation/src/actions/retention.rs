@@ -2,7 +2,7 @@
 
 use crate::{cluster::Simulation, faults::FaultKind, plan::Plan};
 use quorate_catalog::{Change, Phase};
-use quorate_node::applying::{Answer, Submitted};
+use quorate_node::applying::{Answer, AppliedCommand};
 use quorate_replica::{
     Command, ConsumerChange, ConsumerCommand,
     ports::{GroupLimits, Outcome, RetentionAnswer, RetentionRefusal},
@@ -110,8 +110,8 @@ impl Simulation {
     pub(crate) fn count_retention_answer(&mut self, answer: &Answer) {
         let coverage = &mut self.coverage;
         match answer {
-            Answer::Submitted(Submitted { repeated: true, .. }) => coverage.keys_repeated += 1,
-            Answer::Submitted(Submitted {
+            Answer::Applied(AppliedCommand { is_duplicate: true, .. }) => coverage.keys_repeated += 1,
+            Answer::Applied(AppliedCommand {
                 outcome: Outcome::Retention(RetentionAnswer::Changed), ..
             }) => coverage.consumers_changed += 1,
             Answer::RetentionRefused(RetentionRefusal::StreamFull { .. }) => coverage.streams_full += 1,

@@ -8,7 +8,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_consensus::{Command, Input, RequestId, Ticket};
 use quorate_node::{
-    applying::{Answer, Submitted},
+    applying::{Answer, AppliedCommand},
     requests::open_session,
 };
 use quorate_replica::ports::{Outcome, SessionAnswer, SessionRefusal};
@@ -218,7 +218,7 @@ impl Simulation {
     /// Handles the answer to a session request. Returns `false` if `request` is not a session request.
     pub(crate) fn answer_in_session(&mut self, group: GroupId, request: RequestId, answer: &Answer) -> bool {
         if let Some(group) = self.sessions.opening.remove(&request) {
-            if let Answer::Submitted(Submitted {
+            if let Answer::Applied(AppliedCommand {
                 outcome: Outcome::Session(SessionAnswer::Opened(opened)),
                 ..
             }) = answer
@@ -234,7 +234,7 @@ impl Simulation {
             return false;
         };
         match answer {
-            Answer::Submitted(Submitted { position, outcome: Outcome::Reply(reply), .. }) => {
+            Answer::Applied(AppliedCommand { position, outcome: Outcome::Reply(reply), .. }) => {
                 let place = (position.index, position.ordinal);
                 self.resolve((group, session, sequence), place, number(reply));
             }

@@ -1,7 +1,7 @@
 //! Simulates the handshake, in which a node accepts or rejects a peer by the identity that the peer presents.
 
 use super::Simulation;
-use quorate_node::admission;
+use quorate_node::admit_peer;
 use quorate_types::{Admission, ClusterIdentity, FolderId, Greeting, Level, NodeId};
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ impl Simulation {
             // The simulator never copies a data directory, so incarnations need not be distinguished.
             run: 0,
         };
-        admission(&running.catalog.state(), own.as_ref(), &greeting)
+        admit_peer(&running.catalog.state(), own.as_ref(), &greeting)
     }
 
     /// Lets a node that started before its cluster had an ID learn the ID from a peer. Until it presents the

@@ -13,7 +13,7 @@ use quorate_consensus::{
     Command, CommittedEntry, EntryBody, GroupInput, Input, LogEntry, Now, RequestId, Role,
 };
 use quorate_node::{
-    applying::{Answer, AppliedEntry, ApplyEffect, BlockedOn, Notice, Submitted, Wake},
+    applying::{Answer, AppliedEntry, ApplyEffect, BlockedOn, Notice, AppliedCommand, Wake},
     control::ControlInput,
     requests_of,
 };
@@ -121,29 +121,29 @@ impl Simulation {
 
     fn carry_out_applying(&mut self, id: NodeId, group: GroupId, effect: ApplyEffect<Caller>) {
         match effect {
-            ApplyEffect::Tell(GroupInput::ProposeEntry(EntryBody::VerifyDigest { .. }))
+            ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(EntryBody::VerifyDigest { .. }))
                 if self.settings.bug == Some(Bug::VerdictUnheard) => {}
-            ApplyEffect::Tell(event) => self.tell(id, [Input::group(group, event)]),
-            ApplyEffect::Close => self.tell(id, [Input::Close { group }]),
+            ApplyEffect::NotifyRaft(event) => self.tell(id, [Input::group(group, event)]),
+            ApplyEffect::CloseRaft => self.tell(id, [Input::Close { group }]),
             ApplyEffect::Applied(applied) => self.applied(id, group, applied),
             ApplyEffect::Answered(answers) => {
                 answers.into_iter().for_each(|(request, answer)| self.answer(group, request, answer));
             }
-            ApplyEffect::Query { point, who: Caller::Client(request) } => {
+            ApplyEffect::Query { point, waiter: Caller::Client(request) } => {
                 let Some(asked) = self.history.asked(request) else { return };
                 let query = format!("get k{}", asked.key).into();
                 self.observe(id, group, ObserveWork::Query { point, request: Some(request), query });
             }
-            ApplyEffect::Query { point, who: Caller::Range(request) } => {
+            ApplyEffect::Query { point, waiter: Caller::Range(request) } => {
                 self.serve_range_read(request, &point);
             }
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
-            ApplyEffect::Reached(_) => self.refreshed(id),
-            ApplyEffect::Refused { who: Caller::Client(request), .. } => self.history.refused(request),
-            ApplyEffect::Refused { who: Caller::Transfer { transfer, .. }, .. } => {
+            ApplyEffect::IndexReached(_) => self.refreshed(id),
+            ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.refused(request),
+            ApplyEffect::Refused { waiter: Caller::Transfer { transfer, .. }, .. } => {
                 self.end_transfer(transfer, false);
             }
-            ApplyEffect::State { who: Caller::Transfer { transfer, message }, state } => {
+            ApplyEffect::State { waiter: Caller::Transfer { transfer, message }, state } => {
                 self.send_state(id, group, transfer, *message, state);
             }
             ApplyEffect::Callback { point, event } => {
@@ -152,15 +152,15 @@ impl Simulation {
                 }
                 self.observe(id, group, ObserveWork::Callback { point, event });
             }
-            ApplyEffect::Moment(point) => self.observe(id, group, ObserveWork::Moment(point)),
-            ApplyEffect::Renew { observer, .. } => self.observe(id, group, ObserveWork::Renew(observer)),
+            ApplyEffect::CallbackReadPoint(point) => self.observe(id, group, ObserveWork::Moment(point)),
+            ApplyEffect::ReplaceObserver { observer, .. } => self.observe(id, group, ObserveWork::Renew(observer)),
             ApplyEffect::ReleaseObservers => self.observe(id, group, ObserveWork::Release),
-            ApplyEffect::Save(snapshot) => self.save(id, group, snapshot),
+            ApplyEffect::SaveSnapshot(snapshot) => self.save(id, group, snapshot),
             ApplyEffect::BufferWrites => self.set_buffering(id, group, true),
             ApplyEffect::FlushWrites => self.set_buffering(id, group, false),
             ApplyEffect::Sync(sync) => self.begin_sync(id, group, sync),
             ApplyEffect::Measure(state) => self.begin_measurement(id, group, state),
-            ApplyEffect::Saved(info) => self.check_snapshot(id, group, info.header.point.index),
+            ApplyEffect::SnapshotSaved(info) => self.check_snapshot(id, group, info.header.point.index),
             ApplyEffect::RemoveSnapshot { index } => {
                 let is_gone = self.local(id, group).is_some_and(|local| local.snapshots.remove_unused(index));
                 self.coverage.snapshots_unused += u64::from(is_gone);
@@ -170,14 +170,14 @@ impl Simulation {
                 self.tell_controller(id, ControlInput::Blocked { group, plugin });
             }
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(id, group, wake, after),
-            ApplyEffect::Attest { to, attestation } => self.attest(id, to, attestation),
-            ApplyEffect::GiveUp { fault, .. } => self.replica_fault(id, group, &fault),
+            ApplyEffect::SendAttestation { to, attestation } => self.attest(id, to, attestation),
+            ApplyEffect::Discard { fault, .. } => self.replica_fault(id, group, &fault),
             ApplyEffect::Notice(notice) => self.noticed(id, group, &notice),
             ApplyEffect::Query { .. }
             | ApplyEffect::Refused { .. }
             | ApplyEffect::State { .. }
             | ApplyEffect::SnapshotTaken { .. }
-            | ApplyEffect::Changed
+            | ApplyEffect::PublishStatus
             | ApplyEffect::DiskFull(_)
             | ApplyEffect::LeadersSeen(_) => {}
         }
@@ -231,7 +231,7 @@ impl Simulation {
             self.answer_driver(id, request, &answer);
             match answer {
                 // The reply of a corrupted replica is meaningless, but the command is committed nevertheless.
-                Answer::Submitted(submitted) if is_corrupted => {
+                Answer::Applied(submitted) if is_corrupted => {
                     let position = submitted.position;
                     self.acknowledge(group, (position.index, position.ordinal), request, None);
                 }
@@ -255,11 +255,11 @@ impl Simulation {
                 ApplyEffect::Answered(answers) => {
                     answers.into_iter().for_each(|(request, answer)| self.answer(group, request, answer));
                 }
-                ApplyEffect::Refused { who: Caller::Client(request), .. } => self.history.refused(request),
+                ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.refused(request),
                 _ => {}
             }
         }
-        waiting.into_iter().for_each(|request| self.answer(group, request, Answer::Lost));
+        waiting.into_iter().for_each(|request| self.answer(group, request, Answer::OutcomeUnknown));
     }
 
     pub(super) fn answer(&mut self, group: GroupId, request: RequestId, answer: Answer) {
@@ -269,11 +269,11 @@ impl Simulation {
         }
         self.count_retention_answer(&answer);
         match answer {
-            Answer::Submitted(Submitted { position, outcome: Outcome::Reply(reply), .. }) => {
+            Answer::Applied(AppliedCommand { position, outcome: Outcome::Reply(reply), .. }) => {
                 let place = (position.index, position.ordinal);
                 self.acknowledge(group, place, request, number(&reply));
             }
-            Answer::Lost => self.history.lost(request),
+            Answer::OutcomeUnknown => self.history.lost(request),
             _ => self.history.refused(request),
         }
     }
@@ -356,14 +356,14 @@ impl Simulation {
 
     fn noticed(&mut self, id: NodeId, group: GroupId, notice: &Notice) {
         match notice {
-            Notice::Agreed { .. } => self.coverage.agreements += 1,
+            Notice::DigestsMatch { .. } => self.coverage.agreements += 1,
             Notice::Blocked(BlockedOn::Plugin(_)) => self.coverage.stood_still += 1,
             Notice::Restored { .. } => self.restored(id, group),
-            Notice::Differs { index, .. } => {
+            Notice::Diverged { index, .. } => {
                 self.coverage.verdicts += 1;
                 self.check_alarm(id, group, *index);
             }
-            Notice::Undecided { index, .. } => {
+            Notice::DivergedWithoutMajority { index, .. } => {
                 self.coverage.undecided += 1;
                 self.check_alarm(id, group, *index);
                 self.checks.undecided(group);

@@ -84,7 +84,7 @@ impl Simulation {
                 let Some(local) = self.local(id, group) else {
                     for request in requests_of(ApplyInput::Entries(entries)) {
                         self.answered(request);
-                        self.answer(group, request, Answer::Lost);
+                        self.answer(group, request, Answer::OutcomeUnknown);
                     }
                     return;
                 };
@@ -148,7 +148,7 @@ impl Simulation {
                 self.confirm_range_read(request, index);
                 if self.is_refresh(id, request) {
                     let who = Caller::Client(request);
-                    self.work(id, group, ApplyInput::Read { index, who, wants_state: false });
+                    self.work(id, group, ApplyInput::Read { index, waiter: who, runs_query: false });
                 } else if let Some(read) = asker.and_then(|asker| asker.read) {
                     self.read_confirmed(read, request, index);
                 }
@@ -169,16 +169,16 @@ impl Simulation {
                 if let Some(local) = self.local(id, group) {
                     local.established = true;
                 }
-                self.work(id, group, ApplyInput::Established { term });
+                self.work(id, group, ApplyInput::LeaderEstablished { term });
             }
             Effect::LeaderTransferred { request, .. } => {
                 self.coverage.transferred += 1;
                 self.answered(request);
             }
             Effect::HibernationImminent { group } => self.work(id, group, ApplyInput::ComparisonDue),
-            Effect::Hibernated { group } => self.work(id, group, ApplyInput::FellAsleep),
+            Effect::Hibernated { group } => self.work(id, group, ApplyInput::Hibernated),
             Effect::SnapshotWanted { group, index_min } => {
-                self.work(id, group, ApplyInput::SnapshotWanted { index_min });
+                self.work(id, group, ApplyInput::FollowerNeedsSnapshot { index_min });
             }
             Effect::DiskStalled(is_stalled) => {
                 self.coverage.stalls_seen += u64::from(is_stalled);

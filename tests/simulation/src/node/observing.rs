@@ -125,7 +125,7 @@ impl Simulation {
                 self.coverage.observers_behind += 1;
                 if let Some(request) = request {
                     let who = Caller::Client(request);
-                    self.work(id, group, ApplyInput::Read { index: 0, who, wants_state: true });
+                    self.work(id, group, ApplyInput::Read { index: 0, waiter: who, runs_query: true });
                 }
             }
             QueryOutcome::NoRoom | QueryOutcome::Renewing => {
@@ -133,7 +133,7 @@ impl Simulation {
             }
             QueryOutcome::Failed(fault) => {
                 request.into_iter().for_each(|request| self.history.refused(request));
-                self.work(id, group, ApplyInput::ObserverFailed { number: 0, fault });
+                self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
             }
         }
     }
@@ -155,7 +155,7 @@ impl Simulation {
 
     pub(crate) fn observer_failed(&mut self, id: NodeId, group: GroupId) {
         let fault = ReplicaFault::Stopped { cause: "the observer was dropped".to_owned() };
-        self.work(id, group, ApplyInput::ObserverFailed { number: 0, fault });
+        self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
     }
 
     fn read_done(&mut self, group: GroupId, index: u64, request: RequestId, value: Option<i64>) {
@@ -203,9 +203,9 @@ impl Simulation {
                         self.tell(id, [Input::command(group, request, command)]);
                     }
                 }
-                ObserveEffect::MomentMissed => self.work(id, group, ApplyInput::MomentMissed),
+                ObserveEffect::MomentMissed => self.work(id, group, ApplyInput::CallbackReadPointMissed),
                 ObserveEffect::Failed(fault) => {
-                    self.work(id, group, ApplyInput::ObserverFailed { number: 0, fault });
+                    self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
                 }
             }
         }

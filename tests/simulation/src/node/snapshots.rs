@@ -74,7 +74,7 @@ impl Simulation {
         };
         if local.kind == MachineKind::Store {
             let who = Caller::Transfer { transfer, message: Box::new(message) };
-            return self.work(from, group, ApplyInput::StateAsked(who));
+            return self.work(from, group, ApplyInput::StateRequested(who));
         }
         match local.snapshots.get(index) {
             Some(snapshot) => self.transfer_snapshot(from, group, transfer, message, snapshot),

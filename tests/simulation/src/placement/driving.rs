@@ -5,7 +5,7 @@ use crate::{Bug, Scenario, cluster::Simulation, events::Event, network::arrivals
 use quorate_catalog::{CatalogCommand, CatalogReply, CatalogState, Change, PlacementChange};
 use quorate_consensus::{Command, Input, RequestId};
 use quorate_node::{
-    applying::{Answer, Submitted},
+    applying::{Answer, AppliedCommand},
     placement::{Driver, DriverEffect, DriverInput, DriverView, Inspection},
 };
 use quorate_types::{GroupId, NodeId, Survey};
@@ -147,7 +147,7 @@ impl Simulation {
     /// Passes the catalog's answer to the node's driver, if the request is its proposal.
     pub(crate) fn answer_driver(&mut self, id: NodeId, call: RequestId, answer: &Answer) {
         if self.driver(id).is_some_and(|local| local.calls.contains(&call))
-            && let Answer::Submitted(Submitted { outcome, .. }) = answer
+            && let Answer::Applied(AppliedCommand { outcome, .. }) = answer
             && let Ok(CatalogReply::Decided { accepted }) = CatalogReply::from_outcome(outcome)
         {
             let input = DriverInput::Decided { accepted: Some(accepted) };

@@ -157,12 +157,12 @@ impl Simulation {
         range: Option<&Arc<RangeState>>,
     ) {
         let reply = match answer.clone() {
-            Answer::Submitted(submitted) => Reply::Outcome(submitted.outcome),
+            Answer::Applied(submitted) => Reply::Outcome(submitted.outcome),
             Answer::RangeRefused(refusal) => Reply::Outcome(Outcome::Range(refusal)),
             Answer::SessionRefused(refusal) => {
                 Reply::Outcome(Outcome::Session(quorate_replica::ports::SessionAnswer::Refused(refusal)))
             }
-            Answer::Ordered => Reply::State(range.cloned()),
+            Answer::OrderApplied => Reply::State(range.cloned()),
             _ => Reply::Failed,
         };
         self.end_range_call(request, reply);
@@ -174,7 +174,7 @@ impl Simulation {
             self.work(
                 node,
                 group,
-                ApplyInput::Read { index, who: Caller::Range(request), wants_state: true },
+                ApplyInput::Read { index, waiter: Caller::Range(request), runs_query: true },
             );
         }
     }
@@ -201,7 +201,7 @@ impl Simulation {
         {
             QueryOutcome::Answered(call) => Some(call.outcome),
             QueryOutcome::Failed(fault) => {
-                self.work(node, group, ApplyInput::ObserverFailed { number: 0, fault });
+                self.work(node, group, ApplyInput::ObserverFailed { slot: 0, fault });
                 None
             }
             QueryOutcome::Missed | QueryOutcome::NoRoom | QueryOutcome::Renewing => None,

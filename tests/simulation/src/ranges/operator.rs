@@ -109,7 +109,7 @@ impl Simulation {
                 self.work(
                     self.leader_of(entry.group)?,
                     entry.group,
-                    ApplyInput::SnapshotAsked(Caller::Operator),
+                    ApplyInput::SnapshotRequested(Caller::Operator),
                 );
                 return None;
             }

@@ -14,7 +14,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 const AUTO: LocalSnapshotPolicy =
     LocalSnapshotPolicy { mode: LocalSnapshots::Auto, bytes_max: 0, level: Level::SYNCED_STATE };
-const PLACE: ReplicaPlace = ReplicaPlace { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
+const LOCATION: ReplicaPlace = ReplicaPlace { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
 /// The number of entries between syncs. For any state, measurements are `STRETCH` times as far apart.
 const ENTRIES: u64 = 10;
 const STRETCH: u64 = 4;
@@ -61,10 +61,10 @@ impl Host {
 
     fn open(disk: MemoryDisk, start: ReplicaStart) -> Self {
         let applier =
-            Applier::new(PLACE, ApplyPolicy::default(), Replica::open(start.clone()).expect("opens"));
+            Applier::new(LOCATION, ApplyPolicy::default(), Replica::open(start.clone()).expect("opens"));
         let mut host =
             Self { disk, start, applier, background: VecDeque::new(), compacted: 0, saves: 0, answers: 0 };
-        host.take(ApplyInput::LocalSnapshots(AUTO));
+        host.handle(ApplyInput::LocalSnapshots(AUTO));
         host
     }
 
@@ -93,16 +93,16 @@ impl Host {
         self.disk.snapshots.indexes()
     }
 
-    fn take(&mut self, input: ApplyInput<()>) -> &mut Self {
+    fn handle(&mut self, input: ApplyInput<()>) -> &mut Self {
         let mut effects = Vec::new();
         self.applier.take(Now::default(), input, &mut effects);
         while self.applier.advance(Now::default(), &mut effects) {}
         for effect in effects {
             match effect {
-                ApplyEffect::Save(_) | ApplyEffect::Sync(_) | ApplyEffect::Measure(_) => {
+                ApplyEffect::SaveSnapshot(_) | ApplyEffect::Sync(_) | ApplyEffect::Measure(_) => {
                     self.background.push_back(effect);
                 }
-                ApplyEffect::Tell(GroupInput::SnapshotTaken(point)) => {
+                ApplyEffect::NotifyRaft(GroupInput::SnapshotTaken(point)) => {
                     self.compacted = point.index;
                     self.disk.history.cut_through(point.index);
                 }
@@ -114,7 +114,7 @@ impl Host {
     }
 
     fn append(&mut self, body: EntryBody) -> &mut Self {
-        self.take(ApplyInput::Entries(vec![(self.disk.history.push(1, body), Vec::new())]))
+        self.handle(ApplyInput::Entries(vec![(self.disk.history.push(1, body), Vec::new())]))
     }
 
     fn write(&mut self, entries: u64) -> &mut Self {
@@ -126,7 +126,7 @@ impl Host {
 
     fn finish_one(&mut self) -> bool {
         let input = match self.background.pop_front() {
-            Some(ApplyEffect::Save(snapshot)) => {
+            Some(ApplyEffect::SaveSnapshot(snapshot)) => {
                 self.saves += 1;
                 ApplyInput::SnapshotWritten(Ok(Box::new(snapshot.write().expect("writes"))))
             }
@@ -138,7 +138,7 @@ impl Host {
             }
             _ => return false,
         };
-        self.take(input);
+        self.handle(input);
         true
     }
 
@@ -148,36 +148,36 @@ impl Host {
 }
 
 #[test]
-fn only_a_large_state_that_its_group_can_replace_needs_no_snapshot() {
+fn only_a_large_replaceable_state_needs_no_snapshot() {
     for (roles, need) in [
-        ("v", Need::Immediate),
-        ("vll", Need::Immediate),
-        ("vv", Need::Periodic),
-        ("vvl", Need::Periodic),
-        ("vvw", Need::Periodic),
-        ("vvvww", Need::Periodic),
-        ("vvv", Need::None),
-        ("vvvvw", Need::None),
+        ("v", SnapshotNeed::Immediate),
+        ("vll", SnapshotNeed::Immediate),
+        ("vv", SnapshotNeed::Periodic),
+        ("vvl", SnapshotNeed::Periodic),
+        ("vvw", SnapshotNeed::Periodic),
+        ("vvvww", SnapshotNeed::Periodic),
+        ("vvv", SnapshotNeed::None),
+        ("vvvvw", SnapshotNeed::None),
     ] {
         assert_eq!(AUTO.need(&members(roles), 1, false), need, "{roles}");
     }
-    assert_eq!(AUTO.need(&members("vvv"), 0, false), Need::Periodic, "small");
+    assert_eq!(AUTO.need(&members("vvv"), 0, false), SnapshotNeed::Periodic, "small");
     assert_eq!(
         ["vvl", "vvwl"].map(|roles| AUTO.need(&members(roles), 1, true)),
-        [Need::None, Need::Periodic]
+        [SnapshotNeed::None, SnapshotNeed::Periodic]
     );
     let growing = Configuration { outgoing: members("v").members, ..members("vvv") };
-    assert_eq!(AUTO.need(&growing, 1, false), Need::Periodic);
+    assert_eq!(AUTO.need(&growing, 1, false), SnapshotNeed::Periodic);
 }
 
 #[test]
 fn the_mode_overrides_size_and_members_but_not_the_level() {
     let [always, never] =
         [LocalSnapshots::Always, LocalSnapshots::Never].map(|mode| LocalSnapshotPolicy { mode, ..AUTO });
-    assert_eq!(always.need(&members("vvv"), 1, false), Need::Immediate);
-    assert_eq!(never.need(&members("v"), 0, false), Need::None);
+    assert_eq!(always.need(&members("vvv"), 1, false), SnapshotNeed::Immediate);
+    assert_eq!(never.need(&members("v"), 0, false), SnapshotNeed::None);
     let unfinalized = LocalSnapshotPolicy { level: Level::CALLERS, ..never };
-    assert_eq!(unfinalized.need(&members("vvv"), 1, false), Need::Periodic);
+    assert_eq!(unfinalized.need(&members("vvv"), 1, false), SnapshotNeed::Periodic);
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn a_failed_sync_keeps_the_log_until_a_later_one_succeeds() {
     let mut host = Host::large();
     let before = host.compacted;
     host.write(ENTRIES).background.clear();
-    host.take(ApplyInput::StateSynced(Err("disk error".to_owned()))).finish();
+    host.handle(ApplyInput::StateSynced(Err("disk error".to_owned()))).finish();
     assert_eq!(host.compacted, before);
     host.write(ENTRIES).finish();
     assert_eq!(host.compacted, host.applied());
@@ -209,17 +209,17 @@ fn a_failed_sync_keeps_the_log_until_a_later_one_succeeds() {
 fn an_idle_group_retries_a_failed_sync_after_the_interval() {
     let mut host = Host::large();
     host.write(ENTRIES).background.clear();
-    host.take(ApplyInput::StateSynced(Err("disk error".to_owned())));
-    host.take(ApplyInput::SnapshotDue).finish();
+    host.handle(ApplyInput::StateSynced(Err("disk error".to_owned())));
+    host.handle(ApplyInput::SnapshotDue).finish();
     assert_eq!(host.compacted, host.applied());
-    assert!(host.take(ApplyInput::SnapshotDue).background.is_empty());
+    assert!(host.handle(ApplyInput::SnapshotDue).background.is_empty());
 }
 
 #[test]
-fn the_reserve_of_a_full_group_follows_its_measured_size() {
+fn full_group_reserve_follows_the_measured_size() {
     let (host, mut effects) = (Host::large(), Vec::<ApplyEffect<()>>::new());
     crate::applying::fullness::propose(true, host.replica(), true, &mut effects).expect("runs");
-    let [ApplyEffect::Tell(GroupInput::ProposeEntry(body))] = &effects[..] else { panic!("no proposal") };
+    let [ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body))] = &effects[..] else { panic!("no proposal") };
     assert!(matches!(body, EntryBody::Order { order: Order::Full { bytes: 1.. }, .. }), "{body:?}");
 }
 
@@ -237,7 +237,7 @@ fn a_slow_measurement_does_not_delay_compaction() {
 #[test]
 fn a_measurement_finds_the_size_of_a_snapshot_without_writing_one() {
     let mut host = Host::large();
-    host.write(3).take(ApplyInput::MeasurementDue).finish();
+    host.write(3).handle(ApplyInput::MeasurementDue).finish();
     assert_eq!(host.saves, 1);
     let measured = host.replica().state_size().expect("known");
     let written = host.replica().state_now().expect("runs").expect("a store").write().expect("writes");
@@ -245,10 +245,10 @@ fn a_measurement_finds_the_size_of_a_snapshot_without_writing_one() {
 }
 
 #[test]
-fn a_requested_snapshot_survives_a_sync_in_flight_but_not_the_next_one() {
+fn requested_snapshot_is_kept_until_the_next_regular_sync() {
     let mut host = Host::new();
     host.write(ENTRIES).finish_one();
-    host.take(ApplyInput::SnapshotAsked(())).finish();
+    host.handle(ApplyInput::SnapshotRequested(())).finish();
     assert_eq!((host.answers, host.snapshots()), (1, vec![host.applied()]));
     host.write(ENTRIES).finish();
     assert!(host.snapshots().is_empty());
@@ -257,18 +257,18 @@ fn a_requested_snapshot_survives_a_sync_in_flight_but_not_the_next_one() {
 #[test]
 fn a_received_snapshot_is_deleted_although_the_group_is_idle() {
     let (mut sender, mut host) = (Host::large(), Host::new());
-    sender.take(ApplyInput::SnapshotAsked(())).finish();
+    sender.handle(ApplyInput::SnapshotRequested(())).finish();
     let index = host.disk.snapshots.receive_newest(&sender.disk.snapshots).expect("a snapshot");
-    host.take(ApplyInput::Restore(LogPoint { index, term: 1 })).finish();
+    host.handle(ApplyInput::Restore(LogPoint { index, term: 1 })).finish();
     assert!(host.snapshots().is_empty());
     assert_eq!(host.after_power_failure().disk.state.pairs(), sender.disk.state.pairs());
 }
 
 #[test]
-fn the_last_data_voter_saves_a_snapshot_at_once_and_again_if_it_was_interrupted() {
+fn last_data_voter_snapshots_immediately_and_retries_if_interrupted() {
     let mut host = Host::large();
     host.append(EntryBody::Configuration(members("v")));
-    assert!(matches!(host.background.front(), Some(ApplyEffect::Save(_))));
+    assert!(matches!(host.background.front(), Some(ApplyEffect::SaveSnapshot(_))));
     host.disk.state.flush();
     let mut host = host.after_power_failure();
     host.finish();
@@ -279,9 +279,9 @@ fn the_last_data_voter_saves_a_snapshot_at_once_and_again_if_it_was_interrupted(
 fn two_voters_save_a_snapshot_unless_a_third_is_joining() {
     let mut host = Host::large();
     host.append(EntryBody::Configuration(members("vv"))).append(EntryBody::Configuration(members("vvl")));
-    host.write(ENTRIES * STRETCH).take(ApplyInput::SnapshotDue).finish();
+    host.write(ENTRIES * STRETCH).handle(ApplyInput::SnapshotDue).finish();
     assert_eq!(host.saves, 1);
-    host.append(EntryBody::Configuration(members("vv"))).take(ApplyInput::SnapshotDue).finish();
+    host.append(EntryBody::Configuration(members("vv"))).handle(ApplyInput::SnapshotDue).finish();
     assert_eq!(host.snapshots(), [host.applied()]);
 }
 

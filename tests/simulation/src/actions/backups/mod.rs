@@ -85,7 +85,7 @@ impl Simulation {
         if self.random.backups.chance(DRAWS_PER_MILLE) {
             // A command during a background checkpoint becomes part of the snapshot's tail.
             if self.backup_fault(FaultKind::Snapshots, SNAPSHOTS_PER_MILLE) {
-                self.work(leader, id, ApplyInput::SnapshotAsked(Caller::Operator));
+                self.work(leader, id, ApplyInput::SnapshotRequested(Caller::Operator));
             }
             self.tell_about(leader, id, Command::new("draw"));
         }
