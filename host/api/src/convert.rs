@@ -358,9 +358,9 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
         ReplicaRole::Witness => v1::ReplicaRole::Witness,
     };
     let (state, state_reason) = match replica.state {
-        ReplicaState::Starting { why } => (v1::ReplicaState::Starting, why),
+        ReplicaState::Starting { reason: why } => (v1::ReplicaState::Starting, why),
         ReplicaState::Running => (v1::ReplicaState::Running, String::new()),
-        ReplicaState::Failed { why } => (v1::ReplicaState::Failed, why),
+        ReplicaState::Failed { reason: why } => (v1::ReplicaState::Failed, why),
     };
     v1::ReplicaStatus {
         group: replica.group.0,

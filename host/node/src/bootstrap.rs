@@ -17,38 +17,38 @@ use std::{
 pub struct Bootstrap {
     cluster: String,
     node: NodeId,
-    folder: FolderId,
+    directory: FolderId,
     /// The nodes in the configuration. A node that is only meant to join is not among them.
     listed: BTreeSet<NodeId>,
     /// The data directory IDs of all listed nodes, if none of them belonged to a cluster in the previous
     /// round.
-    heard: Option<BTreeMap<NodeId, FolderId>>,
+    previous_directories: Option<BTreeMap<NodeId, FolderId>>,
 }
 
 /// The responses of the other listed nodes in one round.
-pub type Answers = BTreeMap<NodeId, Result<Met, NotMet>>;
+pub type ProbeResponses = BTreeMap<NodeId, Result<Met, ProbeError>>;
 
 /// The reason why a listed node has not responded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NotMet {
+pub enum ProbeError {
     /// The node is unreachable, or refuses this node. The message names the node.
-    Silent(String),
+    Unreachable(String),
     /// The node runs an older version, which lacks the bootstrap protocol.
-    Older,
+    Outdated,
 }
 
 /// The next action after a round of responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapStep {
     /// Query the other nodes again immediately.
-    AskAgain,
+    ProbeAgain,
     /// Query the other nodes again after a delay.
     Wait(BootstrapWait),
     /// The node now belongs to this cluster, which it has bootstrapped if it is an initial node. `None` means
     /// that it joins a cluster that has no ID yet.
-    Belong(Option<ClusterIdentity>),
+    Join(Option<ClusterIdentity>),
     /// The cluster knows this node with a different data directory.
-    FolderLost {
+    DirectoryLost {
         /// The node that reported this.
         by: NodeId,
     },
@@ -63,11 +63,11 @@ pub enum BootstrapStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapWait {
     /// These nodes have not responded, each with the error.
-    Silent(BTreeMap<NodeId, String>),
+    Unreachable(BTreeMap<NodeId, String>),
     /// These nodes must be upgraded first.
-    Older(Vec<NodeId>),
+    Outdated(Vec<NodeId>),
     /// Another node's configuration lists different nodes.
-    OtherList {
+    NodeListMismatch {
         node: NodeId,
         /// The nodes in that node's configuration.
         theirs: BTreeSet<NodeId>,
@@ -77,39 +77,39 @@ pub enum BootstrapWait {
     /// These two listed nodes belong to different clusters.
     TwoClusters([(NodeId, ClusterId); 2]),
     /// These nodes have not yet bootstrapped the cluster that this node is to join.
-    NotFounded(Vec<NodeId>),
+    NotBootstrapped(Vec<NodeId>),
 }
 
-fn list<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
+fn format_nodes<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     nodes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
 }
 
 impl fmt::Display for BootstrapWait {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Silent(nodes) => {
-                let why = nodes.values().map(String::as_str).collect::<Vec<_>>();
-                write!(formatter, "not all nodes listed in [[nodes]] are reachable: {}", why.join("; "))
+            Self::Unreachable(nodes) => {
+                let reasons = nodes.values().map(String::as_str).collect::<Vec<_>>();
+                write!(formatter, "not all nodes listed in [[nodes]] are reachable: {}", reasons.join("; "))
             }
-            Self::Older(nodes) => {
-                write!(formatter, "node {} runs an older version: upgrade it first", list(nodes))
+            Self::Outdated(nodes) => {
+                write!(formatter, "node {} runs an older version: upgrade it first", format_nodes(nodes))
             }
-            Self::OtherList { node, theirs, ours } => write!(
+            Self::NodeListMismatch { node, theirs, ours } => write!(
                 formatter,
                 "[[nodes]] lists {} on node {node}, but {} on this node: use the same list on all nodes",
-                list(theirs),
-                list(ours)
+                format_nodes(theirs),
+                format_nodes(ours)
             ),
             Self::TwoClusters([(one, first), (other, second)]) => write!(
                 formatter,
                 "node {one} belongs to cluster {first}, but node {other} belongs to cluster {second}: remove one \
                 cluster's nodes from [[nodes]]"
             ),
-            Self::NotFounded(nodes) => {
+            Self::NotBootstrapped(nodes) => {
                 write!(
                     formatter,
                     "node {} does not yet belong to a cluster that this node could join",
-                    list(nodes)
+                    format_nodes(nodes)
                 )
             }
         }
@@ -119,82 +119,82 @@ impl fmt::Display for BootstrapWait {
 impl Bootstrap {
     /// Creates the state of a node that has just started. `cluster` is the cluster's name.
     #[must_use]
-    pub fn new(cluster: String, node: NodeId, folder: FolderId, listed: BTreeSet<NodeId>) -> Self {
-        Self { cluster, node, folder, listed, heard: None }
+    pub fn new(cluster: String, node: NodeId, directory: FolderId, listed: BTreeSet<NodeId>) -> Self {
+        Self { cluster, node, directory, listed, previous_directories: None }
     }
 
     /// Decides the next step from one round of responses. All other listed nodes must have been queried after
     /// the previous step.
-    pub fn hear(&mut self, answers: &Answers) -> BootstrapStep {
-        let heard = self.heard.take();
-        let met = || answers.iter().filter_map(|(node, answer)| Some((*node, answer.as_ref().ok()?)));
-        let mut members = met().filter(|(_, met)| met.is_member).peekable();
+    pub fn on_responses(&mut self, responses: &ProbeResponses) -> BootstrapStep {
+        let previous = self.previous_directories.take();
+        let probed = || responses.iter().filter_map(|(node, response)| Some((*node, response.as_ref().ok()?)));
+        let mut members = probed().filter(|(_, probed)| probed.is_member).peekable();
         if members.peek().is_some() {
             return self.join(&members.collect::<Vec<_>>());
         }
-        if let Some(wait) = self.obstacle(answers) {
+        if let Some(wait) = self.wait_reason(responses) {
             return BootstrapStep::Wait(wait);
         }
-        let others = met().map(|(node, met)| (node, met.folder));
-        let folders: BTreeMap<NodeId, FolderId> = others.chain([(self.node, self.folder)]).collect();
-        if heard.as_ref() == Some(&folders) {
-            let id = ClusterId::of(&self.cluster, &folders);
-            return BootstrapStep::Belong(Some(ClusterIdentity { id, founders: folders }));
+        let others = probed().map(|(node, probed)| (node, probed.folder));
+        let directories: BTreeMap<NodeId, FolderId> = others.chain([(self.node, self.directory)]).collect();
+        if previous.as_ref() == Some(&directories) {
+            let id = ClusterId::of(&self.cluster, &directories);
+            return BootstrapStep::Join(Some(ClusterIdentity { id, founders: directories }));
         }
-        self.heard = Some(folders);
-        BootstrapStep::AskAgain
+        self.previous_directories = Some(directories);
+        BootstrapStep::ProbeAgain
     }
 
     /// Returns the reason, if any, why nodes that belong to no cluster cannot bootstrap one yet.
-    fn obstacle(&self, answers: &Answers) -> Option<BootstrapWait> {
-        let is_older = |(node, answer): (&NodeId, &Result<Met, NotMet>)| {
-            matches!(answer, Err(NotMet::Older)).then_some(*node)
+    fn wait_reason(&self, responses: &ProbeResponses) -> Option<BootstrapWait> {
+        let is_older = |(node, response): (&NodeId, &Result<Met, ProbeError>)| {
+            matches!(response, Err(ProbeError::Outdated)).then_some(*node)
         };
-        let older: Vec<NodeId> = answers.iter().filter_map(is_older).collect();
+        let older: Vec<NodeId> = responses.iter().filter_map(is_older).collect();
         if !older.is_empty() {
-            return Some(BootstrapWait::Older(older));
+            return Some(BootstrapWait::Outdated(older));
         }
-        let why = |node: &NodeId| match answers.get(node) {
+        let failure_of = |node: &NodeId| match responses.get(node) {
             Some(Ok(_)) => None,
-            Some(Err(NotMet::Silent(why))) => Some((*node, why.clone())),
+            Some(Err(ProbeError::Unreachable(failure_of))) => Some((*node, failure_of.clone())),
             _ => Some((*node, format!("node {node} was not contacted"))),
         };
-        let silent: BTreeMap<NodeId, String> =
-            self.listed.iter().filter(|node| **node != self.node).filter_map(why).collect();
-        if !silent.is_empty() {
-            return Some(BootstrapWait::Silent(silent));
+        let unreachable: BTreeMap<NodeId, String> =
+            self.listed.iter().filter(|node| **node != self.node).filter_map(failure_of).collect();
+        if !unreachable.is_empty() {
+            return Some(BootstrapWait::Unreachable(unreachable));
         }
         if !self.listed.contains(&self.node) {
-            return Some(BootstrapWait::NotFounded(self.listed.iter().copied().collect()));
+            return Some(BootstrapWait::NotBootstrapped(self.listed.iter().copied().collect()));
         }
-        answers.iter().find_map(|(node, answer)| {
-            let theirs = answer.as_ref().ok()?.listed.clone();
+        responses.iter().find_map(|(node, response)| {
+            let theirs = response.as_ref().ok()?.listed.clone();
             let ours = self.listed.clone();
-            (theirs != ours).then_some(BootstrapWait::OtherList { node: *node, theirs, ours })
+            (theirs != ours).then_some(BootstrapWait::NodeListMismatch { node: *node, theirs, ours })
         })
     }
 
     /// Decides how to join, given the listed nodes that already belong to a cluster.
     fn join(&self, members: &[(NodeId, &Met)]) -> BootstrapStep {
-        let mut named = members.iter().filter_map(|(node, met)| Some((*node, met.cluster.as_ref()?)));
+        let mut named = members.iter().filter_map(|(node, peer)| Some((*node, peer.cluster.as_ref()?)));
         let cluster = named.next();
         if let Some((one, first)) = cluster
             && let Some((other, second)) = named.find(|(_, other)| other.id != first.id)
         {
             return BootstrapStep::Wait(BootstrapWait::TwoClusters([(one, first.id), (other, second.id)]));
         }
-        let says = |wanted| members.iter().find(|(_, met)| met.knows == wanted).map(|(node, _)| *node);
-        if let Some(by) = says(Acquaintance::Removed) {
+        let reporter_of = |wanted| members.iter().find(|(_, peer)| peer.knows == wanted).map(|(node, _)| *node);
+        if let Some(by) = reporter_of(Acquaintance::Removed) {
             return BootstrapStep::Removed { by };
         }
         let cluster = cluster.map(|(by, cluster)| (by, cluster.clone()));
-        let founder =
+        let initial_directory =
             cluster.as_ref().and_then(|(by, cluster)| Some((*by, *cluster.founders.get(&self.node)?)));
-        let by = says(Acquaintance::OtherFolder)
-            .or_else(|| founder.filter(|(_, folder)| *folder != self.folder).map(|(by, _)| by));
+        let by = reporter_of(Acquaintance::OtherFolder)
+            .or_else(|| initial_directory.filter(|(_, directory)| *directory != self.directory).map(|(by, _)| by));
         match by {
-            Some(by) => BootstrapStep::FolderLost { by },
-            None => BootstrapStep::Belong(cluster.map(|(_, cluster)| cluster)),
+            Some(by) => BootstrapStep::DirectoryLost { by },
+            None => BootstrapStep::Join(cluster.map(|(_, cluster)| cluster)),
         }
     }
 }

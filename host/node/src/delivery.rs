@@ -20,7 +20,7 @@ pub trait HeldReplicas {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Delivery {
     /// Pass the message to the Raft worker.
-    Shard {
+    RaftWorker {
         message: RaftMessage,
         /// The index of the snapshot that preceded the message. If the message is dropped before it reaches
         /// the Raft worker, Raft never decides on that snapshot, so it must be reported as
@@ -29,33 +29,33 @@ pub enum Delivery {
     },
     /// Send this reply on behalf of a stopped replica. Otherwise, the sender would consider the replica
     /// alive, and refuse to recover the group without it.
-    Answer(RaftMessage),
+    Reply(RaftMessage),
     /// Drop the message, because the replica is not on this node yet, or no longer is.
-    Nobody,
+    Discard,
 }
 
 /// Decides how to deliver an incoming message.
-pub fn deliver(message: RaftMessage, held: &impl HeldReplicas) -> Delivery {
+pub fn route_message(message: RaftMessage, held: &impl HeldReplicas) -> Delivery {
     let (group, replica) = (GroupId(message.group), ReplicaId(message.to_replica));
     if let Some(answer) = stopped_response(&message)
         && held.has_stopped(group, replica)
         && !planted!(StoppedReplicaSilent)
     {
-        return Delivery::Answer(answer);
+        return Delivery::Reply(answer);
     }
     // Coalesced heartbeats belong to no single group. The Raft worker unpacks them.
     if message.r#type() == RaftMessageType::Beat || held.is_open(group, replica) {
         let snapshot = message.snapshot.as_ref().map(|point| point.index);
-        return Delivery::Shard { message, snapshot };
+        return Delivery::RaftWorker { message, snapshot };
     }
-    Delivery::Nobody
+    Delivery::Discard
 }
 
 /// Returns the requests that wait for `work`, which Raft emitted for a replica that has just left this node.
 /// Their callers should be told immediately that the outcome is unknown, instead of waiting for their
 /// deadlines.
 #[must_use]
-pub fn requests_of<W>(work: ApplyInput<W>) -> Vec<RequestId> {
+pub fn waiting_requests<W>(work: ApplyInput<W>) -> Vec<RequestId> {
     match work {
         ApplyInput::Entries(entries) => entries.into_iter().flat_map(|(_, requests)| requests).collect(),
         _ => Vec::new(),
@@ -64,26 +64,26 @@ pub fn requests_of<W>(work: ApplyInput<W>) -> Vec<RequestId> {
 
 /// The decision on a snapshot that another node offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Receipt {
+pub enum SnapshotDecision {
     /// Store the snapshot on disk, and then deliver its message.
-    Stored,
+    Store,
     /// The replica has already applied the snapshot's index. Acknowledge the snapshot and deliver its message
     /// anyway, so that Raft reports the replica's progress. Otherwise, the leader would keep resending the
     /// snapshot.
-    Needless,
+    Skip,
     /// Refuse the snapshot for this reason.
-    Refused(&'static str),
+    Refuse(&'static str),
 }
 
 /// Decides whether to accept a snapshot at `index` that is offered to a replica.
-pub fn receive_snapshot(group: GroupId, replica: ReplicaId, index: u64, held: &impl HeldReplicas) -> Receipt {
+pub fn receive_snapshot(group: GroupId, replica: ReplicaId, index: u64, held: &impl HeldReplicas) -> SnapshotDecision {
     match held.applied(group, replica) {
-        None => Receipt::Refused("no such replica runs on this node"),
+        None => SnapshotDecision::Refuse("no such replica runs on this node"),
         Some(_) if held.has_stopped(group, replica) => {
-            Receipt::Refused("the replica on this node has stopped")
+            SnapshotDecision::Refuse("the replica on this node has stopped")
         }
-        Some(applied) if applied >= index => Receipt::Needless,
-        Some(_) => Receipt::Stored,
+        Some(applied) if applied >= index => SnapshotDecision::Skip,
+        Some(_) => SnapshotDecision::Store,
     }
 }
 
@@ -97,9 +97,9 @@ mod tests {
     /// A replica that was never opened, because its data is damaged.
     const DAMAGED: ReplicaId = ReplicaId(3);
 
-    struct Held;
+    struct TestReplicas;
 
-    impl HeldReplicas for Held {
+    impl HeldReplicas for TestReplicas {
         fn is_open(&self, group: GroupId, replica: ReplicaId) -> bool {
             group == GROUP && [OPEN, STOPPED].contains(&replica)
         }
@@ -119,26 +119,26 @@ mod tests {
         message
     }
 
-    fn to_shard(message: &RaftMessage, snapshot: Option<u64>) -> Delivery {
-        Delivery::Shard { message: message.clone(), snapshot }
+    fn to_raft_worker(message: &RaftMessage, snapshot: Option<u64>) -> Delivery {
+        Delivery::RaftWorker { message: message.clone(), snapshot }
     }
 
     #[test]
-    fn a_message_goes_to_the_shard_if_its_replica_is_open() {
+    fn message_for_an_open_replica_goes_to_the_raft_worker() {
         let vote = message(RaftMessageType::RequestVote, OPEN);
-        assert_eq!(deliver(vote.clone(), &Held), to_shard(&vote, None));
+        assert_eq!(route_message(vote.clone(), &TestReplicas), to_raft_worker(&vote, None));
         let elsewhere = message(RaftMessageType::RequestVote, ReplicaId(9));
-        assert_eq!(deliver(elsewhere, &Held), Delivery::Nobody);
+        assert_eq!(route_message(elsewhere, &TestReplicas), Delivery::Discard);
         let heartbeats = RaftMessage { group: 0, ..message(RaftMessageType::Beat, ReplicaId(0)) };
-        assert_eq!(deliver(heartbeats.clone(), &Held), to_shard(&heartbeats, None));
+        assert_eq!(route_message(heartbeats.clone(), &TestReplicas), to_raft_worker(&heartbeats, None));
     }
 
     #[test]
-    fn whoever_asks_for_the_vote_of_a_stopped_replica_hears_that_it_has_stopped() {
+    fn stopped_replica_answers_vote_requests_with_stopped() {
         for replica in [STOPPED, DAMAGED] {
             for kind in [RaftMessageType::RequestVote, RaftMessageType::RequestPreVote, RaftMessageType::Wake]
             {
-                let Delivery::Answer(answer) = deliver(message(kind, replica), &Held) else {
+                let Delivery::Reply(answer) = route_message(message(kind, replica), &TestReplicas) else {
                     panic!("{kind:?} is not answered for replica {replica}")
                 };
                 assert_eq!(answer.r#type(), RaftMessageType::Stopped);
@@ -148,18 +148,18 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_follows_a_snapshot_says_which() {
-        let mut follows = message(RaftMessageType::Snapshot, OPEN);
-        follows.snapshot.get_or_insert_default().index = 9;
-        assert_eq!(deliver(follows.clone(), &Held), to_shard(&follows, Some(9)));
+    fn snapshot_message_is_delivered_with_the_snapshot_index() {
+        let mut snapshot_message = message(RaftMessageType::Snapshot, OPEN);
+        snapshot_message.snapshot.get_or_insert_default().index = 9;
+        assert_eq!(route_message(snapshot_message.clone(), &TestReplicas), to_raft_worker(&snapshot_message, Some(9)));
     }
 
     #[test]
-    fn a_snapshot_is_stored_only_for_a_replica_that_runs_and_has_not_come_as_far() {
-        let offered = |replica, index| receive_snapshot(GROUP, replica, index, &Held);
-        assert_eq!(offered(OPEN, 9), Receipt::Stored);
-        assert_eq!(offered(OPEN, 8), Receipt::Needless);
-        assert!(matches!(offered(STOPPED, 9), Receipt::Refused(_)));
-        assert!(matches!(offered(DAMAGED, 9), Receipt::Refused(_)));
+    fn snapshot_is_stored_only_for_a_running_replica_that_lags() {
+        let offered = |replica, index| receive_snapshot(GROUP, replica, index, &TestReplicas);
+        assert_eq!(offered(OPEN, 9), SnapshotDecision::Store);
+        assert_eq!(offered(OPEN, 8), SnapshotDecision::Skip);
+        assert!(matches!(offered(STOPPED, 9), SnapshotDecision::Refuse(_)));
+        assert!(matches!(offered(DAMAGED, 9), SnapshotDecision::Refuse(_)));
     }
 }

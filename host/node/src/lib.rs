@@ -31,8 +31,8 @@ mod runs;
 pub mod watching;
 
 pub use admission::{recognize_peer, admit_peer};
-pub use bootstrap::{Answers, Bootstrap, BootstrapStep, BootstrapWait, NotMet};
-pub use delivery::{Delivery, HeldReplicas, Receipt, deliver, receive_snapshot, requests_of};
+pub use bootstrap::{ProbeResponses, Bootstrap, BootstrapStep, BootstrapWait, ProbeError};
+pub use delivery::{Delivery, HeldReplicas, SnapshotDecision, route_message, receive_snapshot, waiting_requests};
 pub use hand_over::successor_at_stop;
 pub use isolation::Isolation;
 pub use lifecycle::{LifecycleTracker, RoleChange, TermOfLeader};

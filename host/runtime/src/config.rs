@@ -313,7 +313,7 @@ impl NodeConfig {
             if self.develops_plugin { DEVELOPMENT_REMOVAL_INTERVAL } else { default.removal_interval };
         ControlPolicy {
             removal_interval,
-            catalog_patience: self.election_timeout * CATALOG_WAIT_ELECTION_TIMEOUTS,
+            catalog_timeout: self.election_timeout * CATALOG_WAIT_ELECTION_TIMEOUTS,
             rebuild_replicas: self.rebuild_replicas,
             finalizes_upgrades: self.finalizes_upgrades,
             initial_placement_mode: self.initial_placement_mode,

@@ -39,7 +39,7 @@ impl ControllerHandle {
 
     /// Passes an input to the controller, and schedules a pass.
     pub(crate) fn send(&self, input: ControlInput) {
-        self.lock().take(clock::now().monotonic, input);
+        self.lock().handle(clock::now().monotonic, input);
         self.wake();
     }
 
@@ -53,7 +53,7 @@ impl ControllerHandle {
     pub(crate) fn groups_to_reconcile(&self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
         let advanced = mem::take(&mut *self.advanced_groups.lock().unwrap_or_else(PoisonError::into_inner));
         let mut controller = self.lock();
-        advanced.into_iter().for_each(|group| controller.take(now, ControlInput::LeaderAdvanced(group)));
+        advanced.into_iter().for_each(|group| controller.handle(now, ControlInput::LeaderAdvanced(group)));
         controller.agenda(now, catalog)
     }
 
@@ -70,7 +70,7 @@ impl ControllerHandle {
     /// Returns why a local replica is not running, for an error message.
     pub(crate) fn why_not_running(&self, group: GroupId) -> String {
         match self.replica_state(group) {
-            ReplicaState::Starting { why: reason } | ReplicaState::Failed { why: reason } => reason,
+            ReplicaState::Starting { reason } | ReplicaState::Failed { reason } => reason,
             ReplicaState::Running => "the replica has just started".to_owned(),
         }
     }

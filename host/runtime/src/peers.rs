@@ -18,7 +18,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_consensus::{Input, RaftMessage};
 use quorate_machine::Engine;
-use quorate_node::{Delivery, HeldReplicas, Receipt, applying::ApplyInput, deliver, receive_snapshot};
+use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, applying::ApplyInput, route_message, receive_snapshot};
 use quorate_proto::peer::v1::{RangeReply, RangeRequest};
 use quorate_transport::{
     Background, CatalogAnswer, EventsReplies, EventsRequests, Lane, PeerInbound, PluginUpload, SnapshotOffer,
@@ -94,19 +94,19 @@ impl PeerReceiver {
         let mut raft_inputs = Vec::with_capacity(messages.len());
         for message in messages {
             let group = GroupId(message.group);
-            match deliver(message, self) {
-                Delivery::Shard { message, snapshot: None } => raft_inputs.push(Input::Message(message)),
-                Delivery::Shard { message, snapshot: Some(index) } => {
+            match route_message(message, self) {
+                Delivery::RaftWorker { message, snapshot: None } => raft_inputs.push(Input::Message(message)),
+                Delivery::RaftWorker { message, snapshot: Some(index) } => {
                     if self.inbox.push_messages([Input::Message(message)]) > 0
                         && let Some(replica) = self.registry.get(group)
                     {
                         replica.apply(ApplyInput::SnapshotUnused { index });
                     }
                 }
-                Delivery::Answer(response) => {
+                Delivery::Reply(response) => {
                     self.cluster.peers.send(NodeId(response.to_node), Lane::Control, response);
                 }
-                Delivery::Nobody => {}
+                Delivery::Discard => {}
             }
         }
         if raft_inputs.is_empty() {
@@ -222,9 +222,9 @@ impl PeerInbound for InboundHandle {
         let unwanted = |why: &str| SnapshotRefusal::Unwanted(why.to_owned());
         let receiver = self.receiver().ok_or_else(|| unwanted("the node is starting or shutting down"))?;
         match receive_snapshot(offer.group, offer.replica, offer.index, &*receiver) {
-            Receipt::Stored => {}
-            Receipt::Needless => return Ok(Box::new(DiscardingReceiver::new(&offer))),
-            Receipt::Refused(why) => return Err(unwanted(why)),
+            SnapshotDecision::Store => {}
+            SnapshotDecision::Skip => return Ok(Box::new(DiscardingReceiver::new(&offer))),
+            SnapshotDecision::Refuse(why) => return Err(unwanted(why)),
         }
         let Some(replica) = receiver.registry.get(offer.group) else {
             return Err(unwanted("the replica is being removed"));

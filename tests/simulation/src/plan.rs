@@ -137,15 +137,15 @@ impl Plan {
                 ..CheckpointPolicy::default()
             },
             control: ControlPolicy {
-                step_pause: Duration::from_millis(250),
-                look_interval: Duration::from_millis(250),
-                compiled_kept: Duration::from_millis(control.between(500, 5_000)),
-                catalog_patience: Duration::from_millis(control.below(3_000)),
-                retry_pause: Duration::from_millis(control.between(50, 1_000)),
+                step_interval: Duration::from_millis(250),
+                sweep_interval: Duration::from_millis(250),
+                compiled_plugin_ttl: Duration::from_millis(control.between(500, 5_000)),
+                catalog_timeout: Duration::from_millis(control.below(3_000)),
+                retry_delay: Duration::from_millis(control.between(50, 1_000)),
                 catch_up_lag_entries_max: control.between(1, 30),
-                absent_patience: Duration::from_millis(control.below(5_000)),
+                unreachable_node_timeout: Duration::from_millis(control.below(5_000)),
                 // One run corrupts more replicas than real disks do in years.
-                replaced_per_group_max: u32::MAX,
+                replacements_per_group_max: u32::MAX,
                 // A new cluster finalizes automatically, because it has no release to roll back to.
                 finalizes_upgrades: !begins_old,
                 ..ControlPolicy::default()

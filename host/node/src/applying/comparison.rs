@@ -2,7 +2,7 @@
 //! the leader. On a mismatch, the leader proposes a verdict that stops any replica that disagrees with the
 //! majority.
 
-use super::{ApplyEffect, Notice, ReplicaPlace, effect::Effects};
+use super::{ApplyEffect, Notice, ReplicaLocation, effect::Effects};
 use crate::LifecycleTracker;
 use quorate_consensus::{EntryBody, GroupInput};
 use quorate_replica::{
@@ -12,7 +12,7 @@ use quorate_replica::{
 use quorate_types::{Attestation, MemberRole, ReplicaId};
 
 pub(super) struct DigestComparison {
-    location: ReplicaPlace,
+    location: ReplicaLocation,
     /// The number of entries that must call the state machine between two comparisons.
     pub(super) interval_entries: u64,
     /// The digests that the replicas have reported. Used only on the leader.
@@ -20,7 +20,7 @@ pub(super) struct DigestComparison {
 }
 
 impl DigestComparison {
-    pub(super) fn new(location: ReplicaPlace, interval_entries: u64) -> Self {
+    pub(super) fn new(location: ReplicaLocation, interval_entries: u64) -> Self {
         Self { location, interval_entries, attestations: Attestations::default() }
     }
 
@@ -50,7 +50,7 @@ impl DigestComparison {
         effects: &mut Effects<W>,
     ) {
         let Some(Attested { index, digest }) = replica.applied().attested else { return };
-        let ReplicaPlace { group, replica: id, .. } = self.location;
+        let ReplicaLocation { group, replica: id, .. } = self.location;
         let attestation = Attestation { group, replica: id, index, digest: digest.0 };
         if lifecycle.leads() {
             self.on_attestation(&attestation, replica, true, effects);

@@ -39,14 +39,14 @@ use running::{RunningReplica, StopReason};
 
 /// Identifies a replica by its group, its ID and its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReplicaPlace {
+pub struct ReplicaLocation {
     pub group: GroupId,
     pub replica: ReplicaId,
     /// The node that hosts the replica.
     pub node: NodeId,
 }
 
-impl ReplicaPlace {
+impl ReplicaLocation {
     /// Returns the replica's entry in `configuration`. A replica that is not a member yet is reported as a
     /// learner.
     #[must_use]
@@ -71,9 +71,9 @@ pub struct Applier<W> {
 impl<W> Applier<W> {
     /// Creates an applier for a newly opened replica.
     #[must_use]
-    pub fn new(place: ReplicaPlace, policy: ApplyPolicy, replica: Replica) -> Self {
+    pub fn new(location: ReplicaLocation, policy: ApplyPolicy, replica: Replica) -> Self {
         let buffering = Buffering::new(replica.kind());
-        Self { running: Some(RunningReplica::new(place, policy, replica)), failure: None, buffering }
+        Self { running: Some(RunningReplica::new(location, policy, replica)), failure: None, buffering }
     }
 
     /// Returns the replica, unless it has stopped or is closed.
@@ -103,7 +103,7 @@ impl<W> Applier<W> {
     }
 
     /// Handles an input. Work that must happen in log order is queued for [`advance`](Self::advance).
-    pub fn take(&mut self, now: Now, input: ApplyInput<W>, effects: &mut Vec<ApplyEffect<W>>) {
+    pub fn handle(&mut self, now: Now, input: ApplyInput<W>, effects: &mut Vec<ApplyEffect<W>>) {
         self.buffering.observe(now.monotonic, &input, effects);
         let Some(running) = &mut self.running else { return self.refuse(input, effects) };
         if let Err(stop) = running.handle(now, input, effects) {
@@ -124,26 +124,26 @@ impl<W> Applier<W> {
     /// without it.
     fn stop(&mut self, stop: StopReason, effects: &mut Effects<W>) {
         let Some(running) = self.running.take() else { return };
-        let (why, lasting) = match stop {
+        let (reason, permanent_fault) = match stop {
             StopReason::Fault(fault) => {
                 if fault.is_disk_full() {
                     effects.push(ApplyEffect::DiskFull(fault.to_string()));
                 }
                 (fault.to_string(), Some(fault).filter(ReplicaFault::lasts))
             }
-            StopReason::External(why) => (why, None),
+            StopReason::External(reason) => (reason, None),
             StopReason::Closed => {
                 running.notify_plugin(LifecycleEvent::Shutdown, effects);
                 running.shut_down(&ReplicaRefusal::Closed, effects);
                 return;
             }
         };
-        self.failure = Some(why.clone());
-        effects.extend([ApplyEffect::Notice(Notice::Stopped { why: why.clone() }), ApplyEffect::PublishStatus]);
+        self.failure = Some(reason.clone());
+        effects.extend([ApplyEffect::Notice(Notice::Stopped { why: reason.clone() }), ApplyEffect::PublishStatus]);
         effects.push(ApplyEffect::CloseRaft);
-        running.notify_plugin(LifecycleEvent::Error { message: why.clone() }, effects);
-        let replica = running.shut_down(&ReplicaRefusal::Stopped { reason: why }, effects);
-        if let Some(fault) = lasting {
+        running.notify_plugin(LifecycleEvent::Error { message: reason.clone() }, effects);
+        let replica = running.shut_down(&ReplicaRefusal::Stopped { reason }, effects);
+        if let Some(fault) = permanent_fault {
             effects.push(ApplyEffect::Discard { replica: Box::new(replica), fault });
         }
     }
@@ -155,9 +155,9 @@ impl<W> Applier<W> {
                 let requests = entries.into_iter().flat_map(|(_, requests)| requests);
                 effects.push(ApplyEffect::Answered(answers::unknown_outcomes(requests)));
             }
-            ApplyInput::Read { waiter: who, .. } | ApplyInput::SnapshotRequested(who) | ApplyInput::StateRequested(who) => {
-                let why = self.failure.clone().map_or(ReplicaRefusal::Closed, |why| ReplicaRefusal::Stopped { reason: why });
-                effects.push(ApplyEffect::Refused { waiter: who, reason: why });
+            ApplyInput::Read { waiter, .. } | ApplyInput::SnapshotRequested(waiter) | ApplyInput::StateRequested(waiter) => {
+                let reason = self.failure.clone().map_or(ReplicaRefusal::Closed, |reason| ReplicaRefusal::Stopped { reason });
+                effects.push(ApplyEffect::Refused { waiter, reason });
             }
             ApplyInput::SnapshotUnused { index } => effects.push(ApplyEffect::RemoveSnapshot { index }),
             _ => {}
@@ -174,22 +174,22 @@ mod tests {
     use std::{sync::Arc, time::Duration};
 
     #[test]
-    fn a_state_that_an_observer_finds_wrong_is_given_up_and_not_only_its_queries() {
-        let effects_of = |fault: ReplicaFault| {
+    fn observer_divergence_discards_the_whole_replica() {
+        let effects_after = |fault: ReplicaFault| {
             let plugin = Arc::new(NativePlugin::new(MachineKind::Memory));
             let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());
-            let place = ReplicaPlace { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
+            let location = ReplicaLocation { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
             let replica = opened.expect("the replica opens").replica;
-            let mut applier: Applier<()> = Applier::new(place, ApplyPolicy::default(), replica);
+            let mut applier: Applier<()> = Applier::new(location, ApplyPolicy::default(), replica);
             let (now, mut effects) = (Now { monotonic: Duration::ZERO, wall_ms: 0 }, Vec::new());
-            applier.take(now, ApplyInput::ObserverFailed { slot: 1, fault }, &mut effects);
+            applier.handle(now, ApplyInput::ObserverFailed { slot: 1, fault }, &mut effects);
             effects
         };
-        let gives_up = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::Discard { .. });
+        let discards = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::Discard { .. });
         let stops = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::CloseRaft);
-        let wrong = effects_of(ReplicaFault::Diverged { base: 1, index: 3 });
-        assert!(wrong.iter().any(gives_up) && wrong.iter().any(stops), "a diverged replica is replaced");
-        let late = effects_of(ReplicaFault::Behind { index: 3 });
-        assert!(matches!(late[..], [ApplyEffect::ReplaceObserver { slot: 1, .. }]), "only the observer is replaced");
+        let diverged = effects_after(ReplicaFault::Diverged { base: 1, index: 3 });
+        assert!(diverged.iter().any(discards) && diverged.iter().any(stops), "a diverged replica is replaced");
+        let lagging = effects_after(ReplicaFault::Behind { index: 3 });
+        assert!(matches!(lagging[..], [ApplyEffect::ReplaceObserver { slot: 1, .. }]), "only the observer is replaced");
     }
 }

@@ -10,10 +10,10 @@ pub struct ApplyPolicy {
     /// The number of entries to apply after a failed snapshot before the next attempt.
     pub snapshot_retry_entries: u64,
     /// The interval between checks for free instance capacity.
-    pub room_pause: Duration,
+    pub capacity_poll_interval: Duration,
     /// The maximum time that the leader waits for its followers after its own checkpoint is prepared. A
     /// follower that is not ready by then finishes its preparation at the takeover entry.
-    pub take_over_patience_max: Duration,
+    pub takeover_wait_max: Duration,
 }
 
 impl Default for ApplyPolicy {
@@ -21,8 +21,8 @@ impl Default for ApplyPolicy {
         Self {
             entries_between_comparisons: u64::MAX,
             snapshot_retry_entries: 1024,
-            room_pause: Duration::from_millis(200),
-            take_over_patience_max: Duration::from_secs(10),
+            capacity_poll_interval: Duration::from_millis(200),
+            takeover_wait_max: Duration::from_secs(10),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Holds the state of a running replica, and dispatches each input to the component that handles it.
 
 use super::{
-    ApplyEffect, ApplyInput, ApplyPolicy, BlockedOn, ReplicaRefusal, ReplicaPlace, Wake, answers,
+    ApplyEffect, ApplyInput, ApplyPolicy, BlockedOn, ReplicaRefusal, ReplicaLocation, Wake, answers,
     blocked::BlockedState,
     checkpoints::{Checkpoints, propose_takeover},
     comparison::DigestComparison,
@@ -34,7 +34,7 @@ impl From<ReplicaFault> for StopReason {
 }
 
 pub(super) struct RunningReplica<W> {
-    pub(super) location: ReplicaPlace,
+    pub(super) location: ReplicaLocation,
     pub(super) replica: Replica,
     /// The queued work, which runs in arrival order.
     pub(super) steps: VecDeque<Step>,
@@ -50,17 +50,17 @@ pub(super) struct RunningReplica<W> {
 }
 
 impl<W> RunningReplica<W> {
-    pub(super) fn new(location: ReplicaPlace, policy: ApplyPolicy, replica: Replica) -> Self {
+    pub(super) fn new(location: ReplicaLocation, policy: ApplyPolicy, replica: Replica) -> Self {
         Self {
             location,
             replica,
             steps: VecDeque::new(),
             applying_requests: Vec::new(),
-            blocked: BlockedState::new(policy.room_pause),
+            blocked: BlockedState::new(policy.capacity_poll_interval),
             lifecycle: LifecycleTracker::default(),
             reads: PendingReads::default(),
             snapshots: Snapshots::new(policy.snapshot_retry_entries),
-            checkpoints: Checkpoints::new(policy.room_pause, policy.take_over_patience_max),
+            checkpoints: Checkpoints::new(policy.capacity_poll_interval, policy.takeover_wait_max),
             comparison: DigestComparison::new(location, policy.entries_between_comparisons),
             timers: Timers::default(),
         }

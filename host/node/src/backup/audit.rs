@@ -11,7 +11,7 @@ const NAMED_EXPORTS_MAX: u64 = 100;
 /// Rate-limits the audit records of backup calls per token. `None` stands for all callers without a token.
 /// Times are monotonic.
 #[derive(Debug, Default)]
-pub struct AuditPace {
+pub struct AuditLimiter {
     period_start: Duration,
     calls: BTreeMap<Option<TokenId>, Calls>,
 }
@@ -22,10 +22,10 @@ struct Calls {
     has_followed: bool,
 }
 
-impl AuditPace {
+impl AuditLimiter {
     /// Counts an export, and returns whether its audit record should name the group. Otherwise it names only
     /// the tenant, so that records merge.
-    pub fn names_export(&mut self, now: Duration, token: Option<TokenId>) -> bool {
+    pub fn should_name_export(&mut self, now: Duration, token: Option<TokenId>) -> bool {
         let calls = self.calls(now, token);
         calls.exports += 1;
         calls.exports <= NAMED_EXPORTS_MAX
@@ -33,7 +33,7 @@ impl AuditPace {
 
     /// Counts a poll for log entries, and returns whether to audit it. Only a caller's first poll in each
     /// hour is audited.
-    pub fn records_follow(&mut self, now: Duration, token: Option<TokenId>) -> bool {
+    pub fn should_record_follow(&mut self, now: Duration, token: Option<TokenId>) -> bool {
         !std::mem::replace(&mut self.calls(now, token).has_followed, true)
     }
 
@@ -51,11 +51,11 @@ mod tests {
 
     #[test]
     fn each_token_has_its_own_allowance_in_each_period() {
-        let mut pace = AuditPace::default();
+        let mut limiter = AuditLimiter::default();
         for (now, token) in [(PERIOD, 1), (PERIOD, 2), (PERIOD * 2, 1)] {
             let token = Some(TokenId(token));
-            assert_eq!((0..500).filter(|_| pace.records_follow(now, token)).count(), 1);
-            assert_eq!((0..500).filter(|_| pace.names_export(now, token)).count(), 100);
+            assert_eq!((0..500).filter(|_| limiter.should_record_follow(now, token)).count(), 1);
+            assert_eq!((0..500).filter(|_| limiter.should_name_export(now, token)).count(), 100);
         }
     }
 }

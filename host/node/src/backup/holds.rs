@@ -28,12 +28,12 @@ struct Hold {
 }
 
 impl Hold {
-    fn is_of_follower(&self) -> bool {
+    fn is_follower_hold(&self) -> bool {
         matches!(self.holder, Holder::Follower(_))
     }
 
     fn has_expired(&self, now: Duration) -> bool {
-        self.is_of_follower() && now.saturating_sub(self.renewed) >= HOLD_TIMEOUT
+        self.is_follower_hold() && now.saturating_sub(self.renewed) >= HOLD_TIMEOUT
     }
 }
 
@@ -65,8 +65,8 @@ impl LogHolds {
         self.change(group, |holds| {
             holds.retain(|hold| hold.holder != holder);
             holds.push(Hold { holder, after, renewed: now });
-            if holds.iter().filter(|hold| hold.is_of_follower()).count() > FOLLOWERS_PER_GROUP_MAX
-                && let Some(oldest) = holds.iter().position(Hold::is_of_follower)
+            if holds.iter().filter(|hold| hold.is_follower_hold()).count() > FOLLOWERS_PER_GROUP_MAX
+                && let Some(oldest) = holds.iter().position(Hold::is_follower_hold)
             {
                 holds.remove(oldest);
             }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shard_learns_only_changes_of_the_lowest_hold() {
+    fn raft_worker_is_notified_only_when_the_lowest_hold_changes() {
         let mut holds = LogHolds::default();
         assert_eq!(holds.hold(START, GROUP, follower("a"), 5), Some(input(Some(5))));
         assert_eq!(holds.hold(START, GROUP, follower("a"), 5), None);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn one_follower_too_many_displaces_the_least_recently_renewed() {
+    fn excess_follower_evicts_the_least_recently_renewed() {
         let mut holds = LogHolds::default();
         for number in 0..=FOLLOWERS_PER_GROUP_MAX as u64 {
             let _ = holds.hold(START, GROUP, follower(&number.to_string()), number);

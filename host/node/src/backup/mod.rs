@@ -6,7 +6,7 @@ mod holds;
 mod limits;
 mod plugins;
 
-pub use audit::AuditPace;
+pub use audit::AuditLimiter;
 pub use cursor::{Continuation, Cursor, Gap, ReplicaLog};
 pub use holds::{FOLLOWERS_PER_GROUP_MAX, HOLD_TIMEOUT, Holder, LogHolds};
 pub use limits::{TransferKind, Transfers};

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, mem, ptr, time::Duration};
 #[derive(Debug, Default)]
 pub(super) struct Agenda {
     /// The catalog as of the last pass.
-    seen: CatalogState,
+    last_catalog: CatalogState,
     /// Groups with an input since the last pass, or with unfinished work.
     pub(super) groups: BTreeSet<GroupId>,
     /// The time of the next sweep of all groups. A sweep finds changes that no event announces, such as a
@@ -17,7 +17,7 @@ pub(super) struct Agenda {
 
 impl Agenda {
     /// Returns the groups for the next pass. `held` lists the groups with a replica on this node's disk.
-    pub(super) fn take(
+    pub(super) fn next_groups(
         &mut self,
         now: Duration,
         sweep_interval: Duration,
@@ -26,13 +26,13 @@ impl Agenda {
     ) -> BTreeSet<GroupId> {
         let mut groups = mem::take(&mut self.groups);
         groups.insert(GroupId::CATALOG);
-        groups.extend(catalog.changed_groups(&self.seen));
+        groups.extend(catalog.changed_groups(&self.last_catalog));
         // Pausing a tenant or a group changes no group's record.
-        if now >= self.sweep_at || !ptr::eq(catalog.access(), self.seen.access()) {
+        if now >= self.sweep_at || !ptr::eq(catalog.access(), self.last_catalog.access()) {
             self.sweep_at = now + sweep_interval;
             groups.append(&mut held.collect());
         }
-        self.seen = catalog.clone();
+        self.last_catalog = catalog.clone();
         groups
     }
 }

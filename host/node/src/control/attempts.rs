@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 /// The maximum backoff, as a multiple of the initial one.
-const PAUSE_GROWTH_MAX: u32 = 64;
+const BACKOFF_FACTOR_MAX: u32 = 64;
 
 /// Allows one attempt at a time per key, and delays the retry of a failed attempt.
 #[derive(Debug)]
@@ -11,65 +11,65 @@ pub(super) struct Attempts<K> {
     /// The earliest retry time of each failed attempt. `None` means that the attempt is in flight.
     retry_at: BTreeMap<K, Option<Duration>>,
     /// The current backoff of each key that keeps failing.
-    pauses: BTreeMap<K, GrowingPause>,
+    backoffs: BTreeMap<K, Backoff>,
 }
 
 #[derive(Debug)]
-struct GrowingPause {
-    length: Duration,
+struct Backoff {
+    delay: Duration,
     /// If no retry has started by this time, the backoff is reset to its initial value.
-    forgotten_at: Duration,
+    resets_at: Duration,
 }
 
 impl<K> Default for Attempts<K> {
     fn default() -> Self {
-        Self { retry_at: BTreeMap::new(), pauses: BTreeMap::new() }
+        Self { retry_at: BTreeMap::new(), backoffs: BTreeMap::new() }
     }
 }
 
 impl<K: Copy + Ord> Attempts<K> {
     /// Returns whether `key` is neither in flight nor waiting for its retry time.
-    pub(super) fn may_begin(&self, what: K) -> bool {
-        !self.retry_at.contains_key(&what)
+    pub(super) fn may_begin(&self, key: K) -> bool {
+        !self.retry_at.contains_key(&key)
     }
 
-    pub(super) fn is_in_flight(&self, what: K) -> bool {
-        self.retry_at.get(&what) == Some(&None)
+    pub(super) fn is_in_flight(&self, key: K) -> bool {
+        self.retry_at.get(&key) == Some(&None)
     }
 
-    pub(super) fn begin(&mut self, what: K) {
-        self.retry_at.insert(what, None);
+    pub(super) fn begin(&mut self, key: K) {
+        self.retry_at.insert(key, None);
     }
 
     /// Ends an attempt. `retry_at` is the earliest retry time after a failure, or `None` after a success.
-    pub(super) fn end(&mut self, what: K, retry_at: Option<Duration>) {
+    pub(super) fn end(&mut self, key: K, retry_at: Option<Duration>) {
         match retry_at {
             Some(at) => {
-                self.retry_at.insert(what, Some(at));
+                self.retry_at.insert(key, Some(at));
             }
             None => {
-                self.retry_at.remove(&what);
-                self.pauses.remove(&what);
+                self.retry_at.remove(&key);
+                self.backoffs.remove(&key);
             }
         }
     }
 
     /// Ends a failed attempt with exponential backoff, for expensive operations that may never succeed.
     /// Returns the earliest retry time.
-    pub(super) fn fail(&mut self, what: K, now: Duration, first_pause: Duration) -> Duration {
-        let last = self.pauses.get(&what).map(|pause| pause.length);
-        let length = last.map_or(first_pause, |last| (last * 2).min(first_pause * PAUSE_GROWTH_MAX));
-        let retry_at = now + length;
-        self.pauses.insert(what, GrowingPause { length, forgotten_at: retry_at + length });
-        self.retry_at.insert(what, Some(retry_at));
+    pub(super) fn fail_with_backoff(&mut self, key: K, now: Duration, initial_backoff: Duration) -> Duration {
+        let last = self.backoffs.get(&key).map(|backoff| backoff.delay);
+        let delay = last.map_or(initial_backoff, |last| (last * 2).min(initial_backoff * BACKOFF_FACTOR_MAX));
+        let retry_at = now + delay;
+        self.backoffs.insert(key, Backoff { delay, resets_at: retry_at + delay });
+        self.retry_at.insert(key, Some(retry_at));
         retry_at
     }
 
     /// Drops the retry delays and backoffs that have expired.
-    pub(super) fn forget_until(&mut self, now: Duration) {
+    pub(super) fn expire(&mut self, now: Duration) {
         self.retry_at.retain(|_, retry_at| retry_at.is_none_or(|at| at > now));
         let retry_at = &self.retry_at;
-        self.pauses.retain(|what, pause| retry_at.contains_key(what) || pause.forgotten_at > now);
+        self.backoffs.retain(|key, backoff| retry_at.contains_key(key) || backoff.resets_at > now);
     }
 
     /// Returns the earliest retry time of any failed attempt.

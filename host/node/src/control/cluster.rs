@@ -2,7 +2,7 @@
 //! catalog's leader also raises the level, adds newly configured nodes as catalog voters, and expires deleted
 //! groups.
 
-use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, Look, NodeIdentity, View};
+use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, Pass, NodeIdentity, View};
 use crate::{finalization, planted::planted};
 use quorate_catalog::{Change, LifecycleChange, NodeStatus, PlacementChange};
 use quorate_types::{Level, Member, NodeId};
@@ -10,42 +10,42 @@ use std::time::Duration;
 
 /// Tracks the write of the cluster ID or level to this node's data directory.
 #[derive(Debug, Default)]
-pub(super) struct Cluster {
-    keeps: Attempts<()>,
+pub(super) struct ClusterReconciler {
+    writes: Attempts<()>,
 }
 
-impl Cluster {
-    pub(super) fn kept(&mut self, retry_at: Option<Duration>) {
-        self.keeps.end((), retry_at);
+impl ClusterReconciler {
+    pub(super) fn on_stored(&mut self, retry_at: Option<Duration>) {
+        self.writes.end((), retry_at);
     }
 
-    pub(super) fn decide(&mut self, view: &View<'_>, identity: &NodeIdentity, look: &mut Look<'_>) {
-        self.keeps.forget_until(look.now);
+    pub(super) fn decide(&mut self, view: &View<'_>, identity: &NodeIdentity, pass: &mut Pass<'_>) {
+        self.writes.expire(pass.now);
         let level = view.catalog.level();
-        let keep = match (view.catalog.cluster(), view.cluster) {
-            (Some(id), None) => Some(ControlEffect::KeepCluster(id)),
-            _ if level > view.stored_level.max(Level::AUTOMATIC_MAX) => Some(ControlEffect::KeepLevel(level)),
+        let write = match (view.catalog.cluster(), view.cluster) {
+            (Some(id), None) => Some(ControlEffect::StoreClusterId(id)),
+            _ if level > view.stored_level.max(Level::AUTOMATIC_MAX) => Some(ControlEffect::StoreLevel(level)),
             _ => None,
         };
-        if let Some(keep) = keep.filter(|_| self.keeps.may_begin(())) {
-            self.keeps.begin(());
-            look.push(keep);
+        if let Some(write) = write.filter(|_| self.writes.may_begin(())) {
+            self.writes.begin(());
+            pass.push(write);
         }
-        look.look_at(self.keeps.next_retry());
+        pass.next_pass_by(self.writes.next_retry());
         if let Some(catalog) = view.leading.iter().find(|replica| replica.group.is_catalog()) {
-            raise_level(view, identity, catalog, look);
-            let_newcomers_vote(view, identity, catalog, look);
-            expire_groups(view, look);
+            raise_level(view, identity, catalog, pass);
+            add_configured_voters(view, identity, catalog, pass);
+            expire_groups(view, pass);
         }
     }
 }
 
 /// Removes deleted groups and stalled imports when their time is up. The catalog checks again, by its log time.
-fn expire_groups(view: &View<'_>, look: &mut Look<'_>) {
+fn expire_groups(view: &View<'_>, pass: &mut Pass<'_>) {
     if view.catalog.next_expiry_ms().is_some_and(|at_ms| at_ms <= view.wall_ms)
-        && look.may_change(view, ChangeId::Expiry)
+        && pass.may_change(view, ChangeId::Expiry)
     {
-        look.change(ChangeId::Expiry, Change::Lifecycle(LifecycleChange::Expire));
+        pass.propose_change(ChangeId::Expiry, Change::Lifecycle(LifecycleChange::Expire));
     }
 }
 
@@ -53,7 +53,7 @@ fn expire_groups(view: &View<'_>, look: &mut Look<'_>) {
 ///
 /// An unreachable node blocks this, because it may have been downgraded. The exception is a draining node
 /// that hosts nothing: if it returns with an older release, its peers refuse it.
-fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, look: &mut Look<'_>) {
+fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, pass: &mut Pass<'_>) {
     let (catalog, own) = (view.catalog, &own.applied.configuration);
     // Initial nodes replicate the catalog before they are registered. Wait for all of them, because the
     // cluster ID is derived from all their data directory IDs.
@@ -61,59 +61,59 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, l
     // A newly bootstrapped cluster has an ID before its catalog has one, and has no earlier release to roll
     // back to.
     let is_new = view.cluster.is_some() && catalog.cluster().is_none();
-    let waits_for_operator = !(is_new || look.policy.finalizes_upgrades || planted!(FinalizeUnasked));
+    let waits_for_operator = !(is_new || pass.policy.finalizes_upgrades || planted!(FinalizeUnasked));
     let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::READ };
     if catalog.level() >= highest || !own.members.iter().all(is_registered) {
         return;
     }
-    let is_given_up = |node: NodeId| {
+    let is_abandoned = |node: NodeId| {
         catalog.node(node).is_some_and(|node| node.status == NodeStatus::Draining)
-            && !view.reads.contains_key(&node)
+            && !view.supported_levels.contains_key(&node)
             && !own.has_voter_on(node)
             && catalog.group_on(node).is_none()
     };
-    let nodes = catalog.nodes().map(|node| node.id).filter(|node| !is_given_up(*node));
-    let least = nodes.map(|node| view.reads.get(&node).copied()).min().flatten();
-    let most = view.reads.values().copied().max().filter(|_| planted!(RaiseEarly));
-    let Some(level) = most.or(least).filter(|level| *level > catalog.level()) else { return };
-    if look.may_change(view, ChangeId::Level) {
+    let nodes = catalog.nodes().map(|node| node.id).filter(|node| !is_abandoned(*node));
+    let lowest_supported = nodes.map(|node| view.supported_levels.get(&node).copied()).min().flatten();
+    let highest_supported = view.supported_levels.values().copied().max().filter(|_| planted!(RaiseEarly));
+    let Some(level) = highest_supported.or(lowest_supported).filter(|level| *level > catalog.level()) else { return };
+    if pass.may_change(view, ChangeId::Level) {
         let raise = finalization::raise_level(
             catalog,
             level.min(highest),
             view.cluster,
             &identity.cluster,
-            look.policy.initial_placement_mode,
+            pass.policy.initial_placement_mode,
         );
-        look.change(ChangeId::Level, raise);
+        pass.propose_change(ChangeId::Level, raise);
     }
 }
 
 /// Makes the nodes that were added to the configuration voters of the catalog, whatever the placement mode. They are
 /// added together, because two voters are worse than one. Does nothing once the voters have been changed or pinned.
-fn let_newcomers_vote(
+fn add_configured_voters(
     view: &View<'_>,
     identity: &NodeIdentity,
     catalog: &LeadingReplica,
-    look: &mut Look<'_>,
+    pass: &mut Pass<'_>,
 ) {
-    let (now, changes) = (&catalog.applied.configuration, view.catalog.own_members().changes);
-    let is_there = |node: &NodeId| view.catalog.node(*node).is_some() && view.reachable.contains(node);
-    let voters = now.members.iter().filter(|member| member.role.votes());
-    let is_grown = identity.listed.iter().any(|node| !now.has_voter_on(*node))
-        && voters.map(|member| member.node).all(|node| identity.listed.contains(&node));
+    let (configuration, changes) = (&catalog.applied.configuration, view.catalog.own_members().changes);
+    let is_available = |node: &NodeId| view.catalog.node(*node).is_some() && view.reachable.contains(node);
+    let voters = configuration.members.iter().filter(|member| member.role.votes());
+    let has_grown = identity.configured_nodes.iter().any(|node| !configuration.has_voter_on(*node))
+        && voters.map(|member| member.node).all(|node| identity.configured_nodes.contains(&node));
     if changes == 0
         && !view.catalog.own_members().is_pinned
-        && is_grown
-        && !now.is_joint()
-        && identity.listed.iter().all(is_there)
-        && look.may_change(view, ChangeId::OwnVoters)
+        && has_grown
+        && !configuration.is_joint()
+        && identity.configured_nodes.iter().all(is_available)
+        && pass.may_change(view, ChangeId::CatalogVoters)
     {
-        let voters = identity.listed.iter().copied().collect();
+        let voters = identity.configured_nodes.iter().copied().collect();
         let change = if view.catalog.level() >= Level::PLACEMENT {
             Change::Placement(PlacementChange::GrowOwnVoters { voters, changes })
         } else {
             Change::ChangeOwnVoters { voters, changes }
         };
-        look.change(ChangeId::OwnVoters, change);
+        pass.propose_change(ChangeId::CatalogVoters, change);
     }
 }

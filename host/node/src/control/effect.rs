@@ -33,7 +33,7 @@ pub enum ControlEffect {
     ProposeMembers {
         group: GroupId,
         /// The number of the catalog's membership change that this step belongs to.
-        number: u64,
+        change_number: u64,
         /// The new members.
         members: Vec<Member>,
         /// The node whose replica is being replaced, and whose priority the group must keep.
@@ -41,10 +41,10 @@ pub enum ControlEffect {
     },
     /// Store the cluster ID in the data directory, and use it in handshakes. Answered by
     /// [`ClusterStored`](super::ControlInput::ClusterStored).
-    KeepCluster(ClusterId),
+    StoreClusterId(ClusterId),
     /// Store the finalized level in the data directory, which then refuses releases that do not support it.
     /// Answered by [`ClusterStored`](super::ControlInput::ClusterStored).
-    KeepLevel(Level),
+    StoreLevel(Level),
     /// Create a replica on disk. Answered by [`Created`](super::ControlInput::Created).
     Create {
         /// The group's record in the catalog.
@@ -75,22 +75,22 @@ pub enum ControlEffect {
     /// Compile a plugin, and cache the result. Answered by [`Compiled`](super::ControlInput::Compiled).
     Compile(CodeId),
     /// Evict a compiled plugin, or its compilation error, from the cache.
-    Release(CodeId),
+    ReleasePlugin(CodeId),
     /// Delete these unreferenced plugins from the disk, unless they are running or were used recently. An
     /// upload stores a plugin's file before the catalog refers to it.
     RemovePlugins(BTreeSet<PluginDigest>),
     /// Pass a compiled plugin to a replica that is [`Blocked`](super::ControlInput::Blocked) on it.
-    Provide {
+    ProvidePlugin {
         group: GroupId,
         plugin: CodeId,
     },
     /// Quarantine a broken replica's data for diagnosis, before the replica is removed. Answered by
     /// [`EvidencePreserved`](super::ControlInput::EvidencePreserved).
-    KeepEvidence {
+    PreserveEvidence {
         group: GroupId,
         replica: ReplicaId,
         /// The fault that broke the replica.
-        why: String,
+        reason: String,
     },
     /// Report an event to the operator.
     Notice(Notice),
@@ -106,7 +106,7 @@ pub enum ChangeId {
     /// Raises the cluster's level, because all nodes support a higher one.
     Level,
     /// Makes newly configured nodes voters of the catalog.
-    OwnVoters,
+    CatalogVoters,
     /// Deleted groups or stalled imports have expired.
     Expiry,
     /// Reports whether this node could compile the plugin of the group's pending upgrade.
@@ -136,12 +136,12 @@ pub enum Notice {
         renew: bool,
     },
     /// The group's replicas keep breaking on this node, so this replica is not replaced.
-    BreaksAgain {
+    BrokenRepeatedly {
         group: GroupId,
         replica: ReplicaId,
     },
     /// A membership change has been proposed.
-    ChangesMembers {
+    ChangingMembers {
         group: GroupId,
         /// The new members.
         members: Vec<Member>,
@@ -153,7 +153,7 @@ pub enum Notice {
         why: String,
     },
     /// A group is about to switch to another plugin version or new settings.
-    Activates {
+    Activating {
         group: GroupId,
         /// The upgrade's sequence number within the group.
         number: u64,

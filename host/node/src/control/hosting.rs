@@ -1,7 +1,7 @@
 //! Reconciles a node's replicas with the catalog: creates and opens the replicas that are assigned to the
 //! node, and removes those that are no longer members.
 
-use super::{ControlEffect, HeldReplica, Look, NodeIdentity, View, attempts::Attempts, plugins::Plugins};
+use super::{ControlEffect, HeldReplica, Pass, NodeIdentity, View, attempts::Attempts, plugins::Plugins};
 use crate::{opening::NotOpened, planted::planted};
 use quorate_catalog::{Group, Hosted, Instruction, reconcile};
 use quorate_types::{CodeId, GroupId, ReplicaId};
@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// The placeholder for a replica whose ID cannot be read from its damaged records. No real replica has this
 /// ID.
-const UNKNOWN: ReplicaId = ReplicaId(0);
+const UNKNOWN_REPLICA: ReplicaId = ReplicaId(0);
 
 /// The status of a replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,14 +17,14 @@ pub enum ReplicaState {
     /// The replica is waiting for its plugin, or loading its state.
     Starting {
         /// A description of what the replica is waiting for.
-        why: String,
+        reason: String,
     },
     /// The replica is applying committed entries.
     Running,
     /// The replica has stopped because of a host fault.
     Failed {
         /// The error message.
-        why: String,
+        reason: String,
     },
 }
 
@@ -38,14 +38,14 @@ pub struct Hosting {
     /// The plugin that a state on disk requires, where it differs from the plugin in the catalog.
     state_plugins: BTreeMap<GroupId, CodeId>,
     /// The time until which a starting node waits for a fresh catalog before it touches its replicas.
-    patience_ends: Option<Duration>,
+    catalog_deadline: Option<Duration>,
     has_caught_up: bool,
 }
 
 impl Hosting {
     pub(super) fn new(held: BTreeMap<GroupId, HeldReplica>) -> Self {
         let failed = |(group, held): (&GroupId, &HeldReplica)| {
-            Some((*group, ReplicaState::Failed { why: held.damage.clone()? }))
+            Some((*group, ReplicaState::Failed { reason: held.damage.clone()? }))
         };
         let states = held.iter().filter_map(failed).collect();
         let held = held.into_iter().map(|(group, held)| (group, held.replica)).collect();
@@ -55,7 +55,7 @@ impl Hosting {
     /// Returns the status of the group's replica that this node hosts, or is about to host.
     #[must_use]
     pub fn state(&self, group: GroupId) -> ReplicaState {
-        let starting = || ReplicaState::Starting { why: "it is about to be started".to_owned() };
+        let starting = || ReplicaState::Starting { reason: "it is about to be started".to_owned() };
         self.states.get(&group).cloned().unwrap_or_else(starting)
     }
 
@@ -69,29 +69,29 @@ impl Hosting {
     /// matches any ID.
     #[must_use]
     pub fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool {
-        let is_it = self.held.get(&group).is_some_and(|held| held.is_none_or(|held| held == replica));
-        is_it && matches!(self.states.get(&group), Some(ReplicaState::Failed { .. }))
+        let is_same_replica = self.held.get(&group).is_some_and(|held| held.is_none_or(|held| held == replica));
+        is_same_replica && matches!(self.states.get(&group), Some(ReplicaState::Failed { .. }))
     }
 
-    pub(super) fn created(&mut self, group: GroupId, created: Result<ReplicaId, String>, retry_at: Duration) {
-        match created {
+    pub(super) fn on_created(&mut self, group: GroupId, result: Result<ReplicaId, String>, retry_at: Duration) {
+        match result {
             Ok(replica) => {
                 self.held.insert(group, Some(replica));
                 self.states.remove(&group);
                 self.tasks.end(group, None);
             }
-            Err(why) => self.try_again(group, why, retry_at),
+            Err(reason) => self.retry_later(group, reason, retry_at),
         }
     }
 
-    pub(super) fn opened(
+    pub(super) fn on_opened(
         &mut self,
         group: GroupId,
-        opened: Result<(), NotOpened>,
+        result: Result<(), NotOpened>,
         now: Duration,
-        retry_pause: Duration,
+        retry_delay: Duration,
     ) {
-        match opened {
+        match result {
             Ok(()) => {
                 self.states.insert(group, ReplicaState::Running);
                 self.tasks.end(group, None);
@@ -102,19 +102,19 @@ impl Hosting {
                 self.tasks.end(group, None);
             }
             Err(NotOpened::Never(fault)) => {
-                self.states.insert(group, ReplicaState::Failed { why: fault.to_string() });
+                self.states.insert(group, ReplicaState::Failed { reason: fault.to_string() });
                 self.tasks.end(group, None);
             }
-            Err(NotOpened::Refused(why)) => {
-                self.states.insert(group, ReplicaState::Starting { why });
-                self.tasks.fail(group, now, retry_pause);
+            Err(NotOpened::Refused(reason)) => {
+                self.states.insert(group, ReplicaState::Starting { reason });
+                self.tasks.fail_with_backoff(group, now, retry_delay);
             }
-            Err(later) => self.try_again(group, later.to_string(), now + retry_pause),
+            Err(error) => self.retry_later(group, error.to_string(), now + retry_delay),
         }
     }
 
-    pub(super) fn removed(&mut self, group: GroupId, removed: Result<(), String>, retry_at: Duration) {
-        match removed {
+    pub(super) fn on_removed(&mut self, group: GroupId, result: Result<(), String>, retry_at: Duration) {
+        match result {
             Ok(()) => {
                 if !planted!(KeepRemoved) {
                     self.held.remove(&group);
@@ -123,12 +123,12 @@ impl Hosting {
                 self.state_plugins.remove(&group);
                 self.tasks.end(group, None);
             }
-            Err(why) => self.try_again(group, why, retry_at),
+            Err(reason) => self.retry_later(group, reason, retry_at),
         }
     }
 
-    fn try_again(&mut self, group: GroupId, why: String, retry_at: Duration) {
-        self.states.insert(group, ReplicaState::Starting { why });
+    fn retry_later(&mut self, group: GroupId, reason: String, retry_at: Duration) {
+        self.states.insert(group, ReplicaState::Starting { reason });
         self.tasks.end(group, Some(retry_at));
     }
 
@@ -137,15 +137,15 @@ impl Hosting {
         view: &View<'_>,
         identity: &NodeIdentity,
         plugins: &mut Plugins,
-        look: &mut Look<'_>,
+        pass: &mut Pass<'_>,
     ) {
-        self.tasks.forget_until(look.now);
-        if self.catch_up(view, look) {
-            self.reconcile(view, identity, plugins, look);
-            self.open(view, plugins, look);
+        self.tasks.expire(pass.now);
+        if self.catch_up(view, pass) {
+            self.reconcile(view, identity, plugins, pass);
+            self.open(view, plugins, pass);
         }
-        look.unsettled.extend(view.groups.iter().filter(|group| !self.is_settled(view, **group)));
-        look.look_at(self.tasks.next_retry());
+        pass.unsettled.extend(view.groups.iter().filter(|group| !self.is_settled(view, **group)));
+        pass.next_pass_by(self.tasks.next_retry());
     }
 
     /// Whether a group needs no attention until its record changes or an input arrives.
@@ -163,14 +163,14 @@ impl Hosting {
     /// Returns whether the local catalog is recent enough to open replicas. Groups may have been deleted or
     /// moved while the node was down, and two nodes that restart together must not briefly revive such a
     /// group. After a timeout, the groups are served anyway, because the catalog may have no leader.
-    fn catch_up(&mut self, view: &View<'_>, look: &mut Look<'_>) -> bool {
-        let patience_ends = *self.patience_ends.get_or_insert(look.now + look.policy.catalog_patience);
+    fn catch_up(&mut self, view: &View<'_>, pass: &mut Pass<'_>) -> bool {
+        let catalog_deadline = *self.catalog_deadline.get_or_insert(pass.now + pass.policy.catalog_timeout);
         self.has_caught_up = self.has_caught_up
             || self.held.is_empty()
-            || look.now >= patience_ends
-            || look.ensure_fresh(view);
+            || pass.now >= catalog_deadline
+            || pass.ensure_fresh(view);
         if !self.has_caught_up {
-            look.look_at(Some(patience_ends));
+            pass.next_pass_by(Some(catalog_deadline));
         }
         self.has_caught_up
     }
@@ -180,23 +180,23 @@ impl Hosting {
         view: &View<'_>,
         identity: &NodeIdentity,
         plugins: &mut Plugins,
-        look: &mut Look<'_>,
+        pass: &mut Pass<'_>,
     ) {
         let hosted = Hosted {
             engine_fingerprint: identity.engine_fingerprint.clone(),
-            replicas: self.replicas(view),
+            replicas: self.resolve_replicas(view),
             plugins: view.plugins.clone(),
         };
         for instruction in reconcile(view.catalog, view.node, &hosted, view.groups.iter().copied()) {
             match instruction {
-                Instruction::Remove { group, replica } => self.remove(view, group, replica, look),
-                Instruction::Fetch { digest, from } => plugins.fetch(digest, from, look),
+                Instruction::Remove { group, replica } => self.remove(view, group, replica, pass),
+                Instruction::Fetch { digest, from } => plugins.fetch(digest, from, pass),
                 Instruction::Prepare { group, number, code } => {
-                    plugins.prepare(view, (group, number), code, look);
+                    plugins.prepare(view, (group, number), code, pass);
                 }
-                Instruction::Create { group, replica } => self.create(view, &group, replica, look),
+                Instruction::Create { group, replica } => self.create(view, &group, replica, pass),
                 Instruction::Mismatch { group, engine_fingerprint, .. } => {
-                    self.mismatch(group, &engine_fingerprint);
+                    self.fail_engine_mismatch(group, &engine_fingerprint);
                 }
             }
         }
@@ -205,54 +205,54 @@ impl Hosting {
     /// Returns the replicas on disk for the groups in this pass. A damaged replica with an unknown ID adopts
     /// the ID that the first fresh catalog assigns to this node. Recreating the replica under that ID would
     /// lose its vote.
-    fn replicas(&mut self, view: &View<'_>) -> BTreeMap<GroupId, ReplicaId> {
-        let number = |group: &GroupId| {
+    fn resolve_replicas(&mut self, view: &View<'_>) -> BTreeMap<GroupId, ReplicaId> {
+        let resolve_id = |group: &GroupId| {
             let held = self.held.get_mut(group)?;
             if held.is_none() && view.is_fresh {
                 *held = view.catalog.group(*group).and_then(|group| group.replica_on(view.node));
             }
-            Some((*group, held.unwrap_or(UNKNOWN)))
+            Some((*group, held.unwrap_or(UNKNOWN_REPLICA)))
         };
-        view.groups.iter().filter_map(number).collect()
+        view.groups.iter().filter_map(resolve_id).collect()
     }
 
     /// Removes a replica. A stale catalog is safe for this, because replica IDs ascend, so a replica that is
     /// newer than the catalog is recognized. Only a replica with an unknown ID needs a fresh catalog.
-    fn remove(&mut self, view: &View<'_>, group: GroupId, replica: ReplicaId, look: &mut Look<'_>) {
-        let is_sure = replica != UNKNOWN || look.ensure_fresh(view);
-        if is_sure && self.tasks.may_begin(group) {
+    fn remove(&mut self, view: &View<'_>, group: GroupId, replica: ReplicaId, pass: &mut Pass<'_>) {
+        let is_safe = replica != UNKNOWN_REPLICA || pass.ensure_fresh(view);
+        if is_safe && self.tasks.may_begin(group) {
             self.tasks.begin(group);
-            look.push(ControlEffect::Remove { group, replica });
+            pass.push(ControlEffect::Remove { group, replica });
         }
     }
 
     /// Creates a replica. This needs a fresh catalog, because the group may have been deleted or moved.
-    fn create(&mut self, view: &View<'_>, group: &Group, replica: ReplicaId, look: &mut Look<'_>) {
+    fn create(&mut self, view: &View<'_>, group: &Group, replica: ReplicaId, pass: &mut Pass<'_>) {
         let is_free = self.tasks.may_begin(group.id) && !self.held.contains_key(&group.id);
-        if is_free && look.ensure_fresh(view) {
+        if is_free && pass.ensure_fresh(view) {
             self.tasks.begin(group.id);
-            look.push(ControlEffect::Create { group: group.clone(), replica });
+            pass.push(ControlEffect::Create { group: group.clone(), replica });
         }
     }
 
     /// Fails a replica whose group requires a different engine, on which commands may have different results.
-    fn mismatch(&mut self, group: GroupId, engine_fingerprint: &str) {
+    fn fail_engine_mismatch(&mut self, group: GroupId, engine_fingerprint: &str) {
         if self.states.get(&group) != Some(&ReplicaState::Running) {
-            let why = format!(
+            let reason = format!(
                 "the group requires engine {engine_fingerprint}, but this node has a different engine: run the \
                 same version of Quorate on all nodes"
             );
-            self.states.insert(group, ReplicaState::Failed { why });
+            self.states.insert(group, ReplicaState::Failed { reason });
         }
     }
 
     /// Opens the replicas that are on disk and assigned to this node, but not running yet.
-    fn open(&mut self, view: &View<'_>, plugins: &mut Plugins, look: &mut Look<'_>) {
+    fn open(&mut self, view: &View<'_>, plugins: &mut Plugins, pass: &mut Pass<'_>) {
         for (id, held) in view.groups.iter().filter_map(|id| self.held.get_key_value(id)) {
             let group = view.catalog.group(*id).filter(|group| *held == group.replica_on(view.node));
             let (Some(group), Some(replica)) = (group, held) else { continue };
             if planted!(RemoveDeletedEarly) && group.phase.is_deleted() {
-                look.push(ControlEffect::Remove { group: *id, replica: *replica });
+                pass.push(ControlEffect::Remove { group: *id, replica: *replica });
             }
             let is_idle = matches!(self.states.get(id), None | Some(ReplicaState::Starting { .. }));
             if !is_idle || !self.tasks.may_begin(*id) {
@@ -260,16 +260,16 @@ impl Hosting {
             }
             let plugin = self.state_plugins.get(id).copied().unwrap_or_else(|| group.code());
             let plugin = (!group.is_witness(*replica)).then_some(plugin);
-            let why = if group.phase.awaits_state() {
+            let reason = if group.phase.awaits_state() {
                 "waiting for the imported state"
-            } else if plugin.is_none_or(|code| plugins.is_here(view, group, code.plugin, look)) {
+            } else if plugin.is_none_or(|code| plugins.ensure_fetched(view, group, code.plugin, pass)) {
                 self.tasks.begin(*id);
-                look.push(ControlEffect::Open { group: group.clone(), replica: *replica, plugin });
+                pass.push(ControlEffect::Open { group: group.clone(), replica: *replica, plugin });
                 "its plugin is being compiled"
             } else {
                 "its plugin is being fetched"
             };
-            self.states.insert(*id, ReplicaState::Starting { why: why.to_owned() });
+            self.states.insert(*id, ReplicaState::Starting { reason: reason.to_owned() });
         }
     }
 }

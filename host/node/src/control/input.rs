@@ -10,53 +10,53 @@ use std::collections::BTreeSet;
 pub enum ControlInput {
     /// The catalog could not be refreshed. Answers [`Refresh`](super::ControlEffect::Refresh) instead of a
     /// fresh [`View`](super::View).
-    NotRefreshed,
+    RefreshFailed,
     /// The outcome of [`Change`](super::ControlEffect::Change).
-    Changed {
+    ChangeFinished {
         change: ChangeId,
         /// Whether the catalog is known to have applied the change.
-        is_made: bool,
+        is_applied: bool,
     },
     /// The outcome of [`ProposeMembers`](super::ControlEffect::ProposeMembers).
     MembersAnswered {
         group: GroupId,
         /// The number of the catalog's membership change that the step belongs to.
-        number: u64,
+        change_number: u64,
         /// Raft's reason for refusing the step, or `None` if the step was accepted.
-        refused: Option<String>,
+        refusal: Option<String>,
     },
     /// The outcome of [`StoreClusterId`](super::ControlEffect::StoreClusterId) or
     /// [`StoreLevel`](super::ControlEffect::StoreLevel).
-    ClusterKept {
+    ClusterStored {
         /// Whether the write succeeded.
-        is_kept: bool,
+        is_stored: bool,
     },
     /// The outcome of [`Create`](super::ControlEffect::Create).
     Created {
         group: GroupId,
         /// The new replica's ID, or the error message.
-        created: Result<ReplicaId, String>,
+        result: Result<ReplicaId, String>,
     },
     /// The outcome of [`Open`](super::ControlEffect::Open).
     Opened {
         group: GroupId,
-        opened: Result<(), NotOpened>,
+        result: Result<(), NotOpened>,
     },
     /// The outcome of [`Remove`](super::ControlEffect::Remove).
     Removed {
         group: GroupId,
-        removed: Result<(), String>,
+        result: Result<(), String>,
     },
     /// The outcome of [`Fetch`](super::ControlEffect::Fetch).
     Fetched {
         plugin: PluginDigest,
         /// Whether the plugin's file is now on this node's disk.
-        is_here: bool,
+        is_stored: bool,
     },
     /// The outcome of [`Compile`](super::ControlEffect::Compile).
     Compiled {
         plugin: CodeId,
-        compiled: Result<(), NotCompiled>,
+        result: Result<(), CompileError>,
     },
     /// The group's replica cannot apply entries until it has this plugin. Answered by
     /// [`ProvidePlugin`](super::ControlEffect::ProvidePlugin).
@@ -67,9 +67,9 @@ pub enum ControlInput {
     /// The leading replica of this group has applied a new term, configuration or activation.
     LeaderAdvanced(GroupId),
     /// A replica on this node is permanently broken.
-    GivenUp(BrokenReplica),
+    ReplicaBroken(BrokenReplica),
     /// [`PreserveEvidence`](super::ControlEffect::PreserveEvidence) has finished, successfully or not.
-    EvidenceKept(GroupId),
+    EvidencePreserved(GroupId),
 }
 
 /// A replica that must be replaced, because its state has diverged or its data on disk is corrupt.
@@ -79,7 +79,7 @@ pub struct BrokenReplica {
     /// The replica's ID, or `None` if it cannot be read from the damaged records.
     pub replica: Option<ReplicaId>,
     /// The fault that broke the replica.
-    pub why: String,
+    pub reason: String,
     /// Whether the replica has data that is worth preserving for diagnosis.
     pub has_evidence: bool,
 }
@@ -93,11 +93,11 @@ pub struct NodeIdentity {
     /// Identifies the node's WebAssembly engine and its settings.
     pub engine_fingerprint: String,
     /// The ID of the node's data directory.
-    pub folder: FolderId,
+    pub directory: FolderId,
     /// The name of the cluster.
     pub cluster: String,
     /// The nodes in this node's configuration.
-    pub listed: BTreeSet<NodeId>,
+    pub configured_nodes: BTreeSet<NodeId>,
     /// The labels in this node's configuration.
     pub labels: Labels,
 }
@@ -113,9 +113,9 @@ pub struct HeldReplica {
 
 /// The reason why a plugin was not compiled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NotCompiled {
+pub enum CompileError {
     /// The plugin's file is temporarily unreadable.
-    Later,
+    Unreadable,
     /// The engine refused the plugin, with this message.
     Refused(String),
 }

@@ -2,7 +2,7 @@
 //! and the group's leader moves toward them step by step. Each step is derived from the current state, so a
 //! new leader can resume after a crash.
 
-use super::{ChangeId, ControlEffect, LeadingReplica, Look, Notice, View};
+use super::{ChangeId, ControlEffect, LeadingReplica, Pass, Notice, View};
 use crate::planted::planted;
 use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::{MemberProgress, ReadMode, ReplicaStatus, Request, Role};
@@ -16,21 +16,21 @@ use std::{
 
 /// Tracks the membership changes of the groups that this node leads.
 #[derive(Debug, Default)]
-pub(super) struct Members {
-    under_way: BTreeMap<GroupId, UnderWay>,
+pub(super) struct MembershipChanges {
+    in_progress: BTreeMap<GroupId, ChangeProgress>,
 }
 
 #[derive(Debug, Default)]
-struct UnderWay {
+struct ChangeProgress {
     /// The change's sequence number within the group.
     number: u64,
     waits_for: Option<ChangeWait>,
     /// Raft's reason for refusing the last step.
-    refused: Option<String>,
+    refusal: Option<String>,
     /// Whether that refusal has not been reported to the operator yet.
     is_refusal_new: bool,
     /// The commit index when the group was first seen to have the desired members.
-    done_at: Option<u64>,
+    done_at_index: Option<u64>,
 }
 
 /// The condition that a membership change is waiting for.
@@ -39,143 +39,143 @@ enum ChangeWait {
     /// A precondition of the next step.
     Placement(MembersWait),
     /// The transfer of leadership to this replica, away from this node.
-    Successor(ReplicaId, NodeId),
+    LeaderTransfer(ReplicaId, NodeId),
     /// The commit of a proposed step.
-    Committed,
+    Commit,
     /// The group has the desired members, but a majority of voters has yet to learn that the change is
     /// committed.
-    Known,
+    CommitPropagation,
 }
 
 impl fmt::Display for ChangeWait {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Placement(wait) => wait.fmt(formatter),
-            Self::Successor(to, from) => {
+            Self::LeaderTransfer(to, from) => {
                 write!(formatter, "replica {to} to take over leadership from node {from}")
             }
-            Self::Committed => formatter.write_str("a membership change to be committed"),
-            Self::Known => formatter.write_str("a majority of voters to learn of the change"),
+            Self::Commit => formatter.write_str("a membership change to be committed"),
+            Self::CommitPropagation => formatter.write_str("a majority of voters to learn of the change"),
         }
     }
 }
 
 /// The members that a group should have, according to the catalog.
-struct Wanted<'a> {
+struct DesiredMembers<'a> {
     /// The change's sequence number within the group.
     number: u64,
     members: Cow<'a, [Member]>,
     /// Whether the catalog is waiting for a report that the change is complete.
-    is_announced: bool,
+    awaits_report: bool,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> DesiredMembers<'a> {
     /// `current` lists the group's current members.
-    fn of(catalog: &'a CatalogState, group: GroupId, now: &[Member]) -> Option<Self> {
+    fn for_group(catalog: &'a CatalogState, group: GroupId, current: &[Member]) -> Option<Self> {
         if group.is_catalog() {
-            let (number, members) = (catalog.own_members().changes, catalog.own_wanted(now));
-            return Some(Self { number, members: members.into(), is_announced: false });
+            let (number, members) = (catalog.own_members().changes, catalog.own_wanted(current));
+            return Some(Self { number, members: members.into(), awaits_report: false });
         }
         let group = catalog.group(group)?;
-        let (members, is_announced) = (group.wanted().into(), group.change.is_some());
-        Some(Self { number: group.changes, members, is_announced })
+        let (members, awaits_report) = (group.wanted().into(), group.change.is_some());
+        Some(Self { number: group.changes, members, awaits_report })
     }
 }
 
-impl Members {
+impl MembershipChanges {
     pub(super) fn waits_for(&self, group: GroupId) -> Option<String> {
-        let under_way = self.under_way.get(&group)?;
-        let waits_for = under_way.waits_for.as_ref()?;
-        Some(match &under_way.refused {
-            Some(why) if *waits_for == ChangeWait::Committed => {
-                format!("{waits_for}, which was refused: {why}")
+        let in_progress = self.in_progress.get(&group)?;
+        let waits_for = in_progress.waits_for.as_ref()?;
+        Some(match &in_progress.refusal {
+            Some(reason) if *waits_for == ChangeWait::Commit => {
+                format!("{waits_for}, which was refused: {reason}")
             }
             _ => waits_for.to_string(),
         })
     }
 
     /// Records Raft's answer to a step of this change.
-    pub(super) fn answered(&mut self, group: GroupId, number: u64, refused: Option<String>) {
-        if let Some(under_way) = self.under_way.get_mut(&group).filter(|change| change.number == number) {
-            under_way.is_refusal_new |= refused.is_some() && under_way.refused != refused;
-            under_way.refused = refused;
+    pub(super) fn on_answered(&mut self, group: GroupId, number: u64, refusal: Option<String>) {
+        if let Some(in_progress) = self.in_progress.get_mut(&group).filter(|change| change.number == number) {
+            in_progress.is_refusal_new |= refusal.is_some() && in_progress.refusal != refusal;
+            in_progress.refusal = refusal;
         }
     }
 
-    pub(super) fn decide(&mut self, view: &View<'_>, look: &mut Look<'_>) {
+    pub(super) fn decide(&mut self, view: &View<'_>, pass: &mut Pass<'_>) {
         let pending = view.leading.iter().filter(|replica| is_pending(view.catalog, replica));
         let pending: BTreeSet<GroupId> = pending.map(|replica| replica.group).collect();
-        self.under_way.retain(|group, _| pending.contains(group));
-        look.unsettled.extend(&pending);
+        self.in_progress.retain(|group, _| pending.contains(group));
+        pass.unsettled.extend(&pending);
         for group in pending {
             // Skip a group whose recovery the catalog has not recorded yet, because the catalog still lists
             // the lost members. Check Raft's epoch, which changes before the recovery is applied.
-            let known = view.catalog.epoch_of(group);
-            let leads = |status: &&ReplicaStatus| {
-                status.role == Role::Leader && Some(status.configuration.epoch) == known
+            let catalog_epoch = view.catalog.epoch_of(group);
+            let is_leader = |status: &&ReplicaStatus| {
+                status.role == Role::Leader && Some(status.configuration.epoch) == catalog_epoch
             };
-            if let Some(status) = look.status(view, group).filter(leads) {
-                self.step(view, status, look);
+            if let Some(status) = pass.status(view, group).filter(is_leader) {
+                self.step(view, status, pass);
             }
         }
     }
 
     /// Takes the next step toward the desired members.
-    fn step(&mut self, view: &View<'_>, status: &ReplicaStatus, look: &mut Look<'_>) {
+    fn step(&mut self, view: &View<'_>, status: &ReplicaStatus, pass: &mut Pass<'_>) {
         let (group, configuration) = (status.group, &status.configuration);
-        let Some(wanted) = Wanted::of(view.catalog, group, &configuration.members) else { return };
-        let number = wanted.number;
-        if self.under_way.get(&group).is_none_or(|under_way| under_way.number != number) {
-            self.under_way.insert(group, UnderWay { number, ..UnderWay::default() });
+        let Some(desired) = DesiredMembers::for_group(view.catalog, group, &configuration.members) else { return };
+        let number = desired.number;
+        if self.in_progress.get(&group).is_none_or(|in_progress| in_progress.number != number) {
+            self.in_progress.insert(group, ChangeProgress { number, ..ChangeProgress::default() });
         }
-        let Some(under_way) = self.under_way.get_mut(&group) else { return };
-        if let Some(why) = under_way.refused.clone().filter(|_| mem::take(&mut under_way.is_refusal_new)) {
-            look.notice(Notice::MembersRefused { group, why });
+        let Some(in_progress) = self.in_progress.get_mut(&group) else { return };
+        if let Some(why) = in_progress.refusal.clone().filter(|_| mem::take(&mut in_progress.is_refusal_new)) {
+            pass.notice(Notice::MembersRefused { group, why });
         }
-        let facts = member_facts(status, view.reachable, look.policy.catch_up_lag_entries_max);
-        let step = members_step(status.replica, &facts, configuration.is_joint(), &wanted.members);
+        let facts = member_facts(status, view.reachable, pass.policy.catch_up_lag_entries_max);
+        let step = members_step(status.replica, &facts, configuration.is_joint(), &desired.members);
         if step != MembersStep::Done {
-            under_way.done_at = None;
+            in_progress.done_at_index = None;
         }
         let waits_for = match step {
-            MembersStep::Done if wanted.is_announced => {
-                under_way.complete(status, look);
-                ChangeWait::Known
+            MembersStep::Done if desired.awaits_report => {
+                in_progress.complete(status, pass);
+                ChangeWait::CommitPropagation
             }
             MembersStep::Done => return,
             MembersStep::Propose(members) => {
-                if under_way.waits_for != Some(ChangeWait::Committed) {
-                    look.notice(Notice::ChangesMembers { group, members: members.clone() });
+                if in_progress.waits_for != Some(ChangeWait::Commit) {
+                    pass.notice(Notice::ChangingMembers { group, members: members.clone() });
                 }
                 let replacing = node_being_replaced(view.catalog, group);
-                look.push(ControlEffect::ProposeMembers { group, number, members, replacing });
-                ChangeWait::Committed
+                pass.push(ControlEffect::ProposeMembers { group, change_number: number, members, replacing });
+                ChangeWait::Commit
             }
             MembersStep::HandOver(to) => {
                 let request = Request::TransferLeader { to: Some(to) };
-                look.push(ControlEffect::Request { group, request });
-                ChangeWait::Successor(to, view.node)
+                pass.push(ControlEffect::Request { group, request });
+                ChangeWait::LeaderTransfer(to, view.node)
             }
             MembersStep::Wait(wait) => {
-                keep_awake(group, look);
+                keep_awake(group, pass);
                 ChangeWait::Placement(wait)
             }
         };
-        under_way.waits_for = Some(waits_for);
+        in_progress.waits_for = Some(waits_for);
     }
 }
 
-impl UnderWay {
+impl ChangeProgress {
     /// Reports the finished change to the catalog, which causes the departed replicas to be destroyed. First
     /// waits until a majority of voters knows that the change is committed, because until then they may need
     /// the vote of a departed member.
-    fn complete(&mut self, status: &ReplicaStatus, look: &mut Look<'_>) {
+    fn complete(&mut self, status: &ReplicaStatus, pass: &mut Pass<'_>) {
         let (group, number) = (status.group, self.number);
-        let index = *self.done_at.get_or_insert(status.commit);
-        if most_know(&status.progress, index) {
-            look.change(ChangeId::Members(group), Change::CompleteMembersChange { group, number });
+        let index = *self.done_at_index.get_or_insert(status.commit);
+        if majority_knows_commit(&status.progress, index) {
+            pass.propose_change(ChangeId::Members(group), Change::CompleteMembersChange { group, number });
         } else {
-            keep_awake(group, look);
+            keep_awake(group, pass);
         }
     }
 }
@@ -189,16 +189,16 @@ fn node_being_replaced(catalog: &CatalogState, group: GroupId) -> Option<NodeId>
 
 /// Returns whether the group has a membership change that is not known to be complete.
 fn is_pending(catalog: &CatalogState, replica: &LeadingReplica) -> bool {
-    let now = &replica.applied.configuration;
-    Wanted::of(catalog, replica.group, &now.members).is_some_and(|wanted| {
-        wanted.is_announced || now.is_joint() || !same_members(&now.members, &wanted.members)
+    let current = &replica.applied.configuration;
+    DesiredMembers::for_group(catalog, replica.group, &current.members).is_some_and(|desired| {
+        desired.awaits_report || current.is_joint() || !same_members(&current.members, &desired.members)
     })
 }
 
 /// Wakes the group with a read whose result is ignored. The leader of a hibernating group does not learn its
 /// members' progress.
-fn keep_awake(group: GroupId, look: &mut Look<'_>) {
-    look.push(ControlEffect::Request { group, request: Request::Read(ReadMode::Linearizable) });
+fn keep_awake(group: GroupId, pass: &mut Pass<'_>) {
+    pass.push(ControlEffect::Request { group, request: Request::Read(ReadMode::Linearizable) });
 }
 
 /// Summarizes the leader's knowledge of each member.
@@ -227,7 +227,7 @@ pub fn member_facts(status: &ReplicaStatus, reachable: &BTreeSet<NodeId>, lag_ma
 }
 
 /// Returns whether a majority of voters knows that `index` is committed.
-fn most_know(progress: &[MemberProgress], index: u64) -> bool {
+fn majority_knows_commit(progress: &[MemberProgress], index: u64) -> bool {
     let voters = || progress.iter().filter(|progress| progress.member.role.votes());
     voters().filter(|progress| progress.committed >= index).count() * 2 > voters().count()
 }

@@ -13,7 +13,7 @@ mod cluster;
 mod effect;
 mod hosting;
 mod input;
-mod look;
+mod pass;
 mod members;
 mod plugins;
 mod policy;
@@ -27,7 +27,7 @@ mod view;
 
 pub use effect::{ChangeId, ControlEffect, Notice};
 pub use hosting::{Hosting, ReplicaState};
-pub use input::{BrokenReplica, ControlInput, HeldReplica, NodeIdentity, NotCompiled};
+pub use input::{BrokenReplica, ControlInput, HeldReplica, NodeIdentity, CompileError};
 pub use members::member_facts;
 pub use policy::ControlPolicy;
 pub use view::{LeadingReplica, View};
@@ -35,9 +35,9 @@ pub use view::{LeadingReplica, View};
 use crate::opening::NotOpened;
 use agenda::Agenda;
 use attempts::Attempts;
-use cluster::Cluster;
-use look::Look;
-use members::Members;
+use cluster::ClusterReconciler;
+use pass::Pass;
+use members::MembershipChanges;
 use plugins::Plugins;
 use quorate_catalog::CatalogState;
 use quorate_types::{GroupId, Labels};
@@ -47,7 +47,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
-use versions::Versions;
+use versions::Upgrades;
 
 /// The I/O-free reconciliation logic of one node.
 #[derive(Debug)]
@@ -55,14 +55,14 @@ pub struct Controller {
     identity: NodeIdentity,
     policy: ControlPolicy,
     agenda: Agenda,
-    cluster: Cluster,
+    cluster: ClusterReconciler,
     refresh: Attempts<()>,
     changes: Attempts<ChangeId>,
     hosting: Hosting,
     plugins: Plugins,
     repair: Repair,
-    versions: Versions,
-    members: Members,
+    versions: Upgrades,
+    members: MembershipChanges,
 }
 
 impl Controller {
@@ -72,11 +72,11 @@ impl Controller {
     pub fn new(identity: NodeIdentity, policy: ControlPolicy, held: BTreeMap<GroupId, HeldReplica>) -> Self {
         let mut repair = Repair::default();
         for (group, held) in &held {
-            if let Some(why) = held.damage.clone() {
-                repair.give_up(BrokenReplica {
+            if let Some(reason) = held.damage.clone() {
+                repair.add_broken(BrokenReplica {
                     group: *group,
                     replica: held.replica,
-                    why,
+                    reason,
                     has_evidence: false,
                 });
             }
@@ -85,14 +85,14 @@ impl Controller {
             identity,
             policy,
             agenda: Agenda::default(),
-            cluster: Cluster::default(),
+            cluster: ClusterReconciler::default(),
             hosting: Hosting::new(held),
             plugins: Plugins::default(),
             refresh: Attempts::default(),
             changes: Attempts::default(),
             repair,
-            versions: Versions::default(),
-            members: Members::default(),
+            versions: Upgrades::default(),
+            members: MembershipChanges::default(),
         }
     }
 
@@ -107,8 +107,8 @@ impl Controller {
     }
 
     /// Records an input. The caller should call [`decide`](Self::decide) soon afterward to act on it.
-    pub fn take(&mut self, now: Duration, input: ControlInput) {
-        let retry_at = now + self.policy.retry_pause;
+    pub fn handle(&mut self, now: Duration, input: ControlInput) {
+        let retry_at = now + self.policy.retry_delay;
         if let ControlInput::Created { group, .. }
         | ControlInput::Opened { group, .. }
         | ControlInput::Removed { group, .. } = &input
@@ -116,40 +116,40 @@ impl Controller {
             self.agenda.groups.insert(*group);
         }
         match input {
-            ControlInput::NotRefreshed => self.refresh.end((), Some(now + self.policy.step_pause)),
-            ControlInput::Changed { change, is_made } => {
-                self.changes.end(change, (!is_made).then_some(retry_at));
-                if let (ChangeId::Broken(group), true) = (change, is_made) {
-                    self.repair.noted(group);
+            ControlInput::RefreshFailed => self.refresh.end((), Some(now + self.policy.step_interval)),
+            ControlInput::ChangeFinished { change, is_applied } => {
+                self.changes.end(change, (!is_applied).then_some(retry_at));
+                if let (ChangeId::Broken(group), true) = (change, is_applied) {
+                    self.repair.on_reported(group);
                 }
             }
-            ControlInput::MembersAnswered { group, number, refused } => {
-                self.members.answered(group, number, refused);
+            ControlInput::MembersAnswered { group, change_number, refusal } => {
+                self.members.on_answered(group, change_number, refusal);
             }
-            ControlInput::ClusterKept { is_kept } => self.cluster.kept((!is_kept).then_some(retry_at)),
-            ControlInput::Created { group, created } => self.hosting.created(group, created, retry_at),
-            ControlInput::Opened { group, opened } => {
+            ControlInput::ClusterStored { is_stored } => self.cluster.on_stored((!is_stored).then_some(retry_at)),
+            ControlInput::Created { group, result } => self.hosting.on_created(group, result, retry_at),
+            ControlInput::Opened { group, result: opened } => {
                 if let Err(NotOpened::Never(fault)) = &opened {
                     let replica = self.hosting.held().get(&group).copied().flatten();
-                    let why = fault.to_string();
-                    self.repair.give_up(BrokenReplica { group, replica, why, has_evidence: false });
+                    let reason = fault.to_string();
+                    self.repair.add_broken(BrokenReplica { group, replica, reason, has_evidence: false });
                 }
-                self.hosting.opened(group, opened, now, self.policy.retry_pause);
+                self.hosting.on_opened(group, opened, now, self.policy.retry_delay);
             }
-            ControlInput::Removed { group, removed } => {
-                self.plugins.removed(group);
-                self.hosting.removed(group, removed, retry_at);
+            ControlInput::Removed { group, result: removed } => {
+                self.plugins.on_replica_removed(group);
+                self.hosting.on_removed(group, removed, retry_at);
             }
-            ControlInput::Fetched { plugin, is_here } => {
-                self.plugins.fetched(plugin, (!is_here).then_some(retry_at));
+            ControlInput::Fetched { plugin, is_stored } => {
+                self.plugins.on_fetched(plugin, (!is_stored).then_some(retry_at));
             }
-            ControlInput::Compiled { plugin, compiled } => {
+            ControlInput::Compiled { plugin, result: compiled } => {
                 self.plugins.compiled(plugin, compiled, now, &self.policy);
             }
             ControlInput::Blocked { group, plugin } => self.plugins.block(group, plugin),
             ControlInput::LeaderAdvanced(group) => _ = self.agenda.groups.insert(group),
-            ControlInput::GivenUp(broken) => self.repair.give_up(broken),
-            ControlInput::EvidenceKept(group) => self.repair.evidence_kept(group),
+            ControlInput::ReplicaBroken(broken) => self.repair.add_broken(broken),
+            ControlInput::EvidencePreserved(group) => self.repair.on_evidence_preserved(group),
         }
     }
 
@@ -157,7 +157,7 @@ impl Controller {
     /// periodically all local groups. The next [`decide`](Self::decide) must get them as [`View::groups`],
     /// with the same catalog.
     pub fn agenda(&mut self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
-        self.agenda.take(now, self.policy.look_interval, catalog, self.hosting.held().keys().copied())
+        self.agenda.next_groups(now, self.policy.sweep_interval, catalog, self.hosting.held().keys().copied())
     }
 
     /// Runs one reconciliation pass, and appends the resulting effects. Returns the maximum delay until the
@@ -167,29 +167,29 @@ impl Controller {
         if view.is_fresh {
             self.refresh.end((), None);
         }
-        self.refresh.forget_until(now);
-        self.changes.forget_until(now);
-        let mut look = Look::new(now, &self.policy, &mut self.changes, effects);
-        self.identity.decide(view, &mut look);
-        self.cluster.decide(view, &self.identity, &mut look);
-        self.hosting.decide(view, &self.identity, &mut self.plugins, &mut look);
-        self.plugins.decide(view, &mut look);
-        self.repair.decide(view, &mut look);
-        self.versions.decide(view, &mut look);
-        Recovery::decide(view, &mut look);
-        self.members.decide(view, &mut look);
-        self.agenda.groups.append(&mut look.unsettled);
-        let (is_busy, refresh, look_at) = (look.is_busy, look.refresh, look.look_at);
+        self.refresh.expire(now);
+        self.changes.expire(now);
+        let mut pass = Pass::new(now, &self.policy, &mut self.changes, effects);
+        self.identity.decide(view, &mut pass);
+        self.cluster.decide(view, &self.identity, &mut pass);
+        self.hosting.decide(view, &self.identity, &mut self.plugins, &mut pass);
+        self.plugins.decide(view, &mut pass);
+        self.repair.decide(view, &mut pass);
+        self.versions.decide(view, &mut pass);
+        Recovery::decide(view, &mut pass);
+        self.members.decide(view, &mut pass);
+        self.agenda.groups.append(&mut pass.unsettled);
+        let (is_busy, refresh, next_pass_by) = (pass.is_busy, pass.refresh, pass.next_pass_by);
         // A fresh view needs no further refresh: the next pass observes the results of its effects.
         if let Some(statuses) = refresh.filter(|_| !view.is_fresh && self.refresh.may_begin(())) {
             self.refresh.begin(());
             effects.push(ControlEffect::Refresh { statuses });
         }
         let is_step_due = is_busy && self.refresh.may_begin(());
-        let pause = if is_step_due { self.policy.step_pause } else { self.policy.look_interval };
+        let delay = if is_step_due { self.policy.step_interval } else { self.policy.sweep_interval };
         let times =
-            [self.refresh.next_retry(), self.changes.next_retry(), look_at, Some(self.agenda.sweep_at)];
-        times.into_iter().flatten().map(|at| at.saturating_sub(now)).fold(pause, Duration::min)
+            [self.refresh.next_retry(), self.changes.next_retry(), next_pass_by, Some(self.agenda.sweep_at)];
+        times.into_iter().flatten().map(|at| at.saturating_sub(now)).fold(delay, Duration::min)
     }
 
     /// Returns whether the catalog has this node's current address and engine fingerprint.
@@ -207,13 +207,13 @@ impl Controller {
     /// Describes what the group's membership change is waiting for, or returns `None` if this node is not
     /// driving one.
     #[must_use]
-    pub fn members_wait_for(&self, group: GroupId) -> Option<String> {
+    pub fn members_wait_reason(&self, group: GroupId) -> Option<String> {
         self.members.waits_for(group)
     }
 
     /// Describes what the group's upgrade is waiting for, or returns `None` if this node is not driving one.
     #[must_use]
-    pub fn upgrade_waits_for(&self, group: GroupId) -> Option<String> {
+    pub fn upgrade_wait_reason(&self, group: GroupId) -> Option<String> {
         self.versions.waits_for(group)
     }
 }

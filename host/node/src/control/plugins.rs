@@ -1,7 +1,7 @@
 //! Manages a node's plugins: fetches them from other nodes, compiles them for pending upgrades and blocked
 //! replicas, and removes unreferenced ones.
 
-use super::{ChangeId, ControlEffect, ControlPolicy, Look, NotCompiled, View, attempts::Attempts};
+use super::{ChangeId, ControlEffect, ControlPolicy, Pass, CompileError, View, attempts::Attempts};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, holders, unneeded};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, time::Duration};
 pub(super) struct Plugins {
     fetches: Attempts<PluginDigest>,
     compilations: Attempts<CodeId>,
-    compiled: BTreeMap<CodeId, Compiled>,
+    compiled: BTreeMap<CodeId, CachedCompilation>,
     /// The plugin that each blocked replica needs before it can apply more entries.
     blocked: BTreeMap<GroupId, CodeId>,
     /// The time of the next check for unreferenced plugins. `None` until the first pass.
@@ -24,15 +24,15 @@ pub(super) struct Plugins {
 }
 
 #[derive(Debug)]
-struct Compiled {
+struct CachedCompilation {
     /// The engine's reason for refusing the plugin, if it did.
-    refused: Option<String>,
+    refusal: Option<String>,
     /// The time until which the result stays cached if it is not used again.
-    kept_until: Duration,
+    expires_at: Duration,
 }
 
 impl Plugins {
-    pub(super) fn fetched(&mut self, plugin: PluginDigest, retry_at: Option<Duration>) {
+    pub(super) fn on_fetched(&mut self, plugin: PluginDigest, retry_at: Option<Duration>) {
         self.fetches.end(plugin, retry_at);
     }
 
@@ -41,24 +41,24 @@ impl Plugins {
     pub(super) fn compiled(
         &mut self,
         plugin: CodeId,
-        compiled: Result<(), NotCompiled>,
+        compiled: Result<(), CompileError>,
         now: Duration,
         policy: &ControlPolicy,
     ) {
         let compiled = match compiled {
             Ok(()) => {
                 self.compilations.end(plugin, None);
-                Compiled { refused: None, kept_until: now + policy.compiled_kept }
+                CachedCompilation { refusal: None, expires_at: now + policy.compiled_plugin_ttl }
             }
-            Err(NotCompiled::Refused(why)) => {
-                let kept_until = self.compilations.fail(plugin, now, policy.compiled_kept);
-                Compiled { refused: Some(why), kept_until }
+            Err(CompileError::Refused(reason)) => {
+                let expires_at = self.compilations.fail_with_backoff(plugin, now, policy.compiled_plugin_ttl);
+                CachedCompilation { refusal: Some(reason), expires_at }
             }
-            Err(NotCompiled::Later) if planted!(CompileAtOnce) => {
+            Err(CompileError::Unreadable) if planted!(CompileAtOnce) => {
                 return self.compilations.end(plugin, None);
             }
-            Err(NotCompiled::Later) => {
-                self.compilations.fail(plugin, now, policy.retry_pause);
+            Err(CompileError::Unreadable) => {
+                self.compilations.fail_with_backoff(plugin, now, policy.retry_delay);
                 return;
             }
         };
@@ -69,53 +69,53 @@ impl Plugins {
         self.blocked.insert(group, plugin);
     }
 
-    pub(super) fn removed(&mut self, group: GroupId) {
+    pub(super) fn on_replica_removed(&mut self, group: GroupId) {
         self.blocked.remove(&group);
     }
 
-    pub(super) fn fetch(&mut self, plugin: PluginDigest, from: Vec<NodeId>, look: &mut Look<'_>) {
+    pub(super) fn fetch(&mut self, plugin: PluginDigest, from: Vec<NodeId>, pass: &mut Pass<'_>) {
         if self.fetches.may_begin(plugin) {
             self.fetches.begin(plugin);
-            look.push(ControlEffect::Fetch { plugin, from });
+            pass.push(ControlEffect::Fetch { plugin, from });
         }
     }
 
     /// Returns whether the node has the file of a plugin that a group needs, and starts a fetch if it does
     /// not.
-    pub(super) fn is_here(
+    pub(super) fn ensure_fetched(
         &mut self,
         view: &View<'_>,
         group: &Group,
         plugin: PluginDigest,
-        look: &mut Look<'_>,
+        pass: &mut Pass<'_>,
     ) -> bool {
-        let is_here = view.plugins.contains(&plugin);
-        if !is_here {
-            self.fetch(plugin, holders(view.catalog, view.node, Some(group), plugin), look);
+        let is_stored = view.plugins.contains(&plugin);
+        if !is_stored {
+            self.fetch(plugin, holders(view.catalog, view.node, Some(group), plugin), pass);
         }
-        is_here
+        is_stored
     }
 
     /// Returns the result of compiling a plugin that a group needs. If there is none yet, starts the fetch or
     /// compilation, and returns `None`.
-    fn is_compiled(
+    fn ensure_compiled(
         &mut self,
         view: &View<'_>,
         group: GroupId,
         plugin: CodeId,
-        look: &mut Look<'_>,
+        pass: &mut Pass<'_>,
     ) -> Option<Result<(), String>> {
         if let Some(compiled) = self.compiled.get_mut(&plugin) {
-            if let Some(why) = &compiled.refused {
-                return Some(Err(why.clone()));
+            if let Some(reason) = &compiled.refusal {
+                return Some(Err(reason.clone()));
             }
-            compiled.kept_until = look.now + look.policy.compiled_kept;
+            compiled.expires_at = pass.now + pass.policy.compiled_plugin_ttl;
             return Some(Ok(()));
         }
         let group = view.catalog.group(group)?;
-        if self.is_here(view, group, plugin.plugin, look) && self.compilations.may_begin(plugin) {
+        if self.ensure_fetched(view, group, plugin.plugin, pass) && self.compilations.may_begin(plugin) {
             self.compilations.begin(plugin);
-            look.push(ControlEffect::Compile(plugin));
+            pass.push(ControlEffect::Compile(plugin));
         }
         None
     }
@@ -126,77 +126,77 @@ impl Plugins {
         view: &View<'_>,
         (group, number): (GroupId, u64),
         plugin: CodeId,
-        look: &mut Look<'_>,
+        pass: &mut Pass<'_>,
     ) {
-        let unfit = view.catalog.group(group).and_then(|group| exceeded_capacity(group, look.policy));
-        if let Some(compiled) = unfit.map(Err).or_else(|| self.is_compiled(view, group, plugin, look)) {
+        let capacity_error = view.catalog.group(group).and_then(|group| exceeded_capacity(group, pass.policy));
+        if let Some(compiled) = capacity_error.map(Err).or_else(|| self.ensure_compiled(view, group, plugin, pass)) {
             let change = Change::NotePrepared { group, number, node: view.node, failure: compiled.err() };
-            look.change(ChangeId::Prepared(group), change);
+            pass.propose_change(ChangeId::Prepared(group), change);
         }
     }
 
     /// Passes compiled plugins to blocked replicas, and evicts compiled plugins that have not been used
     /// recently.
-    pub(super) fn decide(&mut self, view: &View<'_>, look: &mut Look<'_>) {
-        self.fetches.forget_until(look.now);
-        self.compilations.forget_until(look.now);
+    pub(super) fn decide(&mut self, view: &View<'_>, pass: &mut Pass<'_>) {
+        self.fetches.expire(pass.now);
+        self.compilations.expire(pass.now);
         for (group, plugin) in self.blocked.clone() {
-            if self.is_compiled(view, group, plugin, look) == Some(Ok(())) {
+            if self.ensure_compiled(view, group, plugin, pass) == Some(Ok(())) {
                 self.blocked.remove(&group);
-                look.push(ControlEffect::Provide { group, plugin });
+                pass.push(ControlEffect::ProvidePlugin { group, plugin });
             }
         }
         self.compiled.retain(|plugin, compiled| {
-            if compiled.refused.is_none() && is_upgrade(view, *plugin) {
-                compiled.kept_until = look.now + look.policy.compiled_kept;
+            if compiled.refusal.is_none() && is_upgrade_target(view, *plugin) {
+                compiled.expires_at = pass.now + pass.policy.compiled_plugin_ttl;
             }
-            let is_kept = compiled.kept_until > look.now;
-            if !is_kept {
-                look.push(ControlEffect::Release(*plugin));
+            let is_retained = compiled.expires_at > pass.now;
+            if !is_retained {
+                pass.push(ControlEffect::ReleasePlugin(*plugin));
             }
-            is_kept
+            is_retained
         });
-        look.look_at(self.compiled.values().map(|compiled| compiled.kept_until).min());
-        look.look_at(self.fetches.next_retry());
-        look.look_at(self.compilations.next_retry());
-        self.copy_published(view, look);
-        self.remove_unneeded(view, look);
+        pass.next_pass_by(self.compiled.values().map(|compiled| compiled.expires_at).min());
+        pass.next_pass_by(self.fetches.next_retry());
+        pass.next_pass_by(self.compilations.next_retry());
+        self.copy_published(view, pass);
+        self.remove_unneeded(view, pass);
     }
 
     /// Fetches the published plugins that this node lacks, one at a time. A version that no replica runs would
     /// otherwise disappear as the nodes that received its upload are replaced.
-    fn copy_published(&mut self, view: &View<'_>, look: &mut Look<'_>) {
+    fn copy_published(&mut self, view: &View<'_>, pass: &mut Pass<'_>) {
         let was_stored = self.copied.is_some_and(|plugin| view.plugins.contains(&plugin));
         let is_busy = self.copied.is_some_and(|plugin| self.fetches.is_in_flight(plugin));
-        if is_busy || (!was_stored && look.now < self.copy_at) {
+        if is_busy || (!was_stored && pass.now < self.copy_at) {
             return;
         }
-        let lacking = view
+        let missing = view
             .catalog
             .plugins()
             .map(|plugin| plugin.digest)
             .filter(|plugin| !view.plugins.contains(plugin));
         // Round-robin order keeps a plugin that no node has from blocking the others.
-        self.copied = lacking.min_by_key(|plugin| (Some(*plugin) <= self.copied, *plugin));
-        self.copy_at = look.now + look.policy.look_interval;
+        self.copied = missing.min_by_key(|plugin| (Some(*plugin) <= self.copied, *plugin));
+        self.copy_at = pass.now + pass.policy.sweep_interval;
         if let Some(plugin) = self.copied {
-            self.fetch(plugin, holders(view.catalog, view.node, None, plugin), look);
+            self.fetch(plugin, holders(view.catalog, view.node, None, plugin), pass);
         }
     }
 
     /// Periodically removes unreferenced plugins. This needs a fresh catalog, because a stale one may miss
     /// newly published plugins.
-    fn remove_unneeded(&mut self, view: &View<'_>, look: &mut Look<'_>) {
-        let next = look.now + look.policy.removal_interval;
-        if look.now < *self.removal_at.get_or_insert(next) {
+    fn remove_unneeded(&mut self, view: &View<'_>, pass: &mut Pass<'_>) {
+        let next = pass.now + pass.policy.removal_interval;
+        if pass.now < *self.removal_at.get_or_insert(next) {
             return;
         }
         let unneeded = unneeded(view.catalog, view.plugins);
         if unneeded.is_empty() {
             self.removal_at = Some(next);
-        } else if look.ensure_fresh(view) {
+        } else if pass.ensure_fresh(view) {
             self.removal_at = Some(next);
-            look.push(ControlEffect::RemovePlugins(unneeded));
+            pass.push(ControlEffect::RemovePlugins(unneeded));
         }
     }
 }
@@ -211,7 +211,7 @@ fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
 }
 
 /// Returns whether a group with a replica on this node is about to upgrade to this plugin.
-fn is_upgrade(view: &View<'_>, plugin: CodeId) -> bool {
+fn is_upgrade_target(view: &View<'_>, plugin: CodeId) -> bool {
     // A group stays on the agenda during its upgrade.
     let groups = view.groups.iter().filter_map(|id| view.catalog.group(*id));
     let mut upgrades = groups.filter(|group| group.replica_on(view.node).is_some());

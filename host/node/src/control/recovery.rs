@@ -4,7 +4,7 @@
 //! Raft performs the recovery from the survivors' data. The group's next leader reports it, so a crash in
 //! between cannot lose the report. No member is added or removed until the catalog has recorded the recovery.
 
-use super::{ChangeId, LeadingReplica, Look, View};
+use super::{ChangeId, LeadingReplica, Pass, View};
 use crate::planted::planted;
 use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::Configuration;
@@ -17,19 +17,19 @@ pub(super) struct Recovery<'a> {
 }
 
 impl<'a> Recovery<'a> {
-    fn of(catalog: &CatalogState, replica: &'a LeadingReplica) -> Option<Self> {
+    fn unrecorded(catalog: &CatalogState, replica: &'a LeadingReplica) -> Option<Self> {
         let (group, configuration) = (replica.group, &replica.applied.configuration);
-        let is_unknown = configuration.epoch > catalog.epoch_of(group)? && !planted!(HideRecovery);
-        is_unknown.then_some(Self { group, configuration })
+        let is_unrecorded = configuration.epoch > catalog.epoch_of(group)? && !planted!(HideRecovery);
+        is_unrecorded.then_some(Self { group, configuration })
     }
 
     /// Reports all unrecorded recoveries to the catalog.
-    pub(super) fn decide(view: &View<'a>, look: &mut Look<'_>) {
-        for recovery in view.leading.iter().filter_map(|replica| Self::of(view.catalog, replica)) {
-            look.unsettled.insert(recovery.group);
+    pub(super) fn decide(view: &View<'a>, pass: &mut Pass<'_>) {
+        for recovery in view.leading.iter().filter_map(|replica| Self::unrecorded(view.catalog, replica)) {
+            pass.unsettled.insert(recovery.group);
             let id = ChangeId::Recovery(recovery.group);
-            if look.may_change(view, id) {
-                look.change(id, recovery.into());
+            if pass.may_change(view, id) {
+                pass.propose_change(id, recovery.into());
             }
         }
     }

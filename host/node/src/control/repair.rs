@@ -1,7 +1,7 @@
 //! Replaces broken replicas: each is removed from its group, and added again with a new replica ID. This is
 //! as safe as a manual replacement, because a replica that may have lost its vote never votes again.
 
-use super::{BrokenReplica, ChangeId, ControlEffect, Look, Notice, View};
+use super::{BrokenReplica, ChangeId, ControlEffect, Pass, Notice, View};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, Renewal};
 use quorate_types::{GroupId, NodeId, ReplicaId};
@@ -10,16 +10,16 @@ use std::collections::BTreeMap;
 /// Tracks the broken replicas on a node until they are replaced.
 #[derive(Debug, Default)]
 pub(super) struct Repair {
-    broken: BTreeMap<GroupId, Broken>,
+    broken: BTreeMap<GroupId, RepairTask>,
     /// How many times each group's replica has been replaced since the node started.
-    replaced: BTreeMap<GroupId, u32>,
+    replacements: BTreeMap<GroupId, u32>,
 }
 
 #[derive(Debug)]
-struct Broken {
+struct RepairTask {
     /// The replica's ID, once it is known.
     replica: Option<ReplicaId>,
-    why: String,
+    reason: String,
     evidence: Evidence,
     /// Whether the most recently proposed catalog change replaces the replica.
     is_replaced: bool,
@@ -29,21 +29,21 @@ struct Broken {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Evidence {
     /// The data has yet to be quarantined.
-    Wanted,
+    Pending,
     /// The data is being quarantined.
-    Awaited,
+    InProgress,
     /// The data has been quarantined, or there is none.
     Done,
 }
 
 impl Repair {
-    pub(super) fn give_up(&mut self, broken: BrokenReplica) {
-        let BrokenReplica { group, replica, why, has_evidence } = broken;
-        let evidence = if has_evidence { Evidence::Wanted } else { Evidence::Done };
-        self.broken.insert(group, Broken { replica, why, evidence, is_replaced: false });
+    pub(super) fn add_broken(&mut self, broken: BrokenReplica) {
+        let BrokenReplica { group, replica, reason, has_evidence } = broken;
+        let evidence = if has_evidence { Evidence::Pending } else { Evidence::Done };
+        self.broken.insert(group, RepairTask { replica, reason, evidence, is_replaced: false });
     }
 
-    pub(super) fn evidence_kept(&mut self, group: GroupId) {
+    pub(super) fn on_evidence_preserved(&mut self, group: GroupId) {
         if let Some(broken) = self.broken.get_mut(&group) {
             broken.evidence = Evidence::Done;
         }
@@ -51,71 +51,71 @@ impl Repair {
 
     /// Records that the catalog has applied the report of this group's broken replica. Failed reports do not
     /// count as replacements, because the catalog may be unreachable for a long time.
-    pub(super) fn noted(&mut self, group: GroupId) {
+    pub(super) fn on_reported(&mut self, group: GroupId) {
         if self.broken.get(&group).is_some_and(|broken| broken.is_replaced) {
-            *self.replaced.entry(group).or_default() += 1;
+            *self.replacements.entry(group).or_default() += 1;
         }
     }
 
     /// Reports broken replicas to the catalog. Each is tracked until it has left its group, because a group
     /// that cannot spare the replica now may be able to later.
-    pub(super) fn decide(&mut self, view: &View<'_>, look: &mut Look<'_>) {
-        let replaced = &self.replaced;
+    pub(super) fn decide(&mut self, view: &View<'_>, pass: &mut Pass<'_>) {
+        let replacements = &self.replacements;
         self.broken.retain(|id, broken| {
             let group = view.catalog.group(*id);
-            let here = group.and_then(|group| Some((group, group.replica_on(view.node)?)));
-            match here.filter(|(_, replica)| broken.replica.is_none_or(|known| known == *replica)) {
+            let local = group.and_then(|group| Some((group, group.replica_on(view.node)?)));
+            match local.filter(|(_, replica)| broken.replica.is_none_or(|known| known == *replica)) {
                 Some((group, replica)) => {
-                    broken.decide(view, (group, replica), replaced.get(id).copied().unwrap_or(0), look);
-                    let is_spared = matches!(group.renewal(replica), Renewal::Member | Renewal::Newcomer);
-                    is_spared || !planted!(ForgetBroken)
+                    broken.decide(view, (group, replica), replacements.get(id).copied().unwrap_or(0), pass);
+                    let is_replaceable = matches!(group.renewal(replica), Renewal::Member | Renewal::Newcomer);
+                    is_replaceable || !planted!(ForgetBroken)
                 }
                 // A stale catalog may not list the replica yet.
-                None => !look.ensure_fresh(view),
+                None => !pass.ensure_fresh(view),
             }
         });
     }
 }
 
-impl Broken {
+impl RepairTask {
     fn decide(
         &mut self,
         view: &View<'_>,
         (group, replica): (&Group, ReplicaId),
-        replaced: u32,
-        look: &mut Look<'_>,
+        replacements: u32,
+        pass: &mut Pass<'_>,
     ) {
         let renewal = group.renewal(replica);
         let replaces = matches!(renewal, Renewal::Member | Renewal::Newcomer);
-        let breaks_again = replaces && replaced >= look.policy.replaced_per_group_max;
-        let renew = look.policy.rebuild_replicas && !breaks_again;
+        let exceeds_limit = replaces && replacements >= pass.policy.replacements_per_group_max;
+        let renew = pass.policy.rebuild_replicas && !exceeds_limit;
         // A membership change is waiting for a broken new member, so it must continue with a replacement, or
         // be reverted.
         let is_due = renewal == Renewal::Newcomer || (renewal == Renewal::Member && renew);
         let id = ChangeId::Broken(group.id);
-        let is_noted = group.has_alarm(replica) && !is_due;
-        if is_noted || self.evidence == Evidence::Awaited || !look.may_change(view, id) {
+        let is_reported = group.has_alarm(replica) && !is_due;
+        if is_reported || self.evidence == Evidence::InProgress || !pass.may_change(view, id) {
             return;
         }
         self.replica = Some(replica);
-        let why = self.why.clone();
-        if self.evidence == Evidence::Wanted {
-            self.evidence = Evidence::Awaited;
-            return look.push(ControlEffect::KeepEvidence { group: group.id, replica, why });
+        let reason = self.reason.clone();
+        if self.evidence == Evidence::Pending {
+            self.evidence = Evidence::InProgress;
+            return pass.push(ControlEffect::PreserveEvidence { group: group.id, replica, reason });
         }
         self.is_replaced = renew && replaces;
-        if look.policy.rebuild_replicas && breaks_again {
-            look.notice(Notice::BreaksAgain { group: group.id, replica });
+        if pass.policy.rebuild_replicas && exceeds_limit {
+            pass.notice(Notice::BrokenRepeatedly { group: group.id, replica });
         }
-        look.notice(Notice::Broken { group: group.id, replica, why: why.clone(), renewal, renew });
-        let (node, replica) = blamed(view.node, group, replica);
-        look.change(id, Change::NoteBroken { group: group.id, node, replica, what: why, renew });
+        pass.notice(Notice::Broken { group: group.id, replica, why: reason.clone(), renewal, renew });
+        let (node, replica) = replica_to_replace(view.node, group, replica);
+        pass.propose_change(id, Change::NoteBroken { group: group.id, node, replica, what: reason, renew });
     }
 }
 
 /// Returns the replica to replace, with its node. This is the broken replica, unless a planted bug is
 /// enabled.
-fn blamed(node: NodeId, group: &Group, broken: ReplicaId) -> (NodeId, ReplicaId) {
-    let sound = group.members.iter().find(|member| planted!(ReplaceSound) && member.replica != broken);
-    sound.map_or((node, broken), |sound| (sound.node, sound.replica))
+fn replica_to_replace(node: NodeId, group: &Group, broken: ReplicaId) -> (NodeId, ReplicaId) {
+    let healthy = group.members.iter().find(|member| planted!(ReplaceSound) && member.replica != broken);
+    healthy.map_or((node, broken), |healthy| (healthy.node, healthy.replica))
 }

@@ -42,17 +42,17 @@ struct Node {
     statuses: BTreeMap<GroupId, ReplicaStatus>,
     reachable: BTreeSet<NodeId>,
     plugins: BTreeSet<PluginDigest>,
-    reads: BTreeMap<NodeId, Level>,
+    supported_levels: BTreeMap<NodeId, Level>,
     cluster: Option<ClusterId>,
     stored_level: Level,
 }
 
 impl Node {
     fn new(id: u64) -> Self {
-        Self::with(id, HeldReplica { replica: Some(ReplicaId(id)), damage: None }, "engine")
+        Self::with_replica(id, HeldReplica { replica: Some(ReplicaId(id)), damage: None }, "engine")
     }
 
-    fn with(id: u64, held: HeldReplica, engine: &str) -> Self {
+    fn with_replica(id: u64, held: HeldReplica, engine: &str) -> Self {
         let mut node = Self {
             id: NodeId(id),
             now: Duration::ZERO,
@@ -62,9 +62,9 @@ impl Node {
                     node: NodeId(id),
                     address: format!("10.0.0.{id}:7600"),
                     engine_fingerprint: engine.into(),
-                    folder: FolderId(id),
+                    directory: FolderId(id),
                     cluster: "test".to_owned(),
-                    listed: (1..=4).map(NodeId).collect(),
+                    configured_nodes: (1..=4).map(NodeId).collect(),
                     labels: Labels::default(),
                 },
                 ControlPolicy::default(),
@@ -74,7 +74,7 @@ impl Node {
             leading: Vec::new(),
             statuses: BTreeMap::new(),
             reachable: (1..=4).map(NodeId).collect(),
-            reads: (1..=4).map(|node| (NodeId(node), Level::READ)).collect(),
+            supported_levels: (1..=4).map(|node| (NodeId(node), Level::READ)).collect(),
             cluster: None,
             stored_level: Level::AUTOMATIC_MAX,
         };
@@ -108,7 +108,7 @@ impl Node {
     }
 
     /// Makes this node the group's leader, with 1,000 entries. Each member is paired with its match index.
-    fn leads(&mut self, members: &[(Member, u64)]) {
+    fn lead_group(&mut self, members: &[(Member, u64)]) {
         let configuration = Configuration::new(members.iter().map(|(member, _)| *member).collect());
         let applied = Arc::new(AppliedPoint::initial(configuration.clone()));
         self.leading = vec![LeadingReplica { group: GROUP, applied }];
@@ -153,7 +153,7 @@ impl Node {
             statuses: &self.statuses,
             reachable: &self.reachable,
             plugins: &self.plugins,
-            reads: &self.reads,
+            supported_levels: &self.supported_levels,
             cluster: self.cluster,
             stored_level: self.stored_level,
         };
@@ -176,7 +176,7 @@ impl Node {
 
     /// Runs a pass, and a second one with a fresh view if it requests a refresh. Returns the resulting
     /// effects.
-    fn look(&mut self) -> Vec<ControlEffect> {
+    fn reconcile(&mut self) -> Vec<ControlEffect> {
         match self.decide_for_group(false).as_slice() {
             [ControlEffect::Refresh { .. }] => self.decide_for_group(true),
             [] => Vec::new(),
@@ -185,25 +185,25 @@ impl Node {
     }
 
     /// Runs a pass, and applies and returns the single catalog change that it proposes, if any.
-    fn makes_change(&mut self) -> Option<Change> {
-        let effects = self.look();
+    fn apply_proposed_change(&mut self) -> Option<Change> {
+        let effects = self.reconcile();
         let [ControlEffect::Change { id, change }] = effects.as_slice() else {
             assert!(effects.is_empty(), "{effects:?}");
             return None;
         };
         self.change(change.clone());
-        self.controller.take(self.now, ControlInput::Changed { change: *id, is_made: true });
+        self.controller.handle(self.now, ControlInput::ChangeFinished { change: *id, is_applied: true });
         Some(change.clone())
     }
 
-    fn breaks(&mut self, replica: u64) {
-        let (group, why) = (GROUP, "it is wrong".to_owned());
-        let broken = BrokenReplica { group, replica: Some(ReplicaId(replica)), why, has_evidence: false };
-        self.controller.take(self.now, ControlInput::GivenUp(broken));
+    fn break_replica(&mut self, replica: u64) {
+        let (group, reason) = (GROUP, "it is wrong".to_owned());
+        let broken = BrokenReplica { group, replica: Some(ReplicaId(replica)), reason, has_evidence: false };
+        self.controller.handle(self.now, ControlInput::ReplicaBroken(broken));
     }
 
     /// Completes all pending membership changes, as the group's leader would.
-    fn completes(&mut self) {
+    fn complete_membership_changes(&mut self) {
         while let Some(number) =
             self.catalog.group(GROUP).and_then(|group| Some(group.change.as_ref()?.number))
         {
@@ -212,27 +212,27 @@ impl Node {
     }
 }
 
-fn member(number: u64, role: MemberRole) -> Member {
-    Member { replica: ReplicaId(number), node: NodeId(number), role }
+fn member(id: u64, role: MemberRole) -> Member {
+    Member { replica: ReplicaId(id), node: NodeId(id), role }
 }
 
-fn voter(number: u64) -> Member {
-    member(number, MemberRole::Voter)
+fn voter(id: u64) -> Member {
+    member(id, MemberRole::Voter)
 }
 
-fn broken(node: u64, replica: u64, renew: bool) -> Change {
-    let what = "it is wrong".to_owned();
-    Change::NoteBroken { group: GROUP, node: NodeId(node), replica: ReplicaId(replica), what, renew }
+fn broken(node: u64, replica: u64, replace: bool) -> Change {
+    let description = "it is wrong".to_owned();
+    Change::NoteBroken { group: GROUP, node: NodeId(node), replica: ReplicaId(replica), what: description, renew: replace }
 }
 
 #[test]
-fn a_broken_replica_that_its_group_cannot_spare_is_replaced_once_it_can() {
+fn broken_replica_is_replaced_once_its_group_can_spare_it() {
     let mut node = Node::new(3);
     node.change(broken(2, 2, false));
-    node.breaks(3);
-    assert_eq!(node.makes_change(), Some(broken(3, 3, true)), "the broken replica is reported");
+    node.break_replica(3);
+    assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)), "the broken replica is reported");
     assert_eq!(node.catalog.group(GROUP).expect("the group").change, None, "a replacement would lose the quorum");
-    assert_eq!(node.makes_change(), None, "no further change is possible");
+    assert_eq!(node.apply_proposed_change(), None, "no further change is possible");
     // An operator replaces the other broken replica.
     let edit = |add: &[u64], remove: &[u64]| Change::ChangeMembers {
         name: "acme/a".parse().expect("a name"),
@@ -243,63 +243,63 @@ fn a_broken_replica_that_its_group_cannot_spare_is_replaced_once_it_can() {
         },
     };
     node.change(edit(&[4], &[2]));
-    node.completes();
-    assert_eq!(node.makes_change(), Some(broken(3, 3, true)));
+    node.complete_membership_changes();
+    assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)));
     assert!(node.catalog.group(GROUP).expect("the group").change.is_some(), "the replacement has started");
-    node.completes();
-    assert_eq!(node.makes_change(), None);
+    node.complete_membership_changes();
+    assert_eq!(node.apply_proposed_change(), None);
     assert_eq!(node.decide_for_group(false), [], "the replaced replica is no longer tracked");
 }
 
 #[test]
-fn a_replica_that_breaks_again_and_again_is_not_replaced_any_more() {
+fn repeatedly_broken_replica_is_no_longer_replaced() {
     let mut node = Node::new(3);
-    for _ in 0..ControlPolicy::default().replaced_per_group_max {
+    for _ in 0..ControlPolicy::default().replacements_per_group_max {
         let replica = node.catalog.group(GROUP).and_then(|group| group.replica_on(NodeId(3)));
-        node.breaks(replica.expect("the node has a replica").0);
+        node.break_replica(replica.expect("the node has a replica").0);
         // A failed change does not count as a replacement, and is not retried immediately.
-        assert!(matches!(node.look().as_slice(), [ControlEffect::Change { .. }]));
-        let failed = ControlInput::Changed { change: ChangeId::Broken(GROUP), is_made: false };
-        node.controller.take(node.now, failed);
-        assert_eq!(node.look(), []);
-        node.now += ControlPolicy::default().retry_pause;
-        assert!(matches!(node.makes_change(), Some(Change::NoteBroken { renew: true, .. })));
-        node.completes();
+        assert!(matches!(node.reconcile().as_slice(), [ControlEffect::Change { .. }]));
+        let failed = ControlInput::ChangeFinished { change: ChangeId::Broken(GROUP), is_applied: false };
+        node.controller.handle(node.now, failed);
+        assert_eq!(node.reconcile(), []);
+        node.now += ControlPolicy::default().retry_delay;
+        assert!(matches!(node.apply_proposed_change(), Some(Change::NoteBroken { renew: true, .. })));
+        node.complete_membership_changes();
     }
     let replica = node.catalog.group(GROUP).and_then(|group| group.replica_on(NodeId(3)));
-    node.breaks(replica.expect("the node has a replica").0);
-    assert!(matches!(node.makes_change(), Some(Change::NoteBroken { renew: false, .. })));
-    assert_eq!(node.makes_change(), None);
+    node.break_replica(replica.expect("the node has a replica").0);
+    assert!(matches!(node.apply_proposed_change(), Some(Change::NoteBroken { renew: false, .. })));
+    assert_eq!(node.apply_proposed_change(), None);
 }
 
 #[test]
-fn what_a_broken_replica_had_is_kept_before_anybody_is_told_of_it() {
+fn evidence_is_preserved_before_a_broken_replica_is_reported() {
     let mut node = Node::new(3);
-    let why = "it is wrong".to_owned();
-    let given_up = BrokenReplica { group: GROUP, replica: None, why: why.clone(), has_evidence: true };
-    node.controller.take(node.now, ControlInput::GivenUp(given_up));
-    assert_eq!(node.look(), [ControlEffect::KeepEvidence { group: GROUP, replica: ReplicaId(3), why }]);
-    assert_eq!(node.look(), []);
-    node.controller.take(node.now, ControlInput::EvidenceKept(GROUP));
-    assert_eq!(node.makes_change(), Some(broken(3, 3, true)));
+    let reason = "it is wrong".to_owned();
+    let broken_replica = BrokenReplica { group: GROUP, replica: None, reason: reason.clone(), has_evidence: true };
+    node.controller.handle(node.now, ControlInput::ReplicaBroken(broken_replica));
+    assert_eq!(node.reconcile(), [ControlEffect::PreserveEvidence { group: GROUP, replica: ReplicaId(3), reason }]);
+    assert_eq!(node.reconcile(), []);
+    node.controller.handle(node.now, ControlInput::EvidencePreserved(GROUP));
+    assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)));
 }
 
 /// Returns the leader's effects while a fourth member, which is to become a voter, has this match index.
-fn with_newcomer(matched: u64, tune: impl FnOnce(&mut Node)) -> Vec<ControlEffect> {
+fn effects_with_learner(matched: u64, customize: impl FnOnce(&mut Node)) -> Vec<ControlEffect> {
     let mut node = Node::new(1);
     let add = vec![(NodeId(4), MemberRole::Voter)];
     let edit = MembersEdit::Some { add, remove: Vec::new(), promote: Vec::new() };
     node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
-    let newcomer = (member(4, MemberRole::Learner), matched);
-    node.leads(&[(voter(1), 1_000), (voter(2), 1_000), (voter(3), 1_000), newcomer]);
-    tune(&mut node);
-    node.look()
+    let learner = (member(4, MemberRole::Learner), matched);
+    node.lead_group(&[(voter(1), 1_000), (voter(2), 1_000), (voter(3), 1_000), learner]);
+    customize(&mut node);
+    node.reconcile()
 }
 
 #[test]
-fn a_newcomer_votes_once_it_has_answered_and_lacks_little() {
-    let votes = |matched, tune: fn(&mut Node)| {
-        let effects = with_newcomer(matched, tune);
+fn learner_is_promoted_once_it_has_caught_up() {
+    let is_promoted = |matched, customize: fn(&mut Node)| {
+        let effects = effects_with_learner(matched, customize);
         match effects.as_slice() {
             [ControlEffect::ProposeMembers { members, .. }] => {
                 assert_eq!(members, &[voter(1), voter(2), voter(3), voter(4)]);
@@ -311,51 +311,51 @@ fn a_newcomer_votes_once_it_has_answered_and_lacks_little() {
         }
     };
     let lag_max = ControlPolicy::default().catch_up_lag_entries_max;
-    assert!(votes(1_000 - lag_max, |_| {}));
-    assert!(!votes(999 - lag_max, |_| {}));
+    assert!(is_promoted(1_000 - lag_max, |_| {}));
+    assert!(!is_promoted(999 - lag_max, |_| {}));
     let short_log = |node: &mut Node| node.statuses.get_mut(&GROUP).expect("the node is the leader").last.index = 5;
-    assert!(!votes(0, short_log), "the learner has not responded yet");
+    assert!(!is_promoted(0, short_log), "the learner has not responded yet");
     let lacks_snapshot = |node: &mut Node| {
         node.statuses.get_mut(&GROUP).expect("the node is the leader").progress[3].awaits_snapshot = true;
     };
-    assert!(!votes(1_000, lacks_snapshot));
+    assert!(!is_promoted(1_000, lacks_snapshot));
     let is_applying = |node: &mut Node| {
         node.statuses.get_mut(&GROUP).expect("the node is the leader").progress[3].is_apply_lagging = true;
     };
-    assert!(!votes(1_000, is_applying));
-    let is_gone = |node: &mut Node| node.reachable = (1..=3).map(NodeId).collect();
-    assert!(!votes(1_000, is_gone), "Raft's last contact predates the group's hibernation");
+    assert!(!is_promoted(1_000, is_applying));
+    let make_unreachable = |node: &mut Node| node.reachable = (1..=3).map(NodeId).collect();
+    assert!(!is_promoted(1_000, make_unreachable), "Raft's last contact predates the group's hibernation");
 }
 
 #[test]
-fn who_left_a_group_is_destroyed_when_most_voters_know() {
+fn member_removal_completes_once_a_majority_knows_the_commit() {
     let mut node = Node::new(1);
     let all = vec![(NodeId(1), MemberRole::Voter), (NodeId(2), MemberRole::Voter)];
     let edit = MembersEdit::All(all);
     node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
-    node.leads(&[(voter(1), 1_000), (voter(2), 999)]);
-    assert!(matches!(node.look().as_slice(), [ControlEffect::Request { request: Request::Read(_), .. }]));
+    node.lead_group(&[(voter(1), 1_000), (voter(2), 999)]);
+    assert!(matches!(node.reconcile().as_slice(), [ControlEffect::Request { request: Request::Read(_), .. }]));
     // The voters need to know only that the change is committed, not any later entry.
-    node.leads(&[(voter(1), 2_000), (voter(2), 1_000)]);
-    assert_eq!(node.makes_change(), Some(Change::CompleteMembersChange { group: GROUP, number: 1 }));
-    assert_eq!(node.look(), []);
+    node.lead_group(&[(voter(1), 2_000), (voter(2), 1_000)]);
+    assert_eq!(node.apply_proposed_change(), Some(Change::CompleteMembersChange { group: GROUP, number: 1 }));
+    assert_eq!(node.reconcile(), []);
 }
 
 #[test]
-fn the_catalog_learns_of_a_recovery_before_any_member_changes() {
+fn recovery_is_reported_before_any_membership_change() {
     let mut node = Node::new(1);
-    node.leads(&[(voter(1), 1_000)]);
+    node.lead_group(&[(voter(1), 1_000)]);
     let recovered = Configuration { epoch: 1, ..Configuration::new(vec![voter(1)]) };
     node.statuses.get_mut(&GROUP).expect("the node is the leader").configuration = recovered.clone();
-    assert_eq!(node.look(), [], "Raft knows of the recovery before it is applied");
+    assert_eq!(node.reconcile(), [], "Raft knows of the recovery before it is applied");
     node.leading[0].applied = Arc::new(AppliedPoint::initial(recovered));
     let survivors = vec![voter(1)];
-    assert_eq!(node.makes_change(), Some(Change::NoteRecovery { group: GROUP, epoch: 1, survivors }));
-    assert_eq!(node.makes_change(), None, "the group now has the desired members");
+    assert_eq!(node.apply_proposed_change(), Some(Change::NoteRecovery { group: GROUP, epoch: 1, survivors }));
+    assert_eq!(node.apply_proposed_change(), None, "the group now has the desired members");
 }
 
 /// Returns whether the leader activates an upgrade that the nodes in `prepared` have compiled.
-fn activates(prepared: &[u64], tune: impl FnOnce(&mut Node)) -> bool {
+fn activates(prepared: &[u64], customize: impl FnOnce(&mut Node)) -> bool {
     let mut node = Node::new(1);
     let upgrade =
         Change::UpgradeGroup { name: "acme/a".parse().expect("a name"), plugin: Some(plugin(2).reference) };
@@ -363,13 +363,13 @@ fn activates(prepared: &[u64], tune: impl FnOnce(&mut Node)) -> bool {
     for id in prepared {
         node.change(Change::NotePrepared { group: GROUP, number: 1, node: NodeId(*id), failure: None });
     }
-    node.leads(&[(voter(1), 1_000), (voter(2), 1_000), (voter(3), 1_000)]);
-    tune(&mut node);
-    match node.look().as_slice() {
+    node.lead_group(&[(voter(1), 1_000), (voter(2), 1_000), (voter(3), 1_000)]);
+    customize(&mut node);
+    match node.reconcile().as_slice() {
         [] => false,
         [ControlEffect::Request { request: Request::ProposeOrder(order), .. }] => {
             assert!(matches!(order, Order::Activate(_)), "older nodes support only this kind of activation");
-            assert_eq!(node.look(), [], "once");
+            assert_eq!(node.reconcile(), [], "once");
             true
         }
         other => panic!("{other:?}"),
@@ -377,21 +377,21 @@ fn activates(prepared: &[u64], tune: impl FnOnce(&mut Node)) -> bool {
 }
 
 #[test]
-fn a_version_is_activated_when_all_that_can_be_reached_have_compiled_it() {
+fn upgrade_activates_once_all_reachable_nodes_have_compiled_it() {
     assert!(activates(&[1, 2, 3], |_| {}));
     assert!(!activates(&[1, 2], |_| {}));
-    let is_gone = |node: &mut Node| {
+    let make_unreachable = |node: &mut Node| {
         node.reachable.remove(&NodeId(3));
-        assert_eq!(node.look(), [], "the node may return soon");
-        node.now += ControlPolicy::default().absent_patience;
+        assert_eq!(node.reconcile(), [], "the node may return soon");
+        node.now += ControlPolicy::default().unreachable_node_timeout;
     };
-    assert!(activates(&[1, 2], is_gone));
-    assert!(!activates(&[1], is_gone), "without a majority, nothing would be applied");
+    assert!(activates(&[1, 2], make_unreachable));
+    assert!(!activates(&[1], make_unreachable), "without a majority, nothing would be applied");
 }
 
 #[test]
-fn a_version_is_activated_while_a_witness_votes_in_the_place_of_a_replica_that_is_gone() {
-    let is_gone = |node: &mut Node| {
+fn witness_counts_toward_the_majority_for_an_upgrade() {
+    let make_unreachable = |node: &mut Node| {
         let all = vec![
             (NodeId(1), MemberRole::Voter),
             (NodeId(2), MemberRole::Voter),
@@ -399,13 +399,13 @@ fn a_version_is_activated_while_a_witness_votes_in_the_place_of_a_replica_that_i
         ];
         let edit = MembersEdit::All(all);
         node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
-        node.completes();
-        node.leads(&[(voter(1), 1_000), (voter(2), 1_000), (member(4, MemberRole::Witness), 1_000)]);
+        node.complete_membership_changes();
+        node.lead_group(&[(voter(1), 1_000), (voter(2), 1_000), (member(4, MemberRole::Witness), 1_000)]);
         node.reachable.remove(&NodeId(2));
-        assert_eq!(node.look(), [], "the node may return soon");
-        node.now += ControlPolicy::default().absent_patience;
+        assert_eq!(node.reconcile(), [], "the node may return soon");
+        node.now += ControlPolicy::default().unreachable_node_timeout;
     };
-    assert!(activates(&[1], is_gone));
+    assert!(activates(&[1], make_unreachable));
 }
 
 #[test]
@@ -431,7 +431,7 @@ fn a_recovered_range_repeats_an_upgrade_that_it_lost() {
     };
     node.change(Change::NoteActivation { group: GROUP, record, settings: None });
     node.change(Change::NoteRecovery { group: GROUP, epoch: 1, survivors: vec![voter(1)] });
-    node.leads(&[(voter(1), 1_000)]);
+    node.lead_group(&[(voter(1), 1_000)]);
     let order = Order::ActivateWhole(quorate_consensus::Activation { number: 1, plugin: next.digest });
     let effects = node.decide(true);
     assert!(
@@ -445,7 +445,7 @@ fn opens(effects: &[ControlEffect]) -> bool {
 }
 
 #[test]
-fn a_node_that_starts_opens_its_replicas_when_it_knows_the_catalog_or_nobody_leads_that() {
+fn starting_node_opens_replicas_after_catalog_refresh_or_timeout() {
     let mut node = Node::new(3);
     assert!(matches!(node.decide(false).as_slice(), [ControlEffect::Refresh { .. }]));
     assert!(opens(&node.decide(true)));
@@ -453,24 +453,24 @@ fn a_node_that_starts_opens_its_replicas_when_it_knows_the_catalog_or_nobody_lea
 
     let mut alone = Node::new(3);
     alone.decide(false);
-    alone.controller.take(alone.now, ControlInput::NotRefreshed);
-    alone.now += ControlPolicy::default().catalog_patience;
+    alone.controller.handle(alone.now, ControlInput::RefreshFailed);
+    alone.now += ControlPolicy::default().catalog_timeout;
     assert!(opens(&alone.decide(false)));
 }
 
 #[test]
-fn a_replica_whose_number_is_lost_is_removed_only_by_a_catalog_that_is_up_to_date() {
+fn removing_a_replica_with_unknown_id_needs_a_fresh_catalog() {
     let lost = HeldReplica { replica: None, damage: Some("its records are damaged".to_owned()) };
-    let mut node = Node::with(4, lost.clone(), "engine");
+    let mut node = Node::with_replica(4, lost.clone(), "engine");
     node.decide(false);
-    node.now += ControlPolicy::default().catalog_patience;
+    node.now += ControlPolicy::default().catalog_timeout;
     assert_eq!(node.decide(false), [], "the replica may have become a member");
     let removes = [ControlEffect::Remove { group: GROUP, replica: ReplicaId(0) }];
     assert_eq!(node.decide(true), removes);
 
-    let mut member = Node::with(3, lost, "engine");
+    let mut member = Node::with_replica(3, lost, "engine");
     assert_eq!(
-        member.makes_change(),
+        member.apply_proposed_change(),
         Some(Change::NoteBroken {
             group: GROUP,
             node: NodeId(3),
@@ -483,28 +483,28 @@ fn a_replica_whose_number_is_lost_is_removed_only_by_a_catalog_that_is_up_to_dat
 }
 
 #[test]
-fn a_replica_of_a_group_on_another_engine_is_not_opened() {
+fn replica_is_not_opened_on_a_mismatched_engine() {
     let held = HeldReplica { replica: Some(ReplicaId(3)), damage: None };
-    let mut node = Node::with(3, held, "another engine");
+    let mut node = Node::with_replica(3, held, "another engine");
     let effects = node.decide(true);
     assert!(!effects.iter().any(|effect| matches!(effect, ControlEffect::Open { .. })), "{effects:?}");
     assert!(matches!(node.controller.hosting().state(GROUP), ReplicaState::Failed { .. }));
 }
 
 #[test]
-fn a_replica_is_opened_with_the_plugin_that_its_state_is_of() {
+fn replica_is_opened_with_the_plugin_that_its_state_requires() {
     let mut node = Node::new(3);
     assert!(opens(&node.decide(true)));
     let other = CodeId { plugin: plugin(2).digest, execution: ExecutionVersion::V1 };
-    let opened = Err(NotOpened::Lacks(other));
-    node.controller.take(node.now, ControlInput::Opened { group: GROUP, opened });
+    let result = Err(NotOpened::Lacks(other));
+    node.controller.handle(node.now, ControlInput::Opened { group: GROUP, result });
     node.plugins.remove(&other.plugin);
     assert!(matches!(
         node.decide(true).as_slice(),
         [ControlEffect::Fetch { plugin, from }] if *plugin == other.plugin && !from.contains(&NodeId(3))
     ));
     node.plugins.insert(other.plugin);
-    node.controller.take(node.now, ControlInput::Fetched { plugin: other.plugin, is_here: true });
+    node.controller.handle(node.now, ControlInput::Fetched { plugin: other.plugin, is_stored: true });
     let again = node.decide(true);
     assert!(
         matches!(again.as_slice(), [ControlEffect::Open { plugin: Some(plugin), .. }] if *plugin == other)
@@ -512,80 +512,80 @@ fn a_replica_is_opened_with_the_plugin_that_its_state_is_of() {
 }
 
 #[test]
-fn the_pause_before_the_next_attempt_doubles_up_to_a_maximum() {
-    let (first_pause, mut now) = (Duration::from_secs(1), Duration::ZERO);
+fn backoff_doubles_up_to_a_maximum() {
+    let (initial_backoff, mut now) = (Duration::from_secs(1), Duration::ZERO);
     let mut attempts = Attempts::default();
-    let pauses = [(); 8].map(|()| {
+    let backoffs = [(); 8].map(|()| {
         attempts.begin(GROUP);
         // The duration of an attempt does not reset the backoff.
         now += Duration::from_secs(600);
-        attempts.forget_until(now);
-        let retry_at = attempts.fail(GROUP, now, first_pause);
-        let pause = retry_at - now;
+        attempts.expire(now);
+        let retry_at = attempts.fail_with_backoff(GROUP, now, initial_backoff);
+        let backoff = retry_at - now;
         now = retry_at;
         assert!(!attempts.may_begin(GROUP));
-        attempts.forget_until(now);
+        attempts.expire(now);
         assert!(attempts.may_begin(GROUP));
-        pause.as_secs()
+        backoff.as_secs()
     });
-    assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 64, 64]);
+    assert_eq!(backoffs, [1, 2, 4, 8, 16, 32, 64, 64]);
     attempts.end(GROUP, None);
-    assert_eq!(attempts.fail(GROUP, now, first_pause), now + first_pause, "a success resets the backoff");
-    now += 2 * first_pause;
-    attempts.forget_until(now);
-    assert_eq!(attempts.fail(GROUP, now, first_pause), now + first_pause, "an unused backoff expires");
+    assert_eq!(attempts.fail_with_backoff(GROUP, now, initial_backoff), now + initial_backoff, "a success resets the backoff");
+    now += 2 * initial_backoff;
+    attempts.expire(now);
+    assert_eq!(attempts.fail_with_backoff(GROUP, now, initial_backoff), now + initial_backoff, "an unused backoff expires");
 }
 
 #[test]
-fn a_replica_whose_plugin_the_engine_refuses_is_opened_again_after_growing_pauses() {
+fn opening_with_a_refused_plugin_is_retried_with_backoff() {
     let mut node = Node::new(3);
-    let mut pause = ControlPolicy::default().retry_pause;
+    let mut backoff = ControlPolicy::default().retry_delay;
     for _ in 0..4 {
         assert!(opens(&node.decide(true)));
-        let opened = Err(NotOpened::Refused("it is too large".to_owned()));
-        node.controller.take(node.now, ControlInput::Opened { group: GROUP, opened });
-        node.now += pause / 2;
+        let result = Err(NotOpened::Refused("it is too large".to_owned()));
+        node.controller.handle(node.now, ControlInput::Opened { group: GROUP, result });
+        node.now += backoff / 2;
         assert_eq!(node.decide(true), []);
-        node.now += pause / 2;
-        pause *= 2;
+        node.now += backoff / 2;
+        backoff *= 2;
     }
 }
 
 #[test]
-fn a_plugin_that_the_engine_refuses_is_compiled_again_after_growing_pauses() {
+fn refused_compilation_is_retried_with_backoff() {
     let mut node = Node::new(3);
     node.decide(true);
-    node.controller.take(node.now, ControlInput::Opened { group: GROUP, opened: Ok(()) });
+    node.controller.handle(node.now, ControlInput::Opened { group: GROUP, result: Ok(()) });
     let wanted = CodeId { plugin: plugin(2).digest, execution: ExecutionVersion::V1 };
-    node.controller.take(node.now, ControlInput::Blocked { group: GROUP, plugin: wanted });
-    let mut pause = ControlPolicy::default().compiled_kept;
+    node.controller.handle(node.now, ControlInput::Blocked { group: GROUP, plugin: wanted });
+    let mut backoff = ControlPolicy::default().compiled_plugin_ttl;
     for _ in 0..3 {
         assert_eq!(node.decide(true), [ControlEffect::Compile(wanted)]);
-        let compiled = Err(NotCompiled::Refused("it is too large".to_owned()));
-        node.controller.take(node.now, ControlInput::Compiled { plugin: wanted, compiled });
-        node.now += pause / 2;
+        let result = Err(CompileError::Refused("it is too large".to_owned()));
+        node.controller.handle(node.now, ControlInput::Compiled { plugin: wanted, result });
+        node.now += backoff / 2;
         assert_eq!(node.decide(true), []);
-        node.now += pause / 2;
-        assert_eq!(node.decide(true), [ControlEffect::Release(wanted)]);
-        pause *= 2;
+        node.now += backoff / 2;
+        assert_eq!(node.decide(true), [ControlEffect::ReleasePlugin(wanted)]);
+        backoff *= 2;
     }
     assert_eq!(node.decide(true), [ControlEffect::Compile(wanted)]);
-    node.controller.take(node.now, ControlInput::Compiled { plugin: wanted, compiled: Ok(()) });
-    assert_eq!(node.decide(true), [ControlEffect::Provide { group: GROUP, plugin: wanted }]);
+    node.controller.handle(node.now, ControlInput::Compiled { plugin: wanted, result: Ok(()) });
+    assert_eq!(node.decide(true), [ControlEffect::ProvidePlugin { group: GROUP, plugin: wanted }]);
 }
 
 #[test]
-fn a_plugin_that_nothing_refers_to_is_removed_now_and_then_by_a_catalog_that_is_up_to_date() {
+fn unreferenced_plugins_are_removed_periodically_after_a_refresh() {
     let mut node = Node::new(3);
     node.decide(true);
-    let late = plugin(3);
+    let newly_published = plugin(3);
     let unneeded = PluginDigest::of(b"never published");
-    node.plugins.extend([late.digest, unneeded]);
+    node.plugins.extend([newly_published.digest, unneeded]);
     assert_eq!(node.decide(true), [], "the plugin may be about to be published");
     node.now += ControlPolicy::default().removal_interval;
     assert_eq!(node.decide(false), [ControlEffect::Refresh { statuses: BTreeSet::new() }]);
     // The refresh reveals that one of the plugins has been published.
-    node.change(Change::PublishPlugin(late));
+    node.change(Change::PublishPlugin(newly_published));
     assert_eq!(node.decide(true), [ControlEffect::RemovePlugins([unneeded].into())]);
     assert_eq!(node.decide(true), [], "the removal is in progress");
     node.plugins.remove(&unneeded);
@@ -595,7 +595,7 @@ fn a_plugin_that_nothing_refers_to_is_removed_now_and_then_by_a_catalog_that_is_
 
 impl Node {
     /// Makes this node the catalog's leader, with these nodes as voters.
-    fn leads_catalog(&mut self, voters: &[u64]) {
+    fn lead_catalog(&mut self, voters: &[u64]) {
         let configuration = Configuration::new(voters.iter().map(|node| voter(*node)).collect());
         let applied = Arc::new(AppliedPoint::initial(configuration));
         self.leading = vec![LeadingReplica { group: GroupId::CATALOG, applied }];
@@ -603,43 +603,43 @@ impl Node {
 
     /// Runs a stale and a fresh pass, and applies and returns the cluster-wide change that they propose, if
     /// any.
-    fn changes_cluster(&mut self) -> Option<Change> {
+    fn apply_cluster_change(&mut self) -> Option<Change> {
         let effects: Vec<ControlEffect> = [self.decide(false), self.decide(true)].concat();
         let change = effects.into_iter().find_map(|effect| match effect {
             ControlEffect::Change {
-                id: id @ (ChangeId::Level | ChangeId::OwnVoters | ChangeId::Labels),
+                id: id @ (ChangeId::Level | ChangeId::CatalogVoters | ChangeId::Labels),
                 change,
             } => Some((id, change)),
             _ => None,
         });
         let (id, change) = change?;
         self.change(change.clone());
-        self.controller.take(self.now, ControlInput::Changed { change: id, is_made: true });
+        self.controller.handle(self.now, ControlInput::ChangeFinished { change: id, is_applied: true });
         Some(change)
     }
 }
 
 #[test]
-fn what_every_node_reads_is_made_use_of_and_the_id_goes_to_every_disk() {
+fn level_is_raised_and_cluster_id_and_level_are_stored() {
     let mut node = Node::new(1);
-    assert_eq!(node.changes_cluster(), None, "the node does not lead the catalog");
-    node.leads_catalog(&[1, 2, 3, 4]);
-    let third = node.reads.insert(NodeId(3), Level::FIRST);
-    assert_eq!(node.changes_cluster(), None, "node 3 runs an older release");
-    node.reads.remove(&NodeId(3));
-    assert_eq!(node.changes_cluster(), None, "the unreachable node may run an older release");
-    node.reads.extend(third.map(|reads| (NodeId(3), reads)));
-    let Some(Change::RaiseLevel { level, cluster, readers, is_new: false, .. }) = node.changes_cluster()
+    assert_eq!(node.apply_cluster_change(), None, "the node does not lead the catalog");
+    node.lead_catalog(&[1, 2, 3, 4]);
+    let third = node.supported_levels.insert(NodeId(3), Level::FIRST);
+    assert_eq!(node.apply_cluster_change(), None, "node 3 runs an older release");
+    node.supported_levels.remove(&NodeId(3));
+    assert_eq!(node.apply_cluster_change(), None, "the unreachable node may run an older release");
+    node.supported_levels.extend(third.map(|supported| (NodeId(3), supported)));
+    let Some(Change::RaiseLevel { level, cluster, readers: supported_by, is_new: false, .. }) = node.apply_cluster_change()
     else {
         panic!("the level must be raised once all nodes support it")
     };
-    assert_eq!((level, readers.len()), (Level::AUTOMATIC_MAX, 4));
-    assert!(node.decide(false).contains(&ControlEffect::KeepCluster(cluster)));
-    assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)), "the write is in flight");
-    node.controller.take(node.now, ControlInput::ClusterKept { is_kept: true });
+    assert_eq!((level, supported_by.len()), (Level::AUTOMATIC_MAX, 4));
+    assert!(node.decide(false).contains(&ControlEffect::StoreClusterId(cluster)));
+    assert!(!node.decide(false).contains(&ControlEffect::StoreClusterId(cluster)), "the write is in flight");
+    node.controller.handle(node.now, ControlInput::ClusterStored { is_stored: true });
     node.cluster = Some(cluster);
-    assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)));
-    assert_eq!(node.changes_cluster(), None, "higher levels wait for the operator");
+    assert!(!node.decide(false).contains(&ControlEffect::StoreClusterId(cluster)));
+    assert_eq!(node.apply_cluster_change(), None, "higher levels wait for the operator");
 
     node.change(crate::finalization::raise_level(
         &node.catalog,
@@ -648,52 +648,52 @@ fn what_every_node_reads_is_made_use_of_and_the_id_goes_to_every_disk() {
         "test",
         PlacementMode::Act,
     ));
-    assert!(node.decide(false).contains(&ControlEffect::KeepLevel(Level::READ)));
-    node.controller.take(node.now, ControlInput::ClusterKept { is_kept: true });
+    assert!(node.decide(false).contains(&ControlEffect::StoreLevel(Level::READ)));
+    node.controller.handle(node.now, ControlInput::ClusterStored { is_stored: true });
     node.stored_level = Level::READ;
-    assert!(!node.decide(false).contains(&ControlEffect::KeepLevel(Level::READ)));
+    assert!(!node.decide(false).contains(&ControlEffect::StoreLevel(Level::READ)));
 }
 
 #[test]
 fn a_new_cluster_needs_no_finalization() {
     let mut node = Node::new(1);
     node.cluster = Some(ClusterId::of("test", &BTreeMap::new()));
-    node.leads_catalog(&[1, 2, 3, 4]);
-    assert!(matches!(node.changes_cluster(), Some(Change::RaiseLevel { level: Level::READ, .. })));
+    node.lead_catalog(&[1, 2, 3, 4]);
+    assert!(matches!(node.apply_cluster_change(), Some(Change::RaiseLevel { level: Level::READ, .. })));
 }
 
 #[test]
-fn nodes_that_were_added_to_the_configuration_vote_once_all_of_them_are_there() {
+fn configured_nodes_become_catalog_voters_once_all_are_reachable() {
     let mut node = Node::new(1);
-    node.reads.clear();
-    node.leads_catalog(&[1]);
+    node.supported_levels.clear();
+    node.lead_catalog(&[1]);
     node.reachable.remove(&NodeId(4));
-    assert_eq!(node.changes_cluster(), None, "two voters are worse than one");
+    assert_eq!(node.apply_cluster_change(), None, "two voters are worse than one");
     node.reachable.insert(NodeId(4));
     let voters = (1..=4).map(NodeId).collect();
-    assert_eq!(node.changes_cluster(), Some(Change::ChangeOwnVoters { voters, changes: 0 }));
-    assert_eq!(node.changes_cluster(), None, "only an operator changes the voters from now on");
+    assert_eq!(node.apply_cluster_change(), Some(Change::ChangeOwnVoters { voters, changes: 0 }));
+    assert_eq!(node.apply_cluster_change(), None, "only an operator changes the voters from now on");
 }
 
 #[test]
-fn a_running_replica_is_examined_only_after_news_and_in_sweeps() {
+fn running_replica_is_examined_only_after_changes_and_in_sweeps() {
     fn is_examined(node: &mut Node) -> bool {
         node.controller.agenda(node.now, &node.catalog).contains(&GROUP)
     }
     let mut node = Node::new(1);
     node.decide(true);
-    node.controller.take(node.now, ControlInput::Opened { group: GROUP, opened: Ok(()) });
+    node.controller.handle(node.now, ControlInput::Opened { group: GROUP, result: Ok(()) });
     node.decide(true);
     assert!(!is_examined(&mut node));
 
-    node.controller.take(node.now, ControlInput::LeaderAdvanced(GROUP));
+    node.controller.handle(node.now, ControlInput::LeaderAdvanced(GROUP));
     assert!(is_examined(&mut node));
     node.change(Change::PublishPlugin(plugin(3)));
     assert!(!is_examined(&mut node), "an unrelated change");
     let name = || "acme/a".parse().expect("a name");
     node.change(Change::Access(quorate_catalog::AccessChange::PauseGroup { name: name(), paused: true }));
     assert!(is_examined(&mut node), "the group's timers must be suspended");
-    node.now += ControlPolicy::default().look_interval;
+    node.now += ControlPolicy::default().sweep_interval;
     assert!(is_examined(&mut node));
 
     node.change(Change::UpgradeGroup { name: name(), plugin: Some(plugin(2).reference) });
@@ -711,18 +711,18 @@ fn adding_nodes_to_the_configuration_does_not_pin_the_voters() {
         "test",
         PlacementMode::Advise,
     ));
-    node.leads_catalog(&[1]);
-    node.changes_cluster();
+    node.lead_catalog(&[1]);
+    node.apply_cluster_change();
     let own = node.catalog.own_members();
     assert_eq!((own.voters.len(), own.is_pinned), (4, false));
 }
 
 #[test]
-fn configured_labels_are_registered_after_finalization_and_whenever_they_change() {
+fn labels_are_registered_after_finalization_and_on_change() {
     let mut node = Node::new(1);
     let zone: Labels = "zone=a".parse().expect("labels");
     node.controller.set_labels(zone.clone());
-    assert_eq!(node.changes_cluster(), None);
+    assert_eq!(node.apply_cluster_change(), None);
     node.change(crate::finalization::raise_level(
         &node.catalog,
         Level::READ,
@@ -732,8 +732,8 @@ fn configured_labels_are_registered_after_finalization_and_whenever_they_change(
     ));
     for labels in [zone, Labels::default()] {
         node.controller.set_labels(labels.clone());
-        node.changes_cluster();
+        node.apply_cluster_change();
         assert_eq!(node.catalog.node(node.id).expect("registered").labels(), labels);
-        assert_eq!(node.changes_cluster(), None);
+        assert_eq!(node.apply_cluster_change(), None);
     }
 }

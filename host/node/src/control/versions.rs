@@ -2,7 +2,7 @@
 //! compile it. The leader then proposes the activation in the group's own log, and reports its outcome to the
 //! catalog. A new leader can resume after a crash.
 
-use super::{ChangeId, ControlEffect, LeadingReplica, Look, Notice, View};
+use super::{ChangeId, ControlEffect, LeadingReplica, Pass, Notice, View};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, Upgrade};
 use quorate_consensus::{Activation, Order, Request};
@@ -16,17 +16,17 @@ use std::{
 
 /// Tracks the upgrades of the groups that this node leads.
 #[derive(Debug, Default)]
-pub(super) struct Versions {
-    under_way: BTreeMap<GroupId, UnderWay>,
+pub(super) struct Upgrades {
+    in_progress: BTreeMap<GroupId, UpgradeProgress>,
 }
 
 #[derive(Debug)]
-struct UnderWay {
+struct UpgradeProgress {
     /// The upgrade's sequence number within the group.
     number: u64,
     waits_for: UpgradeWait,
     /// The time since which all nodes that are not ready have been unreachable.
-    only_absent_since: Option<Duration>,
+    only_unreachable_since: Option<Duration>,
     proposed_at: Option<Duration>,
 }
 
@@ -34,92 +34,92 @@ struct UnderWay {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum UpgradeWait {
     /// These nodes have yet to compile the plugin.
-    Compiled(Vec<NodeId>),
+    Compilation(Vec<NodeId>),
     /// These nodes have yet to compile the plugin, and are all unreachable.
-    Absent(Vec<NodeId>),
+    UnreachableNodes(Vec<NodeId>),
     /// The activation has been proposed, but not applied.
-    Applied,
+    Activation,
 }
 
 impl fmt::Display for UpgradeWait {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
         match self {
-            Self::Compiled(nodes) => write!(formatter, "node {} to compile the plugin", list(nodes)),
-            Self::Absent(nodes) => write!(formatter, "node {}, which cannot be reached", list(nodes)),
-            Self::Applied => formatter.write_str("the activation to be applied"),
+            Self::Compilation(nodes) => write!(formatter, "node {} to compile the plugin", list(nodes)),
+            Self::UnreachableNodes(nodes) => write!(formatter, "node {}, which cannot be reached", list(nodes)),
+            Self::Activation => formatter.write_str("the activation to be applied"),
         }
     }
 }
 
-impl Versions {
+impl Upgrades {
     pub(super) fn waits_for(&self, group: GroupId) -> Option<String> {
-        self.under_way.get(&group).map(|under_way| under_way.waits_for.to_string())
+        self.in_progress.get(&group).map(|in_progress| in_progress.waits_for.to_string())
     }
 
-    pub(super) fn decide(&mut self, view: &View<'_>, look: &mut Look<'_>) {
+    pub(super) fn decide(&mut self, view: &View<'_>, pass: &mut Pass<'_>) {
         let mut pending = BTreeSet::new();
         for replica in view.leading {
             let Some(group) = view.catalog.group(replica.group) else { continue };
-            if let Some(record) = unknown_activation(group, replica) {
-                look.unsettled.insert(group.id);
+            if let Some(record) = unreported_activation(group, replica) {
+                pass.unsettled.insert(group.id);
                 let id = ChangeId::Activation(group.id);
-                if look.may_change(view, id) {
+                if pass.may_change(view, id) {
                     let (record, settings) = (record.clone(), replica.applied.settings.clone());
-                    look.change(id, Change::NoteActivation { group: group.id, record, settings });
+                    pass.propose_change(id, Change::NoteActivation { group: group.id, record, settings });
                 }
             } else if let Some(upgrade) = pending_upgrade(view, group, replica) {
                 pending.insert(group.id);
-                if look.ensure_fresh(view) {
-                    self.step(view, (group, upgrade), look);
+                if pass.ensure_fresh(view) {
+                    self.step(view, (group, upgrade), pass);
                 }
             }
         }
-        look.unsettled.extend(&pending);
-        self.under_way.retain(|group, _| pending.contains(group));
+        pass.unsettled.extend(&pending);
+        self.in_progress.retain(|group, _| pending.contains(group));
     }
 
-    fn step(&mut self, view: &View<'_>, (group, upgrade): (&Group, &Upgrade), look: &mut Look<'_>) {
+    fn step(&mut self, view: &View<'_>, (group, upgrade): (&Group, &Upgrade), pass: &mut Pass<'_>) {
         let (id, number) = (group.id, upgrade.number);
-        if self.under_way.get(&id).is_none_or(|under_way| under_way.number != number) {
-            self.under_way.insert(id, UnderWay::new(number));
+        if self.in_progress.get(&id).is_none_or(|in_progress| in_progress.number != number) {
+            self.in_progress.insert(id, UpgradeProgress::new(number));
         }
-        let Some(under_way) = self.under_way.get_mut(&id) else { return };
-        if under_way.is_due(nodes_to_wait_for(view, group, upgrade), look) {
-            look.notice(Notice::Activates { group: id, number, target: upgrade.target() });
+        let Some(in_progress) = self.in_progress.get_mut(&id) else { return };
+        if in_progress.is_due(nodes_to_wait_for(view, group, upgrade), pass) {
+            pass.notice(Notice::Activating { group: id, number, target: upgrade.target() });
             let activation = Activation { number, plugin: upgrade.digest };
             // Older nodes do not support `Order::ActivateWhole`, and would misinterpret it.
-            let is_read = view.catalog.level() >= Level::NAMED;
+            let is_supported = view.catalog.level() >= Level::NAMED;
             let order = match &upgrade.edit {
                 Some(edit) => Order::Reconfigure { number, edit: edit.clone() },
-                None if is_read => Order::ActivateWhole(activation),
+                None if is_supported => Order::ActivateWhole(activation),
                 None => Order::Activate(activation),
             };
-            look.push(ControlEffect::Request { group: id, request: Request::ProposeOrder(order) });
+            pass.push(ControlEffect::Request { group: id, request: Request::ProposeOrder(order) });
         }
     }
 }
 
-impl UnderWay {
+impl UpgradeProgress {
     fn new(number: u64) -> Self {
-        Self { number, waits_for: UpgradeWait::Applied, only_absent_since: None, proposed_at: None }
+        Self { number, waits_for: UpgradeWait::Activation, only_unreachable_since: None, proposed_at: None }
     }
 
     /// Returns whether to propose the activation now, and if so, records the proposal.
-    fn is_due(&mut self, nodes: Option<UpgradeWait>, look: &Look<'_>) -> bool {
-        let (now, policy) = (look.now, look.policy);
+    fn is_due(&mut self, nodes: Option<UpgradeWait>, pass: &Pass<'_>) -> bool {
+        let (now, policy) = (pass.now, pass.policy);
         let is_ready = match &nodes {
             None => true,
-            Some(UpgradeWait::Absent(_)) => {
-                now >= *self.only_absent_since.get_or_insert(now) + policy.absent_patience
+            Some(UpgradeWait::UnreachableNodes(_)) => {
+                now >= *self.only_unreachable_since.get_or_insert(now) + policy.unreachable_node_timeout
             }
             Some(_) => {
-                self.only_absent_since = None;
+                self.only_unreachable_since = None;
                 false
             }
         };
-        self.waits_for = nodes.filter(|_| !is_ready).unwrap_or(UpgradeWait::Applied);
-        let is_due = is_ready && self.proposed_at.is_none_or(|at| now >= at + policy.activation_retry_pause);
+        self.waits_for = nodes.filter(|_| !is_ready).unwrap_or(UpgradeWait::Activation);
+        let is_due = is_ready && self.proposed_at.is_none_or(|at| now >= at + policy.activation_retry_delay);
         if is_due {
             self.proposed_at = Some(now);
         }
@@ -128,13 +128,13 @@ impl UnderWay {
 }
 
 /// Returns the replica's last applied activation, if its outcome has not been reported to the catalog yet.
-fn unknown_activation<'a>(group: &Group, replica: &'a LeadingReplica) -> Option<&'a ActivationRecord> {
-    replica.applied.activation.as_deref().filter(|record| !is_known(group, record))
+fn unreported_activation<'a>(group: &Group, replica: &'a LeadingReplica) -> Option<&'a ActivationRecord> {
+    replica.applied.activation.as_deref().filter(|record| !is_reported(group, record))
 }
 
 /// Returns whether the catalog has recorded this activation's outcome, or has already dropped the upgrade
 /// from its history.
-fn is_known(group: &Group, record: &ActivationRecord) -> bool {
+fn is_reported(group: &Group, record: &ActivationRecord) -> bool {
     match group.upgrades.iter().find(|upgrade| upgrade.number == record.number) {
         Some(upgrade) => upgrade.outcome.as_ref().is_some_and(|outcome| outcome.index >= Some(record.index)),
         None => record.number <= group.upgrades_asked,
@@ -163,10 +163,10 @@ fn nodes_to_wait_for(view: &View<'_>, group: &Group, upgrade: &Upgrade) -> Optio
     let voters = || group.members.iter().filter(|member| member.role.votes());
     // A witness has nothing to compile, and counts toward the majority that can make progress.
     let ready = voters().filter(|member| member.role.is_witness() || is_ready(member.node)).count();
-    let is_absent = |node: &NodeId| !view.reachable.contains(node);
-    if ready * 2 > voters().count() && waiting.iter().all(is_absent) {
-        Some(UpgradeWait::Absent(waiting))
+    let is_unreachable = |node: &NodeId| !view.reachable.contains(node);
+    if ready * 2 > voters().count() && waiting.iter().all(is_unreachable) {
+        Some(UpgradeWait::UnreachableNodes(waiting))
     } else {
-        Some(UpgradeWait::Compiled(waiting))
+        Some(UpgradeWait::Compilation(waiting))
     }
 }

@@ -33,7 +33,7 @@ pub struct View<'a> {
     /// while their group hibernates.
     pub reachable: &'a BTreeSet<NodeId>,
     /// The highest level that each connected node supports, including this node.
-    pub reads: &'a BTreeMap<NodeId, Level>,
+    pub supported_levels: &'a BTreeMap<NodeId, Level>,
     /// The cluster ID in the node's data directory, if it has one.
     pub cluster: Option<ClusterId>,
     /// The level that a release must support to open the node's data directory.

@@ -122,9 +122,9 @@ impl ApplyWorker {
     fn publish_progress(&self) {
         let mut progress = self.shared.progress();
         progress.state = match (self.applier.failure(), self.applier.blocked_on()) {
-            (Some(why), _) => ReplicaState::Failed { why: why.to_owned() },
+            (Some(why), _) => ReplicaState::Failed { reason: why.to_owned() },
             (None, Some(on @ (BlockedOn::Plugin(_) | BlockedOn::InstanceCapacity))) => {
-                ReplicaState::Starting { why: on.to_string() }
+                ReplicaState::Starting { reason: on.to_string() }
             }
             (None, Some(BlockedOn::CheckpointPreparation(_)) | None) => ReplicaState::Running,
         };
@@ -253,12 +253,12 @@ fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: Backg
 /// Preserves a failed replica's state for diagnosis, then asks the controller to replace the replica.
 fn discard_replica(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: Box<Replica>, reason: String) {
     let replica_id = Some(shared.replica);
-    let broken = BrokenReplica { group: shared.group, replica: replica_id, why: reason, has_evidence: true };
+    let broken = BrokenReplica { group: shared.group, replica: replica_id, reason, has_evidence: true };
     let control = handles.control.clone();
     drop(spawn_blocking_on(&handles.runtime, move || {
         if let Err(fault) = replica.write_evidence() {
             tracing::warn!(group = %shared.info.name, %fault, "failed to preserve the state of a discarded replica");
         }
-        control.send(ControlInput::GivenUp(broken));
+        control.send(ControlInput::ReplicaBroken(broken));
     }));
 }

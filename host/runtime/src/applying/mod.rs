@@ -115,7 +115,7 @@ impl ApplyWorker {
             (policy.mode, policy.bytes_max) = (config.local_snapshots, config.local_snapshot_bytes_max);
         }
         if mem::replace(&mut self.local_snapshots, policy) != policy {
-            self.applier.take(clock::now(), ApplyInput::LocalSnapshots(policy), &mut self.effects);
+            self.applier.handle(clock::now(), ApplyInput::LocalSnapshots(policy), &mut self.effects);
         }
     }
 
@@ -137,7 +137,7 @@ impl ApplyWorker {
         }
         // A read creates no further work.
         self.has_pending_work |= !matches!(input, ApplyInput::Read { .. });
-        self.applier.take(now, input, &mut self.effects);
+        self.applier.handle(now, input, &mut self.effects);
         self.execute_effects();
     }
 

@@ -20,7 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_catalog::{CatalogState, Group, Who};
-use quorate_node::backup::{AuditPace, may_download};
+use quorate_node::backup::{AuditLimiter, may_download};
 use quorate_storage::RaftStore;
 use quorate_types::{ClusterId, GroupId, NodeId, PluginDigest, TenantName, TokenId};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,7 +41,7 @@ pub struct Backups {
     pub(crate) store: Arc<RaftStore>,
     pub(crate) plugins: Arc<PluginExchange>,
     pub(crate) engine_fingerprint: String,
-    pub(crate) audit: Mutex<AuditPace>,
+    pub(crate) audit: Mutex<AuditLimiter>,
 }
 
 impl Backups {
@@ -102,12 +102,12 @@ impl Backups {
 
     /// Counts an export, and returns whether its audit record names the group rather than only the tenant.
     pub fn audit_names_export(&self, caller: Who) -> bool {
-        lock(&self.audit).names_export(clock::monotonic(), token_of(caller))
+        lock(&self.audit).should_name_export(clock::monotonic(), token_of(caller))
     }
 
     /// Counts a poll for log entries, and returns whether it gets an audit record.
     pub fn audit_records_follow(&self, caller: Who) -> bool {
-        lock(&self.audit).records_follow(clock::monotonic(), token_of(caller))
+        lock(&self.audit).should_record_follow(clock::monotonic(), token_of(caller))
     }
 }
 

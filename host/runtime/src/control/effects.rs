@@ -24,13 +24,13 @@ impl ControlTask {
                 tasks.spawn(async move { task.change_catalog(id, change).await });
             }
             ControlEffect::Request { group, request } => self.send_raft_request(group, request),
-            ControlEffect::ProposeMembers { group, number: change_number, members, replacing } => {
+            ControlEffect::ProposeMembers { group, change_number, members, replacing } => {
                 tasks.spawn(async move { task.propose_members(group, change_number, members, replacing).await });
             }
-            ControlEffect::KeepCluster(id) => {
+            ControlEffect::StoreClusterId(id) => {
                 tasks.spawn(async move { task.persist_cluster_id(id).await });
             }
-            ControlEffect::KeepLevel(level) => {
+            ControlEffect::StoreLevel(level) => {
                 tasks.spawn(async move { task.persist_level(level).await });
             }
             ControlEffect::Open { group, replica, plugin } => {
@@ -53,9 +53,9 @@ impl ControlTask {
                 let removing = async move { plugins.remove(unneeded, decided_at).await };
                 tasks.spawn(self.stopping.clone().run_until_cancelled_owned(removing));
             }
-            ControlEffect::Release(plugin) => plugins.release(plugin),
-            ControlEffect::Provide { group, plugin } => plugins.provide(group, plugin),
-            ControlEffect::KeepEvidence { group, replica, why: reason } => {
+            ControlEffect::ReleasePlugin(plugin) => plugins.release(plugin),
+            ControlEffect::ProvidePlugin { group, plugin } => plugins.provide(group, plugin),
+            ControlEffect::PreserveEvidence { group, replica, reason } => {
                 tasks.spawn(async move { hosting.preserve_evidence(group, replica, reason).await });
             }
             // `ControlTask::reconcile` handles these effects itself.
@@ -71,7 +71,7 @@ impl ControlTask {
     async fn change_catalog(&self, id: ChangeId, change: Change) {
         let result = self.catalog.change(change, Deadline::after(REQUEST_TIMEOUT)).await;
         notices::log_change(&self.cluster.catalog_state(), id, result.as_ref().err());
-        self.control.send(ControlInput::Changed { change: id, is_made: result.is_ok() });
+        self.control.send(ControlInput::ChangeFinished { change: id, is_applied: result.is_ok() });
     }
 
     async fn persist_cluster_id(&self, id: ClusterId) {
@@ -80,7 +80,7 @@ impl ControlTask {
             Ok(()) => tracing::info!(%id, "cluster ID stored"),
             Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),
         }
-        self.control.send(ControlInput::ClusterKept { is_kept: result.is_ok() });
+        self.control.send(ControlInput::ClusterStored { is_stored: result.is_ok() });
     }
 
     async fn persist_level(&self, level: Level) {
@@ -94,7 +94,7 @@ impl ControlTask {
                 tracing::warn!(%level, why, "failed to record the finalization in the data directory");
             }
         }
-        self.control.send(ControlInput::ClusterKept { is_kept: result.is_ok() });
+        self.control.send(ControlInput::ClusterStored { is_stored: result.is_ok() });
     }
 
     /// Proposes one step of a membership change. If Raft refuses it, the reason is recorded for status
@@ -116,7 +116,7 @@ impl ControlTask {
             _ => None,
         };
         // No need to wake the controller: its next pass sees the step's outcome in the group's membership.
-        let answered = ControlInput::MembersAnswered { group, number: change_number, refused };
-        self.control.lock().take(clock::now().monotonic, answered);
+        let answered = ControlInput::MembersAnswered { group, change_number, refusal: refused };
+        self.control.lock().handle(clock::now().monotonic, answered);
     }
 }

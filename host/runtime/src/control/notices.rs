@@ -11,14 +11,14 @@ pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
             let group = group_name(catalog, *group);
             tracing::warn!(%group, %replica, ?renewal, renew, why, "replica is unusable");
         }
-        Notice::BreaksAgain { group, replica } => {
+        Notice::BrokenRepeatedly { group, replica } => {
             let group = group_name(catalog, *group);
             tracing::error!(
                 %group, %replica,
                 "replicas of this group fail repeatedly on this node; check the node's disk and memory"
             );
         }
-        Notice::ChangesMembers { group, members } => {
+        Notice::ChangingMembers { group, members } => {
             let group = group_name(catalog, *group);
             let members = members.iter().map(|member| format!("{} {}", member.role, member.node));
             let members = members.collect::<Vec<_>>().join(", ");
@@ -28,7 +28,7 @@ pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
             let group = group_name(catalog, *group);
             tracing::warn!(%group, why, "membership change refused; retrying");
         }
-        Notice::Activates { group, number, target } => {
+        Notice::Activating { group, number, target } => {
             let group = group_name(catalog, *group);
             tracing::info!(%group, plugin = %target, number, "activating a plugin version or settings change");
         }

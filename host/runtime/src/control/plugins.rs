@@ -6,7 +6,7 @@ use crate::{
     plugins::{PluginExchange, PluginCache, PluginFailure},
     replicas::{ApplyWork, Registry},
 };
-use quorate_node::control::{ControlInput, NotCompiled};
+use quorate_node::control::{ControlInput, CompileError};
 use quorate_replica::ports::Plugin;
 use quorate_storage::StorageError;
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
@@ -42,7 +42,7 @@ impl PluginManager {
 
     pub(super) async fn fetch(&self, plugin: PluginDigest, from: Vec<NodeId>) {
         let is_stored = self.bytes.fetch(plugin, &from).await;
-        self.control.send(ControlInput::Fetched { plugin, is_here: is_stored });
+        self.control.send(ControlInput::Fetched { plugin, is_stored });
     }
 
     /// Compiles a plugin and retains it, so that it need not be compiled again when a replica needs it.
@@ -55,12 +55,12 @@ impl PluginManager {
             Err(error) => {
                 tracing::warn!(%plugin, %error, "failed to compile plugin");
                 Err(match error {
-                    PluginFailure::Refused { .. } => NotCompiled::Refused(error.to_string()),
-                    PluginFailure::Missing(_) | PluginFailure::Storage(_) => NotCompiled::Later,
+                    PluginFailure::Refused { .. } => CompileError::Refused(error.to_string()),
+                    PluginFailure::Missing(_) | PluginFailure::Storage(_) => CompileError::Unreadable,
                 })
             }
         };
-        self.control.send(ControlInput::Compiled { plugin, compiled: result });
+        self.control.send(ControlInput::Compiled { plugin, result });
     }
 
     /// Deletes from disk the plugins that the catalog did not reference at `decided_at`, except those that

@@ -79,7 +79,7 @@ impl ReplicaManager {
                 Ok(_) => tracing::info!(group = %group.name, id = %group.id, %replica, "replica created"),
                 Err(why) => tracing::warn!(group = %group.name, %replica, why, "failed to create replica"),
             }
-            self.control.send(ControlInput::Created { group: group.id, created });
+            self.control.send(ControlInput::Created { group: group.id, result: created });
         }
     }
 
@@ -106,7 +106,7 @@ impl ReplicaManager {
                 tracing::warn!(group = %name, %replica, %error, "failed to start replica");
             }
         }
-        self.control.send(ControlInput::Opened { group: id, opened });
+        self.control.send(ControlInput::Opened { group: id, result: opened });
     }
 
     async fn open_with_plugin(&self, group: Group, code: CodeId) -> Result<(), NotOpened> {
@@ -158,7 +158,7 @@ impl ReplicaManager {
             Ok(()) => tracing::info!(%group, %replica, "replica removed"),
             Err(why) => tracing::warn!(%group, %replica, why, "failed to remove replica"),
         }
-        self.control.send(ControlInput::Removed { group, removed });
+        self.control.send(ControlInput::Removed { group, result: removed });
     }
 
     /// Preserves the data of an unusable replica for diagnosis.
@@ -170,6 +170,6 @@ impl ReplicaManager {
             }
             Err(error) => tracing::warn!(%group, %replica, error, "failed to preserve the replica's data"),
         }
-        self.control.send(ControlInput::EvidenceKept(group));
+        self.control.send(ControlInput::EvidencePreserved(group));
     }
 }

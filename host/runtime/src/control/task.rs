@@ -106,7 +106,7 @@ impl ControlTask {
         let statuses = match refreshed {
             Some(RefreshResult::Fresh(statuses)) => statuses,
             Some(RefreshResult::Failed) => {
-                self.control.lock().take(now, ControlInput::NotRefreshed);
+                self.control.lock().handle(now, ControlInput::RefreshFailed);
                 BTreeMap::new()
             }
             None => BTreeMap::new(),
@@ -125,7 +125,7 @@ impl ControlTask {
             statuses: &statuses,
             plugins: &self.store.plugins().into_iter().map(|plugin| plugin.digest).collect(),
             reachable: &self.cluster.reachable(),
-            reads: &self.cluster.readable_levels(),
+            supported_levels: &self.cluster.readable_levels(),
             cluster: self.cluster.id(),
             stored_level: self.joining.opener.directory.level(),
         };

@@ -195,7 +195,7 @@ impl Imports {
         if is_local && let Err(error) = self.catalog.requests.barrier(group.id, wait_deadline).await {
             return Ok(Some(format!("the first replica to start: {error}")));
         }
-        let step = || self.control.lock().members_wait_for(group.id);
+        let step = || self.control.lock().members_wait_reason(group.id);
         Ok(group.change.is_some().then(|| step().unwrap_or_else(|| "the other replicas to join".to_owned())))
     }
 

@@ -9,7 +9,7 @@ use crate::{
     peers::PeerReceiver,
 };
 use futures::future::join_all;
-use quorate_node::{Answers, Bootstrap, BootstrapStep, BootstrapWait, NotMet};
+use quorate_node::{ProbeResponses, Bootstrap, BootstrapStep, BootstrapWait, ProbeError};
 use quorate_types::{Admission, Backoff, ClusterId, ClusterIdentity, GroupId, Met, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
@@ -80,16 +80,16 @@ impl ClusterJoiner {
         let (mut backoff, mut logged) = (Backoff::new(BACKOFF_MIN, BACKOFF_MAX), Vec::new());
         let cluster = loop {
             let Some(answers) = self.stopping.run_until_cancelled(self.query_peers()).await else { return };
-            match bootstrap.hear(&answers) {
-                BootstrapStep::AskAgain => {}
+            match bootstrap.on_responses(&answers) {
+                BootstrapStep::ProbeAgain => {}
                 BootstrapStep::Wait(wait) => {
                     self.record_wait_reason(wait, &mut logged);
                     if self.stopping.run_until_cancelled(sleep(backoff.wait())).await.is_none() {
                         return;
                     }
                 }
-                BootstrapStep::Belong(cluster) => break cluster,
-                BootstrapStep::FolderLost { by } => return self.handle_refusal(by, Admission::OtherFolder).await,
+                BootstrapStep::Join(cluster) => break cluster,
+                BootstrapStep::DirectoryLost { by } => return self.handle_refusal(by, Admission::OtherFolder).await,
                 BootstrapStep::Removed { by } => return self.handle_refusal(by, Admission::Removed).await,
             }
         };
@@ -117,7 +117,7 @@ impl ClusterJoiner {
         let why = wait.to_string();
         if !logged.contains(&wait) {
             // These are normal while the nodes start one after another.
-            if matches!(wait, BootstrapWait::Silent(_) | BootstrapWait::NotFounded(_)) {
+            if matches!(wait, BootstrapWait::Unreachable(_) | BootstrapWait::NotBootstrapped(_)) {
                 tracing::info!("waiting to bootstrap or join a cluster: {why}");
             } else {
                 tracing::warn!("waiting to bootstrap or join a cluster: {why}");
@@ -134,7 +134,7 @@ impl ClusterJoiner {
     }
 
     /// Asks all other initial nodes which cluster they belong to.
-    async fn query_peers(&self) -> Answers {
+    async fn query_peers(&self) -> ProbeResponses {
         let others = self.cluster.config.initial_nodes.iter().filter(|initial_node| initial_node.0 != self.cluster.node());
         let queries = others.map(|(node, address)| self.query_peer(*node, address));
         join_all(queries).await.into_iter().flatten().collect()
@@ -142,11 +142,11 @@ impl ClusterJoiner {
 
     /// Queries one initial node. If it was replaced, the replacement's response is returned in addition to
     /// the failure, so it never counts towards bootstrapping.
-    async fn query_peer(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, NotMet>)> {
+    async fn query_peer(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, ProbeError>)> {
         match self.cluster.peers.meet(node, address, QUERY_TIMEOUT).await {
-            Ok(met) => vec![(node, met.ok_or(NotMet::Older))],
+            Ok(met) => vec![(node, met.ok_or(ProbeError::Outdated))],
             Err(error) => {
-                let mut answers = vec![(node, Err(NotMet::Silent(error.to_string())))];
+                let mut answers = vec![(node, Err(ProbeError::Unreachable(error.to_string())))];
                 answers.extend(self.query_replacement(node, address, &error).await);
                 answers
             }

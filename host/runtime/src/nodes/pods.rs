@@ -4,7 +4,7 @@
 use super::{ClusterJoiner, joining::QUERY_TIMEOUT};
 use crate::{blocking::run_blocking, health::StorageFailure};
 use futures::future::join_all;
-use quorate_node::{NotMet, ordinal};
+use quorate_node::{ProbeError, ordinal};
 use quorate_transport::{CallError, HelloRefused};
 use quorate_types::{Admission, Met, NodeId};
 use std::{sync::Arc, time::Duration};
@@ -45,7 +45,7 @@ impl ClusterJoiner {
         listed: NodeId,
         address: &str,
         error: &CallError,
-    ) -> Option<(NodeId, Result<Met, NotMet>)> {
+    ) -> Option<(NodeId, Result<Met, ProbeError>)> {
         let node = replacement_id(listed, error).filter(|_| self.cluster.config.is_ordinal)?;
         Some((node, Ok(self.cluster.peers.meet(node, address, QUERY_TIMEOUT).await.ok()??)))
     }

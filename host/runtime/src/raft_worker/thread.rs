@@ -17,7 +17,7 @@ use quorate_consensus::{ClockReport, Effect, Input, Partition, Refusal, Role, Ra
 use quorate_node::{
     RoleChange,
     applying::{ApplyInput, Wake},
-    requests_of,
+    waiting_requests,
 };
 use quorate_types::GroupId;
 use std::{
@@ -198,7 +198,7 @@ impl RaftThread {
 
     /// Refuses the requests in `work`, whose replica no longer exists.
     fn refuse(&self, work: ApplyInput<Caller>) {
-        for request in requests_of(work) {
+        for request in waiting_requests(work) {
             self.waiters.refuse(request, Refusal::LeadershipLost);
         }
     }

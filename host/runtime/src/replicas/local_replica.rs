@@ -12,7 +12,7 @@ use crate::{
 use quorate_consensus::Role;
 use quorate_node::{
     RoleChange, TermOfLeader,
-    applying::{ApplyInput, ReplicaPlace},
+    applying::{ApplyInput, ReplicaLocation},
     quotas::Meter,
     requests::Freshness,
     resharding::{RangeSize, Throttle, Writes},
@@ -306,8 +306,8 @@ impl ReplicaShared {
     }
 
     /// Returns the replica's group, ID and node.
-    pub(crate) fn location(&self) -> ReplicaPlace {
-        ReplicaPlace { group: self.group, replica: self.replica, node: self.node }
+    pub(crate) fn location(&self) -> ReplicaLocation {
+        ReplicaLocation { group: self.group, replica: self.replica, node: self.node }
     }
 
     /// Queues work for the apply worker, unless the replica has been closed.
@@ -320,7 +320,7 @@ impl ReplicaShared {
     /// Returns the reason why the replica has stopped, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
         match &self.progress().state {
-            ReplicaState::Failed { why: reason } => Some(reason.clone()),
+            ReplicaState::Failed { reason } => Some(reason.clone()),
             ReplicaState::Starting { .. } | ReplicaState::Running => None,
         }
     }

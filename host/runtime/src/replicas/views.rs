@@ -56,7 +56,7 @@ impl ReplicaViews {
         if replica.state == ReplicaState::Running
             && let Err(failure) = self.health.check(self.cluster.node())
         {
-            replica.state = ReplicaState::Failed { why: failure.to_string() };
+            replica.state = ReplicaState::Failed { reason: failure.to_string() };
         }
     }
 
@@ -125,13 +125,13 @@ impl ReplicaViews {
         };
         let state = match status.and_then(|status| status.failure.clone()) {
             Some(cause) if progress.state == ReplicaState::Running => {
-                ReplicaState::Failed { why: raft_failure_message(&cause) }
+                ReplicaState::Failed { reason: raft_failure_message(&cause) }
             }
             _ => progress.state,
         };
         let (change_waits_for, upgrade_waits_for) = {
             let controller = self.control.lock();
-            (controller.members_wait_for(shared.group), controller.upgrade_waits_for(shared.group))
+            (controller.members_wait_reason(shared.group), controller.upgrade_wait_reason(shared.group))
         };
         ReplicaView {
             group: shared.group,
@@ -179,7 +179,7 @@ impl ReplicaViews {
 
     fn witness_view(&self, witness: &LocalWitness, status: Option<&ReplicaStatus>) -> ReplicaView {
         let state = match witness.failure().or_else(|| status.and_then(|status| status.failure.clone())) {
-            Some(reason) => ReplicaState::Failed { why: reason },
+            Some(reason) => ReplicaState::Failed { reason },
             None => ReplicaState::Running,
         };
         let raft_role = witness.raft_role();

@@ -68,10 +68,10 @@ pub(super) fn new_controller(
         node: config.node,
         address: config.address.clone(),
         engine_fingerprint: engine.fingerprint().as_str().to_owned(),
-        folder: directory.id(),
+        directory: directory.id(),
         cluster: config.cluster.clone(),
         labels: config.labels.clone(),
-        listed: config.initial_nodes.iter().map(|initial_node| initial_node.0).collect(),
+        configured_nodes: config.initial_nodes.iter().map(|initial_node| initial_node.0).collect(),
     };
     let policy =
         ControlPolicy { group_memory_bytes_max: engine.group_memory_bytes_max(), ..config.control_policy() };

@@ -60,7 +60,7 @@ async fn waking_machine_waits_for_a_free_instance() {
     };
     wait_until("it says that it waits for room", || async {
         let replica = cluster.replica(1, hibernating).await?;
-        matches!(&replica.state, ReplicaState::Starting { why: reason } if reason.contains("plugin_instances_max"))
+        matches!(&replica.state, ReplicaState::Starting { reason } if reason.contains("plugin_instances_max"))
             .then_some(())
     })
     .await;
@@ -172,7 +172,7 @@ async fn entry_is_applied_once_an_instance_slot_is_free() {
     };
     wait_until("it says that it waits for room", || async {
         let replica = cluster.replica(1, group).await?;
-        matches!(&replica.state, ReplicaState::Starting { why: reason } if reason.contains("plugin_instances_max"))
+        matches!(&replica.state, ReplicaState::Starting { reason } if reason.contains("plugin_instances_max"))
             .then_some(())
     })
     .await;

@@ -9,7 +9,7 @@ use crate::{
     planted::Bug,
 };
 use quorate_consensus::{Input, RaftMessage, RaftMessageType};
-use quorate_node::{Delivery, HeldReplicas, Receipt, deliver, receive_snapshot};
+use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, route_message, receive_snapshot};
 use quorate_types::{Admission, GroupId, NodeId, ReplicaId};
 
 /// The share of snapshot arrivals at which the connection back to the sender is cut.
@@ -52,19 +52,19 @@ impl Simulation {
             RaftMessageType::RequestVote | RaftMessageType::RequestPreVote | RaftMessageType::Wake
         );
         let (group, replica) = (GroupId(message.group), ReplicaId(message.to_replica));
-        let delivery = deliver(message, &self.nodes[&to]);
-        if asks && self.has_stopped(to, group, replica) && !matches!(delivery, Delivery::Answer(_)) {
+        let delivery = route_message(message, &self.nodes[&to]);
+        if asks && self.has_stopped(to, group, replica) && !matches!(delivery, Delivery::Reply(_)) {
             let what =
                 format!("node {from} asks for the vote of {replica} of group {group}, and hears nothing");
             self.checks.violate(Invariant::StoppedTold, what);
         }
         match delivery {
-            Delivery::Shard { message, .. } => self.tell(to, [Input::Message(message)]),
-            Delivery::Answer(answer) => {
+            Delivery::RaftWorker { message, .. } => self.tell(to, [Input::Message(message)]),
+            Delivery::Reply(answer) => {
                 self.coverage.stopped_answered += 1;
                 self.send(to, &answer);
             }
-            Delivery::Nobody => {}
+            Delivery::Discard => {}
         }
     }
 
@@ -86,9 +86,9 @@ impl Simulation {
         let replica = ReplicaId(message.to_replica);
         let index = snapshot.info.header.point.index;
         let receipt = receive_snapshot(group, replica, index, &self.nodes[&to]);
-        let is_needless = receipt == Receipt::Needless;
+        let is_needless = receipt == SnapshotDecision::Skip;
         let refuses = is_needless && self.settings.bug == Some(Bug::RefuseNeedlessSnapshot);
-        let is_refused = refuses || matches!(receipt, Receipt::Refused(_));
+        let is_refused = refuses || matches!(receipt, SnapshotDecision::Refuse(_));
         // Only the forward direction matters: the last chunk may arrive just as the reverse direction is cut.
         let is_taken = self.hears(from, to) && !is_refused;
         if is_taken && let Some(local) = self.local(to, group) {

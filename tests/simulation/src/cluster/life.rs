@@ -91,9 +91,9 @@ impl Simulation {
             address: format!("10.0.0.{id}:7600"),
             engine_fingerprint: ENGINE.into(),
             // A simulated node never loses its data directory, so the directory ID is constant.
-            folder: FolderId(id.0),
+            directory: FolderId(id.0),
             cluster: "simulated".to_owned(),
-            listed: self.plan.listed(),
+            configured_nodes: self.plan.listed(),
             labels: match self.settings.scenario {
                 Scenario::General | Scenario::Ranges => Labels::default(),
                 Scenario::Placement => self.placement.profile.labels(id),

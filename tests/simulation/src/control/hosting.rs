@@ -6,7 +6,7 @@ use crate::{
 use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftState};
 use quorate_node::{
-    control::{ControlInput, NotCompiled},
+    control::{ControlInput, CompileError},
     opening::{NotOpened, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
@@ -70,11 +70,11 @@ impl Simulation {
             self.tell_controller(
                 id,
                 match work {
-                    HostWork::Create => ControlInput::Created { group, created: Err(why.to_owned()) },
+                    HostWork::Create => ControlInput::Created { group, result: Err(why.to_owned()) },
                     HostWork::Open(_) => {
                         let fault = HostFault::because(why);
                         let fault = ReplicaFault::Host { doing: "opening it", fault };
-                        ControlInput::Opened { group, opened: Err(NotOpened::Later(fault)) }
+                        ControlInput::Opened { group, result: Err(NotOpened::Later(fault)) }
                     }
                 },
             );
@@ -89,7 +89,7 @@ impl Simulation {
         let answer = match work {
             HostWork::Create => {
                 let created = self.create_replica(id, group, replica);
-                ControlInput::Created { group: group.id, created }
+                ControlInput::Created { group: group.id, result: created }
             }
             HostWork::Open(plugin) => match self.open_replica(id, group, plugin) {
                 // The controller does not manage a replica that is not in the catalog, so retry here with the
@@ -97,7 +97,7 @@ impl Simulation {
                 Err(NotOpened::Lacks(plugin)) if group.replica_on(id) != Some(replica) => {
                     return self.host(id, group.clone(), replica, HostWork::Open(Some(plugin)));
                 }
-                opened => ControlInput::Opened { group: group.id, opened },
+                opened => ControlInput::Opened { group: group.id, result: opened },
             },
         };
         self.tell_controller(id, answer);
@@ -148,7 +148,7 @@ impl Simulation {
         if let Some(running) = self.running(id) {
             running.busy.remove(&group);
         }
-        self.tell_controller(id, ControlInput::Removed { group, removed: Ok(()) });
+        self.tell_controller(id, ControlInput::Removed { group, result: Ok(()) });
     }
 
     pub(super) fn fetch_plugin(&mut self, id: NodeId, plugin: PluginDigest, from: Vec<NodeId>) {
@@ -166,11 +166,11 @@ impl Simulation {
             self.coverage.plugins_fetched += 1;
             self.node(id).plugins.insert(plugin);
         }
-        self.tell_controller(id, ControlInput::Fetched { plugin, is_here });
+        self.tell_controller(id, ControlInput::Fetched { plugin, is_stored: is_here });
     }
 
     pub(super) fn compile(&mut self, id: NodeId, plugin: CodeId) {
-        let (now, pause) = (self.clocks(id).monotonic, self.plan.control.retry_pause);
+        let (now, pause) = (self.clocks(id).monotonic, self.plan.control.retry_delay);
         let not_compiled = self.running(id).and_then(|running| running.not_compiled.remove(&plugin));
         if not_compiled.is_some_and(|failed| now < failed + pause) {
             let what = format!("node {id} compiles {plugin:?} again at once, which it could not");
@@ -189,14 +189,14 @@ impl Simulation {
             if let Some(running) = self.running(id) {
                 running.not_compiled.insert(plugin, now);
             }
-            Err(NotCompiled::Later)
+            Err(CompileError::Unreadable)
         } else if fails {
-            Err(NotCompiled::Refused("it does not compile here".to_owned()))
+            Err(CompileError::Refused("it does not compile here".to_owned()))
         } else {
             self.has_compiled(id, plugin);
             Ok(())
         };
-        self.tell_controller(id, ControlInput::Compiled { plugin, compiled });
+        self.tell_controller(id, ControlInput::Compiled { plugin, result: compiled });
     }
 
     fn has_compiled(&mut self, id: NodeId, plugin: CodeId) {

@@ -53,7 +53,7 @@ impl Simulation {
             leading: &leading,
             statuses: &statuses,
             reachable: &reachable,
-            reads: &reads,
+            supported_levels: &reads,
             cluster: node.cluster,
             stored_level: node.stored_level,
             plugins: &node.plugins,
@@ -73,7 +73,7 @@ impl Simulation {
         let node = self.node(id);
         let now = node.clock.monotonic(now);
         if let Some(running) = &mut node.running {
-            running.controller.take(now, input);
+            running.controller.handle(now, input);
         }
     }
 
@@ -107,7 +107,7 @@ impl Simulation {
                 let request = self.request(id);
                 self.tell(id, [Input::request(group, request, asked)]);
             }
-            ControlEffect::ProposeMembers { group, number, members, replacing } => {
+            ControlEffect::ProposeMembers { group, change_number: number, members, replacing } => {
                 self.coverage.member_steps += 1;
                 self.check_promotion(id, group, &members);
                 let request = self.request(id);
@@ -115,14 +115,14 @@ impl Simulation {
                 self.tell(id, [Input::request(group, request, change)]);
                 self.expect_answer(id, Some(request), Question::Members { group, number });
             }
-            ControlEffect::KeepCluster(cluster) => {
+            ControlEffect::StoreClusterId(cluster) => {
                 self.node(id).cluster = Some(cluster);
-                self.tell_controller(id, ControlInput::ClusterKept { is_kept: true });
+                self.tell_controller(id, ControlInput::ClusterStored { is_stored: true });
             }
-            ControlEffect::KeepLevel(level) => {
+            ControlEffect::StoreLevel(level) => {
                 self.node(id).stored_level = level;
                 self.announce_snapshot_policy(id);
-                self.tell_controller(id, ControlInput::ClusterKept { is_kept: true });
+                self.tell_controller(id, ControlInput::ClusterStored { is_stored: true });
             }
             ControlEffect::Create { group, replica } => self.host(id, group, replica, HostWork::Create),
             ControlEffect::Open { group, replica, plugin } => {
@@ -132,19 +132,19 @@ impl Simulation {
                 self.check_retained(id, group, replica);
                 if !self.retire(id, group, replica) {
                     let removed = Err("something is being done about its group".to_owned());
-                    self.tell_controller(id, ControlInput::Removed { group, removed });
+                    self.tell_controller(id, ControlInput::Removed { group, result: removed });
                 }
             }
             ControlEffect::Fetch { plugin, from } => self.fetch_plugin(id, plugin, from),
             ControlEffect::Compile(plugin) => self.compile(id, plugin),
-            ControlEffect::Release(plugin) => self.release_plugin(id, plugin),
-            ControlEffect::Provide { group, plugin } => self.provide_plugin(id, group, plugin),
+            ControlEffect::ReleasePlugin(plugin) => self.release_plugin(id, plugin),
+            ControlEffect::ProvidePlugin { group, plugin } => self.provide_plugin(id, group, plugin),
             ControlEffect::RemovePlugins(plugins) => {
                 self.node(id).plugins.retain(|plugin| !plugins.contains(plugin));
             }
             // The simulator does not inspect evidence, so there is nothing to store.
-            ControlEffect::KeepEvidence { group, .. } => {
-                self.tell_controller(id, ControlInput::EvidenceKept(group));
+            ControlEffect::PreserveEvidence { group, .. } => {
+                self.tell_controller(id, ControlInput::EvidencePreserved(group));
             }
             ControlEffect::Notice(Notice::Broken { group, renewal, .. }) => {
                 let catalog = self.known_catalog(id);
@@ -163,8 +163,8 @@ impl Simulation {
     pub(crate) fn give_up(&mut self, id: NodeId, group: GroupId, why: String) {
         let Some(replica) = self.local(id, group).map(|local| local.replica_id) else { return };
         self.coverage.given_up += 1;
-        let broken = BrokenReplica { group, replica: Some(replica), why, has_evidence: true };
-        self.tell_controller(id, ControlInput::GivenUp(broken));
+        let broken = BrokenReplica { group, replica: Some(replica), reason: why, has_evidence: true };
+        self.tell_controller(id, ControlInput::ReplicaBroken(broken));
         self.set_aside(id, group);
     }
 

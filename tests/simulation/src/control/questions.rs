@@ -91,7 +91,7 @@ impl Simulation {
         if let Some(running) = self.running(id) {
             running.refresh = None;
         }
-        self.tell_controller(id, ControlInput::NotRefreshed);
+        self.tell_controller(id, ControlInput::RefreshFailed);
     }
 
     /// Registers a controller's request, and arms its timeout. `request` is `None` if it could not be sent.
@@ -126,10 +126,10 @@ impl Simulation {
             return;
         }
         let answer = match question {
-            Question::Change(change) => ControlInput::Changed { change, is_made: is_done },
+            Question::Change(change) => ControlInput::ChangeFinished { change, is_applied: is_done },
             Question::Members { group, number } => {
                 let refused = (!is_done).then(|| "Raft did not accept the change".to_owned());
-                ControlInput::MembersAnswered { group, number, refused }
+                ControlInput::MembersAnswered { group, change_number: number, refusal: refused }
             }
         };
         self.tell_controller(node, answer);

@@ -15,7 +15,7 @@ use quorate_consensus::{
 use quorate_node::{
     applying::{Answer, AppliedEntry, ApplyEffect, BlockedOn, Notice, AppliedCommand, Wake},
     control::ControlInput,
-    requests_of,
+    waiting_requests,
 };
 use quorate_replica::{
     CheckpointResult, ConsumerChange, ConsumerCommand,
@@ -57,7 +57,7 @@ impl Simulation {
         let now = self.clocks(id);
         let mut effects = Effects::new();
         let Some(local) = self.local(id, group) else { return };
-        local.applier.take(now, input, &mut effects);
+        local.applier.handle(now, input, &mut effects);
         self.carry_out_all(id, group, &mut effects);
         loop {
             let fails = self.faults.has(FaultKind::Disk)
@@ -247,9 +247,9 @@ impl Simulation {
         let Some(running) = self.running(id) else { return };
         running.witnesses.remove(&group);
         let Some(mut local) = running.replicas.remove(&group) else { return };
-        let waiting: Vec<RequestId> = local.work.drain(..).flat_map(requests_of).collect();
+        let waiting: Vec<RequestId> = local.work.drain(..).flat_map(waiting_requests).collect();
         let mut effects = Effects::new();
-        local.applier.take(now, ApplyInput::Close, &mut effects);
+        local.applier.handle(now, ApplyInput::Close, &mut effects);
         for effect in effects {
             match effect {
                 ApplyEffect::Answered(answers) => {

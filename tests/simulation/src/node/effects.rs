@@ -11,7 +11,7 @@ use crate::{
     ranges::Reply,
 };
 use quorate_consensus::{Effect, GroupInput, Input, Now, RaftMessage, ReadMode, Request, RequestId, Role};
-use quorate_node::{RoleChange, applying::Answer, requests::Unanswered, requests_of};
+use quorate_node::{RoleChange, applying::Answer, requests::Unanswered, waiting_requests};
 use quorate_types::{GroupId, NodeId};
 
 impl Simulation {
@@ -82,7 +82,7 @@ impl Simulation {
                 self.check_no_witness(id, group, "is asked to apply entries");
                 self.trace.add(&[3, id.0, group.0, entries.len() as u64]);
                 let Some(local) = self.local(id, group) else {
-                    for request in requests_of(ApplyInput::Entries(entries)) {
+                    for request in waiting_requests(ApplyInput::Entries(entries)) {
                         self.answered(request);
                         self.answer(group, request, Answer::OutcomeUnknown);
                     }

@@ -13,7 +13,7 @@ use quorate_catalog::{CatalogPlugin, Group, catalog_digest, catalog_group};
 use quorate_consensus::{RaftState, Role};
 use quorate_node::{
     ObserverDriver,
-    applying::{Applier, ReplicaPlace},
+    applying::{Applier, ReplicaLocation},
     opening::{NotOpened, OpenedReplica, ReplicaSpec, open},
 };
 use quorate_replica::{
@@ -111,7 +111,7 @@ impl Simulation {
         let ReplicaStores { state, snapshots, history } = stores;
         let numbers = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         let observer = ObserverDriver::new(replica.observer());
-        let place = ReplicaPlace { group, replica: replica_id, node: id };
+        let place = ReplicaLocation { group, replica: replica_id, node: id };
         let local = Local {
             replica_id,
             kind,

@@ -1,7 +1,7 @@
 //! Tests of the local snapshot policy, and of the syncs and measurements that replace snapshots.
 
 use super::*;
-use crate::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, ReplicaPlace};
+use crate::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, ReplicaLocation};
 use quorate_consensus::{Command, EntryBody, GroupInput, LogPoint, Now, Order};
 use quorate_replica::{
     CheckpointPolicy, Replica, ReplicaFault, ReplicaStart,
@@ -14,7 +14,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 const AUTO: LocalSnapshotPolicy =
     LocalSnapshotPolicy { mode: LocalSnapshots::Auto, bytes_max: 0, level: Level::SYNCED_STATE };
-const LOCATION: ReplicaPlace = ReplicaPlace { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
+const LOCATION: ReplicaLocation = ReplicaLocation { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
 /// The number of entries between syncs. For any state, measurements are `STRETCH` times as far apart.
 const ENTRIES: u64 = 10;
 const STRETCH: u64 = 4;
@@ -95,7 +95,7 @@ impl Host {
 
     fn handle(&mut self, input: ApplyInput<()>) -> &mut Self {
         let mut effects = Vec::new();
-        self.applier.take(Now::default(), input, &mut effects);
+        self.applier.handle(Now::default(), input, &mut effects);
         while self.applier.advance(Now::default(), &mut effects) {}
         for effect in effects {
             match effect {

@@ -7,7 +7,7 @@ use quorate_types::GroupId;
 use std::{collections::BTreeSet, time::Duration};
 
 /// Collects the effects and follow-up needs of one reconciliation pass.
-pub(super) struct Look<'a> {
+pub(super) struct Pass<'a> {
     pub(super) now: Duration,
     pub(super) policy: &'a ControlPolicy,
     changes: &'a mut Attempts<ChangeId>,
@@ -20,10 +20,10 @@ pub(super) struct Look<'a> {
     /// The groups that the next pass must examine again.
     pub(super) unsettled: BTreeSet<GroupId>,
     /// The latest time for the next pass.
-    pub(super) look_at: Option<Duration>,
+    pub(super) next_pass_by: Option<Duration>,
 }
 
-impl<'a> Look<'a> {
+impl<'a> Pass<'a> {
     pub(super) fn new(
         now: Duration,
         policy: &'a ControlPolicy,
@@ -38,13 +38,13 @@ impl<'a> Look<'a> {
             is_busy: false,
             refresh: None,
             unsettled: BTreeSet::new(),
-            look_at: None,
+            next_pass_by: None,
         }
     }
 
     /// Ensures that the next pass runs no later than `at`.
-    pub(super) fn look_at(&mut self, at: Option<Duration>) {
-        self.look_at = self.look_at.into_iter().chain(at).min();
+    pub(super) fn next_pass_by(&mut self, at: Option<Duration>) {
+        self.next_pass_by = self.next_pass_by.into_iter().chain(at).min();
     }
 
     /// Returns whether the view's catalog is fresh, and requests a refresh if it is not.
@@ -69,7 +69,7 @@ impl<'a> Look<'a> {
     }
 
     /// Proposes a catalog change, unless it is already in flight or waiting for a retry.
-    pub(super) fn change(&mut self, id: ChangeId, change: Change) {
+    pub(super) fn propose_change(&mut self, id: ChangeId, change: Change) {
         if self.changes.may_begin(id) {
             self.changes.begin(id);
             self.effects.push(ControlEffect::Change { id, change });
