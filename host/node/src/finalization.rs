@@ -10,12 +10,12 @@ use std::{collections::BTreeMap, fmt};
 pub struct Blocker {
     pub node: NodeId,
     /// The level that the node supports, or `None` if it is unreachable and so could return with any release.
-    pub reads: Option<Level>,
+    pub supported_level: Option<Level>,
 }
 
 impl fmt::Display for Blocker {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.reads {
+        match self.supported_level {
             Some(_) => write!(formatter, "node {} runs an older release", self.node),
             None => write!(formatter, "node {} is unreachable", self.node),
         }
@@ -24,9 +24,9 @@ impl fmt::Display for Blocker {
 
 /// Returns the `nodes` that prevent finalization. `supported_levels` has the levels of the connected nodes.
 #[must_use]
-pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, reads: &BTreeMap<NodeId, Level>) -> Vec<Blocker> {
-    let states = nodes.into_iter().map(|node| Blocker { node, reads: reads.get(&node).copied() });
-    states.filter(|state| state.reads < Some(Level::READ)).collect()
+pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, supported_levels: &BTreeMap<NodeId, Level>) -> Vec<Blocker> {
+    let states = nodes.into_iter().map(|node| Blocker { node, supported_level: supported_levels.get(&node).copied() });
+    states.filter(|state| state.supported_level < Some(Level::READ)).collect()
 }
 
 /// Builds the change that raises the catalog's level. All nodes must be known to support that level.
@@ -42,12 +42,12 @@ pub fn raise_level(
     name: &str,
     initial_mode: PlacementMode,
 ) -> Change {
-    let folders: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.folder)).collect();
-    let cluster = id.unwrap_or_else(|| ClusterId::of(name, &folders));
+    let directories: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.folder)).collect();
+    let cluster = id.unwrap_or_else(|| ClusterId::of(name, &directories));
     let is_new = id.is_some() && catalog.cluster().is_none() && level >= Level::BACKUPS;
     let placement_mode =
         if is_new && level >= Level::PLACEMENT { initial_mode } else { PlacementMode::Advise };
-    Change::RaiseLevel { level, cluster, readers: folders.into_keys().collect(), is_new, placement_mode }
+    Change::RaiseLevel { level, cluster, readers: directories.into_keys().collect(), is_new, placement_mode }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Validates an imported state, and builds the first snapshot of the imported group.
 
-use crate::opening::NotOpened;
+use crate::opening::ReplicaOpenError;
 use bytes::Bytes;
 use quorate_catalog::{CatalogState, Group, Phase};
 use quorate_replica::{
@@ -120,15 +120,15 @@ pub fn first_snapshot(
 /// Makes a failure to open a replica permanent if the plugin rejects an imported state. The resulting alarm fails the
 /// import, which would otherwise be retried until it expires.
 #[must_use]
-pub fn open_failure(phase: &Phase, failure: NotOpened) -> NotOpened {
+pub fn open_failure(phase: &Phase, failure: ReplicaOpenError) -> ReplicaOpenError {
     match failure {
         _ if !matches!(phase, Phase::Importing(_)) => failure,
-        NotOpened::Later(fault @ (ReplicaFault::Snapshot { .. } | ReplicaFault::SnapshotOfOther { .. })) => {
-            NotOpened::Never(fault)
+        ReplicaOpenError::Transient(fault @ (ReplicaFault::Snapshot { .. } | ReplicaFault::SnapshotOfOther { .. })) => {
+            ReplicaOpenError::Permanent(fault)
         }
-        NotOpened::Refused(why) => NotOpened::Never(ReplicaFault::Host {
+        ReplicaOpenError::PluginRefused(reason) => ReplicaOpenError::Permanent(ReplicaFault::Host {
             doing: "compiling the plugin",
-            fault: HostFault::because(why),
+            fault: HostFault::because(reason),
         }),
         failure => failure,
     }

@@ -19,7 +19,7 @@ pub struct RoleChange {
 
 /// A term and the node that was its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TermOfLeader {
+pub struct LeaderTerm {
     pub term: u64,
     pub node: NodeId,
 }
@@ -30,22 +30,22 @@ pub struct TermOfLeader {
 pub struct LifecycleTracker {
     /// The leader that Raft last reported.
     leader: Option<Member>,
-    leading: Option<u64>,
+    leader_term: Option<u64>,
     following: Option<(ReplicaId, u64)>,
-    leaders_seen: VecDeque<TermOfLeader>,
+    leaders_seen: VecDeque<LeaderTerm>,
 }
 
 impl LifecycleTracker {
     /// Returns whether `LeaderStart` has been emitted without a matching `LeaderStop`.
     #[must_use]
-    pub fn leads(&self) -> bool {
-        self.leading.is_some()
+    pub fn is_leader(&self) -> bool {
+        self.leader_term.is_some()
     }
 
     /// Returns the term of the `LeaderStart` that is in effect, if any.
     #[must_use]
-    pub fn leading(&self) -> Option<u64> {
-        self.leading
+    pub fn leader_term(&self) -> Option<u64> {
+        self.leader_term
     }
 
     /// Returns the leader that Raft last reported.
@@ -56,33 +56,33 @@ impl LifecycleTracker {
 
     /// Returns the recent leader changes that the plugin was notified of, oldest first.
     #[must_use]
-    pub fn leaders_seen(&self) -> Vec<TermOfLeader> {
+    pub fn leaders_seen(&self) -> Vec<LeaderTerm> {
         self.leaders_seen.iter().copied().collect()
     }
 
     /// Records a change of the role, term or leader, and returns the resulting events.
-    pub fn role_changed(&mut self, change: RoleChange) -> Vec<LifecycleEvent> {
+    pub fn on_role_changed(&mut self, change: RoleChange) -> Vec<LifecycleEvent> {
         let mut events = Vec::new();
         let RoleChange { role, term, leader } = change;
         self.leader = leader;
-        if let Some(led) = self.leading
-            && (role != Role::Leader || term != led)
+        if let Some(previous_term) = self.leader_term
+            && (role != Role::Leader || term != previous_term)
         {
-            self.leading = None;
-            events.push(LifecycleEvent::LeaderStop { term: led });
+            self.leader_term = None;
+            events.push(LifecycleEvent::LeaderStop { term: previous_term });
         }
-        let follows = match (role, leader) {
+        let followed = match (role, leader) {
             (Role::Follower, Some(leader)) => Some((leader, term)),
             _ => None,
         };
-        let now = follows.map(|(leader, term)| (leader.replica, term));
-        if self.following != now {
+        let current = followed.map(|(leader, term)| (leader.replica, term));
+        if self.following != current {
             if let Some((leader, term)) = self.following.take() {
                 events.push(LifecycleEvent::StopFollowing { leader, term });
             }
-            if let Some((leader, term)) = follows {
-                self.following = now;
-                self.remember(TermOfLeader { term, node: leader.node });
+            if let Some((leader, term)) = followed {
+                self.following = current;
+                self.record_leader(LeaderTerm { term, node: leader.node });
                 events.push(LifecycleEvent::StartFollowing { leader: leader.replica, term });
             }
         }
@@ -91,16 +91,16 @@ impl LifecycleTracker {
 
     /// Records that this replica is the leader, and has applied all entries of earlier terms. Returns
     /// `LeaderStart` once per term.
-    pub fn established(&mut self, term: u64, own: Member) -> Option<LifecycleEvent> {
-        if self.leading == Some(term) {
+    pub fn on_leader_established(&mut self, term: u64, local_member: Member) -> Option<LifecycleEvent> {
+        if self.leader_term == Some(term) {
             return None;
         }
-        self.leading = Some(term);
-        self.remember(TermOfLeader { term, node: own.node });
+        self.leader_term = Some(term);
+        self.record_leader(LeaderTerm { term, node: local_member.node });
         Some(LifecycleEvent::LeaderStart { term })
     }
 
-    fn remember(&mut self, seen: TermOfLeader) {
+    fn record_leader(&mut self, seen: LeaderTerm) {
         if self.leaders_seen.len() == LEADERS_SEEN_MAX {
             self.leaders_seen.pop_front();
         }
@@ -113,69 +113,69 @@ mod tests {
     use super::*;
     use quorate_types::MemberRole;
 
-    fn member(number: u64) -> Member {
-        Member { replica: ReplicaId(number), node: NodeId(number * 10), role: MemberRole::Voter }
+    fn member(id: u64) -> Member {
+        Member { replica: ReplicaId(id), node: NodeId(id * 10), role: MemberRole::Voter }
     }
 
-    fn follows(leader: Option<u64>, term: u64) -> RoleChange {
+    fn follower(leader: Option<u64>, term: u64) -> RoleChange {
         RoleChange { role: Role::Follower, term, leader: leader.map(member) }
     }
 
     #[test]
-    fn a_new_leader_ends_following_the_old_one_first() {
-        let mut life = LifecycleTracker::default();
+    fn leader_change_emits_stop_following_first() {
+        let mut tracker = LifecycleTracker::default();
         assert_eq!(
-            life.role_changed(follows(Some(2), 3)),
+            tracker.on_role_changed(follower(Some(2), 3)),
             [LifecycleEvent::StartFollowing { leader: ReplicaId(2), term: 3 }]
         );
-        assert_eq!(life.role_changed(follows(Some(2), 3)), [], "nothing changed");
+        assert_eq!(tracker.on_role_changed(follower(Some(2), 3)), [], "nothing changed");
         assert_eq!(
-            life.role_changed(follows(None, 4)),
+            tracker.on_role_changed(follower(None, 4)),
             [LifecycleEvent::StopFollowing { leader: ReplicaId(2), term: 3 }]
         );
         assert_eq!(
-            life.role_changed(follows(Some(3), 4)),
+            tracker.on_role_changed(follower(Some(3), 4)),
             [LifecycleEvent::StartFollowing { leader: ReplicaId(3), term: 4 }]
         );
-        let seen = life.leaders_seen();
+        let seen = tracker.leaders_seen();
         assert_eq!(
             seen,
-            [TermOfLeader { term: 3, node: NodeId(20) }, TermOfLeader { term: 4, node: NodeId(30) }]
+            [LeaderTerm { term: 3, node: NodeId(20) }, LeaderTerm { term: 4, node: NodeId(30) }]
         );
     }
 
     #[test]
-    fn a_leader_starts_when_it_is_established_and_stops_when_it_no_longer_leads() {
-        let mut life = LifecycleTracker::default();
+    fn leader_starts_when_established_and_stops_when_deposed() {
+        let mut tracker = LifecycleTracker::default();
         let elected = RoleChange { role: Role::Leader, term: 5, leader: Some(member(1)) };
-        assert_eq!(life.role_changed(elected), []);
-        assert_eq!(life.established(5, member(1)), Some(LifecycleEvent::LeaderStart { term: 5 }));
-        assert_eq!(life.established(5, member(1)), None, "the event is emitted only once");
-        assert_eq!(life.leading(), Some(5));
+        assert_eq!(tracker.on_role_changed(elected), []);
+        assert_eq!(tracker.on_leader_established(5, member(1)), Some(LifecycleEvent::LeaderStart { term: 5 }));
+        assert_eq!(tracker.on_leader_established(5, member(1)), None, "the event is emitted only once");
+        assert_eq!(tracker.leader_term(), Some(5));
         assert_eq!(
-            life.role_changed(follows(Some(2), 6)),
+            tracker.on_role_changed(follower(Some(2), 6)),
             [
                 LifecycleEvent::LeaderStop { term: 5 },
                 LifecycleEvent::StartFollowing { leader: ReplicaId(2), term: 6 }
             ]
         );
-        assert_eq!(life.leading(), None);
+        assert_eq!(tracker.leader_term(), None);
     }
 
     #[test]
-    fn a_leader_that_lost_the_term_before_it_was_established_was_never_told() {
-        let mut life = LifecycleTracker::default();
-        life.role_changed(RoleChange { role: Role::Leader, term: 5, leader: Some(member(1)) });
-        assert_eq!(life.role_changed(follows(None, 6)), []);
+    fn leader_deposed_before_it_is_established_emits_no_events() {
+        let mut tracker = LifecycleTracker::default();
+        tracker.on_role_changed(RoleChange { role: Role::Leader, term: 5, leader: Some(member(1)) });
+        assert_eq!(tracker.on_role_changed(follower(None, 6)), []);
     }
 
     #[test]
-    fn only_the_last_leaders_are_remembered() {
-        let mut life = LifecycleTracker::default();
+    fn only_recent_leaders_are_retained() {
+        let mut tracker = LifecycleTracker::default();
         for term in 1..=100 {
-            life.role_changed(follows(Some(1 + term % 2), term));
+            tracker.on_role_changed(follower(Some(1 + term % 2), term));
         }
-        assert_eq!(life.leaders_seen().len(), LEADERS_SEEN_MAX);
-        assert_eq!(life.leaders_seen().last().map(|seen| seen.term), Some(100));
+        assert_eq!(tracker.leaders_seen().len(), LEADERS_SEEN_MAX);
+        assert_eq!(tracker.leaders_seen().last().map(|seen| seen.term), Some(100));
     }
 }

@@ -16,7 +16,7 @@ pub enum LogWork<W> {
     /// Persist Raft entries or hard state.
     Persist(Persist),
     /// Compact a group's log up to a point that a snapshot covers.
-    Cut {
+    Compact {
         group: GroupId,
         /// The last entry that the snapshot covers.
         truncated: LogPoint,
@@ -28,7 +28,7 @@ pub enum LogWork<W> {
         group: GroupId,
         replica: ReplicaId,
         /// The caller that waits until the replica's log is gone.
-        who: W,
+        waiter: W,
     },
 }
 
@@ -38,8 +38,8 @@ pub enum RefusedWrite {
     /// The group's replica has been removed from the log.
     ReplicaGone,
     /// The write is inconsistent with the replica's log, for example because it would leave a gap.
-    Unfit {
-        why: String,
+    Inconsistent {
+        reason: String,
     },
 }
 
@@ -86,36 +86,36 @@ impl LogWriter {
                 self.writing.insert(persist.group, persist.sequence);
                 true
             }
-            LogWork::Cut { group, .. } => !self.refused.contains(group),
+            LogWork::Compact { group, .. } => !self.refused.contains(group),
             LogWork::Persist(_) => false,
         });
         work
     }
 
     /// Ends a write that is durable, except for the parts of the `refused` groups.
-    pub fn written(&mut self, refused: impl IntoIterator<Item = (GroupId, RefusedWrite)>) -> WriteOutcome {
+    pub fn on_written(&mut self, refused: impl IntoIterator<Item = (GroupId, RefusedWrite)>) -> WriteOutcome {
         let mut outcome = WriteOutcome::default();
         for (group, refusal) in refused {
             if planted!(RefusedWriteAcknowledged) || self.removing.contains(&group) {
                 continue;
             }
             self.writing.remove(&group);
-            if let RefusedWrite::Unfit { why } = refusal {
+            if let RefusedWrite::Inconsistent { reason } = refusal {
                 self.refused.insert(group);
                 outcome.inputs.push(Input::Close { group });
-                outcome.stopped.push((group, why));
+                outcome.stopped.push((group, reason));
             }
         }
         let persisted = mem::take(&mut self.writing).into_iter();
         outcome
             .inputs
-            .extend(persisted.map(|(group, number)| Input::group(group, GroupInput::Persisted { sequence: number })));
+            .extend(persisted.map(|(group, sequence)| Input::group(group, GroupInput::Persisted { sequence })));
         outcome
     }
 
     /// Ends a write that failed with an unknown result on disk, and stops the writer. Closes the replicas of
     /// the `held` groups, which continue without this node until it restarts.
-    pub fn failed(&mut self, held: impl IntoIterator<Item = GroupId>) -> Vec<Input> {
+    pub fn on_failed(&mut self, held: impl IntoIterator<Item = GroupId>) -> Vec<Input> {
         self.stop();
         held.into_iter().map(|group| Input::Close { group }).collect()
     }
@@ -140,66 +140,66 @@ mod tests {
     }
 
     fn remove(group: GroupId) -> LogWork<()> {
-        LogWork::Remove { group, replica: ReplicaId(1), who: () }
+        LogWork::Remove { group, replica: ReplicaId(1), waiter: () }
     }
 
-    fn persisted(group: GroupId, number: u64) -> Input {
-        Input::group(group, GroupInput::Persisted { sequence: number })
+    fn persisted(group: GroupId, sequence: u64) -> Input {
+        Input::group(group, GroupInput::Persisted { sequence })
     }
 
-    fn unfit(group: GroupId) -> (GroupId, RefusedWrite) {
-        (group, RefusedWrite::Unfit { why: "a gap".to_owned() })
+    fn inconsistent(group: GroupId) -> (GroupId, RefusedWrite) {
+        (group, RefusedWrite::Inconsistent { reason: "a gap".to_owned() })
     }
 
     #[test]
-    fn the_last_number_of_each_group_is_acknowledged() {
+    fn last_persist_of_each_group_is_acknowledged() {
         let mut writer = LogWriter::default();
         assert_eq!(writer.begin(vec![persist(ONE, 3), persist(OTHER, 1), persist(ONE, 4)]).len(), 3);
-        let outcome = writer.written([]);
+        let outcome = writer.on_written([]);
         assert_eq!(outcome.inputs, [persisted(ONE, 4), persisted(OTHER, 1)]);
         assert_eq!(outcome.stopped, []);
     }
 
     #[test]
-    fn nothing_behind_a_refused_write_is_acknowledged_until_the_replica_is_removed() {
+    fn refused_write_blocks_acknowledgments_until_replica_removal() {
         let mut writer = LogWriter::default();
         writer.begin(vec![persist(ONE, 3), persist(OTHER, 1)]);
-        let outcome = writer.written([unfit(ONE)]);
+        let outcome = writer.on_written([inconsistent(ONE)]);
         assert_eq!(outcome.inputs, [Input::Close { group: ONE }, persisted(OTHER, 1)]);
         assert_eq!(outcome.stopped, [(ONE, "a gap".to_owned())]);
 
         assert_eq!(writer.begin(vec![persist(ONE, 4)]).len(), 0, "the Raft worker sent this before it learned of the refusal");
-        assert_eq!(writer.written([]), WriteOutcome::default());
+        assert_eq!(writer.on_written([]), WriteOutcome::default());
 
         assert_eq!(writer.begin(vec![persist(ONE, 5), remove(ONE)]).len(), 1);
-        assert_eq!(writer.written([]), WriteOutcome::default());
+        assert_eq!(writer.on_written([]), WriteOutcome::default());
         writer.begin(vec![persist(ONE, 1)]);
-        assert_eq!(writer.written([]).inputs, [persisted(ONE, 1)], "a new replica can write again");
+        assert_eq!(writer.on_written([]).inputs, [persisted(ONE, 1)], "a new replica can write again");
     }
 
     #[test]
-    fn a_refusal_of_what_a_removed_replica_wrote_says_nothing_of_the_next_one() {
+    fn refusal_for_a_removed_replica_does_not_affect_its_successor() {
         let mut writer = LogWriter::default();
         writer.begin(vec![persist(ONE, 3), remove(ONE)]);
-        assert_eq!(writer.written([unfit(ONE)]), WriteOutcome::default());
+        assert_eq!(writer.on_written([inconsistent(ONE)]), WriteOutcome::default());
         writer.begin(vec![persist(ONE, 1)]);
-        assert_eq!(writer.written([]).inputs, [persisted(ONE, 1)]);
+        assert_eq!(writer.on_written([]).inputs, [persisted(ONE, 1)]);
     }
 
     #[test]
-    fn a_write_for_a_replica_that_is_gone_stops_nobody() {
+    fn write_for_a_removed_replica_stops_nothing() {
         let mut writer = LogWriter::default();
         writer.begin(vec![persist(ONE, 3)]);
-        assert_eq!(writer.written([(ONE, RefusedWrite::ReplicaGone)]), WriteOutcome::default());
+        assert_eq!(writer.on_written([(ONE, RefusedWrite::ReplicaGone)]), WriteOutcome::default());
     }
 
     #[test]
-    fn after_a_failed_write_nothing_is_written_or_acknowledged() {
+    fn failed_write_stops_all_writes_and_acknowledgments() {
         let mut writer = LogWriter::default();
         writer.begin(vec![persist(ONE, 3)]);
         let closed = [ONE, OTHER].map(|group| Input::Close { group });
-        assert_eq!(writer.failed([ONE, OTHER]), closed);
+        assert_eq!(writer.on_failed([ONE, OTHER]), closed);
         assert_eq!(writer.begin(vec![persist(ONE, 4), remove(OTHER)]).len(), 0);
-        assert_eq!(writer.written([]), WriteOutcome::default());
+        assert_eq!(writer.on_written([]), WriteOutcome::default());
     }
 }

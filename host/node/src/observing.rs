@@ -15,7 +15,7 @@ pub struct ObserverDriver {
     observer: Option<Observer>,
     /// The callbacks whose read point was no longer reachable, followed by all later ones, so that the plugin
     /// receives events in order.
-    missed: VecDeque<LifecycleEvent>,
+    pending_callbacks: VecDeque<LifecycleEvent>,
 }
 
 /// The outcome of a query.
@@ -24,11 +24,11 @@ pub enum QueryOutcome {
     /// The plugin ran the query.
     Answered(Call),
     /// The replica has advanced past the read point. The query can be retried at a newer one.
-    Missed,
+    ReadPointMissed,
     /// The node has no capacity for the instance.
-    NoRoom,
+    NoCapacity,
     /// The observer is being replaced.
-    Renewing,
+    Replacing,
     /// The observer has failed, and must be replaced.
     Failed(ReplicaFault),
 }
@@ -45,7 +45,7 @@ pub enum ObserveEffect {
         callback: Callback,
     },
     /// Send [`CallbackReadPointMissed`](crate::applying::ApplyInput::CallbackReadPointMissed) to the applier.
-    MomentMissed,
+    CallbackReadPointMissed,
     /// The observer has failed, and must be replaced.
     Failed(ReplicaFault),
 }
@@ -53,7 +53,7 @@ pub enum ObserveEffect {
 impl ObserverDriver {
     #[must_use]
     pub fn new(observer: Observer) -> Self {
-        Self { observer: Some(observer), missed: VecDeque::new() }
+        Self { observer: Some(observer), pending_callbacks: VecDeque::new() }
     }
 
     /// Runs a query at this read point. The instance may be reused for the queries that follow, until
@@ -66,10 +66,10 @@ impl ObserverDriver {
         route: Option<&Route>,
     ) -> QueryOutcome {
         match self.with_observer(point, |observer| observer.query_sharing(point, request, caller, route)) {
-            None => QueryOutcome::Renewing,
+            None => QueryOutcome::Replacing,
             Some(Ok(call)) => QueryOutcome::Answered(call),
-            Some(Err(ReplicaFault::Behind { .. })) => QueryOutcome::Missed,
-            Some(Err(fault)) if fault.is_no_room() => QueryOutcome::NoRoom,
+            Some(Err(ReplicaFault::Behind { .. })) => QueryOutcome::ReadPointMissed,
+            Some(Err(fault)) if fault.is_no_room() => QueryOutcome::NoCapacity,
             Some(Err(fault)) => {
                 self.observer = None;
                 QueryOutcome::Failed(fault)
@@ -81,27 +81,27 @@ impl ObserverDriver {
     /// pending.
     pub fn callback(&mut self, point: &ReadPoint, event: LifecycleEvent, effects: &mut Vec<ObserveEffect>) {
         if planted!(CallbackOvertakes) {
-            self.missed.push_front(event);
-            return self.moment(point, effects);
+            self.pending_callbacks.push_front(event);
+            return self.run_pending_callbacks(point, effects);
         }
-        let is_next = self.missed.is_empty();
-        self.missed.push_back(event);
+        let is_next = self.pending_callbacks.is_empty();
+        self.pending_callbacks.push_back(event);
         if is_next {
-            self.moment(point, effects);
+            self.run_pending_callbacks(point, effects);
         }
     }
 
     /// Runs the pending callbacks at this read point.
-    pub fn moment(&mut self, point: &ReadPoint, effects: &mut Vec<ObserveEffect>) {
-        while let Some(event) = self.missed.pop_front() {
+    pub fn run_pending_callbacks(&mut self, point: &ReadPoint, effects: &mut Vec<ObserveEffect>) {
+        while let Some(event) = self.pending_callbacks.pop_front() {
             let applied = point.applied().index;
             match self.with_observer(point, |observer| observer.lifecycle(point, &event)) {
                 Some(Ok(callback)) => effects.push(ObserveEffect::Called { event, applied, callback }),
                 // The replacement observer will run this callback.
-                None => return self.missed.push_front(event),
+                None => return self.pending_callbacks.push_front(event),
                 Some(Err(ReplicaFault::Behind { .. })) => {
-                    self.missed.push_front(event);
-                    return effects.push(ObserveEffect::MomentMissed);
+                    self.pending_callbacks.push_front(event);
+                    return effects.push(ObserveEffect::CallbackReadPointMissed);
                 }
                 Some(Err(fault)) => {
                     self.observer = None;
@@ -112,10 +112,10 @@ impl ObserverDriver {
     }
 
     /// Installs the replacement for a failed observer.
-    pub fn renew(&mut self, observer: Observer, effects: &mut Vec<ObserveEffect>) {
+    pub fn replace_observer(&mut self, observer: Observer, effects: &mut Vec<ObserveEffect>) {
         self.observer = Some(observer);
-        if !self.missed.is_empty() {
-            effects.push(ObserveEffect::MomentMissed);
+        if !self.pending_callbacks.is_empty() {
+            effects.push(ObserveEffect::CallbackReadPointMissed);
         }
     }
 
@@ -144,12 +144,12 @@ impl ObserverDriver {
     /// no capacity for another long-lived instance, the instance is released after the call.
     fn with_observer<T>(&mut self, point: &ReadPoint, call: impl FnOnce(&mut Observer) -> T) -> Option<T> {
         let observer = self.observer.as_mut()?;
-        let lacks_room = observer.lacks_room_for(point);
-        let called = call(observer);
-        if lacks_room {
+        let lacks_capacity = observer.lacks_room_for(point);
+        let result = call(observer);
+        if lacks_capacity {
             observer.rest();
         }
-        Some(called)
+        Some(result)
     }
 }
 
@@ -162,14 +162,14 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn queries_share_an_instance_until_a_callback_comes_or_the_turn_ends() {
+    fn queries_share_an_instance_until_a_callback_or_end_of_sharing() {
         let plugin = Arc::new(NativePlugin::new(MachineKind::Store));
         let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());
         let replica = opened.expect("the replica opens").replica;
         let point = replica.read_point().expect("no fault");
         let mut driver = ObserverDriver::new(replica.observer());
         // A query's fuel shows whether its instance has been used before.
-        let burnt = |driver: &mut ObserverDriver| match driver.query(
+        let query_fuel = |driver: &mut ObserverDriver| match driver.query(
             &point,
             &Bytes::from_static(b"get a"),
             None,
@@ -178,13 +178,13 @@ mod tests {
             QueryOutcome::Answered(call) => call.fuel,
             other => panic!("expected an answer, got {other:?}"),
         };
-        let fresh = burnt(&mut driver);
-        assert_ne!(burnt(&mut driver), fresh);
+        let fresh = query_fuel(&mut driver);
+        assert_ne!(query_fuel(&mut driver), fresh);
         let mut effects = Vec::new();
         driver.callback(&point, LifecycleEvent::Shutdown, &mut effects);
         assert!(matches!(effects[..], [ObserveEffect::Called { .. }]), "{effects:?}");
-        assert_eq!(burnt(&mut driver), fresh);
+        assert_eq!(query_fuel(&mut driver), fresh);
         driver.end_sharing();
-        assert_eq!(burnt(&mut driver), fresh);
+        assert_eq!(query_fuel(&mut driver), fresh);
     }
 }

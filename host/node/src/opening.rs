@@ -26,7 +26,7 @@ pub trait ReplicaDisk {
     fn history(&self) -> Arc<dyn History>;
 
     /// Removes the snapshots whose last entry does not belong to the log, and returns their indexes.
-    fn remove_foreign(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault>;
+    fn remove_foreign_snapshots(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault>;
 }
 
 /// The settings and plugins with which a replica is opened. They come from the catalog or, for the catalog
@@ -64,40 +64,40 @@ pub struct OpenedReplica {
 
 /// The reason why a replica could not be opened.
 #[derive(Debug, thiserror::Error)]
-pub enum NotOpened {
+pub enum ReplicaOpenError {
     /// The replica needs this plugin, which must first be compiled on the node.
     #[error("it needs the plugin {0}, which is not compiled on this node yet")]
-    Lacks(CodeId),
+    PluginMissing(CodeId),
     /// The engine refused the replica's plugin, with this message.
     #[error("{0}")]
-    Refused(String),
+    PluginRefused(String),
     /// The node has no capacity for another plugin instance.
     #[error("{}", BlockedOn::InstanceCapacity)]
-    NoRoom,
+    NoCapacity,
     /// A fault that a retry may avoid.
     #[error("{0}")]
-    Later(ReplicaFault),
+    Transient(ReplicaFault),
     /// A fault that every attempt would hit, so the replica must be replaced.
     #[error("{0}")]
-    Never(ReplicaFault),
+    Permanent(ReplicaFault),
 }
 
-impl From<ReplicaFault> for NotOpened {
+impl From<ReplicaFault> for ReplicaOpenError {
     fn from(fault: ReplicaFault) -> Self {
         match fault {
-            ReplicaFault::PluginMissing { code } => Self::Lacks(code),
-            fault if fault.is_no_room() => Self::NoRoom,
-            fault if fault.lasts() => Self::Never(fault),
-            fault => Self::Later(fault),
+            ReplicaFault::PluginMissing { code } => Self::PluginMissing(code),
+            fault if fault.is_no_room() => Self::NoCapacity,
+            fault if fault.lasts() => Self::Permanent(fault),
+            fault => Self::Transient(fault),
         }
     }
 }
 
 impl ReplicaSpec {
     /// Checks that the node has instance capacity for the replica. Call it before reading anything from disk.
-    pub fn check_room(&self) -> Result<(), NotOpened> {
-        let has_room = self.plugin.kind() == MachineKind::Store || self.plugin.has_room();
-        if has_room { Ok(()) } else { Err(NotOpened::NoRoom) }
+    pub fn check_capacity(&self) -> Result<(), ReplicaOpenError> {
+        let has_capacity = self.plugin.kind() == MachineKind::Store || self.plugin.has_room();
+        if has_capacity { Ok(()) } else { Err(ReplicaOpenError::NoCapacity) }
     }
 }
 
@@ -127,17 +127,17 @@ pub fn open(
     log: RaftState,
     disk: &impl ReplicaDisk,
     spec: ReplicaSpec,
-    checkpoints: CheckpointPolicy,
+    checkpoint_policy: CheckpointPolicy,
     log_sink: Arc<dyn LogSink>,
-) -> Result<OpenedReplica, NotOpened> {
+) -> Result<OpenedReplica, ReplicaOpenError> {
     // The node may have crashed after it received a snapshot, but before the log recorded that. The log may
     // then conflict with the snapshot.
     let foreign = disk
-        .remove_foreign(&|point| continues(&log, point))
+        .remove_foreign_snapshots(&|point| is_consistent_with(&log, point))
         .map_err(|fault| ReplicaFault::Host { doing: "removing snapshots of other logs", fault })?;
     let group = spec.info.id;
     let replica = Replica::open(ReplicaStart {
-        initial: beginning(&log, spec.freeze_after_traps, spec.range),
+        initial: initial_point(&log, spec.freeze_after_traps, spec.range),
         state: disk.state(),
         snapshots: disk.snapshots(),
         history: disk.history(),
@@ -149,7 +149,7 @@ pub fn open(
         plugin_digest: spec.plugin_digest,
         initial_plugin: spec.initial_plugin,
         plugins: spec.plugins,
-        checkpoints,
+        checkpoints: checkpoint_policy,
     })?;
     let (applied, applied_time_ms) = (replica.applied().index, replica.applied().time_ms);
     let mut inputs = vec![Input::Open(Box::new(RaftState { applied, applied_time_ms, ..log }))];
@@ -169,7 +169,7 @@ pub fn open_witness(log: RaftState) -> Input {
 
 /// Returns the replica's starting point: the group's initial state for an initial member, or an empty point
 /// for a replica that joined later.
-fn beginning(log: &RaftState, freeze_after_traps: u32, range: Option<Arc<RangeState>>) -> AppliedPoint {
+fn initial_point(log: &RaftState, freeze_after_traps: u32, range: Option<Arc<RangeState>>) -> AppliedPoint {
     if log.truncated != RaftState::BOOTSTRAP && !planted!(JoinsAsFounder) {
         return AppliedPoint::joining();
     }
@@ -180,7 +180,7 @@ fn beginning(log: &RaftState, freeze_after_traps: u32, range: Option<Arc<RangeSt
 /// Returns whether the log is consistent with a snapshot at `point`: the log starts at or after the point, or
 /// contains that exact entry. Compacted entries and snapshot points are both committed, so they cannot
 /// conflict.
-fn continues(log: &RaftState, point: LogPoint) -> bool {
+fn is_consistent_with(log: &RaftState, point: LogPoint) -> bool {
     match point.index.cmp(&log.truncated.index) {
         Ordering::Less => true,
         Ordering::Equal => point.term == log.truncated.term,
@@ -205,26 +205,26 @@ mod tests {
     }
 
     #[test]
-    fn a_founder_begins_with_the_members_and_the_policy_on_traps() {
-        let founders = vec![Member { replica: REPLICA, node: NodeId(1), role: MemberRole::Voter }];
-        let began = beginning(&RaftState::bootstrap(GROUP, REPLICA, founders.clone()), 3, None);
-        assert_eq!((began.index, began.configuration.members), (AppliedPoint::FIRST, founders));
-        assert_eq!(began.poison, Poison::freezing_after(3));
+    fn initial_member_starts_with_members_and_trap_policy() {
+        let initial_members = vec![Member { replica: REPLICA, node: NodeId(1), role: MemberRole::Voter }];
+        let start = initial_point(&RaftState::bootstrap(GROUP, REPLICA, initial_members.clone()), 3, None);
+        assert_eq!((start.index, start.configuration.members), (AppliedPoint::FIRST, initial_members));
+        assert_eq!(start.poison, Poison::freezing_after(3));
     }
 
     #[test]
-    fn a_replica_that_joined_begins_with_nothing() {
-        assert_eq!(beginning(&RaftState::joining(GROUP, REPLICA), 3, None), AppliedPoint::joining());
+    fn joining_replica_starts_empty() {
+        assert_eq!(initial_point(&RaftState::joining(GROUP, REPLICA), 3, None), AppliedPoint::joining());
     }
 
     #[test]
-    fn a_snapshot_belongs_to_a_log_that_had_its_last_entry() {
+    fn snapshot_matches_a_log_that_contained_its_last_entry() {
         let entry = |index, term| LogEntry { index, term, data: Default::default() };
         let log = LogIndex::from_entries(&[entry(6, 1), entry(7, 2)]).expect("no configuration");
         let log = RaftState { truncated: point(5, 1), log, ..RaftState::joining(GROUP, REPLICA) };
         let belongs = [point(3, 9), point(5, 1), point(6, 1), point(7, 2)];
-        assert_eq!(belongs.map(|point| continues(&log, point)), [true; 4]);
+        assert_eq!(belongs.map(|point| is_consistent_with(&log, point)), [true; 4]);
         let foreign = [point(5, 2), point(6, 2), point(7, 1), point(8, 2)];
-        assert_eq!(foreign.map(|point| continues(&log, point)), [false; 4]);
+        assert_eq!(foreign.map(|point| is_consistent_with(&log, point)), [false; 4]);
     }
 }

@@ -6,25 +6,25 @@
 use quorate_types::NodeId;
 
 /// The difference between a pod's successive node IDs.
-const STEP: u64 = 1_000;
+const ID_STRIDE: u64 = 1_000;
 
 /// Returns the first ID that the pod with this ordinal tries, or `None` if it could collide with another
 /// pod's later ID.
 #[must_use]
 pub fn first_id(ordinal: u64) -> Option<NodeId> {
-    (ordinal < STEP - 1).then(|| NodeId(ordinal + 1))
+    (ordinal < ID_STRIDE - 1).then(|| NodeId(ordinal + 1))
 }
 
 /// Returns the ID that a pod tries when `id` can no longer be used.
 #[must_use]
 pub fn next_id(id: NodeId) -> Option<NodeId> {
-    id.0.checked_add(STEP).map(NodeId)
+    id.0.checked_add(ID_STRIDE).map(NodeId)
 }
 
 /// Whether two IDs belong to the same pod.
 #[must_use]
 pub fn is_same_pod(one: NodeId, other: NodeId) -> bool {
-    one.0 % STEP == other.0 % STEP
+    one.0 % ID_STRIDE == other.0 % ID_STRIDE
 }
 
 #[cfg(test)]

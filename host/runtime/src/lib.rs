@@ -100,6 +100,6 @@ pub use versions::{Verification, Versions};
 pub use view::{
     Consistency, CreateGroup, RecoveryResult, GroupView, LeadershipTransferResult, MemberView, MembersChangeView,
     NodeStatus, NodeView, QueryResult, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView, Sharding,
-    SnapshotFailureView, SnapshotTaken, AppliedCommand, TermOfLeader,
+    SnapshotFailureView, SnapshotTaken, AppliedCommand, LeaderTerm,
 };
 pub use watches::{ShardedConsumer, ShardedConsumers, Watch, Watches, watch_ended};

@@ -3,8 +3,8 @@
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
-    Condition, GroupStatus, Health, Limit, LimitUsage, Observations, Problem, ReplicaReport, ReplicaRun,
-    Trouble, quota_conditions,
+    Condition, GroupStatus, Health, Limit, LimitUsage, Observations, Problem, ReplicaReport, ReplicaRunState,
+    HealthIssue, quota_conditions,
 };
 
 use crate::{
@@ -51,14 +51,14 @@ impl Monitor {
             return Some(report(&replica.shared, state, group, reachable));
         }
         let run_state = match registry.witness(group.id) {
-            Some(witness) if witness.failure().is_some() => ReplicaRun::Failed,
-            Some(_) => ReplicaRun::Running,
+            Some(witness) if witness.failure().is_some() => ReplicaRunState::Failed,
+            Some(_) => ReplicaRunState::Running,
             None => group.replica_on(cluster.node()).map(|_| run_state(&control.replica_state(group.id)))?,
         };
         let lead = registry.raft_role(group.id);
         let (term, leader) =
             lead.map_or((0, None), |lead| (lead.term, lead.leader.map(|leader| leader.node)));
-        Some(ReplicaReport { run: run_state, term, leader, ..ReplicaReport::default() })
+        Some(ReplicaReport { run_state, term, leader, ..ReplicaReport::default() })
     }
 
     /// The log time of the local replica's last applied entry, in milliseconds since the Unix epoch; 0 without a replica.

@@ -5,7 +5,7 @@ use crate::RequestError;
 use bytes::Bytes;
 use quorate_catalog::{Alarm, Origin, Phase, RangePolicy, ShardedGroup, Upgrade};
 pub use quorate_node::{
-    TermOfLeader,
+    LeaderTerm,
     applying::{SnapshotTaken, AppliedCommand},
     control::ReplicaState,
     requests::Consistency,
@@ -208,7 +208,7 @@ pub struct ReplicaView {
     /// digests.
     pub digest: Bytes,
     /// The most recent leader changes that this replica's plugin was notified of, oldest first.
-    pub leaders_seen: Vec<TermOfLeader>,
+    pub leaders_seen: Vec<LeaderTerm>,
     /// The number of open sessions.
     pub sessions: u64,
     /// The total size of the replies that the sessions retain, in bytes.

@@ -107,7 +107,7 @@ fn summary(group: v1::Group, status: &GroupStatus, ranges: usize) -> v1::GroupSu
         Health::Degraded => v1::GroupHealth::Degraded,
         Health::Unavailable => v1::GroupHealth::Unavailable,
     };
-    let troubles: BTreeSet<_> = status.troubles.iter().map(|trouble| trouble.kind()).collect();
+    let troubles: BTreeSet<_> = status.issues.iter().map(|trouble| trouble.kind()).collect();
     v1::GroupSummary {
         group: Some(v1::Group { leader_node: convert::node_or_zero(status.leader), ..group }),
         health: health.into(),

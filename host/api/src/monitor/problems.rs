@@ -35,7 +35,7 @@ pub(super) async fn list(
         conditions.extend(quota_conditions(name, &tenant.quotas, state.usage(name), share));
     }
     for group in state.groups().filter(|group| is_of(group.name.tenant(), &request.tenant)) {
-        let troubles = observations.status(group).troubles;
+        let troubles = observations.status(group).issues;
         conditions.extend(troubles.into_iter().map(|trouble| Condition::Group(&group.name, trouble)));
     }
     conditions.extend(nacos::missing_gateways(

@@ -6,7 +6,7 @@ use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_replica::ports::ConsumerStatus;
 use quorate_runtime::{
     NodeView,
-    monitor::{Limit, LimitUsage, Observations, ReplicaReport, ReplicaRun},
+    monitor::{Limit, LimitUsage, Observations, ReplicaReport, ReplicaRunState},
 };
 use quorate_types::{GroupId, NodeId};
 use std::collections::BTreeMap;
@@ -77,10 +77,10 @@ fn to_wire(
     applied_time_ms: u64,
     consumers: Vec<ConsumerStatus>,
 ) -> v1::ReplicaReport {
-    let state = match report.run {
-        ReplicaRun::Starting => v1::ReplicaState::Starting,
-        ReplicaRun::Running => v1::ReplicaState::Running,
-        ReplicaRun::Failed => v1::ReplicaState::Failed,
+    let state = match report.run_state {
+        ReplicaRunState::Starting => v1::ReplicaState::Starting,
+        ReplicaRunState::Running => v1::ReplicaState::Running,
+        ReplicaRunState::Failed => v1::ReplicaState::Failed,
     };
     let lag =
         |ConsumerStatus { name, pending_events, pending_bytes, oldest_pending_ms, .. }| v1::ConsumerLag {
@@ -125,10 +125,10 @@ fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
         })
     };
     let converted = ReplicaReport {
-        run: match report.state() {
-            v1::ReplicaState::Unspecified | v1::ReplicaState::Starting => ReplicaRun::Starting,
-            v1::ReplicaState::Running => ReplicaRun::Running,
-            v1::ReplicaState::Failed => ReplicaRun::Failed,
+        run_state: match report.state() {
+            v1::ReplicaState::Unspecified | v1::ReplicaState::Starting => ReplicaRunState::Starting,
+            v1::ReplicaState::Running => ReplicaRunState::Running,
+            v1::ReplicaState::Failed => ReplicaRunState::Failed,
         },
         term: report.term,
         leader: (report.leader_node != 0).then_some(NodeId(report.leader_node)),

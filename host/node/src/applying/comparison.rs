@@ -52,7 +52,7 @@ impl DigestComparison {
         let Some(Attested { index, digest }) = replica.applied().attested else { return };
         let ReplicaLocation { group, replica: id, .. } = self.location;
         let attestation = Attestation { group, replica: id, index, digest: digest.0 };
-        if lifecycle.leads() {
+        if lifecycle.is_leader() {
             self.on_attestation(&attestation, replica, true, effects);
         } else if let Some(leader) = lifecycle.leader() {
             effects.push(ApplyEffect::SendAttestation { to: leader.node, attestation });

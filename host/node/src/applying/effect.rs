@@ -2,7 +2,7 @@
 //! carry.
 
 use super::{AppliedEntry, BlockedOn, Wake, answers::Answer};
-use crate::TermOfLeader;
+use crate::LeaderTerm;
 use quorate_consensus::{GroupInput, RequestId};
 use quorate_replica::{
     BackgroundCheckpoint, Observer, ReadPoint, Replica, ReplicaFault, StateSync, StoreSnapshot,
@@ -23,7 +23,7 @@ pub enum ApplyEffect<W> {
     /// Publish the replica's changed status. It must be visible before any later effect answers a request.
     PublishStatus,
     /// The leader changes that the plugin has been notified of, oldest first.
-    LeadersSeen(Vec<TermOfLeader>),
+    LeadersSeen(Vec<LeaderTerm>),
     /// An entry was applied: deliver the plugin's output, and answer the waiting requests.
     Applied(AppliedEntry),
     /// A snapshot has replaced entries, whose events this replica never sees. Watchers must be notified.

@@ -80,7 +80,7 @@ impl<W> RunningReplica<W> {
         input: ApplyInput<W>,
         effects: &mut Effects<W>,
     ) -> Result<(), StopReason> {
-        let is_leader = self.lifecycle.leads();
+        let is_leader = self.lifecycle.is_leader();
         match input {
             ApplyInput::Entries(entries) => {
                 self.steps.push_back(Step::Entries(entries.into()));
@@ -203,7 +203,7 @@ impl<W> RunningReplica<W> {
             // Another snapshot has superseded this checkpoint.
             Err(_) => return Ok(()),
         }
-        if self.lifecycle.leads() {
+        if self.lifecycle.is_leader() {
             self.checkpoints.wait_for_followers(elapsed, effects);
         }
         Ok(())

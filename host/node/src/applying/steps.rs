@@ -71,7 +71,7 @@ impl<W> RunningReplica<W> {
                 let changes_members = result.configuration.is_some();
                 self.on_applied(AppliedEntry { entry, requests, result }, effects);
                 if changes_members || self.replica.adopted_bytes() > adopted_bytes {
-                    self.snapshots.review(&mut self.replica, self.lifecycle.leads(), effects)?;
+                    self.snapshots.review(&mut self.replica, self.lifecycle.is_leader(), effects)?;
                 }
                 // A memory machine has just saved a snapshot. A store machine needs one too, so that its next start and
                 // its new replicas do not depend on the old execution version.
@@ -81,7 +81,7 @@ impl<W> RunningReplica<W> {
                     // Without snapshots, a sync ends the dependence on the previous code.
                     self.snapshots.syncing.request();
                 }
-                self.snapshots.snapshot_if(execution_version_changed, &mut self.replica, self.lifecycle.leads(), effects)?;
+                self.snapshots.snapshot_if(execution_version_changed, &mut self.replica, self.lifecycle.is_leader(), effects)?;
                 Ok(())
             }
             // The entry had no effect, and is retried once there is capacity.
@@ -140,7 +140,7 @@ impl<W> RunningReplica<W> {
             return;
         }
         effects.push(ApplyEffect::Notice(Notice::Activated { plugin }));
-        if let Some(term) = self.lifecycle.leading() {
+        if let Some(term) = self.lifecycle.leader_term() {
             // Only the previous plugin has been notified of the leadership, so notify the new one.
             self.notify_plugin(LifecycleEvent::LeaderStart { term }, effects);
         }
@@ -148,7 +148,7 @@ impl<W> RunningReplica<W> {
 
     /// Runs the work that may have become due after a batch of entries has been applied.
     fn finish_batch(&mut self, now: Now, effects: &mut Effects<W>) -> Result<(), StopReason> {
-        let is_leader = self.lifecycle.leads();
+        let is_leader = self.lifecycle.is_leader();
         let index = self.replica.applied().index;
         effects.push(ApplyEffect::NotifyRaft(GroupInput::Applied { index }));
         self.reads.serve_ready(&self.replica, effects);
@@ -183,18 +183,18 @@ impl<W> RunningReplica<W> {
         }
         effects.extend(newest.map(ApplyEffect::SnapshotSaved));
         effects.push(ApplyEffect::NotifyRaft(GroupInput::Restored { index, time_ms }));
-        self.snapshots.review(&mut self.replica, self.lifecycle.leads(), effects)?;
+        self.snapshots.review(&mut self.replica, self.lifecycle.is_leader(), effects)?;
         self.reads.serve_ready(&self.replica, effects);
         Ok(())
     }
 
     fn on_role_changed(&mut self, now: Now, change: RoleChange, effects: &mut Effects<W>) {
-        for event in self.lifecycle.role_changed(change) {
+        for event in self.lifecycle.on_role_changed(change) {
             self.notify_plugin(event, effects);
         }
         effects.push(ApplyEffect::LeadersSeen(self.lifecycle.leaders_seen()));
-        self.timers.schedule(now, &self.replica, self.lifecycle.leads(), effects);
-        if !self.lifecycle.leads() {
+        self.timers.schedule(now, &self.replica, self.lifecycle.is_leader(), effects);
+        if !self.lifecycle.is_leader() {
             self.snapshots.on_leadership_lost(&self.replica, effects);
         }
     }
@@ -202,7 +202,7 @@ impl<W> RunningReplica<W> {
     /// Handles the point at which a new leader has applied all entries of earlier terms.
     fn on_leader_established(&mut self, now: Now, term: u64, effects: &mut Effects<W>) -> Result<(), StopReason> {
         let member = self.location.member(&self.replica.applied().configuration);
-        if let Some(event) = self.lifecycle.established(term, member) {
+        if let Some(event) = self.lifecycle.on_leader_established(term, member) {
             self.notify_plugin(event, effects);
             effects.push(ApplyEffect::LeadersSeen(self.lifecycle.leaders_seen()));
         }

@@ -2,7 +2,7 @@
 //! node, and removes those that are no longer members.
 
 use super::{ControlEffect, HeldReplica, Pass, NodeIdentity, View, attempts::Attempts, plugins::Plugins};
-use crate::{opening::NotOpened, planted::planted};
+use crate::{opening::ReplicaOpenError, planted::planted};
 use quorate_catalog::{Group, Hosted, Instruction, reconcile};
 use quorate_types::{CodeId, GroupId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
@@ -87,7 +87,7 @@ impl Hosting {
     pub(super) fn on_opened(
         &mut self,
         group: GroupId,
-        result: Result<(), NotOpened>,
+        result: Result<(), ReplicaOpenError>,
         now: Duration,
         retry_delay: Duration,
     ) {
@@ -97,15 +97,15 @@ impl Hosting {
                 self.tasks.end(group, None);
             }
             // The state on disk requires a different plugin from the one that was supplied.
-            Err(NotOpened::Lacks(plugin)) if self.state_plugins.get(&group) != Some(&plugin) => {
+            Err(ReplicaOpenError::PluginMissing(plugin)) if self.state_plugins.get(&group) != Some(&plugin) => {
                 self.state_plugins.insert(group, plugin);
                 self.tasks.end(group, None);
             }
-            Err(NotOpened::Never(fault)) => {
+            Err(ReplicaOpenError::Permanent(fault)) => {
                 self.states.insert(group, ReplicaState::Failed { reason: fault.to_string() });
                 self.tasks.end(group, None);
             }
-            Err(NotOpened::Refused(reason)) => {
+            Err(ReplicaOpenError::PluginRefused(reason)) => {
                 self.states.insert(group, ReplicaState::Starting { reason });
                 self.tasks.fail_with_backoff(group, now, retry_delay);
             }

@@ -1,7 +1,7 @@
 //! Defines the inputs of the `Controller`, and the node and replica descriptions that it starts with.
 
 use super::ChangeId;
-use crate::opening::NotOpened;
+use crate::opening::ReplicaOpenError;
 use quorate_types::{CodeId, FolderId, GroupId, Labels, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ pub enum ControlInput {
     /// The outcome of [`Open`](super::ControlEffect::Open).
     Opened {
         group: GroupId,
-        result: Result<(), NotOpened>,
+        result: Result<(), ReplicaOpenError>,
     },
     /// The outcome of [`Remove`](super::ControlEffect::Remove).
     Removed {

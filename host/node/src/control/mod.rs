@@ -32,7 +32,7 @@ pub use members::member_facts;
 pub use policy::ControlPolicy;
 pub use view::{LeadingReplica, View};
 
-use crate::opening::NotOpened;
+use crate::opening::ReplicaOpenError;
 use agenda::Agenda;
 use attempts::Attempts;
 use cluster::ClusterReconciler;
@@ -129,7 +129,7 @@ impl Controller {
             ControlInput::ClusterStored { is_stored } => self.cluster.on_stored((!is_stored).then_some(retry_at)),
             ControlInput::Created { group, result } => self.hosting.on_created(group, result, retry_at),
             ControlInput::Opened { group, result: opened } => {
-                if let Err(NotOpened::Never(fault)) = &opened {
+                if let Err(ReplicaOpenError::Permanent(fault)) = &opened {
                     let replica = self.hosting.held().get(&group).copied().flatten();
                     let reason = fault.to_string();
                     self.repair.add_broken(BrokenReplica { group, replica, reason, has_evidence: false });

@@ -496,7 +496,7 @@ fn replica_is_opened_with_the_plugin_that_its_state_requires() {
     let mut node = Node::new(3);
     assert!(opens(&node.decide(true)));
     let other = CodeId { plugin: plugin(2).digest, execution: ExecutionVersion::V1 };
-    let result = Err(NotOpened::Lacks(other));
+    let result = Err(ReplicaOpenError::PluginMissing(other));
     node.controller.handle(node.now, ControlInput::Opened { group: GROUP, result });
     node.plugins.remove(&other.plugin);
     assert!(matches!(
@@ -542,7 +542,7 @@ fn opening_with_a_refused_plugin_is_retried_with_backoff() {
     let mut backoff = ControlPolicy::default().retry_delay;
     for _ in 0..4 {
         assert!(opens(&node.decide(true)));
-        let result = Err(NotOpened::Refused("it is too large".to_owned()));
+        let result = Err(ReplicaOpenError::PluginRefused("it is too large".to_owned()));
         node.controller.handle(node.now, ControlInput::Opened { group: GROUP, result });
         node.now += backoff / 2;
         assert_eq!(node.decide(true), []);

@@ -1,40 +1,40 @@
 //! Provides the description and remedy for each health issue of a group.
 
-use super::{LimitUsage, Problem, Trouble};
+use super::{LimitUsage, Problem, HealthIssue};
 use quorate_types::GroupName;
 
 /// Describes a group's health issue. Returns `None` if it only repeats the problem of a node.
-pub(super) fn group_problem(name: &GroupName, trouble: Trouble) -> Option<Problem> {
-    let (state, remedy) = match trouble {
-        Trouble::Limit(usage) => near_limit(name, usage),
+pub(super) fn group_problem(name: &GroupName, issue: HealthIssue) -> Option<Problem> {
+    let (state, remedy) = match issue {
+        HealthIssue::Limit(usage) => near_limit(name, usage),
         _ => {
-            let (state, remedy) = of_replicas(name, trouble).or_else(|| of_application(name, trouble))?;
+            let (state, remedy) = describe_replica_issue(name, issue).or_else(|| describe_application_issue(name, issue))?;
             (state.to_owned(), remedy)
         }
     };
-    let node = match trouble {
-        Trouble::ReplicaFailed(node) | Trouble::Alarm(node) | Trouble::SnapshotFailed(node) => Some(node),
+    let node = match issue {
+        HealthIssue::ReplicaFailed(node) | HealthIssue::Alarm(node) | HealthIssue::SnapshotFailed(node) => Some(node),
         _ => None,
     };
-    let place = node.map(|node| format!(" on node {node}")).unwrap_or_default();
+    let location = node.map(|node| format!(" on node {node}")).unwrap_or_default();
     Some(Problem {
-        is_critical: trouble.is_critical(),
+        is_critical: issue.is_critical(),
         node,
         group: Some(name.clone()),
         tenant: Some(name.tenant().to_owned()),
-        ..Problem::new(trouble.kind(), format!("Group {name} {state}{place}."), remedy)
+        ..Problem::new(issue.kind(), format!("Group {name} {state}{location}."), remedy)
     })
 }
 
-fn of_replicas(name: &GroupName, trouble: Trouble) -> Option<(&'static str, String)> {
-    Some(match trouble {
-        Trouble::NoQuorum => (
+fn describe_replica_issue(name: &GroupName, issue: HealthIssue) -> Option<(&'static str, String)> {
+    Some(match issue {
+        HealthIssue::NoQuorum => (
             "has no leader, because a majority of its replicas is unavailable",
             format!(
                 "Start a majority of its nodes. If they are permanently lost, run `quorate group recover {name}`."
             ),
         ),
-        Trouble::NoReplica => {
+        HealthIssue::NoReplica => {
             let replace = format!(", or give up this range's data with `quorate group replace-range {name}`");
             let alternative = if name.range_id().is_some() { &replace } else { "" };
             (
@@ -44,38 +44,38 @@ fn of_replicas(name: &GroupName, trouble: Trouble) -> Option<(&'static str, Stri
                 ),
             )
         }
-        Trouble::Starting => (
+        HealthIssue::Starting => (
             "has no leader yet, because its replicas are starting",
             format!(
                 "Wait. `quorate group describe {name}` shows what each replica waits for, such as a compilation."
             ),
         ),
-        Trouble::Electing => (
+        HealthIssue::Electing => (
             "is electing a leader",
             format!(
                 "Wait. If this lasts, check the network between its nodes, which `quorate group describe {name}` lists."
             ),
         ),
-        Trouble::ReplicaFailed(_) => (
+        HealthIssue::ReplicaFailed(_) => (
             "has a failed replica",
             format!(
                 "Find the cause with `quorate group describe {name}`. Then restart the node, or replace the replica."
             ),
         ),
-        Trouble::Alarm(_) => (
+        HealthIssue::Alarm(_) => (
             "has a diverged or corrupt replica",
             format!(
                 "Check the node's disk. `quorate group describe {name}` shows when the replica has been replaced."
             ),
         ),
-        Trouble::SnapshotFailed(_) => (
+        HealthIssue::SnapshotFailed(_) => (
             "cannot take snapshots",
             format!(
                 "Find the cause with `quorate group describe {name}`. After a disk error, repair the disk and restart the \
                  node. Until then, the log keeps growing."
             ),
         ),
-        Trouble::Oversized => (
+        HealthIssue::Oversized => (
             "is over twice its split size, and is not being split",
             format!("Find the obstacle with `quorate placement explain {}`.", name.logical()),
         ),
@@ -84,39 +84,39 @@ fn of_replicas(name: &GroupName, trouble: Trouble) -> Option<(&'static str, Stri
 }
 
 /// Consumers and plugins belong to a whole sharded group, so these remedies do not name one range.
-fn of_application(name: &GroupName, trouble: Trouble) -> Option<(&'static str, String)> {
-    let whole = name.logical();
+fn describe_application_issue(name: &GroupName, issue: HealthIssue) -> Option<(&'static str, String)> {
+    let logical_name = name.logical();
     let fix_plugin = || {
         format!("Find the cause with `quorate group logs {name} --traps`, and upgrade to a corrected plugin.")
     };
     let fix_consumer = || {
-        format!("Find the slowest consumer with `quorate consumer list {whole}`, and restart or delete it.")
+        format!("Find the slowest consumer with `quorate consumer list {logical_name}`, and restart or delete it.")
     };
-    Some(match trouble {
-        Trouble::Frozen => (
+    Some(match issue {
+        HealthIssue::Frozen => (
             "is frozen after repeated traps",
             format!(
                 "Find the cause with `quorate group logs {name}`, and then run `quorate group unfreeze {name}`."
             ),
         ),
-        Trouble::TimerTrapped => (
+        HealthIssue::TimerTrapped => (
             "has a timer that trapped",
             fix_plugin()
                 + " This problem ends when a retry succeeds, or the plugin sets or cancels the timer.",
         ),
-        Trouble::Trapping => (
+        HealthIssue::Trapping => (
             "has trapped on all its recent commands",
             fix_plugin() + " The next successful command clears this problem.",
         ),
-        Trouble::ConsumerBacklog => ("is running out of space for unacknowledged events", fix_consumer()),
-        Trouble::StreamFull => (
+        HealthIssue::ConsumerBacklog => ("is running out of space for unacknowledged events", fix_consumer()),
+        HealthIssue::StreamFull => (
             "has no space for more unacknowledged events, and refuses commands that emit any",
             fix_consumer(),
         ),
-        Trouble::SliceStuck => (
+        HealthIssue::SliceStuck => (
             "cannot take back keys that a split or a merge failed to move, so they are unavailable",
             format!(
-                "Find the cause with `quorate group ranges {whole}`, and upgrade {name}, by that name, to a corrected plugin."
+                "Find the cause with `quorate group ranges {logical_name}`, and upgrade {name}, by that name, to a corrected plugin."
             ),
         ),
         _ => return None,
@@ -124,7 +124,7 @@ fn of_application(name: &GroupName, trouble: Trouble) -> Option<(&'static str, S
 }
 
 fn near_limit(name: &GroupName, LimitUsage { limit, used, max }: LimitUsage) -> (String, String) {
-    let (key, effect, whole) = (limit.name(), limit.effect(), name.logical());
+    let (key, effect, logical_name) = (limit.name(), limit.effect(), name.logical());
     let state = if used < max {
         format!("is close to its limit {key} ({used} of {max}), at which {effect}")
     } else {
@@ -132,7 +132,7 @@ fn near_limit(name: &GroupName, LimitUsage { limit, used, max }: LimitUsage) -> 
     };
     let raised = used.max(max).saturating_mul(2).min(limit.upper_bound());
     let remedy = if raised > max {
-        format!("Reduce the usage, or run `quorate group set {whole} --limit {key}={raised}`.")
+        format!("Reduce the usage, or run `quorate group set {logical_name} --limit {key}={raised}`.")
     } else {
         "The limit cannot be raised. Reduce the usage, or spread it over more groups or ranges.".to_owned()
     };

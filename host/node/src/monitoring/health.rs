@@ -11,7 +11,7 @@ const TRAPS_IN_A_ROW_MIN: u32 = 5;
 
 /// The run state of a replica, which determines whether it applies entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReplicaRun {
+pub enum ReplicaRunState {
     Starting,
     #[default]
     Running,
@@ -21,7 +21,7 @@ pub enum ReplicaRun {
 /// A node's summary of one of its replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaReport {
-    pub run: ReplicaRun,
+    pub run_state: ReplicaRunState,
     pub term: u64,
     /// The leader as known to the replica. A leader that has lost its quorum reports none.
     pub leader: Option<NodeId>,
@@ -73,7 +73,7 @@ pub enum Health {
 
 /// A reason why a group is not healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum HealthIssue {
     /// Half or more of the voters are down or have failed, but a replica with data is left.
     NoQuorum,
     /// Every replica with data is down or has failed.
@@ -98,7 +98,7 @@ pub enum Trouble {
     Oversized,
 }
 
-impl Trouble {
+impl HealthIssue {
     /// Returns the issue's stable name in the API.
     #[must_use]
     pub fn kind(self) -> &'static str {
@@ -142,7 +142,7 @@ impl Trouble {
 pub struct GroupStatus {
     pub leader: Option<NodeId>,
     pub health: Health,
-    pub troubles: Vec<Trouble>,
+    pub issues: Vec<HealthIssue>,
     pub state_bytes: u64,
 }
 
@@ -151,13 +151,13 @@ impl GroupStatus {
     pub fn add_range(&mut self, range: &Self, is_emptied: bool) {
         self.health =
             self.health.max(if is_emptied { range.health.min(Health::Degraded) } else { range.health });
-        self.troubles.extend(&range.troubles);
+        self.issues.extend(&range.issues);
         self.state_bytes = self.state_bytes.saturating_add(range.state_bytes);
     }
 
-    fn add(&mut self, trouble: Trouble) {
-        self.health = self.health.max(trouble.health());
-        self.troubles.push(trouble);
+    fn add(&mut self, issue: HealthIssue) {
+        self.health = self.health.max(issue.health());
+        self.issues.push(issue);
     }
 }
 
@@ -167,10 +167,10 @@ impl Observations {
     pub fn status(&self, group: &Group) -> GroupStatus {
         let mut status = self.assess(group.id, &group.members, group.limits.event_retention_bytes_max);
         if !group.phase.is_active() {
-            return GroupStatus { health: Health::Unknown, troubles: Vec::new(), ..status };
+            return GroupStatus { health: Health::Unknown, issues: Vec::new(), ..status };
         }
         for alarm in group.alarms.iter().filter(|alarm| alarm.ended_ms == 0) {
-            status.add(Trouble::Alarm(alarm.node));
+            status.add(HealthIssue::Alarm(alarm.node));
         }
         status
     }
@@ -187,59 +187,59 @@ impl Observations {
             if is_unknown {
                 status.health = Health::Unknown;
             } else {
-                status.add(self.why_no_leader(group, members));
+                status.add(self.diagnose_no_leader(group, members));
             }
         }
         for member in members.iter().filter(|member| self.down.contains(&member.node)) {
-            status.add(Trouble::NodeDown(member.node));
+            status.add(HealthIssue::NodeDown(member.node));
         }
         for &(node, report) in &reports {
             status.state_bytes = status.state_bytes.max(report.state_bytes);
-            if report.run == ReplicaRun::Failed {
-                status.add(Trouble::ReplicaFailed(node));
+            if report.run_state == ReplicaRunState::Failed {
+                status.add(HealthIssue::ReplicaFailed(node));
             } else if report.has_failed_snapshot {
-                status.add(Trouble::SnapshotFailed(node));
+                status.add(HealthIssue::SnapshotFailed(node));
             }
         }
         if reports.iter().any(|(_, report)| report.is_oversized) {
-            status.add(Trouble::Oversized);
+            status.add(HealthIssue::Oversized);
         }
         if let Some((_, newest)) = reports.iter().max_by_key(|(_, report)| report.applied) {
             let is_full = newest.pending_bytes >= retention_bytes_max;
-            let backlog = if is_full { Trouble::StreamFull } else { Trouble::ConsumerBacklog };
+            let backlog = if is_full { HealthIssue::StreamFull } else { HealthIssue::ConsumerBacklog };
             let checks = [
-                (newest.is_frozen, Trouble::Frozen),
-                (newest.has_trapped_timer, Trouble::TimerTrapped),
+                (newest.is_frozen, HealthIssue::Frozen),
+                (newest.has_trapped_timer, HealthIssue::TimerTrapped),
                 (is_nearly_full(newest.pending_bytes, retention_bytes_max), backlog),
-                (newest.is_trapping(), Trouble::Trapping),
-                (newest.has_stuck_slice, Trouble::SliceStuck),
+                (newest.is_trapping(), HealthIssue::Trapping),
+                (newest.has_stuck_slice, HealthIssue::SliceStuck),
             ];
-            checks.into_iter().filter(|(applies, _)| *applies).for_each(|(_, trouble)| status.add(trouble));
-            newest.near_limits.iter().for_each(|usage| status.add(Trouble::Limit(*usage)));
+            checks.into_iter().filter(|(applies, _)| *applies).for_each(|(_, issue)| status.add(issue));
+            newest.near_limits.iter().for_each(|usage| status.add(HealthIssue::Limit(*usage)));
         }
         status
     }
 
     /// Diagnoses why a group has no leader. Recovery can lose data, so it is advised only if a majority is
     /// known to be gone.
-    fn why_no_leader(&self, group: GroupId, members: &[Member]) -> Trouble {
+    fn diagnose_no_leader(&self, group: GroupId, members: &[Member]) -> HealthIssue {
         // A node that reports no replica of the group has yet to create it.
-        let run = |member: &Member| match self.reports.get(&member.node).map(|replicas| replicas.get(&group))
+        let run_state = |member: &Member| match self.reports.get(&member.node).map(|replicas| replicas.get(&group))
         {
-            _ if self.down.contains(&member.node) => ReplicaRun::Failed,
-            Some(report) => report.map_or(ReplicaRun::Starting, |report| report.run),
-            None => ReplicaRun::Running,
+            _ if self.down.contains(&member.node) => ReplicaRunState::Failed,
+            Some(report) => report.map_or(ReplicaRunState::Starting, |report| report.run_state),
+            None => ReplicaRunState::Running,
         };
-        let is_alive = |member: &&Member| run(member) != ReplicaRun::Failed;
+        let is_alive = |member: &&Member| run_state(member) != ReplicaRunState::Failed;
         let mut voters = members.iter().filter(|member| member.role.votes());
         if members.iter().filter(is_alive).all(|member| member.role.is_witness()) {
-            Trouble::NoReplica
+            HealthIssue::NoReplica
         } else if voters.clone().filter(is_alive).count() * 2 <= voters.clone().count() {
-            Trouble::NoQuorum
-        } else if voters.any(|member| run(member) == ReplicaRun::Starting) {
-            Trouble::Starting
+            HealthIssue::NoQuorum
+        } else if voters.any(|member| run_state(member) == ReplicaRunState::Starting) {
+            HealthIssue::Starting
         } else {
-            Trouble::Electing
+            HealthIssue::Electing
         }
     }
 
@@ -247,7 +247,7 @@ impl Observations {
     /// report is trusted only if that leader's own state is unknown.
     fn leader(&self, reports: &[(NodeId, &ReplicaReport)]) -> Option<NodeId> {
         let claims = reports.iter().filter(|(node, report)| {
-            report.run != ReplicaRun::Failed
+            report.run_state != ReplicaRunState::Failed
                 && report.leader.is_some_and(|leader| leader == *node || self.is_silent(leader))
         });
         claims.max_by_key(|(_, report)| report.term)?.1.leader

@@ -2,7 +2,7 @@
 //!
 //! The texts never quote a plugin, because operators may not see tenants' data.
 
-use super::{Trouble, group_problems::group_problem, is_nearly_full};
+use super::{HealthIssue, group_problems::group_problem, is_nearly_full};
 use quorate_catalog::{BackupScope, Quotas};
 use quorate_types::{GroupName, NodeId, TenantShare};
 use std::fmt::Display;
@@ -28,7 +28,7 @@ pub enum Condition<'a> {
         used: u64,
         max: u64,
     },
-    Group(&'a GroupName, Trouble),
+    Group(&'a GroupName, HealthIssue),
     /// No Nacos gateway renews its lease in this naming group.
     NacosGatewayMissing(&'a GroupName),
 }
@@ -136,7 +136,7 @@ impl Condition<'_> {
                     ..Problem::new("quota", text, remedy)
                 }
             }
-            Self::Group(name, trouble) => group_problem(name, trouble)?,
+            Self::Group(name, issue) => group_problem(name, issue)?,
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
     }

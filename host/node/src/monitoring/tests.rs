@@ -9,7 +9,7 @@ fn led_by(leader: u64, term: u64) -> ReplicaReport {
 }
 
 /// Assesses a group on nodes 1 to 3 that retains 100 bytes of events.
-fn assess(reports: &[(u64, ReplicaReport)], down: &[u64]) -> (Option<u64>, Health, Vec<Trouble>) {
+fn assess(reports: &[(u64, ReplicaReport)], down: &[u64]) -> (Option<u64>, Health, Vec<HealthIssue>) {
     let group = GroupId(7);
     let members =
         [1, 2, 3].map(|id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter });
@@ -17,14 +17,14 @@ fn assess(reports: &[(u64, ReplicaReport)], down: &[u64]) -> (Option<u64>, Healt
         reports.iter().map(|(node, report)| (NodeId(*node), [(group, report.clone())].into())).collect();
     let status = Observations { reports, down: down.iter().copied().map(NodeId).collect() }
         .assess(group, &members, 100);
-    (status.leader.map(|node| node.0), status.health, status.troubles)
+    (status.leader.map(|node| node.0), status.health, status.issues)
 }
 
 #[test]
-fn the_leader_is_the_newest_claim_that_no_other_evidence_refutes() {
+fn leader_is_the_newest_unrefuted_claim() {
     assert_eq!(assess(&[(1, led_by(1, 5)), (2, led_by(2, 4))], &[]), (Some(1), Health::Healthy, vec![]));
     assert_eq!(assess(&[(1, led_by(2, 5))], &[]), (Some(2), Health::Healthy, vec![]));
-    let lost = vec![Trouble::Electing, Trouble::NodeDown(NodeId(2))];
+    let lost = vec![HealthIssue::Electing, HealthIssue::NodeDown(NodeId(2))];
     assert_eq!(assess(&[(1, led_by(2, 5))], &[2]), (None, Health::Unavailable, lost));
     assert_eq!(assess(&[(1, led_by(2, 5)), (2, ReplicaReport::default())], &[]).0, None);
     assert_eq!(assess(&[], &[]), (None, Health::Unknown, vec![]));
@@ -32,12 +32,12 @@ fn the_leader_is_the_newest_claim_that_no_other_evidence_refutes() {
 }
 
 #[test]
-fn replicated_troubles_come_from_the_newest_replica() {
+fn replicated_issues_come_from_the_newest_replica() {
     let old = ReplicaReport { applied: 8, is_frozen: true, ..led_by(1, 1) };
     let new = ReplicaReport { applied: 9, pending_bytes: 80, ..led_by(1, 1) };
     assert_eq!(
         assess(&[(1, new), (2, old)], &[]),
-        (Some(1), Health::Degraded, vec![Trouble::ConsumerBacklog])
+        (Some(1), Health::Degraded, vec![HealthIssue::ConsumerBacklog])
     );
 }
 
@@ -46,8 +46,8 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
     let (name, node) = ("a/b".parse().unwrap(), NodeId(2));
     let quotas = Quotas { groups_max: Some(10), plugin_bytes_max: Some(100), ..Quotas::default() };
     let conditions = quota_conditions("a", &quotas, (8, 79), TenantShare::default()).chain([
-        Condition::Group(&name, Trouble::NoQuorum),
-        Condition::Group(&name, Trouble::NodeDown(node)),
+        Condition::Group(&name, HealthIssue::NoQuorum),
+        Condition::Group(&name, HealthIssue::NodeDown(node)),
         Condition::NodeUnreachable(node),
     ]);
     let mut problems: Vec<_> = conditions.filter_map(Condition::problem).collect();
@@ -64,10 +64,10 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
 }
 
 #[test]
-fn recovery_is_advised_only_if_a_majority_is_gone_and_a_replica_is_left() {
-    let with = |run| ReplicaReport { run, ..ReplicaReport::default() };
-    let (running, starting, failed) = (ReplicaRun::Running, ReplicaRun::Starting, ReplicaRun::Failed);
-    let cases: [([ReplicaRun; 3], &[u64], bool, &str); 6] = [
+fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
+    let with = |run_state| ReplicaReport { run_state, ..ReplicaReport::default() };
+    let (running, starting, failed) = (ReplicaRunState::Running, ReplicaRunState::Starting, ReplicaRunState::Failed);
+    let cases: [([ReplicaRunState; 3], &[u64], bool, &str); 6] = [
         ([running, starting, starting], &[], false, "Wait."),
         ([running, running, running], &[], false, "Wait."),
         ([running, running, running], &[3], false, "Wait."),
@@ -77,8 +77,8 @@ fn recovery_is_advised_only_if_a_majority_is_gone_and_a_replica_is_left() {
     ];
     for (runs, down, is_critical, advice) in cases {
         let reports: Vec<_> = (1..).zip(runs.map(with)).collect();
-        let (name, trouble) = ("a/b:9".parse().unwrap(), assess(&reports, down).2[0]);
-        let problem = Condition::Group(&name, trouble).problem().unwrap();
+        let (name, issue) = ("a/b:9".parse().unwrap(), assess(&reports, down).2[0]);
+        let problem = Condition::Group(&name, issue).problem().unwrap();
         assert!(
             problem.is_critical == is_critical && problem.remedy.contains(advice),
             "{runs:?} {down:?}: {problem:?}"
@@ -89,9 +89,9 @@ fn recovery_is_advised_only_if_a_majority_is_gone_and_a_replica_is_left() {
 #[test]
 fn remedies_for_a_range_act_on_its_whole_group() {
     let name = "a/b:9".parse().unwrap();
-    let remedy = |trouble| Condition::Group(&name, trouble).problem().unwrap().remedy;
-    let keys = |max| Trouble::Limit(LimitUsage { limit: Limit::IdempotencyKeys, used: max, max });
-    assert!(remedy(Trouble::StreamFull).contains("`quorate consumer list a/b`"));
+    let remedy = |issue| Condition::Group(&name, issue).problem().unwrap().remedy;
+    let keys = |max| HealthIssue::Limit(LimitUsage { limit: Limit::IdempotencyKeys, used: max, max });
+    assert!(remedy(HealthIssue::StreamFull).contains("`quorate consumer list a/b`"));
     assert!(remedy(keys(600_000)).contains("`quorate group set a/b --limit idempotency_keys_max=1000000`"));
     assert!(remedy(keys(1_000_000)).starts_with("The limit cannot be raised."));
 }

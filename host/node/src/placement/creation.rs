@@ -50,15 +50,15 @@ pub fn range_nodes(
     let engine_fingerprint =
         model.required_engine().or_else(|| prevailing_engine(candidates)).unwrap_or_default();
     let choose = |role: MemberRole, taken: &[NodeId]| {
-        let own: Vec<NodeId> = model.wanted_nodes(role).collect();
+        let model_nodes: Vec<NodeId> = model.wanted_nodes(role).collect();
         let wanted = Wanted {
-            replicas: own.len(),
+            replicas: model_nodes.len(),
             engine_fingerprint,
             placement: &model.placement,
             bytes,
             disk_fill_percent,
         };
-        let among = |nodes: &[Candidate]| {
+        let place_among = |nodes: &[Candidate]| {
             if role.is_witness() {
                 place_witnesses(nodes, taken, wanted)
             } else {
@@ -66,10 +66,10 @@ pub fn range_nodes(
             }
         };
         if !model.placement.is_pinned {
-            return among(candidates).map_err(|error| error.to_string());
+            return place_among(candidates).map_err(|error| error.to_string());
         }
-        let pinned: Vec<_> = candidates.iter().filter(|one| own.contains(&one.node.id)).cloned().collect();
-        among(&pinned).map_err(|error| format!("it is pinned to its nodes, and there are {error}"))
+        let pinned: Vec<_> = candidates.iter().filter(|candidate_node| model_nodes.contains(&candidate_node.node.id)).cloned().collect();
+        place_among(&pinned).map_err(|error| format!("it is pinned to its nodes, and there are {error}"))
     };
     let voters = choose(MemberRole::Voter, &[])?;
     Ok(RangeNodes { witnesses: choose(MemberRole::Witness, &voters)?, voters })

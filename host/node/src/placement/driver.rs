@@ -20,7 +20,7 @@ use std::time::Duration;
 /// If a round is overdue by this many rounds, the driver was stalled, and needs new reports before it plans.
 const STALL_ROUNDS: u32 = 2;
 /// The maximum time that a new driver postpones balancing while the size or load of a group is unknown.
-const MEASURING_MAX: Duration = Duration::from_secs(60);
+const MEASUREMENT_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Places replicas and leaders during one term of the catalog's leader.
 ///
@@ -67,10 +67,10 @@ impl Driver {
     }
 
     /// Handles the result of an effect. Call [`decide`](Self::decide) afterward.
-    pub fn take(&mut self, now: Duration, input: DriverInput) {
+    pub fn handle(&mut self, now: Duration, input: DriverInput) {
         match input {
-            DriverInput::Reported { node, report } => self.reported(now, node, report.as_ref()),
-            DriverInput::Decided { accepted } => self.decided(now, &accepted.unwrap_or_default()),
+            DriverInput::Reported { node, report } => self.on_report(now, node, report.as_ref()),
+            DriverInput::Decided { accepted } => self.on_decided(now, &accepted.unwrap_or_default()),
         }
     }
 
@@ -85,7 +85,7 @@ impl Driver {
         if view.catalog.level() < Level::PLACEMENT {
             return now + self.policy.survey_interval;
         }
-        self.follow(now, view);
+        self.sync_with_catalog(now, view);
         if now >= self.next_round_at {
             self.begin_round(now);
         }
@@ -114,7 +114,7 @@ impl Driver {
     /// Takes a snapshot of the driver's facts, for operator queries. Its cost is linear in the number of
     /// groups.
     pub fn inspect(&mut self, now: Duration, view: &DriverView<'_>) -> Inspection {
-        self.follow(now, view);
+        self.sync_with_catalog(now, view);
         let mut horizon = Horizon::new(now, view.wall_ms);
         let facts = self.facts(view, &mut horizon);
         let mut ranges = RangePlan::default();
@@ -124,12 +124,12 @@ impl Driver {
             let moves = plan(&facts, PlanOptions::all(&facts.settings));
             ranges = plan_ranges(
                 (view.catalog, &facts, &moves),
-                &self.observed.figures,
+                &self.observed.stats,
                 &mut self.streaks.clone(),
                 &mut horizon,
             );
         }
-        Inspection::new(self.node, view, ranges, facts, &self.observed.liveness, self.is_informed())
+        Inspection::new(self.node, view, ranges, facts, &self.observed.liveness, self.has_enough_reports())
     }
 
     /// Returns the current metrics, without planning.
@@ -146,14 +146,14 @@ impl Driver {
         }
     }
 
-    fn follow(&mut self, now: Duration, view: &DriverView<'_>) {
+    fn sync_with_catalog(&mut self, now: Duration, view: &DriverView<'_>) {
         // Shared parts compare by pointer, so an unchanged catalog costs nothing per group.
         if self.catalog != *view.catalog || self.catalog_members != view.catalog_members {
             self.catalog_members = view.catalog_members.to_vec();
             self.surveys.follow(view.catalog);
             self.observed.liveness.follow(view.catalog);
             // Track moves here, because a quick move can begin and end between two plans.
-            self.observed.moves.follow(now, view.catalog, &self.observed.figures, &self.policy);
+            self.observed.moves.sync_with_catalog(now, view.catalog, &self.observed.stats, &self.policy);
             self.schedule.note(Staleness::Changed);
         }
         self.catalog.clone_from(view.catalog);
@@ -167,22 +167,22 @@ impl Driver {
         self.surveys.request_all(now);
         let settings = self.catalog.placement_settings();
         self.full_nodes = self.observed.liveness.full_nodes(&settings);
-        if !self.is_informed() {
+        if !self.has_enough_reports() {
             return;
         }
-        let Observations { liveness, figures, moves, transfers } = &mut self.observed;
+        let Observations { liveness, stats, moves, transfers } = &mut self.observed;
         liveness.count_round(now, self.policy.survey_interval);
-        self.schedule.note(moves.count_round(now, &self.policy, liveness, figures));
-        let leader_of = |group| figures.leader(group, liveness).map(|(_, node)| node);
+        self.schedule.note(moves.count_round(now, &self.policy, liveness, stats));
+        let leader_of = |group| stats.leader(group, liveness).map(|(_, node)| node);
         let cooldown = Duration::from_millis(settings.cooldown_ms);
         self.schedule.note(transfers.count_round(now, &self.policy, cooldown, leader_of));
     }
 
-    fn reported(&mut self, now: Duration, node: NodeId, report: Option<&NodeReport>) {
+    fn on_report(&mut self, now: Duration, node: NodeId, report: Option<&NodeReport>) {
         if !self.surveys.end(now, node, report) {
             return;
         }
-        let Observations { liveness, figures, transfers, .. } = &mut self.observed;
+        let Observations { liveness, stats, transfers, .. } = &mut self.observed;
         self.schedule.note(liveness.observe(
             now,
             node,
@@ -190,24 +190,24 @@ impl Driver {
             &self.catalog,
         ));
         let Some(report) = report else { return };
-        self.schedule.note(figures.merge(now, node, report, liveness));
+        self.schedule.note(stats.merge(now, node, report, liveness));
         for (group, age_ms) in &report.manual_transfers {
             transfers.note_manual(now, *group, Duration::from_millis(*age_ms));
             self.schedule.note(Staleness::Changed);
         }
     }
 
-    fn is_informed(&self) -> bool {
+    fn has_enough_reports(&self) -> bool {
         self.surveys.are_complete(self.running_since)
             && self.observed.liveness.has_quorum(&self.catalog_members)
     }
 
     fn plan_due_at(&self) -> Option<Duration> {
-        self.schedule.due_at(&self.policy).filter(|_| self.proposal.is_none() && self.is_informed())
+        self.schedule.due_at(&self.policy).filter(|_| self.proposal.is_none() && self.has_enough_reports())
     }
 
     fn facts(&mut self, view: &DriverView<'_>, horizon: &mut Horizon) -> ClusterFacts {
-        self.observed.figures.prune(view.catalog);
+        self.observed.stats.prune(view.catalog);
         self.observed.facts(self.node, view, &self.policy, horizon)
     }
 
@@ -220,7 +220,7 @@ impl Driver {
         let mut full = plan(&facts, PlanOptions { transfers_max, drains_only: false });
         let ranges = plan_ranges(
             (view.catalog, &facts, &full),
-            &self.observed.figures,
+            &self.observed.stats,
             &mut self.streaks,
             &mut horizon,
         );
@@ -241,17 +241,17 @@ impl Driver {
             PlacementMode::Advise => Vec::new(),
         };
         // A new driver has no earlier loads for groups that have just elected a leader, so those look idle.
-        if decisions.iter().any(weighs_figures)
-            && !facts.groups.iter().all(|group| self.observed.figures.is_measured(group.id, &mut horizon))
-            && horizon.is_before(self.running_since + MEASURING_MAX)
+        if decisions.iter().any(depends_on_stats)
+            && !facts.groups.iter().all(|group| self.observed.stats.is_measured(group.id, &mut horizon))
+            && horizon.is_before(self.running_since + MEASUREMENT_WAIT_MAX)
         {
-            decisions.retain(|decision| !weighs_figures(decision));
+            decisions.retain(|decision| !depends_on_stats(decision));
         }
         decisions.truncate(DECISIONS_PER_CHANGE_MAX);
         // Plan more than once per round only while moves are active, to refill the slots of finished ones.
-        let pause = self.policy.plan_interval(facts.groups.len());
+        let interval = self.policy.plan_interval(facts.groups.len());
         let is_busy = has_moves || !decisions.is_empty();
-        self.schedule.planned(&horizon, if is_busy { pause } else { pause.max(self.policy.survey_interval) });
+        self.schedule.planned(&horizon, if is_busy { interval } else { interval.max(self.policy.survey_interval) });
         decisions
     }
 
@@ -261,14 +261,14 @@ impl Driver {
         }
         let transfer = |decision: &PlacementDecision| {
             let PlacementAction::TransferLeader { from, to } = decision.action else { return None };
-            let (term, _) = self.observed.figures.leader(decision.group, &self.observed.liveness)?;
+            let (term, _) = self.observed.stats.leader(decision.group, &self.observed.liveness)?;
             Some((from, LeaderTransfer { group: decision.group, term, to }))
         };
         self.proposal = Some(decisions.iter().map(transfer).collect());
         effects.push(DriverEffect::Decide(decisions));
     }
 
-    fn decided(&mut self, now: Duration, accepted: &[bool]) {
+    fn on_decided(&mut self, now: Duration, accepted: &[bool]) {
         let Some(proposal) = self.proposal.take() else { return };
         self.schedule.decided(now, accepted.contains(&true), &self.policy);
         for (transfer, is_accepted) in proposal.into_iter().zip(accepted) {
@@ -282,7 +282,7 @@ impl Driver {
 
 /// Returns whether the decision depends on the sizes or loads of other groups. Every balancing move considers
 /// all of these measures.
-fn weighs_figures(decision: &PlacementDecision) -> bool {
+fn depends_on_stats(decision: &PlacementDecision) -> bool {
     use PlacementRule::{BalanceBytes, BalanceLoad, BalanceQueries, BalanceReplicas};
     matches!(decision.rule, BalanceBytes | BalanceReplicas | BalanceLoad | BalanceQueries)
         && decision.action != PlacementAction::CancelMove

@@ -2,7 +2,7 @@
 
 use super::{
     DriverPolicy, DriverView,
-    figures::Figures,
+    group_stats::GroupStats,
     liveness::{Liveness, Observed},
     moves::Moves,
     schedule::Horizon,
@@ -26,7 +26,7 @@ const NEW_LEADER_ROUNDS: u32 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     pub(super) liveness: Liveness,
-    pub(super) figures: Figures,
+    pub(super) stats: GroupStats,
     pub(super) moves: Moves,
     pub(super) transfers: Transfers,
 }
@@ -83,7 +83,7 @@ impl Observations {
         policy: &DriverPolicy,
         horizon: &mut Horizon,
     ) -> GroupFacts {
-        let reported = self.figures.group(group.id);
+        let reported = self.stats.group(group.id);
         let leader = reported.and_then(|reported| reported.leader(&self.liveness));
         let (term, leader) = leader.filter(|(_, node)| group.replica_on(*node).is_some()).unzip();
         let (command_load, query_load) = reported.map_or((0, 0), |reported| reported.loads(horizon));
@@ -144,9 +144,9 @@ impl Observations {
     /// progress is not used, because it is outdated while a group hibernates.
     fn lagging(&self, group: &Group, leader: Option<NodeId>) -> Vec<NodeId> {
         let observed = leader.and_then(|leader| self.liveness.node(leader));
-        let is_unheard = |node| Some(node) != leader && observed.is_some_and(|leader| !leader.hears(node));
+        let is_unreachable = |node| Some(node) != leader && observed.is_some_and(|leader| !leader.hears(node));
         let lagging =
-            group.members.iter().filter(|member| group.has_alarm(member.replica) || is_unheard(member.node));
+            group.members.iter().filter(|member| group.has_alarm(member.replica) || is_unreachable(member.node));
         lagging.map(|member| member.node).collect()
     }
 }
@@ -167,16 +167,16 @@ pub(super) fn registered_facts(node: &Node, health: NodeHealth) -> NodeFacts {
 }
 
 fn catalog_facts(driver: NodeId, view: &DriverView<'_>) -> CatalogFacts {
-    let own = view.catalog.own_members();
+    let catalog_members = view.catalog.own_members();
     let voter = |member: &Member| member.role.votes().then_some(member.node);
     let mut voters: Vec<NodeId> = view.catalog_members.iter().filter_map(voter).collect();
     voters.sort_unstable();
     CatalogFacts {
-        wanted: (!own.voters.is_empty() && own.voters != voters).then(|| own.voters.clone()),
+        wanted: (!catalog_members.voters.is_empty() && catalog_members.voters != voters).then(|| catalog_members.voters.clone()),
         voters,
-        changes: own.changes,
+        changes: catalog_members.changes,
         leader: Some(driver),
-        is_pinned: own.is_pinned,
-        lost: own.lost.clone(),
+        is_pinned: catalog_members.is_pinned,
+        lost: catalog_members.lost.clone(),
     }
 }

@@ -20,14 +20,14 @@ pub struct Inspection {
     driver: NodeId,
     ranges: RangePlan,
     paused_until_ms: Option<u64>,
-    is_informed: bool,
+    has_enough_reports: bool,
     /// One entry per node, in the order of `facts.nodes`, which is sorted by ID.
-    conditions: Vec<Condition>,
+    conditions: Vec<NodeCondition>,
 }
 
 /// The fields of a [`NodeOverview`] that the planner does not know.
 #[derive(Clone, Copy, Debug, Default)]
-struct Condition {
+struct NodeCondition {
     uptime_ms: Option<u64>,
     silent_ms: u64,
     is_failed: bool,
@@ -40,10 +40,10 @@ impl Inspection {
         ranges: RangePlan,
         facts: ClusterFacts,
         liveness: &Liveness,
-        is_informed: bool,
+        has_enough_reports: bool,
     ) -> Self {
         let conditions = facts.nodes.iter().map(|node| {
-            liveness.node(node.id).map_or_else(Condition::default, |observed| Condition {
+            liveness.node(node.id).map_or_else(NodeCondition::default, |observed| NodeCondition {
                 uptime_ms: observed.live().map(|vitals| vitals.uptime_ms),
                 silent_ms: millis(observed.silence),
                 is_failed: observed.is_failed,
@@ -56,7 +56,7 @@ impl Inspection {
             catalog: view.catalog.clone(),
             driver,
             paused_until_ms: view.catalog.placement_paused_until(view.wall_ms),
-            is_informed,
+            has_enough_reports,
         }
     }
 
@@ -65,7 +65,7 @@ impl Inspection {
     pub fn overview(&self) -> Overview {
         let plan = plan(&self.facts, PlanOptions::all(&self.facts.settings));
         let nodes = self.facts.nodes.iter().zip(plan.nodes).zip(&self.conditions);
-        let nodes = nodes.map(|((facts, figures), &Condition { uptime_ms, silent_ms, is_failed })| {
+        let nodes = nodes.map(|((facts, figures), &NodeCondition { uptime_ms, silent_ms, is_failed })| {
             NodeOverview { facts: facts.clone(), figures, uptime_ms, silent_ms, is_failed }
         });
         Overview {
@@ -107,29 +107,29 @@ impl Inspection {
     #[must_use]
     pub fn explain_sharded(&self, sharded: &ShardedGroup) -> Option<GroupExplanation> {
         let first = sharded.ranges.first()?.group;
-        let mut whole = self.explain(first)?;
-        whole.explanation.problems.insert(0, Problem::Sharded { ranges: sharded.ranges.len(), first });
-        for (range, of_members) in availability_problems(&self.facts, sharded.owners().skip(1)) {
+        let mut combined = self.explain(first)?;
+        combined.explanation.problems.insert(0, Problem::Sharded { ranges: sharded.ranges.len(), first });
+        for (range, member_problems) in availability_problems(&self.facts, sharded.owners().skip(1)) {
             let facts =
                 &self.facts.groups[self.facts.groups.binary_search_by_key(&range, |facts| facts.id).ok()?];
-            whole.facts.bytes += facts.bytes;
-            whole.facts.command_load += facts.command_load;
-            whole.facts.query_load += facts.query_load;
+            combined.facts.bytes += facts.bytes;
+            combined.facts.command_load += facts.command_load;
+            combined.facts.query_load += facts.query_load;
             let problems = facts
                 .leader
                 .is_none()
                 .then_some(Problem::NoLeader)
                 .into_iter()
-                .chain(of_members)
+                .chain(member_problems)
                 .chain(self.range_problems(sharded, range));
-            whole
+            combined
                 .explanation
                 .problems
                 .extend(problems.map(|problem| Problem::OfRange { range, problem: Box::new(problem) }));
         }
         let planned = self.ranges.decisions.iter().find(|decision| sharded.range(decision.group).is_some());
-        whole.explanation.decision = whole.explanation.decision.or_else(|| planned.cloned());
-        Some(whole)
+        combined.explanation.decision = combined.explanation.decision.or_else(|| planned.cloned());
+        Some(combined)
     }
 
     fn range_problems(&self, sharded: &ShardedGroup, range: GroupId) -> Vec<Problem> {
@@ -169,13 +169,13 @@ impl Inspection {
         }
     }
 
-    fn waits(&self, of_planner: &[Wait]) -> Vec<DriverWait> {
-        let own = [
+    fn waits(&self, planner_waits: &[Wait]) -> Vec<DriverWait> {
+        let driver_waits = [
             self.paused_until_ms.map(|_| DriverWait::Paused),
             (self.facts.settings.mode == PlacementMode::Advise).then_some(DriverWait::Advising),
-            (!self.is_informed).then_some(DriverWait::Reports),
+            (!self.has_enough_reports).then_some(DriverWait::Reports),
         ];
-        own.into_iter().flatten().chain(of_planner.iter().cloned().map(DriverWait::Planner)).collect()
+        driver_waits.into_iter().flatten().chain(planner_waits.iter().cloned().map(DriverWait::Planner)).collect()
     }
 
     fn catalog_as_group(&self) -> GroupFacts {

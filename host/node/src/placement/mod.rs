@@ -7,7 +7,7 @@
 mod creation;
 mod driver;
 mod facts;
-mod figures;
+mod group_stats;
 mod inspection;
 mod liveness;
 mod messages;

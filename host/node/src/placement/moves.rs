@@ -2,7 +2,7 @@
 
 use super::{
     DriverPolicy, MoveInFlight,
-    figures::Figures,
+    group_stats::GroupStats,
     liveness::Liveness,
     policy::doubled,
     schedule::{Horizon, Staleness},
@@ -26,30 +26,30 @@ const RECLAIM_ROUNDS: u32 = 60;
 
 #[derive(Debug, Default)]
 pub(super) struct Moves {
-    in_flight: BTreeMap<GroupId, Watched>,
-    failures: BTreeMap<GroupId, Failures>,
+    in_flight: BTreeMap<GroupId, TrackedMove>,
+    failures: BTreeMap<GroupId, MoveFailures>,
     /// The recent moves that the nodes' disk usage may not reflect yet.
-    finished: Vec<Finished>,
+    finished: Vec<FinishedMove>,
 }
 
 #[derive(Debug)]
-struct Watched {
-    of: MoveInFlight,
+struct TrackedMove {
+    details: MoveInFlight,
     rounds: u32,
     blocked_rounds: u32,
     is_stalled: bool,
 }
 
 #[derive(Debug, Default)]
-struct Failures {
+struct MoveFailures {
     count: u32,
     targets: Vec<NodeId>,
     avoided_until: Duration,
 }
 
 #[derive(Debug)]
-struct Finished {
-    of: MoveInFlight,
+struct FinishedMove {
+    details: MoveInFlight,
     bytes: u64,
     at: Duration,
 }
@@ -63,33 +63,33 @@ pub(super) fn move_in_flight(group: &Group) -> Option<MoveInFlight> {
 
 impl Moves {
     /// Updates the tracked moves from the catalog, including those of earlier drivers.
-    pub(super) fn follow(
+    pub(super) fn sync_with_catalog(
         &mut self,
         now: Duration,
         catalog: &CatalogState,
-        figures: &Figures,
+        stats: &GroupStats,
         policy: &DriverPolicy,
     ) {
-        for (id, watched) in mem::take(&mut self.in_flight) {
-            let (Some(group), of) = (catalog.group(id), watched.of) else { continue };
-            if move_in_flight(group) == Some(of) {
-                self.in_flight.insert(id, watched);
-            } else if group.wanted().iter().any(|member| member.node == of.to) {
+        for (id, tracked) in mem::take(&mut self.in_flight) {
+            let (Some(group), details) = (catalog.group(id), tracked.details) else { continue };
+            if move_in_flight(group) == Some(details) {
+                self.in_flight.insert(id, tracked);
+            } else if group.wanted().iter().any(|member| member.node == details.to) {
                 self.failures.remove(&id);
-                self.finished.push(Finished { of, bytes: figures.bytes(id), at: now });
+                self.finished.push(FinishedMove { details, bytes: stats.bytes(id), at: now });
             } else {
                 // The move was canceled by the driver, or by the catalog because the new replica was broken.
                 let failures = self.failures.entry(id).or_default();
                 let rounds = doubled(AVOID_ROUNDS_MIN, failures.count).min(AVOID_ROUNDS_MAX);
                 failures.avoided_until = now + policy.rounds(rounds);
                 failures.count += 1;
-                failures.targets.retain(|target| *target != of.to);
-                failures.targets.push(of.to);
+                failures.targets.retain(|target| *target != details.to);
+                failures.targets.push(details.to);
             }
         }
-        for of in catalog.changing_groups().filter_map(move_in_flight) {
-            self.in_flight.entry(of.group).or_insert(Watched {
-                of,
+        for details in catalog.changing_groups().filter_map(move_in_flight) {
+            self.in_flight.entry(details.group).or_insert(TrackedMove {
+                details,
                 rounds: 0,
                 blocked_rounds: 0,
                 is_stalled: false,
@@ -102,7 +102,7 @@ impl Moves {
     }
 
     pub(super) fn is_stalled(&self, group: GroupId) -> bool {
-        self.in_flight.get(&group).is_some_and(|watched| watched.is_stalled)
+        self.in_flight.get(&group).is_some_and(|tracked| tracked.is_stalled)
     }
 
     pub(super) fn failed_targets(&self, group: GroupId, horizon: &mut Horizon) -> Vec<NodeId> {
@@ -119,17 +119,17 @@ impl Moves {
         reported_at: Duration,
         evict_percent: u32,
     ) -> DiskFacts {
-        let sum = |is_counted: &dyn Fn(&Finished) -> bool| {
+        let sum = |is_counted: &dyn Fn(&FinishedMove) -> bool| {
             self.finished
                 .iter()
                 .filter(|done| is_counted(done))
                 .map(|done| done.bytes)
                 .fold(0, u64::saturating_add)
         };
-        let used = disk.used_bytes.saturating_add(sum(&|done| done.of.to == node && done.at > reported_at));
+        let used = disk.used_bytes.saturating_add(sum(&|done| done.details.to == node && done.at > reported_at));
         // Space that is not free yet may end an eviction, but must not attract replicas.
         let floor = (disk.capacity_bytes / 100).saturating_mul(evict_percent.into()).min(used);
-        DiskFacts { used_bytes: used.saturating_sub(sum(&|done| done.of.from == node)).max(floor), ..disk }
+        DiskFacts { used_bytes: used.saturating_sub(sum(&|done| done.details.from == node)).max(floor), ..disk }
     }
 
     pub(super) fn count_round(
@@ -137,7 +137,7 @@ impl Moves {
         now: Duration,
         policy: &DriverPolicy,
         liveness: &Liveness,
-        figures: &Figures,
+        stats: &GroupStats,
     ) -> Staleness {
         let before = self.finished.len();
         self.finished.retain(|done| now < done.at + policy.rounds(RECLAIM_ROUNDS));
@@ -146,18 +146,18 @@ impl Moves {
             self.in_flight.contains_key(group)
                 || now < failures.avoided_until + policy.rounds(AVOID_ROUNDS_MAX)
         });
-        for (group, watched) in &mut self.in_flight {
-            let leader = figures.leader(*group, liveness).map(|(_, node)| node);
-            let can_proceed = liveness.is_live(watched.of.to) && leader.is_some();
-            watched.rounds = watched.rounds.saturating_add(1);
-            watched.blocked_rounds = if can_proceed { 0 } else { watched.blocked_rounds.saturating_add(1) };
+        for (group, tracked) in &mut self.in_flight {
+            let leader = stats.leader(*group, liveness).map(|(_, node)| node);
+            let can_proceed = liveness.is_live(tracked.details.to) && leader.is_some();
+            tracked.rounds = tracked.rounds.saturating_add(1);
+            tracked.blocked_rounds = if can_proceed { 0 } else { tracked.blocked_rounds.saturating_add(1) };
 
             let copy_rounds =
-                u32::try_from(figures.bytes(*group) / COPIED_BYTES_PER_ROUND_MIN).unwrap_or(u32::MAX);
+                u32::try_from(stats.bytes(*group) / COPIED_BYTES_PER_ROUND_MIN).unwrap_or(u32::MAX);
             let failures = self.failures.get(group).map_or(0, |failures| failures.count);
-            let is_stalled = watched.blocked_rounds >= BLOCKED_ROUNDS_MAX
-                || watched.rounds >= doubled(MOVE_ROUNDS_MAX.saturating_add(copy_rounds), failures);
-            if mem::replace(&mut watched.is_stalled, is_stalled) != is_stalled {
+            let is_stalled = tracked.blocked_rounds >= BLOCKED_ROUNDS_MAX
+                || tracked.rounds >= doubled(MOVE_ROUNDS_MAX.saturating_add(copy_rounds), failures);
+            if mem::replace(&mut tracked.is_stalled, is_stalled) != is_stalled {
                 staleness = Staleness::Changed;
             }
         }

@@ -1,7 +1,7 @@
 //! The driver's rules that change the number of replicas or ranges: resize, split by size, split by load, and merge.
 
 use super::{
-    creation::range_nodes, figures::Figures, resizing, schedule::Horizon, smoothing::LOAD_WINDOW_MIN,
+    creation::range_nodes, group_stats::GroupStats, resizing, schedule::Horizon, smoothing::LOAD_WINDOW_MIN,
 };
 use quorate_catalog::{
     CatalogState, Goal, Group, Range, RangeNodes, RangePolicy, Resharding, ShardedGroup,
@@ -44,13 +44,13 @@ pub(super) struct RangePlan {
 
 /// A range whose leader has measured it with its current bounds.
 #[derive(Clone, Copy)]
-struct Measured<'a> {
+struct MeasuredRange<'a> {
     entry: &'a Range,
     facts: &'a GroupFacts,
     report: &'a RangeReport,
 }
 
-impl Measured<'_> {
+impl MeasuredRange<'_> {
     fn load(&self) -> u64 {
         self.facts.command_load.saturating_add(self.facts.query_load)
     }
@@ -59,28 +59,28 @@ impl Measured<'_> {
 /// Plans resizings, splits and merges around `moves`, which take precedence. `facts.groups` must be sorted by ID.
 pub(super) fn plan_ranges(
     (catalog, facts, moves): (&CatalogState, &ClusterFacts, &Plan),
-    figures: &Figures,
+    stats: &GroupStats,
     streaks: &mut Streaks,
     horizon: &mut Horizon,
 ) -> RangePlan {
-    let taken = moves.decisions.iter().map(|decision| decision.group).collect();
-    let earlier = mem::take(streaks);
+    let claimed = moves.decisions.iter().map(|decision| decision.group).collect();
+    let previous_streaks = mem::take(streaks);
     let mut planner =
-        Planner { catalog, facts, moves, earlier, streaks, horizon, taken, plan: RangePlan::default() };
+        Planner { catalog, facts, moves, previous_streaks, streaks, horizon, claimed, plan: RangePlan::default() };
     planner.resize();
     let driven = catalog
         .sharded_groups()
         .filter(|sharded| !sharded.policy.is_fixed && sharded.record.phase.is_active());
     let groups: Vec<_> =
-        driven.map(|sharded| (sharded.effective_policy(), planner.measured(sharded, figures))).collect();
+        driven.map(|sharded| (sharded.effective_policy(), planner.measured_ranges(sharded, stats))).collect();
     let all =
         groups.iter().flat_map(|(policy, ranges)| ranges.iter().flatten().map(move |range| (policy, range)));
     let mut all: Vec<_> = all.collect();
     // The writers of a range that is far above its threshold are throttled, so it gets the first slot.
     all.sort_by_key(|(policy, range)| Reverse(range.report.bytes / policy.split_bytes.max(1)));
     for (policy, range) in all {
-        if let Err(why) = planner.split(policy, range) {
-            planner.plan.problems.push((range.entry.group, Problem::CannotSplit { why }));
+        if let Err(obstacle) = planner.split(policy, range) {
+            planner.plan.problems.push((range.entry.group, Problem::CannotSplit { why: obstacle }));
         }
     }
     for (policy, ranges) in &groups {
@@ -96,8 +96,8 @@ pub(super) fn plan_ranges(
 /// Returns when a range's hold after failed or stopped reshardings ends, in milliseconds since the Unix
 /// epoch, or 0 if there is none.
 fn held_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
-    let own = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
-    let mut failed = own.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
+    let history = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
+    let mut failed = history.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
     let Some(last) = failed.next() else { return 0 };
     last.ended_ms.saturating_add(FAILURE_HOLD_MS << failed.count().min(FAILURE_HOLD_DOUBLINGS_MAX))
 }
@@ -120,11 +120,11 @@ struct Planner<'a> {
     catalog: &'a CatalogState,
     facts: &'a ClusterFacts,
     moves: &'a Plan,
-    earlier: Streaks,
+    previous_streaks: Streaks,
     streaks: &'a mut Streaks,
     horizon: &'a mut Horizon,
     /// The ranges that a decision of this plan involves.
-    taken: BTreeSet<GroupId>,
+    claimed: BTreeSet<GroupId>,
     plan: RangePlan,
 }
 
@@ -137,7 +137,7 @@ impl<'a> Planner<'a> {
             let is_due = |group: &&Group| group.compare_replicas().is_ne() && group.phase.is_active();
             let Some(group) = catalog.group(facts.id).filter(is_due) else { continue };
             let wanted = facts.placement.replicas.unwrap_or_default();
-            let step = if facts.leader.is_none() || facts.change.is_some() || self.taken.contains(&facts.id) {
+            let step = if facts.leader.is_none() || facts.change.is_some() || self.claimed.contains(&facts.id) {
                 Err("it has no leader, or its members are changing".to_owned())
             } else if slots == 0 {
                 Err("it waits for the changes of other groups to end".to_owned())
@@ -145,13 +145,13 @@ impl<'a> Planner<'a> {
                 resizing::next_step(&self.candidates(), group, facts, fill_percent)
             };
             match step {
-                Ok(PlacementAction::AddReplica { to }) if !self.has_room(to, facts.bytes) => {
-                    let why = format!("the disk of node {to} would be over {fill_percent}% full");
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why }));
+                Ok(PlacementAction::AddReplica { to }) if !self.has_disk_space(to, facts.bytes) => {
+                    let obstacle = format!("the disk of node {to} would be over {fill_percent}% full");
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }));
                 }
-                Ok(PlacementAction::AddReplica { to }) if self.is_receiving_enough(to) => {
-                    let why = format!("it waits for other replicas to arrive on node {to}");
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why }));
+                Ok(PlacementAction::AddReplica { to }) if self.is_at_move_limit(to) => {
+                    let obstacle = format!("it waits for other replicas to arrive on node {to}");
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }));
                 }
                 Ok(action) => {
                     slots -= 1;
@@ -162,14 +162,14 @@ impl<'a> Planner<'a> {
                         format!("the group should have {wanted} replicas"),
                     );
                 }
-                Err(why) => self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why })),
+                Err(obstacle) => self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle })),
             }
         }
     }
 
     /// Returns whether the replicas that are moving to a node, or planned for it, have reached the per-node
     /// limit on moves.
-    fn is_receiving_enough(&self, node: NodeId) -> bool {
+    fn is_at_move_limit(&self, node: NodeId) -> bool {
         let joins = |group: &&Group| {
             group.replica_on(node).is_some() && group.members.iter().all(|member| member.node != node)
         };
@@ -182,35 +182,35 @@ impl<'a> Planner<'a> {
 
     /// Returns the sharded group's ranges in order, with `None` for each range that the rules must not
     /// change.
-    fn measured(&mut self, sharded: &'a ShardedGroup, figures: &'a Figures) -> Vec<Option<Measured<'a>>> {
+    fn measured_ranges(&mut self, sharded: &'a ShardedGroup, stats: &'a GroupStats) -> Vec<Option<MeasuredRange<'a>>> {
         let groups = &self.facts.groups;
         let measured = sharded.ranges.iter().map(|entry| {
             let is_held = self.horizon.is_before_wall(held_until_ms(sharded, entry.group));
             let facts = &groups[groups.binary_search_by_key(&entry.group, |group| group.id).ok()?];
-            let report = figures.group(entry.group)?.latest.range.as_deref()?;
+            let report = stats.group(entry.group)?.latest.range.as_deref()?;
             let is_current = report.bounds == entry.bounds && sharded.resharding_of(entry.group).is_none();
-            (is_current && !is_held).then_some(Measured { entry, facts, report })
+            (is_current && !is_held).then_some(MeasuredRange { entry, facts, report })
         });
         measured.collect()
     }
 
     /// Records that a rule's condition holds, and returns whether it has held for `delay`.
-    fn has_lasted(&mut self, rule: PlacementRule, range: &Measured<'_>, delay: Duration) -> bool {
+    fn has_held_for(&mut self, rule: PlacementRule, range: &MeasuredRange<'_>, delay: Duration) -> bool {
         let key = (rule, range.entry.group, range.entry.generation);
-        let since = self.earlier.get(&key).copied().unwrap_or(self.horizon.now);
+        let since = self.previous_streaks.get(&key).copied().unwrap_or(self.horizon.now);
         self.streaks.insert(key, since);
         !self.horizon.is_before(since + delay)
     }
 
-    fn is_free(&self, range: &Measured<'_>) -> bool {
+    fn is_free(&self, range: &MeasuredRange<'_>) -> bool {
         let is_steady = range.facts.leader.is_some() && range.facts.change.is_none();
-        is_steady && !self.taken.contains(&range.entry.group)
+        is_steady && !self.claimed.contains(&range.entry.group)
     }
 
     /// Returns whether another split or merge may start. A resharding without a quorum moves no data, so it
     /// blocks only its own group.
-    fn has_slot(&self, range: &Measured<'_>) -> bool {
-        let is_moving = |one: &&Resharding| self.has_quorum(one.source) && self.has_quorum(one.target);
+    fn has_slot(&self, range: &MeasuredRange<'_>) -> bool {
+        let is_moving = |resharding: &&Resharding| self.has_quorum(resharding.source) && self.has_quorum(resharding.target);
         let moving = self.catalog.driven_reshardings().filter(is_moving).count();
         let sharded = self.catalog.group(range.entry.group).and_then(|group| self.catalog.sharded_of(group));
         let free = sharded.map_or(0, |sharded| self.catalog.free_resharding_slots(sharded));
@@ -228,7 +228,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Decides a split if one is due. The error describes what prevents it.
-    fn split(&mut self, policy: &RangePolicy, range: &Measured<'_>) -> Result<(), String> {
+    fn split(&mut self, policy: &RangePolicy, range: &MeasuredRange<'_>) -> Result<(), String> {
         let (size, load) = (range.report.bytes, range.load());
         let delay = Duration::from_millis(policy.split_after_ms);
         let (rule, at, reason) = if size > policy.split_bytes {
@@ -238,7 +238,7 @@ impl<'a> Planner<'a> {
                 bytes_text(policy.split_bytes)
             );
             (PlacementRule::SplitSize, None, reason)
-        } else if load > policy.split_load && self.has_lasted(PlacementRule::SplitLoad, range, delay) {
+        } else if load > policy.split_load && self.has_held_for(PlacementRule::SplitLoad, range, delay) {
             if range.report.is_ascending {
                 return Err(
                     "its keys ascend, so the load would move to the new range; use a hashed group".to_owned()
@@ -274,7 +274,7 @@ impl<'a> Planner<'a> {
         let fill_percent = self.facts.settings.disk_fill_percent;
         let nodes = range_nodes(&self.candidates(), source, bytes, fill_percent);
         let RangeNodes { voters, witnesses } = nodes?;
-        if let Some(node) = voters.iter().find(|node| !self.has_room(**node, bytes)) {
+        if let Some(node) = voters.iter().find(|node| !self.has_disk_space(**node, bytes)) {
             return Err(format!(
                 "the new range needs node {node}, whose disk would be over {fill_percent}% full"
             ));
@@ -289,7 +289,7 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    fn merge(&mut self, policy: &RangePolicy, lower: &Measured<'_>, upper: &Measured<'_>) {
+    fn merge(&mut self, policy: &RangePolicy, lower: &MeasuredRange<'_>, upper: &MeasuredRange<'_>) {
         let (bytes, load) = (
             lower.report.bytes.saturating_add(upper.report.bytes),
             lower.load().saturating_add(upper.load()),
@@ -299,7 +299,7 @@ impl<'a> Planner<'a> {
             && load < policy.split_load / MERGE_DIVISOR
             && !self.horizon.is_before_wall(crowded_until_ms);
         let delay = Duration::from_millis(policy.merge_after_ms).max(MERGE_DELAY_MIN);
-        if upper.entry.is_manual || !is_small || !self.has_lasted(PlacementRule::Merge, upper, delay) {
+        if upper.entry.is_manual || !is_small || !self.has_held_for(PlacementRule::Merge, upper, delay) {
             return;
         }
         let is_disturbed = self
@@ -312,7 +312,7 @@ impl<'a> Planner<'a> {
             && self.is_free(upper)
             && self.has_slot(lower)
             && keeps_placement(lower.facts, upper.facts)
-            && upper.facts.members.iter().all(|member| self.has_room(member.node, lower.report.bytes))
+            && upper.facts.members.iter().all(|member| self.has_disk_space(member.node, lower.report.bytes))
             && self
                 .catalog
                 .group(lower.entry.group)
@@ -325,18 +325,18 @@ impl<'a> Planner<'a> {
             );
             let action =
                 PlacementAction::Merge { generation: lower.entry.generation, target: upper.entry.group };
-            self.taken.insert(upper.entry.group);
+            self.claimed.insert(upper.entry.group);
             self.decide(lower.facts, action, PlacementRule::Merge, reason);
         }
     }
 
     fn decide(&mut self, facts: &GroupFacts, action: PlacementAction, rule: PlacementRule, reason: String) {
-        let (group, changes) = (facts.id, facts.changes);
-        self.taken.insert(group);
-        self.plan.decisions.push(PlacementDecision { group, changes, action, rule, reason });
+        let (group, membership_changes) = (facts.id, facts.changes);
+        self.claimed.insert(group);
+        self.plan.decisions.push(PlacementDecision { group, changes: membership_changes, action, rule, reason });
     }
 
-    fn has_room(&self, node: NodeId, bytes: u64) -> bool {
+    fn has_disk_space(&self, node: NodeId, bytes: u64) -> bool {
         let live = self.facts.nodes.iter().find(|facts| facts.id == node && facts.health == NodeHealth::Live);
         live.is_some_and(|node| {
             node.disk.is_none_or(|disk| disk.room(self.facts.settings.disk_fill_percent) >= Some(bytes))

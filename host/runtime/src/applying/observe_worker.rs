@@ -87,15 +87,15 @@ impl ObserveWorker {
         }
         let failure = match unanswered {
             None | Some(QueryOutcome::Answered(_)) => None,
-            Some(QueryOutcome::Missed) if calls.is_empty() => {
+            Some(QueryOutcome::ReadPointMissed) if calls.is_empty() => {
                 let read = ApplyInput::Read { index: 0, waiter: Caller::Read(vec![ticket]), runs_query: true };
                 return self.shared.send_to_apply(read);
             }
-            Some(QueryOutcome::Missed) => None,
-            Some(QueryOutcome::NoRoom) => {
+            Some(QueryOutcome::ReadPointMissed) => None,
+            Some(QueryOutcome::NoCapacity) => {
                 Some(ReadFailure::Error(RequestError::Overloaded { queue: "the plugin instance pool" }))
             }
-            Some(QueryOutcome::Renewing) => Some(query_failed("the observer instance is restarting")),
+            Some(QueryOutcome::Replacing) => Some(query_failed("the observer instance is restarting")),
             Some(QueryOutcome::Failed(fault)) => {
                 tracing::warn!(group = %self.shared.info.name, %fault, "query failed with a host fault");
                 let failure = query_failed(&fault.to_string());
@@ -146,7 +146,7 @@ impl ObserveWorker {
                     }
                     callback.proposals.into_iter().for_each(|command| self.propose(command));
                 }
-                ObserveEffect::MomentMissed => self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed),
+                ObserveEffect::CallbackReadPointMissed => self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed),
                 ObserveEffect::Failed(fault) => {
                     tracing::warn!(group = %self.shared.info.name, %fault, "callback failed with a host fault");
                     self.request_replacement(fault);
@@ -201,9 +201,9 @@ impl Worker for ObserveWorker {
             ObserveWork::Callback { point, event } => {
                 self.run_callbacks(|driver, effects| driver.callback(&point, event, effects));
             }
-            ObserveWork::RetryCallbacks(point) => self.run_callbacks(|driver, effects| driver.moment(&point, effects)),
+            ObserveWork::RetryCallbacks(point) => self.run_callbacks(|driver, effects| driver.run_pending_callbacks(&point, effects)),
             ObserveWork::Replace(observer) => {
-                self.run_callbacks(|driver, effects| driver.renew(observer, effects));
+                self.run_callbacks(|driver, effects| driver.replace_observer(observer, effects));
             }
             ObserveWork::Release => {
                 if let Some(driver) = &mut self.driver {

@@ -12,7 +12,7 @@ use crate::{
 };
 use quorate_catalog::{CatalogHandle, CatalogPlugin, Group, catalog_digest, catalog_group};
 use quorate_consensus::LogPoint;
-use quorate_node::opening::{NotOpened, OpenedReplica, ReplicaDisk, ReplicaSpec, open, open_witness};
+use quorate_node::opening::{ReplicaOpenError, OpenedReplica, ReplicaDisk, ReplicaSpec, open, open_witness};
 use quorate_replica::{
     CheckpointPolicy, Replica, ReplicaFault,
     ports::{History, HostFault, LogSink, NoOtherPlugins, SnapshotInfo, Snapshots, StateStore},
@@ -31,10 +31,10 @@ pub(crate) enum OpenError {
     Storage(#[from] StorageError),
     /// The state machine cannot be restored to its previous state.
     #[error("{0}")]
-    Replica(#[from] NotOpened),
+    Replica(#[from] ReplicaOpenError),
 }
 
-impl From<OpenError> for NotOpened {
+impl From<OpenError> for ReplicaOpenError {
     fn from(error: OpenError) -> Self {
         match error {
             OpenError::Storage(error) => {
@@ -50,7 +50,7 @@ impl From<OpenError> for StorageFailure {
     fn from(error: OpenError) -> Self {
         match error {
             OpenError::Storage(error) => Self::from(&error),
-            OpenError::Replica(NotOpened::Later(fault)) if fault.is_disk_full() => {
+            OpenError::Replica(ReplicaOpenError::Transient(fault)) if fault.is_disk_full() => {
                 Self::Full(fault.to_string())
             }
             OpenError::Replica(error) => Self::Failed(error.to_string()),
@@ -71,7 +71,7 @@ impl ReplicaDisk for ReplicaStores {
         self.history.clone()
     }
 
-    fn remove_foreign(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault> {
+    fn remove_foreign_snapshots(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault> {
         let belongs = |snapshot: &SnapshotInfo| {
             let point = &snapshot.header.point;
             belongs(LogPoint { index: point.index, term: point.term })
@@ -87,7 +87,7 @@ pub(crate) fn open_stored(
     checkpoints: CheckpointPolicy,
     log_sink: Arc<dyn LogSink>,
 ) -> Result<(ReplicaId, ReplicaStores, OpenedReplica), OpenError> {
-    spec.check_room()?;
+    spec.check_capacity()?;
     let group = spec.info.id;
     let raft = directory.raft();
     let stored = raft.load_replica(group)?;
@@ -125,9 +125,9 @@ impl ReplicaOpener {
         if !foreign.is_empty() {
             tracing::info!(%group, ?foreign, "removed snapshots that the log does not reference");
         }
-        let size = replica.state_size().map_err(NotOpened::from)?;
+        let size = replica.state_size().map_err(ReplicaOpenError::from)?;
         let synced_index =
-            if replica.lacks_local_snapshot().map_err(NotOpened::from)? { replica.synced_index() } else { 0 };
+            if replica.lacks_local_snapshot().map_err(ReplicaOpenError::from)? { replica.synced_index() } else { 0 };
         let progress = ReplicaProgress {
             state: ReplicaState::Running,
             plugin: replica.code(),

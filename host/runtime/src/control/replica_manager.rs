@@ -12,7 +12,7 @@ use quorate_catalog::Group;
 use quorate_node::{
     control::ControlInput,
     importing::open_failure,
-    opening::{NotOpened, ReplicaSpec, new_log},
+    opening::{ReplicaOpenError, ReplicaSpec, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
 use quorate_storage::{DataDirectory, NewReplica, RaftBatch};
@@ -27,12 +27,12 @@ use tokio_util::sync::CancellationToken;
 /// The maximum number of replicas opened concurrently. Each may compile a plugin and load a state.
 const CONCURRENT_OPENS_MAX: usize = 2;
 
-fn host_fault(operation: &'static str, why: &dyn Display) -> NotOpened {
-    NotOpened::Later(ReplicaFault::Host { doing: operation, fault: HostFault::because(why.to_string()) })
+fn host_fault(operation: &'static str, why: &dyn Display) -> ReplicaOpenError {
+    ReplicaOpenError::Transient(ReplicaFault::Host { doing: operation, fault: HostFault::because(why.to_string()) })
 }
 
 /// Flattens the result of a blocking task that opened a replica.
-fn flatten_open_result(joined: Result<Result<(), OpenError>, JoinError>) -> Result<(), NotOpened> {
+fn flatten_open_result(joined: Result<Result<(), OpenError>, JoinError>) -> Result<(), ReplicaOpenError> {
     Ok(joined.map_err(|error| host_fault("opening the replica", &error))??)
 }
 
@@ -101,7 +101,7 @@ impl ReplicaManager {
         };
         match &opened {
             // `Lacks` is not a failure: the controller passes the missing plugin with the next attempt.
-            Ok(()) | Err(NotOpened::Lacks(_)) => {}
+            Ok(()) | Err(ReplicaOpenError::PluginMissing(_)) => {}
             Err(error) => {
                 tracing::warn!(group = %name, %replica, %error, "failed to start replica");
             }
@@ -109,10 +109,10 @@ impl ReplicaManager {
         self.control.send(ControlInput::Opened { group: id, result: opened });
     }
 
-    async fn open_with_plugin(&self, group: Group, code: CodeId) -> Result<(), NotOpened> {
+    async fn open_with_plugin(&self, group: Group, code: CodeId) -> Result<(), ReplicaOpenError> {
         let plugin = self.plugins.get(code).await;
         let plugin = plugin.map_err(|error| match error {
-            PluginFailure::Refused { .. } => NotOpened::Refused(error.to_string()),
+            PluginFailure::Refused { .. } => ReplicaOpenError::PluginRefused(error.to_string()),
             PluginFailure::Missing(_) | PluginFailure::Storage(_) => {
                 host_fault("compiling the plugin", &error)
             }

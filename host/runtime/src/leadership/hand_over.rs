@@ -3,7 +3,7 @@
 use super::Leadership;
 use crate::replicas::LocalReplica;
 use quorate_consensus::{Input, Request};
-use quorate_node::successor_at_stop;
+use quorate_node::successor_on_shutdown;
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -37,8 +37,8 @@ impl Leadership {
             let is_ready = |node| is_reachable(node) && !is_lagging(node);
             let (configuration, this_node) = (&applied.configuration, self.cluster.node());
             // A lagging successor is still better than an election.
-            let successor = successor_at_stop(configuration, this_node, &clocks, is_ready)
-                .or_else(|| successor_at_stop(configuration, this_node, &clocks, is_reachable));
+            let successor = successor_on_shutdown(configuration, this_node, &clocks, is_ready)
+                .or_else(|| successor_on_shutdown(configuration, this_node, &clocks, is_reachable));
             if let Some(to) = successor {
                 let transfer = Input::request(
                     shared.group,

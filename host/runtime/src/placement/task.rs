@@ -94,7 +94,7 @@ impl TermState {
         let Self { driver, inputs, inspections } = self;
         let time = clock::now();
         let (now, before) = (time.monotonic, driver.metrics());
-        inputs.drain(..).for_each(|input| driver.take(now, input));
+        inputs.drain(..).for_each(|input| driver.handle(now, input));
         for request in placement.requests().drain(..) {
             driver.refresh(now);
             inspections.push((now, request));

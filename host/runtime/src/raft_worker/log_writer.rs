@@ -7,7 +7,7 @@ use crate::{
     replicas::Registry,
     thread_priority::use_short_slices,
 };
-use quorate_node::{LogTurns, LogWriter, RefusedWrite, WriteOutcome, applying::ApplyInput};
+use quorate_node::{LogScheduler, LogWriter, RefusedWrite, WriteOutcome, applying::ApplyInput};
 use quorate_storage::{RaftBatch, RaftStore, StorageError};
 use quorate_types::GroupId;
 use std::{
@@ -56,7 +56,7 @@ struct LogWriterThread {
 
 impl LogWriterThread {
     fn run(&mut self, receiver: &mpsc::Receiver<Vec<LogWork>>) {
-        let mut fair_queue = LogTurns::default();
+        let mut fair_queue = LogScheduler::default();
         loop {
             let mut received = Vec::new();
             if fair_queue.is_empty() {
@@ -68,7 +68,7 @@ impl LogWriterThread {
             {
                 received.extend(more);
             }
-            let work = fair_queue.next(received, |group| self.tenant_and_weight(group));
+            let work = fair_queue.next_batch(received, |group| self.tenant_and_weight(group));
             if !self.health.is_intact() {
                 // Persist nothing more: another data directory may hold this node's votes and
                 // acknowledgments.
@@ -84,10 +84,10 @@ impl LogWriterThread {
         for work in self.writer.begin(work) {
             match work {
                 LogWork::Persist(persist) => batch.persist(persist),
-                LogWork::Cut { group, truncated, configuration } => {
+                LogWork::Compact { group, truncated, configuration } => {
                     batch.compact(group, truncated, configuration);
                 }
-                LogWork::Remove { group, replica, who: reply } => {
+                LogWork::Remove { group, replica, waiter: reply } => {
                     batch.remove(group, replica);
                     removed.push(reply);
                 }
@@ -99,7 +99,7 @@ impl LogWriterThread {
         match written {
             Ok(refused) => {
                 let refused = refused.into_iter().map(|(group, error)| (group, to_refused_write(group, &error)));
-                let WriteOutcome { inputs, stopped } = self.writer.written(refused);
+                let WriteOutcome { inputs, stopped } = self.writer.on_written(refused);
                 self.inbox.push_write_results(inputs);
                 stopped.into_iter().for_each(|(group, why)| self.stop_replica(group, why));
                 for reply in removed {
@@ -130,7 +130,7 @@ impl LogWriterThread {
     fn fail(&mut self, failure: StorageFailure) {
         tracing::error!(?failure, "failed to write the Raft log; this node is unavailable");
         self.health.fail(failure);
-        self.inbox.push_feedback(self.writer.failed(self.registry.groups()));
+        self.inbox.push_feedback(self.writer.on_failed(self.registry.groups()));
     }
 }
 
@@ -140,7 +140,7 @@ fn to_refused_write(group: GroupId, error: &StorageError) -> RefusedWrite {
         return RefusedWrite::ReplicaGone;
     }
     tracing::error!(%group, %error, "write is inconsistent with the replica's log");
-    RefusedWrite::Unfit { why: error.to_string() }
+    RefusedWrite::Inconsistent { reason: error.to_string() }
 }
 
 #[cfg(test)]
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn pending_writes_of_removed_replica_are_dropped() {
-        let cut = LogWork::Cut {
+        let cut = LogWork::Compact {
             group: REMOVED,
             truncated: LogPoint { index: 9, term: 1 },
             configuration: Configuration::default(),
@@ -204,7 +204,7 @@ mod tests {
     fn replica_is_removed_despite_inconsistent_last_write() {
         let (done, removed) = oneshot::channel();
         let (_, is_healthy) =
-            write_and_collect(vec![persist(HOSTED, 99), LogWork::Remove { group: HOSTED, replica: ReplicaId(1), who: done }]);
+            write_and_collect(vec![persist(HOSTED, 99), LogWork::Remove { group: HOSTED, replica: ReplicaId(1), waiter: done }]);
         assert!(is_healthy && matches!(removed.blocking_recv(), Ok(Ok(()))));
     }
 }

@@ -125,7 +125,7 @@ impl RaftThread {
                 self.apply(group, ApplyInput::SnapshotUnused { index: point.index });
             }
             Effect::CompactLog { group, truncated, configuration } => {
-                writes.push(LogWork::Cut { group, truncated, configuration });
+                writes.push(LogWork::Compact { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.outbound.fetch(group, first, last, bytes_max);
@@ -299,7 +299,7 @@ impl StepState {
             match call {
                 RaftWorkerCall::Inspect(inspect) => inspect(&thread.raft_worker, self.busy),
                 RaftWorkerCall::RemoveReplica(ReplicaRemoval { group, replica, done }) => {
-                    thread.write(vec![LogWork::Remove { group, replica, who: done }]);
+                    thread.write(vec![LogWork::Remove { group, replica, waiter: done }]);
                 }
             }
         }

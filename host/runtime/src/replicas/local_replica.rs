@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_consensus::Role;
 use quorate_node::{
-    RoleChange, TermOfLeader,
+    RoleChange, LeaderTerm,
     applying::{ApplyInput, ReplicaLocation},
     quotas::Meter,
     requests::Freshness,
@@ -64,7 +64,7 @@ pub(crate) struct ReplicaProgress {
     pub(crate) retained_changed_at: u64,
     /// The failure of the last snapshot. Cleared when a snapshot succeeds.
     pub(crate) snapshot_failure: Option<SnapshotFailureView>,
-    pub(crate) leaders_seen: Vec<TermOfLeader>,
+    pub(crate) leaders_seen: Vec<LeaderTerm>,
 }
 
 impl ReplicaProgress {

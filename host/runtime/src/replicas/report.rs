@@ -3,16 +3,16 @@
 use super::ReplicaShared;
 use crate::{clock, cluster::has_lost_quorum, view::ReplicaState};
 use quorate_catalog::{CatalogState, Group};
-use quorate_node::monitoring::{ReplicaReport, ReplicaRun, near_limits};
+use quorate_node::monitoring::{ReplicaReport, ReplicaRunState, near_limits};
 use quorate_replica::ports::EventStream;
 use quorate_types::{MachineKind, NodeId};
 use std::collections::BTreeSet;
 
-pub(crate) fn run_state(state: &ReplicaState) -> ReplicaRun {
+pub(crate) fn run_state(state: &ReplicaState) -> ReplicaRunState {
     match state {
-        ReplicaState::Starting { .. } => ReplicaRun::Starting,
-        ReplicaState::Running => ReplicaRun::Running,
-        ReplicaState::Failed { .. } => ReplicaRun::Failed,
+        ReplicaState::Starting { .. } => ReplicaRunState::Starting,
+        ReplicaState::Running => ReplicaRunState::Running,
+        ReplicaState::Failed { .. } => ReplicaRunState::Failed,
     }
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn report(
     // A hibernating leader does not notice that its quorum is gone.
     let is_isolated = is_leader && has_lost_quorum(&applied.configuration.members, reachable);
     ReplicaReport {
-        run: run_state(&progress.state),
+        run_state: run_state(&progress.state),
         term: raft_role.term,
         leader: raft_role.leader.map(|leader| leader.node).filter(|_| !is_isolated),
         applied: applied.index,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_consensus::{
     Configuration, Effect, HardState, Input, LogEntry, LogPoint, Now, RaftWorker, RaftWorkerConfig,
 };
-use quorate_node::opening::{NotOpened, OpenedReplica, ReplicaSpec};
+use quorate_node::opening::{ReplicaOpenError, OpenedReplica, ReplicaSpec};
 use quorate_replica::{
     CheckpointPolicy, CommittedEntry, EntryBody, Replica, ReplicaFault,
     ports::{GroupInfo, NoLogSink, Outcome, Snapshots, StateStore},
@@ -297,7 +297,7 @@ fn losing_state_and_snapshot_fails_to_open() {
     fs::remove_dir_all(disk.root.path().join("data").join("snapshots").join(GROUP.to_string()))
         .expect("removed");
     let error = disk.recover().err().expect("entries up to 8 are lost");
-    let OpenError::Replica(NotOpened::Never(fault)) = error else { panic!("{error}") };
+    let OpenError::Replica(ReplicaOpenError::Permanent(fault)) = error else { panic!("{error}") };
     assert!(matches!(fault, ReplicaFault::StateBehindLog { begins_behind: 8, .. }), "{fault}");
 }
 

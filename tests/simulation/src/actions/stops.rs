@@ -3,7 +3,7 @@
 
 use crate::{checks::Invariant, cluster::Simulation, events::Event};
 use quorate_consensus::{Configuration, Input, Request};
-use quorate_node::successor_at_stop;
+use quorate_node::successor_on_shutdown;
 use quorate_types::{GroupId, NodeId};
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -38,7 +38,7 @@ impl Simulation {
             leading.map(|(group, local)| (*group, local.applied().configuration.clone())).collect();
         self.coverage.stops += 1;
         for (group, configuration) in led {
-            let successor = successor_at_stop(&configuration, id, &clocks, |node| reachable.contains(&node));
+            let successor = successor_on_shutdown(&configuration, id, &clocks, |node| reachable.contains(&node));
             let Some(successor) = successor else { continue };
             if configuration.priority(successor.replica) == 0 {
                 let what = format!("node {id} hands group {group} to {successor:?}, which may never lead");

@@ -7,7 +7,7 @@ use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftState};
 use quorate_node::{
     control::{ControlInput, CompileError},
-    opening::{NotOpened, new_log},
+    opening::{ReplicaOpenError, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
@@ -74,7 +74,7 @@ impl Simulation {
                     HostWork::Open(_) => {
                         let fault = HostFault::because(why);
                         let fault = ReplicaFault::Host { doing: "opening it", fault };
-                        ControlInput::Opened { group, result: Err(NotOpened::Later(fault)) }
+                        ControlInput::Opened { group, result: Err(ReplicaOpenError::Transient(fault)) }
                     }
                 },
             );
@@ -94,7 +94,7 @@ impl Simulation {
             HostWork::Open(plugin) => match self.open_replica(id, group, plugin) {
                 // The controller does not manage a replica that is not in the catalog, so retry here with the
                 // plugin that its state needs.
-                Err(NotOpened::Lacks(plugin)) if group.replica_on(id) != Some(replica) => {
+                Err(ReplicaOpenError::PluginMissing(plugin)) if group.replica_on(id) != Some(replica) => {
                     return self.host(id, group.clone(), replica, HostWork::Open(Some(plugin)));
                 }
                 opened => ControlInput::Opened { group: group.id, result: opened },
@@ -112,7 +112,7 @@ impl Simulation {
         is_made.then_some(replica).ok_or_else(|| "the replica was removed, or the node has another replica of the group".to_owned())
     }
 
-    fn open_replica(&mut self, id: NodeId, group: &Group, plugin: Option<CodeId>) -> Result<(), NotOpened> {
+    fn open_replica(&mut self, id: NodeId, group: &Group, plugin: Option<CodeId>) -> Result<(), ReplicaOpenError> {
         if self.node(id).disk.log(group.id).is_some_and(|log| lock(log).is_witness) {
             self.open_witness(id, group.id);
             return Ok(());

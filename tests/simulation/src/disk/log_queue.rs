@@ -7,7 +7,7 @@
 use super::{Disk, lock};
 use crate::planted::Bug;
 use quorate_consensus::{Input, LogEntry, LogPoint};
-use quorate_node::{LogTurns, LogWriter, RefusedWrite, WriteOutcome};
+use quorate_node::{LogScheduler, LogWriter, RefusedWrite, WriteOutcome};
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub(crate) type LogWork = quorate_node::LogWork<()>;
 pub(crate) struct LogQueue {
     writer: LogWriter,
     waiting: VecDeque<LogWork>,
-    turns: LogTurns<()>,
+    turns: LogScheduler<()>,
     writing: Vec<LogWork>,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct Written {
 
 impl LogQueue {
     pub(crate) fn new(write_bytes: usize) -> Self {
-        Self { turns: LogTurns::new(write_bytes), ..Self::default() }
+        Self { turns: LogScheduler::new(write_bytes), ..Self::default() }
     }
 
     /// Queues a work item. Returns whether the writer is idle, so that the caller must begin a write.
@@ -58,7 +58,7 @@ impl LogQueue {
             let pieces = pieces_max.min(self.waiting.len());
             // Giving each group its own tenant causes the most reordering.
             let work =
-                self.turns.next(self.waiting.drain(..pieces).collect(), |group| (group.to_string(), 1));
+                self.turns.next_batch(self.waiting.drain(..pieces).collect(), |group| (group.to_string(), 1));
             self.writing = self.writer.begin(work);
         }
         !self.writing.is_empty()
@@ -68,7 +68,7 @@ impl LogQueue {
     pub(crate) fn groups(&self) -> Vec<GroupId> {
         let group = |work: &LogWork| match work {
             LogWork::Persist(persist) => Some(persist.group),
-            LogWork::Cut { .. } | LogWork::Remove { .. } => None,
+            LogWork::Compact { .. } | LogWork::Remove { .. } => None,
         };
         self.writing.iter().filter_map(group).collect()
     }
@@ -95,27 +95,27 @@ impl LogQueue {
                         written.appended.push((group, LogPoint { index: before, term }, entries));
                     }
                 }
-                LogWork::Cut { group, truncated, configuration } => {
+                LogWork::Compact { group, truncated, configuration } => {
                     if let Some(log) = disk.log(group).filter(|_| refused != Some(group)) {
                         let cut = lock(log).cut(truncated, configuration);
                         cut.map_err(|what| format!("group {group}: {what}"))?;
                     }
                 }
-                LogWork::Remove { group, replica, who: () } => {
+                LogWork::Remove { group, replica, waiter: () } => {
                     disk.remove_log(group, replica);
                     written.removed.push((group, replica));
                 }
             }
         }
         let why = "the disk refused the write".to_owned();
-        written.outcome = self.writer.written(refused.map(|group| (group, RefusedWrite::Unfit { why })));
+        written.outcome = self.writer.on_written(refused.map(|group| (group, RefusedWrite::Inconsistent { reason: why })));
         Ok(written)
     }
 
     /// Simulates a power failure. The write in flight may have reached the disk, but the queued work is lost.
     pub(crate) fn crash(&mut self, disk: &mut Disk, remains: Remains) -> Result<Written, String> {
         self.waiting.clear();
-        self.turns = LogTurns::default();
+        self.turns = LogScheduler::default();
         match remains {
             Remains::Whole => self.finish(disk, None),
             Remains::Torn if disk.bug == Some(Bug::UseTornWrite) => {
@@ -142,6 +142,6 @@ impl LogQueue {
     /// Raft workers.
     pub(crate) fn fail(&mut self, groups: impl IntoIterator<Item = GroupId>) -> Vec<Input> {
         self.writing.clear();
-        self.writer.failed(groups)
+        self.writer.on_failed(groups)
     }
 }

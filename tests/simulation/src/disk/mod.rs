@@ -71,7 +71,7 @@ impl ReplicaDisk for ReplicaStores {
         self.history.clone()
     }
 
-    fn remove_foreign(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault> {
+    fn remove_foreign_snapshots(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault> {
         Ok(self.snapshots.remove_foreign(belongs))
     }
 }

@@ -134,7 +134,7 @@ impl Cluster {
                 let report = nodes.get_mut(&node).map(|(reporter, led)| {
                     reporter.report(now, &survey, vitals(node), led.iter().map(|group| sample(*group, now)))
                 });
-                driver.take(now, DriverInput::Reported { node, report });
+                driver.handle(now, DriverInput::Reported { node, report });
             }
         }
         (driver, ROUND * ROUNDS)

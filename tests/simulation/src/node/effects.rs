@@ -59,7 +59,7 @@ impl Simulation {
         }
         self.wake_again(id, now, slept);
         for (group, replica) in retiring {
-            self.write(id, LogWork::Remove { group, replica, who: () });
+            self.write(id, LogWork::Remove { group, replica, waiter: () });
         }
     }
 
@@ -121,7 +121,7 @@ impl Simulation {
                 if self.check_durable(id, group, truncated.index) {
                     self.compacted_behind_state(id, group);
                 }
-                self.write(id, LogWork::Cut { group, truncated, configuration });
+                self.write(id, LogWork::Compact { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.coverage.fetches += 1;

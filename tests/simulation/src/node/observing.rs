@@ -63,10 +63,10 @@ impl Simulation {
                 self.run_callbacks(id, group, |driver, effects| driver.callback(&point, event, effects));
             }
             ObserveWork::Moment(point) => {
-                self.run_callbacks(id, group, |driver, effects| driver.moment(&point, effects));
+                self.run_callbacks(id, group, |driver, effects| driver.run_pending_callbacks(&point, effects));
             }
             ObserveWork::Renew(observer) => {
-                self.run_callbacks(id, group, |driver, effects| driver.renew(observer, effects));
+                self.run_callbacks(id, group, |driver, effects| driver.replace_observer(observer, effects));
             }
             ObserveWork::Release => {
                 if let Some(local) = self.local(id, group) {
@@ -121,14 +121,14 @@ impl Simulation {
                     self.read_done(group, point.applied().index, request, number(&reply));
                 }
             }
-            QueryOutcome::Missed => {
+            QueryOutcome::ReadPointMissed => {
                 self.coverage.observers_behind += 1;
                 if let Some(request) = request {
                     let who = Caller::Client(request);
                     self.work(id, group, ApplyInput::Read { index: 0, waiter: who, runs_query: true });
                 }
             }
-            QueryOutcome::NoRoom | QueryOutcome::Renewing => {
+            QueryOutcome::NoCapacity | QueryOutcome::Replacing => {
                 request.into_iter().for_each(|request| self.history.refused(request));
             }
             QueryOutcome::Failed(fault) => {
@@ -203,7 +203,7 @@ impl Simulation {
                         self.tell(id, [Input::command(group, request, command)]);
                     }
                 }
-                ObserveEffect::MomentMissed => self.work(id, group, ApplyInput::CallbackReadPointMissed),
+                ObserveEffect::CallbackReadPointMissed => self.work(id, group, ApplyInput::CallbackReadPointMissed),
                 ObserveEffect::Failed(fault) => {
                     self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
                 }

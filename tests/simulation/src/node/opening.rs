@@ -14,7 +14,7 @@ use quorate_consensus::{RaftState, Role};
 use quorate_node::{
     ObserverDriver,
     applying::{Applier, ReplicaLocation},
-    opening::{NotOpened, OpenedReplica, ReplicaSpec, open},
+    opening::{ReplicaOpenError, OpenedReplica, ReplicaSpec, open},
 };
 use quorate_replica::{
     ReplicaFault,
@@ -63,7 +63,7 @@ impl Simulation {
     }
 
     /// Opens a replica that is on disk, and whose group is in the catalog.
-    pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), NotOpened> {
+    pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), ReplicaOpenError> {
         let wanted = with_digest(code.plugin).map(|(_, version)| version);
         let always = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
         let always_execution =
@@ -88,10 +88,10 @@ impl Simulation {
         self.open(id, spec, Some(held))
     }
 
-    fn open(&mut self, id: NodeId, spec: ReplicaSpec, held: Option<HeldPlugin>) -> Result<(), NotOpened> {
+    fn open(&mut self, id: NodeId, spec: ReplicaSpec, held: Option<HeldPlugin>) -> Result<(), ReplicaOpenError> {
         let (group, kind, checkpoint_mode) = (spec.info.id, spec.plugin.kind(), spec.checkpoint_mode);
         let checkpoints = self.plan.checkpoints;
-        spec.check_room()?;
+        spec.check_capacity()?;
         let node = self.node(id);
         let Some((log, stores)) = node.disk.load(group) else { return Ok(()) };
         let (replica_id, truncated) = (log.replica, log.truncated);
@@ -101,7 +101,7 @@ impl Simulation {
             match open(log, &stores, spec, checkpoints, Arc::new(NoLogSink)) {
                 Ok(opened) => opened,
                 Err(error) => {
-                    if let NotOpened::Later(fault) | NotOpened::Never(fault) = &error {
+                    if let ReplicaOpenError::Transient(fault) | ReplicaOpenError::Permanent(fault) = &error {
                         self.not_opened(id, group, replica_id, fault);
                     }
                     return Err(error);

@@ -173,7 +173,7 @@ impl Simulation {
                 if let DriverInput::Reported { node, report: Some(report) } = &input {
                     local.reported_disk_bytes.insert(*node, report.vitals.disk_used_bytes);
                 }
-                local.driver.take(monotonic, input);
+                local.driver.handle(monotonic, input);
                 self.drive(id);
             }
         }

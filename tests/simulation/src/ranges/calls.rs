@@ -204,7 +204,7 @@ impl Simulation {
                 self.work(node, group, ApplyInput::ObserverFailed { slot: 0, fault });
                 None
             }
-            QueryOutcome::Missed | QueryOutcome::NoRoom | QueryOutcome::Renewing => None,
+            QueryOutcome::ReadPointMissed | QueryOutcome::NoCapacity | QueryOutcome::Replacing => None,
         }
     }
 }

@@ -239,7 +239,7 @@ impl Cluster {
             }
             DriverEffect::HealthChanged { node, health } => return self.health_changes.push((node, health)),
         };
-        self.driver.take(self.now, input);
+        self.driver.handle(self.now, input);
     }
 
     fn commit(&mut self, decisions: Vec<PlacementDecision>) -> Vec<bool> {
@@ -251,14 +251,14 @@ impl Cluster {
     }
 
     fn answer(&mut self, id: NodeId, survey: &Survey) -> Option<NodeReport> {
-        let heard = self
+        let reachable = self
             .nodes
             .iter()
             .filter(|(_, node)| node.is_up && !(id == DRIVER && node.is_cut_off_from_driver));
-        let hears = heard.map(|(id, _)| *id).collect();
+        let reachable_peers = reachable.map(|(id, _)| *id).collect();
         let node = self.nodes.get_mut(&id).filter(|node| node.is_up && !node.is_cut_off_from_driver)?;
         let led = self.groups.values().filter(|(leader, _)| *leader == id).map(|(_, sample)| sample.clone());
-        let report = node.reporter.report(self.now, survey, NodeVitals { hears, ..node.vitals.clone() }, led);
+        let report = node.reporter.report(self.now, survey, NodeVitals { hears: reachable_peers, ..node.vitals.clone() }, led);
         for transfer in &survey.transfers {
             let (leader, sample) = self.groups.get_mut(&transfer.group).unwrap();
             if self.executes_transfers && (*leader, sample.term) == (id, transfer.term) {

@@ -14,18 +14,18 @@ use std::{
 };
 
 /// A group keeps its former leader's loads for this long, unless the new leader has measured them sooner.
-pub(super) const INHERITANCE: Duration = LOAD_WINDOW_MIN.saturating_mul(2);
+pub(super) const LOAD_INHERITANCE_PERIOD: Duration = LOAD_WINDOW_MIN.saturating_mul(2);
 
 #[derive(Debug, Default)]
-pub(super) struct Figures {
-    groups: BTreeMap<GroupId, Reported>,
+pub(super) struct GroupStats {
+    groups: BTreeMap<GroupId, ReportedGroup>,
     /// The nodes that have reported before.
     reporters: BTreeSet<NodeId>,
 }
 
 /// The reported leaders, size and load of one group.
 #[derive(Debug)]
-pub(super) struct Reported {
+pub(super) struct ReportedGroup {
     /// The term and node of each leadership claim. There can be several, because a deposed leader may not
     /// know it yet.
     claims: Vec<(u64, NodeId)>,
@@ -34,13 +34,13 @@ pub(super) struct Reported {
     /// When the driver last saw a new term.
     pub(super) elected_at: Option<Duration>,
     /// The command load and the query load before the last election.
-    inherited: (u64, u64),
+    inherited_loads: (u64, u64),
     /// Until this time, a load of zero may only mean that no leader has had time to measure it since the
     /// driver started.
     unmeasured_until: Duration,
 }
 
-impl Reported {
+impl ReportedGroup {
     /// Returns the term and node of the newest leader that is on a live node.
     pub(super) fn leader(&self, liveness: &Liveness) -> Option<(u64, NodeId)> {
         self.claims.iter().copied().filter(|(_, node)| liveness.is_live(*node)).max()
@@ -51,9 +51,9 @@ impl Reported {
     pub(super) fn loads(&self, horizon: &mut Horizon) -> (u64, u64) {
         let loads = (self.latest.command_load, self.latest.query_load);
         let inherits = loads == (0, 0)
-            && self.inherited != (0, 0)
-            && self.elected_at.is_some_and(|at| horizon.is_before(at + INHERITANCE));
-        if inherits { self.inherited } else { loads }
+            && self.inherited_loads != (0, 0)
+            && self.elected_at.is_some_and(|at| horizon.is_before(at + LOAD_INHERITANCE_PERIOD));
+        if inherits { self.inherited_loads } else { loads }
     }
 
     fn resign(&mut self, node: NodeId) {
@@ -71,10 +71,10 @@ impl Reported {
         self.claims.push(claim);
         if self.leader(liveness).is_none_or(|leader| leader <= claim) {
             if report.term != self.latest.term {
-                self.inherited = self.loads(&mut Horizon::new(now, 0));
+                self.inherited_loads = self.loads(&mut Horizon::new(now, 0));
                 self.elected_at = Some(now);
                 if now < self.unmeasured_until {
-                    self.unmeasured_until = now + INHERITANCE;
+                    self.unmeasured_until = now + LOAD_INHERITANCE_PERIOD;
                 }
             }
             self.latest.clone_from(report);
@@ -83,8 +83,8 @@ impl Reported {
     }
 }
 
-impl Figures {
-    pub(super) fn group(&self, group: GroupId) -> Option<&Reported> {
+impl GroupStats {
+    pub(super) fn group(&self, group: GroupId) -> Option<&ReportedGroup> {
         self.groups.get(&group)
     }
 
@@ -121,14 +121,14 @@ impl Figures {
         }
         let mut staleness = Staleness::Changed.when(report.is_reset || !report.resigned.is_empty());
         for led in report.led.iter().filter(|led| !led.group.is_catalog()) {
-            let group = self.groups.entry(led.group).or_insert_with(|| Reported {
+            let group = self.groups.entry(led.group).or_insert_with(|| ReportedGroup {
                 claims: Vec::new(),
                 latest: led.clone(),
                 elected_at: None,
-                inherited: (0, 0),
+                inherited_loads: (0, 0),
                 // A group's first leader has seen all of its load.
                 unmeasured_until: if led.term > RaftState::BOOTSTRAP.term + 1 {
-                    now + INHERITANCE
+                    now + LOAD_INHERITANCE_PERIOD
                 } else {
                     now
                 },

@@ -7,19 +7,19 @@ use quorate_types::{Member, MemberRole, NodeId};
 /// Returns the voter that should take over a group that this node leads. It must be reachable, and have a
 /// nonzero priority. A voter with a wrong wall clock is chosen only as a last resort.
 #[must_use]
-pub fn successor_at_stop(
+pub fn successor_on_shutdown(
     configuration: &Configuration,
-    own: NodeId,
+    local_node: NodeId,
     clocks: &ClockReport,
     is_reachable: impl Fn(NodeId) -> bool,
 ) -> Option<Member> {
-    let able = configuration.members.iter().filter(|member| {
+    let eligible = configuration.members.iter().filter(|member| {
         member.role == MemberRole::Voter
-            && member.node != own
+            && member.node != local_node
             && (configuration.priority(member.replica) > 0 || planted!(AnySuccessor))
             && is_reachable(member.node)
     });
-    able.min_by_key(|member| clocks.is_wrong(member.node)).copied()
+    eligible.min_by_key(|member| clocks.is_wrong(member.node)).copied()
 }
 
 #[cfg(test)]
@@ -28,8 +28,8 @@ mod tests {
     use quorate_types::ReplicaId;
 
     #[test]
-    fn a_group_is_handed_to_a_voter_that_may_lead_and_is_heard() {
-        let member = |(number, role)| Member { replica: ReplicaId(number), node: NodeId(number), role };
+    fn successor_is_a_reachable_voter_with_priority() {
+        let member = |(id, role)| Member { replica: ReplicaId(id), node: NodeId(id), role };
         let roles =
             [MemberRole::Voter, MemberRole::Voter, MemberRole::Learner, MemberRole::Voter, MemberRole::Voter];
         let mut configuration = Configuration::new((1..).zip(roles).map(member).collect());
@@ -38,9 +38,9 @@ mod tests {
             is_undecided: false,
             offsets_ms: wrong.iter().map(|node| (NodeId(*node), 9_000)).collect(),
         };
-        let successor = |wrong: &[u64], heard: &[u64]| {
-            let is_reachable = |node: NodeId| heard.contains(&node.0);
-            let successor = successor_at_stop(&configuration, NodeId(1), &clocks(wrong), is_reachable);
+        let successor = |wrong: &[u64], reachable: &[u64]| {
+            let is_reachable = |node: NodeId| reachable.contains(&node.0);
+            let successor = successor_on_shutdown(&configuration, NodeId(1), &clocks(wrong), is_reachable);
             successor.map(|member| member.node.0)
         };
         assert_eq!(successor(&[], &[2, 3, 4, 5]), Some(4), "node 2 has priority 0, and node 3 is a learner");
