@@ -39,6 +39,6 @@ pub use lifecycle::{LifecycleTracker, RoleChange, LeaderTerm};
 pub use log_scheduler::LogScheduler;
 pub use log_writer::{LogWork, LogWriter, RefusedWrite, WriteOutcome};
 pub use observing::{ObserveEffect, ObserverDriver, QueryOutcome};
-pub use refusals::Refusals;
+pub use refusals::RefusalBuffer;
 pub use rights::RightsAge;
 pub use runs::Runs;

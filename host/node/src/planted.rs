@@ -123,17 +123,17 @@ mod bugs {
     }
 
     thread_local! {
-        static SWITCHED_ON: Cell<Option<PlantedBug>> = const { Cell::new(None) };
+        static ENABLED_BUG: Cell<Option<PlantedBug>> = const { Cell::new(None) };
     }
 
     /// Enables `bug` on the current thread. `None` disables all bugs.
     pub fn plant(bug: Option<PlantedBug>) {
-        SWITCHED_ON.set(bug);
+        ENABLED_BUG.set(bug);
     }
 
     /// Returns whether `bug` is enabled on the current thread.
     #[must_use]
     pub fn is_planted(bug: PlantedBug) -> bool {
-        SWITCHED_ON.get() == Some(bug)
+        ENABLED_BUG.get() == Some(bug)
     }
 }

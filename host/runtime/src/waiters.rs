@@ -5,7 +5,7 @@ use bytes::Bytes;
 use quorate_consensus::{Refusal, RequestId};
 use quorate_node::{
     applying::Answer,
-    requests::{Came, PendingBatches, PendingRequests, Unanswered},
+    requests::{RequestOutcome, PendingBatches, PendingRequests, Unanswered},
 };
 use quorate_types::{Member, TraceContext};
 use std::{
@@ -122,7 +122,7 @@ impl Waiters {
     /// The number of pending requests.
     pub(crate) fn count(&self) -> usize {
         let pending = self.lock();
-        pending.requests.count() + pending.batches.count()
+        pending.requests.count() + pending.batches.request_count()
     }
 
     /// Allocates a request ID without registering a waiter.
@@ -133,7 +133,7 @@ impl Waiters {
     /// Registers `waiter` under a new request ID. Dropping the returned guard unregisters it.
     pub(crate) fn register(self: &Arc<Self>, waiter: Waiter) -> WaiterGuard {
         let request = self.next_request_id();
-        self.lock().requests.begin(request, waiter);
+        self.lock().requests.register(request, waiter);
         WaiterGuard { waiters: self.clone(), request }
     }
 
@@ -146,7 +146,7 @@ impl Waiters {
     ) -> WaiterGuard {
         let id_count = u64::try_from(count).unwrap_or(u64::MAX);
         let request = RequestId(self.next_id.fetch_add(id_count, Ordering::Relaxed));
-        self.lock().batches.begin(request, count, reply);
+        self.lock().batches.register(request, count, reply);
         WaiterGuard { waiters: self.clone(), request }
     }
 
@@ -159,9 +159,9 @@ impl Waiters {
         let (mut singles, mut batched) = (Vec::new(), Vec::<(mpsc::UnboundedSender<_>, BatchAnswers)>::new());
         let mut pending = self.lock();
         for (request, answer) in answers {
-            let outcome = Came::Answered(answer);
+            let outcome = RequestOutcome::Answered(answer);
             let Some(reply) = pending.batches.get(request) else {
-                singles.extend(pending.requests.end(request, outcome));
+                singles.extend(pending.requests.complete(request, outcome));
                 continue;
             };
             match batched.last_mut() {
@@ -180,11 +180,11 @@ impl Waiters {
 
     /// Fails a request that Raft refused.
     pub(crate) fn refuse(&self, request: RequestId, refusal: Refusal) {
-        let outcome = Came::Refused(refusal);
+        let outcome = RequestOutcome::Refused(refusal);
         let mut pending = self.lock();
         if let Some(reply) = pending.batches.get(request) {
             let _ = reply.send(vec![(request, outcome.into_answer())]);
-        } else if let Some((waiter, answer)) = pending.requests.end(request, outcome) {
+        } else if let Some((waiter, answer)) = pending.requests.complete(request, outcome) {
             waiter.complete(answer);
         }
     }
@@ -205,7 +205,7 @@ impl Waiters {
     }
 
     fn take(&self, request: RequestId) -> Option<Waiter> {
-        self.lock().requests.take(request)
+        self.lock().requests.remove(request)
     }
 }
 
@@ -226,8 +226,8 @@ impl Drop for WaiterGuard {
     fn drop(&mut self) {
         // Unregister after a cancellation or timeout, so that abandoned requests do not accumulate.
         let mut pending = self.waiters.lock();
-        let waiter = pending.requests.take(self.request);
-        let batch = pending.batches.take(self.request);
+        let waiter = pending.requests.remove(self.request);
+        let batch = pending.batches.remove(self.request);
         drop(pending);
         drop((waiter, batch));
     }

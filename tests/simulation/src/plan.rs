@@ -5,7 +5,7 @@ use crate::{
     random::{Random, mix},
 };
 use quorate_consensus::{Partition, RaftWorkerConfig};
-use quorate_node::{applying::ApplyPolicy, control::ControlPolicy, requests::ReadAttempts};
+use quorate_node::{applying::ApplyPolicy, control::ControlPolicy, requests::ReadRetryPolicy};
 use quorate_replica::{CheckpointPolicy, ports::GroupLimits};
 use quorate_types::NodeId;
 use std::{collections::BTreeSet, time::Duration};
@@ -185,9 +185,9 @@ impl Plan {
     }
 
     /// Returns the retry policy for client reads.
-    pub(crate) fn reads(&self) -> ReadAttempts {
+    pub(crate) fn reads(&self) -> ReadRetryPolicy {
         let attempt_max = self.shard.election_timeout * 2;
-        ReadAttempts { attempt_max, pause: attempt_max / 8 }
+        ReadRetryPolicy { attempt_timeout_max: attempt_max, retry_delay: attempt_max / 8 }
     }
 
     /// Returns how long a disk must stall before its node transfers its leaderships.

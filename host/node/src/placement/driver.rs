@@ -90,7 +90,7 @@ impl Driver {
             self.begin_round(now);
         }
         let settings = view.catalog.placement_settings();
-        self.schedule.note(self.observed.liveness.announce(&settings, effects));
+        self.schedule.mark_stale(self.observed.liveness.announce(&settings, effects));
         if self.plan_due_at().is_some_and(|at| at <= now) {
             let decisions = self.plan(now, view);
             self.propose(decisions, effects);
@@ -150,11 +150,11 @@ impl Driver {
         // Shared parts compare by pointer, so an unchanged catalog costs nothing per group.
         if self.catalog != *view.catalog || self.catalog_members != view.catalog_members {
             self.catalog_members = view.catalog_members.to_vec();
-            self.surveys.follow(view.catalog);
-            self.observed.liveness.follow(view.catalog);
+            self.surveys.sync_with_catalog(view.catalog);
+            self.observed.liveness.sync_with_catalog(view.catalog);
             // Track moves here, because a quick move can begin and end between two plans.
             self.observed.moves.sync_with_catalog(now, view.catalog, &self.observed.stats, &self.policy);
-            self.schedule.note(Staleness::Changed);
+            self.schedule.mark_stale(Staleness::Changed);
         }
         self.catalog.clone_from(view.catalog);
     }
@@ -172,10 +172,10 @@ impl Driver {
         }
         let Observations { liveness, stats, moves, transfers } = &mut self.observed;
         liveness.count_round(now, self.policy.survey_interval);
-        self.schedule.note(moves.count_round(now, &self.policy, liveness, stats));
+        self.schedule.mark_stale(moves.count_round(now, &self.policy, liveness, stats));
         let leader_of = |group| stats.leader(group, liveness).map(|(_, node)| node);
         let cooldown = Duration::from_millis(settings.cooldown_ms);
-        self.schedule.note(transfers.count_round(now, &self.policy, cooldown, leader_of));
+        self.schedule.mark_stale(transfers.count_round(now, &self.policy, cooldown, leader_of));
     }
 
     fn on_report(&mut self, now: Duration, node: NodeId, report: Option<&NodeReport>) {
@@ -183,17 +183,17 @@ impl Driver {
             return;
         }
         let Observations { liveness, stats, transfers, .. } = &mut self.observed;
-        self.schedule.note(liveness.observe(
+        self.schedule.mark_stale(liveness.observe(
             now,
             node,
             report.map(|report| report.vitals.clone()),
             &self.catalog,
         ));
         let Some(report) = report else { return };
-        self.schedule.note(stats.merge(now, node, report, liveness));
+        self.schedule.mark_stale(stats.merge(now, node, report, liveness));
         for (group, age_ms) in &report.manual_transfers {
-            transfers.note_manual(now, *group, Duration::from_millis(*age_ms));
-            self.schedule.note(Staleness::Changed);
+            transfers.record_manual(now, *group, Duration::from_millis(*age_ms));
+            self.schedule.mark_stale(Staleness::Changed);
         }
     }
 
@@ -251,7 +251,7 @@ impl Driver {
         // Plan more than once per round only while moves are active, to refill the slots of finished ones.
         let interval = self.policy.plan_interval(facts.groups.len());
         let is_busy = has_moves || !decisions.is_empty();
-        self.schedule.planned(&horizon, if is_busy { interval } else { interval.max(self.policy.survey_interval) });
+        self.schedule.on_planned(&horizon, if is_busy { interval } else { interval.max(self.policy.survey_interval) });
         decisions
     }
 
@@ -270,7 +270,7 @@ impl Driver {
 
     fn on_decided(&mut self, now: Duration, accepted: &[bool]) {
         let Some(proposal) = self.proposal.take() else { return };
-        self.schedule.decided(now, accepted.contains(&true), &self.policy);
+        self.schedule.on_decided(now, accepted.contains(&true), &self.policy);
         for (transfer, is_accepted) in proposal.into_iter().zip(accepted) {
             if let Some((leader, transfer)) = transfer.filter(|_| *is_accepted) {
                 self.observed.transfers.start(now, transfer);

@@ -3,7 +3,7 @@
 use super::{
     DriverPolicy, DriverView,
     group_stats::GroupStats,
-    liveness::{Liveness, Observed},
+    liveness::{Liveness, ObservedNode},
     moves::Moves,
     schedule::Horizon,
     transfers::Transfers,
@@ -63,7 +63,7 @@ impl Observations {
     }
 
     fn node_facts(&self, node: &Node, settings: &PlacementSettings) -> NodeFacts {
-        let unknown = Observed::default();
+        let unknown = ObservedNode::default();
         let observed = self.liveness.node(node.id).unwrap_or(&unknown);
         let correct =
             |disk| self.moves.correct_disk(node.id, disk, observed.reported_at, settings.disk_evict_percent);
@@ -144,7 +144,7 @@ impl Observations {
     /// progress is not used, because it is outdated while a group hibernates.
     fn lagging(&self, group: &Group, leader: Option<NodeId>) -> Vec<NodeId> {
         let observed = leader.and_then(|leader| self.liveness.node(leader));
-        let is_unreachable = |node| Some(node) != leader && observed.is_some_and(|leader| !leader.hears(node));
+        let is_unreachable = |node| Some(node) != leader && observed.is_some_and(|leader| !leader.has_contact_with(node));
         let lagging =
             group.members.iter().filter(|member| group.has_alarm(member.replica) || is_unreachable(member.node));
         lagging.map(|member| member.node).collect()

@@ -44,7 +44,7 @@ impl Inspection {
     ) -> Self {
         let conditions = facts.nodes.iter().map(|node| {
             liveness.node(node.id).map_or_else(NodeCondition::default, |observed| NodeCondition {
-                uptime_ms: observed.live().map(|vitals| vitals.uptime_ms),
+                uptime_ms: observed.live_vitals().map(|vitals| vitals.uptime_ms),
                 silent_ms: millis(observed.silence),
                 is_failed: observed.is_failed,
             })

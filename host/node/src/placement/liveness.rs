@@ -21,12 +21,12 @@ const DISK_STEPS: u64 = 200;
 
 #[derive(Debug, Default)]
 pub(super) struct Liveness {
-    nodes: BTreeMap<NodeId, Observed>,
+    nodes: BTreeMap<NodeId, ObservedNode>,
 }
 
 /// The driver's observations of one node.
 #[derive(Debug, Default)]
-pub(super) struct Observed {
+pub(super) struct ObservedNode {
     /// The vitals from the node's last report, with `hears` sorted.
     vitals: Option<NodeVitals>,
     pub(super) reported_at: Duration,
@@ -41,14 +41,14 @@ pub(super) struct Observed {
     announced: Option<NodeHealth>,
 }
 
-impl Observed {
+impl ObservedNode {
     /// Returns the node's vitals, if it is live.
-    pub(super) fn live(&self) -> Option<&NodeVitals> {
+    pub(super) fn live_vitals(&self) -> Option<&NodeVitals> {
         self.vitals.as_ref().filter(|_| self.misses == 0 && !self.is_failed)
     }
 
     pub(super) fn health(&self, settings: &PlacementSettings) -> NodeHealth {
-        match self.live() {
+        match self.live_vitals() {
             Some(_) => NodeHealth::Live,
             None if millis(self.silence) >= settings.dead_after_ms => NodeHealth::Dead,
             None => NodeHealth::Silent,
@@ -57,16 +57,16 @@ impl Observed {
 
     /// Whether the node is live, and has had neither a restart nor an outage for this long.
     pub(super) fn is_up_for(&self, duration_ms: u64) -> bool {
-        self.live().is_some_and(|vitals| vitals.uptime_ms >= duration_ms)
+        self.live_vitals().is_some_and(|vitals| vitals.uptime_ms >= duration_ms)
             && self.returned_at.is_none_or(|at| millis(self.reported_at.saturating_sub(at)) >= duration_ms)
     }
 
     pub(super) fn can_lead(&self) -> bool {
-        self.live().is_some_and(|vitals| vitals.is_ready && !vitals.is_clock_wrong)
+        self.live_vitals().is_some_and(|vitals| vitals.is_ready && !vitals.is_clock_wrong)
     }
 
-    pub(super) fn hears(&self, node: NodeId) -> bool {
-        self.live().is_some_and(|vitals| vitals.hears.binary_search(&node).is_ok())
+    pub(super) fn has_contact_with(&self, node: NodeId) -> bool {
+        self.live_vitals().is_some_and(|vitals| vitals.hears.binary_search(&node).is_ok())
     }
 
     pub(super) fn disk(&self) -> Option<DiskFacts> {
@@ -85,7 +85,7 @@ impl Observed {
         self.misses > 0 || self.is_failed
     }
 
-    fn standing(&self, settings: &PlacementSettings) -> (NodeHealth, [bool; 3]) {
+    fn planning_status(&self, settings: &PlacementSettings) -> (NodeHealth, [bool; 3]) {
         let flags =
             [self.can_lead(), self.is_up_for(settings.warm_up_ms), self.is_up_for(settings.settle_ms)];
         (self.health(settings), flags)
@@ -93,16 +93,16 @@ impl Observed {
 }
 
 impl Liveness {
-    pub(super) fn follow(&mut self, catalog: &CatalogState) {
+    pub(super) fn sync_with_catalog(&mut self, catalog: &CatalogState) {
         self.nodes.retain(|node, _| catalog.node(*node).is_some());
     }
 
-    pub(super) fn node(&self, node: NodeId) -> Option<&Observed> {
+    pub(super) fn node(&self, node: NodeId) -> Option<&ObservedNode> {
         self.nodes.get(&node)
     }
 
     pub(super) fn is_live(&self, node: NodeId) -> bool {
-        self.node(node).is_some_and(|node| node.live().is_some())
+        self.node(node).is_some_and(|node| node.live_vitals().is_some())
     }
 
     /// Returns whether a majority of the catalog's voters reports. If not, the driver itself is probably
@@ -121,14 +121,14 @@ impl Liveness {
         catalog: &CatalogState,
     ) -> Staleness {
         let (node, settings) = (self.nodes.entry(id).or_default(), catalog.placement_settings());
-        let (standing, disk_step) = (node.standing(&settings), node.disk_usage(DISK_STEPS));
+        let (planning_status, disk_step) = (node.planning_status(&settings), node.disk_usage(DISK_STEPS));
         let Some(mut vitals) = vitals else {
             node.misses = node.misses.saturating_add(1);
             node.is_failed &= node.misses < FAILURE_MISSES_MAX;
-            return Staleness::Changed.when(node.standing(&settings) != standing);
+            return Staleness::Changed.when(node.planning_status(&settings) != planning_status);
         };
         vitals.hears.sort_unstable();
-        let hears_others = node.vitals.as_ref().is_none_or(|last| last.hears != vitals.hears);
+        let contacts_changed = node.vitals.as_ref().is_none_or(|last| last.hears != vitals.hears);
         node.is_failed = vitals.is_failed
             || catalog.node(id).is_none_or(|registered| registered.folder != vitals.folder)
             || catalog.own_members().lost.contains(&id);
@@ -139,7 +139,7 @@ impl Liveness {
             }
             (node.silence, node.is_in_outage) = (Duration::ZERO, false);
         }
-        if hears_others || node.standing(&settings) != standing {
+        if contacts_changed || node.planning_status(&settings) != planning_status {
             return Staleness::Changed;
         }
         Staleness::Drifted.when(node.disk_usage(DISK_STEPS) != disk_step)
@@ -147,12 +147,12 @@ impl Liveness {
 
     /// Adds one round to the silence of each missing node that no peer has contact with.
     pub(super) fn count_round(&mut self, now: Duration, round: Duration) {
-        let is_heard =
-            |id: NodeId| !planted!(TrustOwnView) && self.nodes.values().any(|other| other.hears(id));
+        let has_contact =
+            |id: NodeId| !planted!(TrustOwnView) && self.nodes.values().any(|other| other.has_contact_with(id));
         let missing = self.nodes.iter().filter(|(_, node)| node.is_missing());
-        let heard: Vec<bool> = missing.map(|(id, node)| !node.is_failed && is_heard(*id)).collect();
-        for (node, is_heard) in self.nodes.values_mut().filter(|node| node.is_missing()).zip(heard) {
-            node.silence = match is_heard {
+        let contacts: Vec<bool> = missing.map(|(id, node)| !node.is_failed && has_contact(*id)).collect();
+        for (node, has_contact) in self.nodes.values_mut().filter(|node| node.is_missing()).zip(contacts) {
+            node.silence = match has_contact {
                 true => Duration::ZERO,
                 false if planted!(CountOwnStall) => now.saturating_sub(node.reported_at),
                 false => node.silence + round,

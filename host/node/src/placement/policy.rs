@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The interval between plans grows by this much per group, which bounds the driver's CPU usage.
-const PLAN_PAUSE_PER_GROUP: Duration = Duration::from_micros(15);
+const PLAN_INTERVAL_PER_GROUP: Duration = Duration::from_micros(15);
 
 /// The driver's timing. Its timeouts are counted in rounds of `survey_interval`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl DriverPolicy {
 
     /// The shortest time between two plans for this many groups.
     pub(super) fn plan_interval(&self, groups: usize) -> Duration {
-        self.plan_interval_min.max(PLAN_PAUSE_PER_GROUP * u32::try_from(groups).unwrap_or(u32::MAX))
+        self.plan_interval_min.max(PLAN_INTERVAL_PER_GROUP * u32::try_from(groups).unwrap_or(u32::MAX))
     }
 }
 

@@ -70,7 +70,7 @@ pub struct Reporter {
 struct LedGroup {
     number: u64,
     round: u64,
-    figures: GroupReport,
+    stats: GroupReport,
     commands: SmoothedLoad,
     queries: SmoothedLoad,
 }
@@ -91,9 +91,9 @@ enum Delta<'a> {
 impl Reporter {
     /// Creates a reporter. `incarnation` must differ for each start of the node.
     #[must_use]
-    pub fn new(run: u64) -> Self {
+    pub fn new(incarnation: u64) -> Self {
         Self {
-            sequence: ReportSequence { run, number: 1 },
+            sequence: ReportSequence { run: incarnation, number: 1 },
             first_number: 1,
             round: 0,
             led: BTreeMap::new(),
@@ -132,7 +132,7 @@ impl Reporter {
         };
         for (_, delta) in deltas.into_iter().take(REPORT_CHANGES_MAX) {
             match delta {
-                Delta::Led(figures) => report.led.push(figures.clone()),
+                Delta::Led(stats) => report.led.push(stats.clone()),
                 Delta::Resigned(group) => report.resigned.push(group),
                 Delta::Manual(ManualTransfer { group, at, .. }) => {
                     report.manual_transfers.push((*group, super::millis(now.saturating_sub(*at))));
@@ -144,7 +144,7 @@ impl Reporter {
 
     /// Records that an operator chose a group's leader, so that balancing does not undo it during the cooldown.
     /// Call it before the transfer starts.
-    pub fn note_manual_transfer(&mut self, now: Duration, group: GroupId) {
+    pub fn record_manual_transfer(&mut self, now: Duration, group: GroupId) {
         self.manual_transfers.retain(|transfer| transfer.group != group);
         if self.manual_transfers.len() >= MANUAL_TRANSFERS_MAX {
             self.manual_transfers.pop_front();
@@ -160,7 +160,7 @@ impl Reporter {
     /// second.
     #[must_use]
     pub fn load(&self, group: GroupId) -> Option<u64> {
-        self.led.get(&group).map(|led| led.figures.command_load.saturating_add(led.figures.query_load))
+        self.led.get(&group).map(|led| led.stats.command_load.saturating_add(led.stats.query_load))
     }
 
     /// Returns the nodes whose disks have reached the fill limit. Empty if no driver has surveyed this node
@@ -197,13 +197,13 @@ impl Reporter {
             });
         }
         if self.resigned.len() > RESIGNATIONS_MAX {
-            self.start_over();
+            self.reset();
         }
     }
 
     /// Drops the resignations, which forces a full report. Everything else is renumbered, so that a partial
     /// report can be continued.
-    fn start_over(&mut self) {
+    fn reset(&mut self) {
         self.resigned.clear();
         self.first_number = advance(&mut self.sequence);
         let manual = self.manual_transfers.iter_mut().map(|transfer| &mut transfer.number);
@@ -217,7 +217,7 @@ impl Reporter {
         if seen == self.sequence.number {
             return Vec::new();
         }
-        let led = self.led.values().map(|led| (led.number, Delta::Led(&led.figures)));
+        let led = self.led.values().map(|led| (led.number, Delta::Led(&led.stats)));
         let resigned = self.resigned.iter().map(|(group, number)| (*number, Delta::Resigned(*group)));
         let manual = self.manual_transfers.iter().map(|transfer| (transfer.number, Delta::Manual(transfer)));
         let mut deltas: Vec<_> =
@@ -238,7 +238,7 @@ impl LedGroup {
         Self {
             number,
             round,
-            figures: GroupReport { group, term, bytes, command_load: 0, query_load: 0, priorities, range },
+            stats: GroupReport { group, term, bytes, command_load: 0, query_load: 0, priorities, range },
             commands: SmoothedLoad::new(now, command_time),
             queries: SmoothedLoad::new(now, query_time),
         }
@@ -249,28 +249,28 @@ impl LedGroup {
         let GroupSample { group, term, bytes, command_time, query_time, priorities, range } = sample;
         if range
             .as_ref()
-            .is_some_and(|new| self.figures.range.as_ref().is_none_or(|old| old.bounds != new.bounds))
+            .is_some_and(|new| self.stats.range.as_ref().is_none_or(|old| old.bounds != new.bounds))
         {
             // The range's bounds have changed, so the earlier load reflects other keys, and the cost of
             // moving them.
             (self.commands, self.queries) =
                 (SmoothedLoad::new(now, command_time), SmoothedLoad::new(now, query_time));
         }
-        let figures = GroupReport {
+        let stats = GroupReport {
             group,
             term,
-            bytes: if differs(self.figures.bytes, bytes, SIZE_STEP_BYTES) {
+            bytes: if differs(self.stats.bytes, bytes, SIZE_STEP_BYTES) {
                 bytes
             } else {
-                self.figures.bytes
+                self.stats.bytes
             },
             command_load: self.commands.sample(now, command_time),
             query_load: self.queries.sample(now, query_time),
             priorities,
             range,
         };
-        let is_changed = figures != self.figures;
-        self.figures = figures;
+        let is_changed = stats != self.stats;
+        self.stats = stats;
         is_changed
     }
 }

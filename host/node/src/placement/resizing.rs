@@ -26,18 +26,18 @@ pub(super) fn next_step(
     if group.compare_replicas().is_lt() {
         // A node hosts at most one replica of a group, whatever its role.
         let is_usable =
-            |one: &&Candidate| voters.contains(&one.node.id) || group.replica_on(one.node.id).is_none();
+            |candidate: &&Candidate| voters.contains(&candidate.node.id) || group.replica_on(candidate.node.id).is_none();
         let usable: Vec<_> = candidates.iter().filter(is_usable).cloned().collect();
         let chosen = place(&usable, &voters, wanted).ok().and_then(|nodes| nodes.first().copied());
         let to = chosen.ok_or("every node has a replica of it, is unreachable or is draining")?;
         return Ok(PlacementAction::AddReplica { to });
     }
-    let own: Vec<_> = candidates.iter().filter(|one| voters.contains(&one.node.id)).cloned().collect();
+    let current: Vec<_> = candidates.iter().filter(|candidate| voters.contains(&candidate.node.id)).cloned().collect();
     let kept =
-        place(&own, &[], Wanted { replicas: voters.len() - 1, bytes: 0, ..wanted }).unwrap_or_default();
+        place(&current, &[], Wanted { replicas: voters.len() - 1, bytes: 0, ..wanted }).unwrap_or_default();
     // Removing a live replica while another one is down could cost the quorum.
-    let first_to_go = own.iter().max_by_key(|one| {
-        let node = &one.node;
+    let victim = current.iter().max_by_key(|candidate| {
+        let node = &candidate.node;
         (
             node.health != NodeHealth::Live,
             facts.lagging.contains(&node.id),
@@ -45,5 +45,5 @@ pub(super) fn next_step(
             !kept.contains(&node.id),
         )
     });
-    Ok(PlacementAction::RemoveReplica { from: first_to_go.ok_or("its nodes are not registered")?.node.id })
+    Ok(PlacementAction::RemoveReplica { from: victim.ok_or("its nodes are not registered")?.node.id })
 }

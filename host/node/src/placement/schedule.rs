@@ -30,17 +30,17 @@ impl Staleness {
 pub(super) struct Horizon {
     pub(super) now: Duration,
     wall_ms: u64,
-    next: Option<Duration>,
+    next_deadline: Option<Duration>,
 }
 
 impl Horizon {
     pub(super) fn new(now: Duration, wall_ms: u64) -> Self {
-        Self { now, wall_ms, next: None }
+        Self { now, wall_ms, next_deadline: None }
     }
 
     pub(super) fn is_before(&mut self, deadline: Duration) -> bool {
         if self.now < deadline {
-            self.next = Some(self.next.map_or(deadline, |next| next.min(deadline)));
+            self.next_deadline = Some(self.next_deadline.map_or(deadline, |next| next.min(deadline)));
         }
         self.now < deadline
     }
@@ -56,7 +56,7 @@ pub(super) struct Schedule {
     staleness: Staleness,
     planned_at: Option<Duration>,
     /// The minimum time between the last plan and the next.
-    pause: Duration,
+    interval_min: Duration,
     expires_at: Option<Duration>,
     /// The number of consecutive proposals without effect.
     failures: u32,
@@ -64,7 +64,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn note(&mut self, staleness: Staleness) {
+    pub(super) fn mark_stale(&mut self, staleness: Staleness) {
         self.staleness = self.staleness.max(staleness);
     }
 
@@ -77,18 +77,18 @@ impl Schedule {
             Staleness::Changed => Some(planned_at),
         };
         let due_at = stale_at.into_iter().chain(self.expires_at).min()?;
-        Some(due_at.max(planned_at + self.pause).max(self.retry_at))
+        Some(due_at.max(planned_at + self.interval_min).max(self.retry_at))
     }
 
-    pub(super) fn planned(&mut self, horizon: &Horizon, pause: Duration) {
+    pub(super) fn on_planned(&mut self, horizon: &Horizon, interval_min: Duration) {
         self.staleness = Staleness::Current;
         self.planned_at = Some(horizon.now);
-        self.expires_at = horizon.next;
-        self.pause = pause;
+        self.expires_at = horizon.next_deadline;
+        self.interval_min = interval_min;
     }
 
     /// Records the outcome of a proposal, and backs off if no decision was accepted.
-    pub(super) fn decided(&mut self, now: Duration, is_any_accepted: bool, policy: &DriverPolicy) {
+    pub(super) fn on_decided(&mut self, now: Duration, is_any_accepted: bool, policy: &DriverPolicy) {
         self.staleness = Staleness::Changed;
         if is_any_accepted {
             self.failures = 0;

@@ -37,12 +37,12 @@ impl SmoothedLoad {
         if now <= self.sampled_at {
             return self.reported;
         }
-        let worked = total.saturating_sub(self.total);
-        if self.nanos_per_second > 0 || !worked.is_zero() {
+        let cpu_time = total.saturating_sub(self.total);
+        if self.nanos_per_second > 0 || !cpu_time.is_zero() {
             // A young average has little weight, so a new leader does not understate its load.
             let weight = (self.sampled_at - self.started_at).min(LOAD_WINDOW);
             let sum = u128::from(self.nanos_per_second) * weight.as_nanos()
-                + worked.as_nanos() * Duration::from_secs(1).as_nanos();
+                + cpu_time.as_nanos() * Duration::from_secs(1).as_nanos();
             let average = sum / (weight + (now - self.sampled_at)).as_nanos();
             self.nanos_per_second = u64::try_from(average).unwrap_or(u64::MAX);
         }

@@ -7,11 +7,11 @@ use std::{collections::BTreeMap, mem, time::Duration};
 
 #[derive(Debug, Default)]
 pub(super) struct Surveys {
-    nodes: BTreeMap<NodeId, Surveyed>,
+    nodes: BTreeMap<NodeId, SurveyState>,
 }
 
 #[derive(Debug, Default)]
-struct Surveyed {
+struct SurveyState {
     seen: ReportSequence,
     is_due: bool,
     is_in_flight: bool,
@@ -23,10 +23,10 @@ struct Surveyed {
 
 impl Surveys {
     /// Adds the nodes that have registered, and drops those that were removed.
-    pub(super) fn follow(&mut self, catalog: &CatalogState) {
+    pub(super) fn sync_with_catalog(&mut self, catalog: &CatalogState) {
         self.nodes.retain(|node, _| catalog.node(*node).is_some());
         for node in catalog.nodes() {
-            self.nodes.entry(node.id).or_insert_with(|| Surveyed { is_due: true, ..Surveyed::default() });
+            self.nodes.entry(node.id).or_insert_with(|| SurveyState { is_due: true, ..SurveyState::default() });
         }
     }
 

@@ -29,7 +29,7 @@ pub(super) struct Transfers {
     /// The transfers whose outcome is still open, each with the number of rounds until it is evaluated.
     in_flight: BTreeMap<GroupId, (LeaderTransfer, u32)>,
     backoffs: BTreeMap<GroupId, Backoff>,
-    manual: BTreeMap<GroupId, Manual>,
+    manual: BTreeMap<GroupId, ManualTransferRecord>,
     /// The total number of failed transfers.
     pub(super) failed: u64,
 }
@@ -42,12 +42,12 @@ struct Backoff {
 
 /// A manual transfer, which may predate this node's monotonic clock.
 #[derive(Clone, Copy, Debug)]
-struct Manual {
+struct ManualTransferRecord {
     reported_at: Duration,
     age: Duration,
 }
 
-impl Manual {
+impl ManualTransferRecord {
     fn expires_at(self, cooldown: Duration) -> Duration {
         self.reported_at + cooldown.saturating_sub(self.age)
     }
@@ -66,10 +66,10 @@ impl Transfers {
     }
 
     /// Records a manual transfer, unless another node has reported a later one.
-    pub(super) fn note_manual(&mut self, now: Duration, group: GroupId, age: Duration) {
-        let is_latest = |known: &Manual| age < known.age + now.saturating_sub(known.reported_at);
+    pub(super) fn record_manual(&mut self, now: Duration, group: GroupId, age: Duration) {
+        let is_latest = |known: &ManualTransferRecord| age < known.age + now.saturating_sub(known.reported_at);
         if self.manual.get(&group).is_none_or(is_latest) {
-            self.manual.insert(group, Manual { reported_at: now, age });
+            self.manual.insert(group, ManualTransferRecord { reported_at: now, age });
         }
     }
 

@@ -4,22 +4,22 @@ use quorate_types::{Level, MachineKind, StoredBytes};
 
 /// The number of consecutive checks that must find a tenant over its quota. One is not enough, because two
 /// nodes may both count a group during a leader change.
-const LOOKS_MIN: u32 = 5;
+const CHECKS_OVER_QUOTA_MIN: u32 = 5;
 /// Groups stop being full once the tenant's usage drops to this percentage of its quota. The gap prevents
 /// flapping.
-const ROOM_PERCENT: u64 = 95;
+const LOW_WATERMARK_PERCENT: u64 = 95;
 
 /// The result of a quota check, which applies to the tenant's groups that this node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StoredStep {
+pub struct FullnessDecision {
     /// Whether the groups should be marked as full. `None` leaves them as they are.
     pub is_full: Option<bool>,
     /// Whether the groups' sizes should be measured again, because the estimated usage is near or above the
     /// quota.
-    pub measures: bool,
+    pub should_measure: bool,
 }
 
-impl StoredStep {
+impl FullnessDecision {
     /// Combines this storage quota decision with the plugin memory quota's. A memory machine is subject to
     /// both.
     #[must_use]
@@ -30,7 +30,7 @@ impl StoredStep {
             _ => None,
         };
         // Linear memory shrinks only at a checkpoint.
-        Self { is_full, measures: self.measures || memory.measures }
+        Self { is_full, should_measure: self.should_measure || memory.should_measure }
     }
 }
 
@@ -46,23 +46,23 @@ pub fn can_be_full(kind: MachineKind, level: Level) -> bool {
 
 /// Decides whether the groups of a tenant are full.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Fullness {
+pub struct FullnessTracker {
     /// The number of consecutive checks that found the tenant over its quota.
-    over: u32,
+    checks_over_quota: u32,
 }
 
-impl Fullness {
+impl FullnessTracker {
     /// Checks the tenant's total usage in all its groups against its quota of `max` bytes.
-    pub fn look(&mut self, stored: StoredBytes, max: Option<u64>) -> StoredStep {
+    pub fn check(&mut self, stored: StoredBytes, max: Option<u64>) -> FullnessDecision {
         let Some(max) = max else {
-            self.over = 0;
-            return StoredStep { is_full: Some(false), measures: false };
+            self.checks_over_quota = 0;
+            return FullnessDecision { is_full: Some(false), should_measure: false };
         };
-        self.over = if stored.measured > max { self.over.saturating_add(1) } else { 0 };
-        let room = u64::try_from(u128::from(max) * u128::from(ROOM_PERCENT) / 100).unwrap_or(max);
+        self.checks_over_quota = if stored.measured > max { self.checks_over_quota.saturating_add(1) } else { 0 };
+        let low_watermark = u64::try_from(u128::from(max) * u128::from(LOW_WATERMARK_PERCENT) / 100).unwrap_or(max);
         let is_full =
-            if self.over >= LOOKS_MIN { Some(true) } else { (stored.measured <= room).then_some(false) };
-        StoredStep { is_full, measures: stored.measured.saturating_add(stored.since) > room }
+            if self.checks_over_quota >= CHECKS_OVER_QUOTA_MIN { Some(true) } else { (stored.measured <= low_watermark).then_some(false) };
+        FullnessDecision { is_full, should_measure: stored.measured.saturating_add(stored.since) > low_watermark }
     }
 }
 
@@ -70,39 +70,39 @@ impl Fullness {
 mod tests {
     use super::*;
 
-    fn stored(measured: u64, since: u64) -> StoredBytes {
-        StoredBytes { measured, since }
+    fn stored(measured: u64, since_measured: u64) -> StoredBytes {
+        StoredBytes { measured, since: since_measured }
     }
 
     #[test]
-    fn groups_are_full_once_it_is_certain_and_have_room_again_a_little_below() {
-        let mut fullness = Fullness::default();
-        let mut look = |measured, since| fullness.look(stored(measured, since), Some(100));
-        assert_eq!(look(50, 45), StoredStep { is_full: Some(false), measures: false });
-        assert_eq!(look(50, 46), StoredStep { is_full: Some(false), measures: true });
-        for _ in 1..LOOKS_MIN {
-            assert_eq!(look(101, 0), StoredStep { is_full: None, measures: true });
+    fn full_after_repeated_checks_and_cleared_below_low_watermark() {
+        let mut fullness = FullnessTracker::default();
+        let mut check = |measured, since| fullness.check(stored(measured, since), Some(100));
+        assert_eq!(check(50, 45), FullnessDecision { is_full: Some(false), should_measure: false });
+        assert_eq!(check(50, 46), FullnessDecision { is_full: Some(false), should_measure: true });
+        for _ in 1..CHECKS_OVER_QUOTA_MIN {
+            assert_eq!(check(101, 0), FullnessDecision { is_full: None, should_measure: true });
         }
-        assert_eq!(look(101, 0).is_full, Some(true));
-        assert_eq!(look(96, 0), StoredStep { is_full: None, measures: true }, "no change between the low watermark and the quota");
-        assert_eq!(look(95, 0).is_full, Some(false));
-        assert_eq!(look(101, 0).is_full, None, "the count of checks starts over");
+        assert_eq!(check(101, 0).is_full, Some(true));
+        assert_eq!(check(96, 0), FullnessDecision { is_full: None, should_measure: true }, "no change between the low watermark and the quota");
+        assert_eq!(check(95, 0).is_full, Some(false));
+        assert_eq!(check(101, 0).is_full, None, "the count of checks starts over");
     }
 
     #[test]
-    fn without_a_quota_there_is_room() {
-        let step = Fullness::default().look(stored(u64::MAX, u64::MAX), None);
-        assert_eq!(step, StoredStep { is_full: Some(false), measures: false });
+    fn groups_are_never_full_without_quota() {
+        let decision = FullnessTracker::default().check(stored(u64::MAX, u64::MAX), None);
+        assert_eq!(decision, FullnessDecision { is_full: Some(false), should_measure: false });
     }
 
     #[test]
     fn either_quota_limits_a_memory_machine_after_finalization() {
         assert!(!can_be_full(MachineKind::Memory, Level::EXECUTION));
         assert!(can_be_full(MachineKind::Memory, Level::SAFEGUARDS));
-        let step = |is_full| StoredStep { is_full, measures: false };
+        let decision = |is_full| FullnessDecision { is_full, should_measure: false };
         for is_full in [Some(true), None, Some(false)] {
-            assert_eq!(step(is_full).with_memory(step(Some(false))), step(is_full));
-            assert_eq!(step(Some(false)).with_memory(step(is_full)), step(is_full));
+            assert_eq!(decision(is_full).with_memory(decision(Some(false))), decision(is_full));
+            assert_eq!(decision(Some(false)).with_memory(decision(is_full)), decision(is_full));
         }
     }
 }

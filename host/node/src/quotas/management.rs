@@ -17,9 +17,9 @@ const READ_COST_MAX: Duration = Duration::from_millis(20);
 /// The size of the bucket, so that occasional calls are not delayed.
 const BURST: Duration = Duration::from_millis(200);
 /// How long a tenant counts as active after it was last reported as such.
-const ACTIVE_FOR: Duration = Duration::from_secs(2);
+const ACTIVE_DURATION: Duration = Duration::from_secs(2);
 /// How long an idle tenant keeps its position. Otherwise each call of a sequential caller would be first in line.
-const REMEMBERED_FOR: Duration = Duration::from_secs(2);
+const POSITION_RETENTION: Duration = Duration::from_secs(2);
 
 /// A call that may start now.
 #[derive(Debug)]
@@ -64,18 +64,18 @@ impl<T> ManagementQueue<T> {
             if self.calls.waits(*index) {
                 *waited_at = now;
             }
-            let is_kept = now < *waited_at + REMEMBERED_FOR;
-            if !is_kept {
+            let is_retained = now < *waited_at + POSITION_RETENTION;
+            if !is_retained {
                 self.calls.remove_tenant(*index);
             }
-            is_kept
+            is_retained
         });
     }
 
     /// Records that a tenant is serving commands or queries. This rate-limits the management calls of all
     /// other tenants.
-    pub fn note_active(&mut self, tenant: &str) {
-        self.active_until.insert(tenant.to_owned(), self.now + ACTIVE_FOR);
+    pub fn mark_active(&mut self, tenant: &str) {
+        self.active_until.insert(tenant.to_owned(), self.now + ACTIVE_DURATION);
     }
 
     /// Queues a call after the earlier calls of its tenant.
@@ -95,14 +95,14 @@ impl<T> ManagementQueue<T> {
             .next()
             .and_then(|tenant| self.tenants.get(tenant))
             .map(|(index, _)| *index);
-        let is_paced = |index| active > usize::from(first_active == Some(index));
+        let is_rate_limited = |index| active > usize::from(first_active == Some(index));
         let has_budget = self.spent + CALL_COST <= BURST;
         loop {
-            let (index, call) = self.calls.pop(|index| has_budget || !is_paced(index))?;
+            let (index, call) = self.calls.pop(|index| has_budget || !is_rate_limited(index))?;
             if is_abandoned(&call) {
                 continue;
             }
-            let is_charged = is_paced(index);
+            let is_charged = is_rate_limited(index);
             if is_charged {
                 self.spent += CALL_COST;
                 self.calls.charge(index, 1);
@@ -112,8 +112,8 @@ impl<T> ManagementQueue<T> {
     }
 
     /// Replaces the admission charge of a read by the time that it took.
-    pub fn finish_read(&mut self, took: Duration) {
-        self.spent = (self.spent + took.clamp(READ_COST_MIN, READ_COST_MAX)).saturating_sub(CALL_COST);
+    pub fn finish_read(&mut self, duration: Duration) {
+        self.spent = (self.spent + duration.clamp(READ_COST_MIN, READ_COST_MAX)).saturating_sub(CALL_COST);
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
         let mut admitted = Vec::new();
         for _ in 0..ticks {
             queue.advance(queue.now + TICK, PERCENT);
-            queue.note_active(active);
+            queue.mark_active(active);
             admitted.extend(from_fn(|| queue.pop(|call| *call == "abandoned")).map(|admitted| admitted.call));
         }
         admitted
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenant_is_not_paced_while_no_other_is_active() {
+    fn tenant_is_not_limited_while_no_other_is_active() {
         let mut queue = Queue::default();
         push(&mut queue, "busy", 100, 5_000);
         assert_eq!(run(&mut queue, "busy", 1).len(), 5_000);
@@ -184,12 +184,12 @@ mod tests {
 
     #[test]
     fn reads_are_charged_their_duration_within_bounds() {
-        for (took_ms, burst) in [(0, 381), (2, 96), (5_000, 10)] {
+        for (duration_ms, burst) in [(0, 381), (2, 96), (5_000, 10)] {
             let mut queue = Queue::default();
-            queue.note_active("steady");
+            queue.mark_active("steady");
             push(&mut queue, "busy", 100, 1_000);
             let reads =
-                from_fn(|| queue.pop(|_| false).map(|_| queue.finish_read(Duration::from_millis(took_ms))));
+                from_fn(|| queue.pop(|_| false).map(|_| queue.finish_read(Duration::from_millis(duration_ms))));
             assert_eq!(reads.count(), burst);
         }
     }

@@ -4,7 +4,7 @@ use quorate_types::GroupId;
 use std::{collections::BTreeMap, time::Duration};
 
 /// The minimum interval between two measurements of a group.
-const PAUSE_MIN: Duration = Duration::from_secs(5);
+const INTERVAL_MIN: Duration = Duration::from_secs(5);
 /// The I/O budget per group, which lengthens the interval for large groups: a measurement reads or saves the
 /// whole state.
 const BYTES_PER_SECOND_MAX: u64 = 16 << 20;
@@ -12,18 +12,18 @@ const BYTES_PER_SECOND_MAX: u64 = 16 << 20;
 /// Tracks when each group may next be measured. Regular snapshots, which also measure the state, are not
 /// counted.
 #[derive(Debug, Default)]
-pub struct Measuring {
-    next: BTreeMap<GroupId, Duration>,
+pub struct MeasurementSchedule {
+    next_due: BTreeMap<GroupId, Duration>,
 }
 
-impl Measuring {
+impl MeasurementSchedule {
     /// Returns whether a group of `bytes` bytes may be measured now. If so, starts its next interval.
     pub fn is_due(&mut self, now: Duration, group: GroupId, bytes: u64) -> bool {
-        self.next.retain(|_, next| now < *next);
-        if self.next.contains_key(&group) {
+        self.next_due.retain(|_, next| now < *next);
+        if self.next_due.contains_key(&group) {
             return false;
         }
-        self.next.insert(group, now + PAUSE_MIN.max(Duration::from_secs(bytes / BYTES_PER_SECOND_MAX)));
+        self.next_due.insert(group, now + INTERVAL_MIN.max(Duration::from_secs(bytes / BYTES_PER_SECOND_MAX)));
         true
     }
 }
@@ -34,9 +34,9 @@ mod tests {
 
     #[test]
     fn large_groups_are_measured_less_often() {
-        let (mut measuring, at) = (Measuring::default(), Duration::from_secs);
-        assert!(measuring.is_due(at(1), GroupId(1), 1) && measuring.is_due(at(1), GroupId(2), 1 << 30));
-        assert!(!measuring.is_due(at(5), GroupId(1), 1) && measuring.is_due(at(6), GroupId(1), 1));
-        assert!(!measuring.is_due(at(64), GroupId(2), 1) && measuring.is_due(at(65), GroupId(2), 1));
+        let (mut schedule, at) = (MeasurementSchedule::default(), Duration::from_secs);
+        assert!(schedule.is_due(at(1), GroupId(1), 1) && schedule.is_due(at(1), GroupId(2), 1 << 30));
+        assert!(!schedule.is_due(at(5), GroupId(1), 1) && schedule.is_due(at(6), GroupId(1), 1));
+        assert!(!schedule.is_due(at(64), GroupId(2), 1) && schedule.is_due(at(65), GroupId(2), 1));
     }
 }

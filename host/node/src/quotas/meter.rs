@@ -1,6 +1,6 @@
 //! Meters one tenant's usage on this node, and enforces its rate limits and its memory quota.
 
-use super::{Load, allowance::Allowance};
+use super::{Load, token_bucket::TokenBucket};
 use quorate_types::{RateUse, Rates};
 use std::{
     sync::{
@@ -24,9 +24,9 @@ pub struct RateExceeded {
 /// One tenant's usage and limits on this node.
 #[derive(Debug)]
 pub struct Meter {
-    allowances: Rates<Allowance>,
+    buckets: Rates<TokenBucket>,
     /// The cluster-wide rate limits. They are used only to fill in `RateExceeded`.
-    max: Rates<AtomicU64>,
+    cluster_limits: Rates<AtomicU64>,
     /// The total memory of the tenant's plugin instances. The engine updates it.
     memory_bytes: Arc<AtomicU64>,
     memory_bytes_max: AtomicU64,
@@ -46,8 +46,8 @@ impl Meter {
     #[must_use]
     pub fn new(memory_bytes: Arc<AtomicU64>) -> Self {
         Self {
-            allowances: Rates::default(),
-            max: Rates::default(),
+            buckets: Rates::default(),
+            cluster_limits: Rates::default(),
             memory_bytes,
             memory_bytes_max: AtomicU64::new(u64::MAX),
             is_memory_full: AtomicBool::new(false),
@@ -62,15 +62,15 @@ impl Meter {
     }
 
     /// Sets the per-second limits: `max` for the whole cluster, and `local_shares` for this node.
-    pub fn limit(&self, max: Rates<Option<u64>>, parts: Rates<Option<u64>>) {
-        self.max.commands.store(max.commands.unwrap_or_default(), Relaxed);
-        self.max.fuel.store(max.fuel.unwrap_or_default(), Relaxed);
-        self.allowances.commands.limit(parts.commands);
-        self.allowances.fuel.limit(parts.fuel);
+    pub fn set_rate_limits(&self, max: Rates<Option<u64>>, local_shares: Rates<Option<u64>>) {
+        self.cluster_limits.commands.store(max.commands.unwrap_or_default(), Relaxed);
+        self.cluster_limits.fuel.store(max.fuel.unwrap_or_default(), Relaxed);
+        self.buckets.commands.set_rate(local_shares.commands);
+        self.buckets.fuel.set_rate(local_shares.fuel);
     }
 
     /// Sets the limit on the total memory of the tenant's plugin instances on this node.
-    pub fn limit_memory(&self, bytes_max: Option<u64>) {
+    pub fn set_memory_limit(&self, bytes_max: Option<u64>) {
         self.memory_bytes_max.store(bytes_max.unwrap_or(u64::MAX), Relaxed);
     }
 
@@ -103,14 +103,14 @@ impl Meter {
     ///
     /// # Errors
     /// If the tenant has exhausted its command rate or its fuel rate.
-    pub fn take_command(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
+    pub fn admit_command(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
         self.check_fuel(&now)?;
         let exceeded = |retry_after| RateExceeded {
             quota: "commands_per_second",
-            max: self.max.commands.load(Relaxed),
+            max: self.cluster_limits.commands.load(Relaxed),
             retry_after,
         };
-        self.allowances.commands.check(&now).map_err(exceeded)?;
+        self.buckets.commands.check(&now).map_err(exceeded)?;
         self.charge_commands(1);
         Ok(())
     }
@@ -122,30 +122,30 @@ impl Meter {
     pub fn check_fuel(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
         let exceeded = |retry_after| RateExceeded {
             quota: "fuel_per_second",
-            max: self.max.fuel.load(Relaxed),
+            max: self.cluster_limits.fuel.load(Relaxed),
             retry_after,
         };
-        self.allowances.fuel.check(now).map_err(exceeded)
+        self.buckets.fuel.check(now).map_err(exceeded)
     }
 
     /// Charges commands without an admission check, as for timers and session keep-alives, which are never
     /// refused.
     pub fn charge_commands(&self, count: u64) {
-        self.allowances.commands.charge(count);
+        self.buckets.commands.charge(count);
     }
 
     /// Records the usage of applied commands or answered queries, and charges their fuel, which is known only
     /// afterwards.
-    pub fn note(&self, commands: u64, fuel: u64) {
-        self.allowances.commands.note(commands);
-        self.allowances.fuel.note(fuel);
-        self.allowances.fuel.charge(fuel);
+    pub fn record_usage(&self, commands: u64, fuel: u64) {
+        self.buckets.commands.record_usage(commands);
+        self.buckets.fuel.record_usage(fuel);
+        self.buckets.fuel.charge(fuel);
     }
 
     /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
-    pub fn take_use(&self, elapsed: Duration) -> Rates<RateUse> {
-        let Rates { commands, fuel } = &self.allowances;
-        Rates { commands: commands.take_use(elapsed), fuel: fuel.take_use(elapsed) }
+    pub fn take_usage(&self, elapsed: Duration) -> Rates<RateUse> {
+        let Rates { commands, fuel } = &self.buckets;
+        Rates { commands: commands.take_usage(elapsed), fuel: fuel.take_usage(elapsed) }
     }
 }
 
@@ -156,31 +156,31 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn whoever_is_refused_is_told_the_quota_its_value_and_when_to_come_again() {
+    fn refusal_names_quota_limit_and_retry_delay() {
         let meter = Meter::default();
-        meter.limit(
+        meter.set_rate_limits(
             Rates { commands: Some(30), fuel: Some(900) },
             Rates { commands: Some(10), fuel: Some(300) },
         );
-        assert!((0..10).all(|_| meter.take_command(|| SECOND).is_ok()));
-        let refused = meter.take_command(|| SECOND).expect_err("the command rate is exhausted");
+        assert!((0..10).all(|_| meter.admit_command(|| SECOND).is_ok()));
+        let refused = meter.admit_command(|| SECOND).expect_err("the command rate is exhausted");
         assert_eq!((refused.quota, refused.max), ("commands_per_second", 30));
         assert!(!refused.retry_after.is_zero());
 
-        meter.note(10, 600);
+        meter.record_usage(10, 600);
         let refused = meter.check_fuel(|| SECOND).expect_err("the fuel rate is exhausted");
-        let owed = RateExceeded { quota: "fuel_per_second", max: 900, retry_after: SECOND };
-        assert_eq!(refused, owed);
-        let RateUse { used, is_short } = meter.take_use(SECOND).fuel;
-        assert_eq!((used, is_short), (600, true));
+        let expected = RateExceeded { quota: "fuel_per_second", max: 900, retry_after: SECOND };
+        assert_eq!(refused, expected);
+        let RateUse { used, is_short: was_limited } = meter.take_usage(SECOND).fuel;
+        assert_eq!((used, was_limited), (600, true));
     }
 
     #[test]
-    fn memory_is_exceeded_by_more_than_the_quota_and_never_without_one() {
+    fn memory_is_exceeded_only_above_quota() {
         let bytes = Arc::new(AtomicU64::new(10));
         let meter = Meter::new(bytes.clone());
         let exceeds = |max| {
-            meter.limit_memory(max);
+            meter.set_memory_limit(max);
             meter.exceeds_memory()
         };
         assert_eq!([None, Some(10), Some(9), Some(0)].map(exceeds), [false, false, true, true]);
@@ -189,12 +189,12 @@ mod tests {
     }
 
     #[test]
-    fn timers_and_signs_of_life_count_and_are_never_asked() {
+    fn timers_and_keep_alives_are_charged_without_admission() {
         let meter = Meter::default();
-        meter.limit(Rates { commands: Some(10), fuel: None }, Rates { commands: Some(10), fuel: None });
+        meter.set_rate_limits(Rates { commands: Some(10), fuel: None }, Rates { commands: Some(10), fuel: None });
         assert_eq!(meter.check_fuel(|| SECOND), Ok(()));
-        assert_eq!(meter.take_command(|| SECOND), Ok(()));
+        assert_eq!(meter.admit_command(|| SECOND), Ok(()));
         meter.charge_commands(500);
-        assert!(meter.take_command(|| SECOND).is_err(), "the charges used up the clients' rate");
+        assert!(meter.admit_command(|| SECOND).is_err(), "the charges used up the clients' rate");
     }
 }

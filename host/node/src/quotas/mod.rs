@@ -6,21 +6,21 @@
 //! enough. In contrast, a group is marked as full through its log, so that all replicas refuse the same
 //! commands from that entry on.
 
-mod allowance;
-mod division;
+mod token_bucket;
+mod allocator;
 mod eviction;
 mod fullness;
-mod giving_way;
+mod throttling;
 mod management;
 mod measuring;
 mod meter;
-mod parts;
+mod local_shares;
 
-pub use division::Division;
+pub use allocator::QuotaAllocator;
 pub use eviction::Eviction;
-pub use fullness::{Fullness, StoredStep, can_be_full};
-pub use giving_way::{Load, decide_who_gives_way};
+pub use fullness::{FullnessTracker, FullnessDecision, can_be_full};
+pub use throttling::{Load, update_throttling};
 pub use management::{Admitted, ManagementQueue};
-pub use measuring::Measuring;
+pub use measuring::MeasurementSchedule;
 pub use meter::{Meter, RateExceeded};
-pub use parts::Parts;
+pub use local_shares::LocalShares;

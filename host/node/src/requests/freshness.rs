@@ -40,14 +40,14 @@ impl Consistency {
 /// acknowledged before that read began is at or below its read index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Freshness {
-    confirmed: Option<(Duration, u64)>,
+    last_confirmed_read: Option<(Duration, u64)>,
 }
 
 impl Freshness {
     /// Records that a quorum confirmed the read index `index` for a read that began at `requested_at`.
-    pub fn confirm(&mut self, asked: Duration, index: u64) {
-        if self.confirmed.is_none_or(|(newest, _)| newest < asked) {
-            self.confirmed = Some((asked, index));
+    pub fn confirm(&mut self, requested_at: Duration, index: u64) {
+        if self.last_confirmed_read.is_none_or(|(newest, _)| newest < requested_at) {
+            self.last_confirmed_read = Some((requested_at, index));
         }
     }
 
@@ -55,9 +55,9 @@ impl Freshness {
     /// `max_staleness` before `now`.
     #[must_use]
     pub fn is_within(&self, max_staleness: Duration, now: Duration, applied: u64) -> bool {
-        self.confirmed.is_some_and(|(asked, index)| {
+        self.last_confirmed_read.is_some_and(|(requested_at, index)| {
             let is_applied = applied >= index || planted!(StaleIndex);
-            is_applied && now.saturating_sub(asked) <= max_staleness
+            is_applied && now.saturating_sub(requested_at) <= max_staleness
         })
     }
 }
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_as_new_as_the_last_confirmed_read_that_it_holds() {
+    fn state_is_as_fresh_as_last_applied_confirmed_read() {
         let mut freshness = Freshness::default();
         assert!(!freshness.is_within(ms(1_000), ms(0), 9), "no read has been confirmed");
         freshness.confirm(ms(100), 7);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_bound_that_the_state_is_not_within_asks_a_majority() {
+    fn bounded_read_needs_quorum_only_when_too_stale() {
         let bounded = Consistency::Bounded { max_staleness: ms(5) };
         assert_eq!(bounded.read_mode(|staleness| staleness == ms(5)), None);
         assert_eq!(bounded.read_mode(|_| false), Some(ReadMode::Linearizable));

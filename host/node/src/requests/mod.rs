@@ -11,8 +11,8 @@ mod unanswered;
 
 pub use batches::PendingBatches;
 pub use freshness::{Consistency, Freshness};
-pub use pending::{Came, PendingRequests};
-pub use reads::{ReadAttempts, ReadCame, ReadStep, Unread};
+pub use pending::{RequestOutcome, PendingRequests};
+pub use reads::{ReadRetryPolicy, ReadAttemptFailure, ReadStep, FinalReadError};
 pub use routes::select_range;
 pub use sessions::open_session;
 pub use unanswered::Unanswered;

@@ -6,22 +6,22 @@ use std::time::Duration;
 
 /// Decides how long to wait for a read attempt, and whether to retry it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReadAttempts {
+pub struct ReadRetryPolicy {
     /// The time without a response after which an attempt's messages are presumed lost.
-    pub attempt_max: Duration,
+    pub attempt_timeout_max: Duration,
     /// The delay before retrying a read that failed temporarily, such as for lack of a leader.
-    pub pause: Duration,
+    pub retry_delay: Duration,
 }
 
 /// Why a read attempt ended without an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReadCame {
+pub enum ReadAttemptFailure {
     /// Raft refused the read, or lost track of it.
     Unanswered(Unanswered),
     /// The read was dropped, because its worker failed or its replica was closed.
     Dropped,
     /// No response arrived within the attempt's timeout.
-    Silence {
+    NoResponse {
         /// Whether the read index was already confirmed. If so, the read no longer depends on messages that
         /// can be lost.
         is_confirmed: bool,
@@ -34,50 +34,50 @@ pub enum ReadStep {
     /// Keep waiting for the same attempt, up to the read's deadline.
     Wait,
     /// Retry the read after this delay.
-    AskAgain(Duration),
+    Retry(Duration),
     /// Fail the read with this error.
-    GiveUp(Unread),
+    Fail(FinalReadError),
 }
 
 /// Why a read failed for good.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unread {
+pub enum FinalReadError {
     /// Raft refused the read, and a retry would not help.
     Refused(Refusal),
     /// No quorum confirmed the read before its deadline.
     Unconfirmed,
     /// The read index was confirmed, but the replica did not catch up or the plugin did not answer before the
     /// deadline.
-    Late,
+    TimedOut,
 }
 
-impl ReadAttempts {
+impl ReadRetryPolicy {
     /// Returns the timeout of one attempt, given the time that remains until the read's deadline.
     #[must_use]
-    pub fn patience(&self, remaining: Duration) -> Duration {
-        self.attempt_max.min(remaining)
+    pub fn attempt_timeout(&self, remaining: Duration) -> Duration {
+        self.attempt_timeout_max.min(remaining)
     }
 
     /// Returns the next action after a failed attempt, given the time that remains until the read's deadline.
     #[must_use]
-    pub fn next(&self, remaining: Duration, came: ReadCame) -> ReadStep {
-        let pause = match came {
-            ReadCame::Silence { is_confirmed: true } if remaining.is_zero() => {
-                return ReadStep::GiveUp(Unread::Late);
+    pub fn next_step(&self, remaining: Duration, failure: ReadAttemptFailure) -> ReadStep {
+        let delay = match failure {
+            ReadAttemptFailure::NoResponse { is_confirmed: true } if remaining.is_zero() => {
+                return ReadStep::Fail(FinalReadError::TimedOut);
             }
-            ReadCame::Silence { is_confirmed: true } => return ReadStep::Wait,
-            ReadCame::Silence { is_confirmed: false } => Duration::ZERO,
+            ReadAttemptFailure::NoResponse { is_confirmed: true } => return ReadStep::Wait,
+            ReadAttemptFailure::NoResponse { is_confirmed: false } => Duration::ZERO,
             // A read has no side effects, so it is safe to retry even if its outcome is unknown.
-            ReadCame::Unanswered(
+            ReadAttemptFailure::Unanswered(
                 Unanswered::Unknown { .. }
                 | Unanswered::Refused(Refusal::NotLeader { .. } | Refusal::Unavailable { .. }),
             )
-            | ReadCame::Dropped => self.pause,
-            ReadCame::Unanswered(Unanswered::Refused(refusal)) => {
-                return ReadStep::GiveUp(Unread::Refused(refusal));
+            | ReadAttemptFailure::Dropped => self.retry_delay,
+            ReadAttemptFailure::Unanswered(Unanswered::Refused(refusal)) => {
+                return ReadStep::Fail(FinalReadError::Refused(refusal));
             }
         };
-        if remaining <= pause { ReadStep::GiveUp(Unread::Unconfirmed) } else { ReadStep::AskAgain(pause) }
+        if remaining <= delay { ReadStep::Fail(FinalReadError::Unconfirmed) } else { ReadStep::Retry(delay) }
     }
 }
 
@@ -85,30 +85,30 @@ impl ReadAttempts {
 mod tests {
     use super::*;
 
-    const ATTEMPTS: ReadAttempts =
-        ReadAttempts { attempt_max: Duration::from_secs(2), pause: Duration::from_millis(25) };
+    const POLICY: ReadRetryPolicy =
+        ReadRetryPolicy { attempt_timeout_max: Duration::from_secs(2), retry_delay: Duration::from_millis(25) };
 
-    fn next(remaining_ms: u64, came: ReadCame) -> ReadStep {
-        ATTEMPTS.next(Duration::from_millis(remaining_ms), came)
+    fn next_step(remaining_ms: u64, failure: ReadAttemptFailure) -> ReadStep {
+        POLICY.next_step(Duration::from_millis(remaining_ms), failure)
     }
 
     #[test]
-    fn a_read_that_nobody_could_answer_is_asked_again_while_it_has_time() {
-        let not_leader = || ReadCame::Unanswered(Refusal::NotLeader { leader: None }.into());
-        assert_eq!(next(26, not_leader()), ReadStep::AskAgain(ATTEMPTS.pause));
-        assert_eq!(next(25, not_leader()), ReadStep::GiveUp(Unread::Unconfirmed));
-        assert_eq!(next(26, ReadCame::Unanswered(Refusal::LeadershipLost.into())), ReadStep::AskAgain(ATTEMPTS.pause));
-        let is_full = Refusal::TooManyReads { waiting_reads_max: 1 };
-        let came = ReadCame::Unanswered(is_full.clone().into());
-        assert_eq!(next(26, came), ReadStep::GiveUp(Unread::Refused(is_full)), "retries would only add to the overload");
+    fn transient_failure_is_retried_until_deadline() {
+        let not_leader = || ReadAttemptFailure::Unanswered(Refusal::NotLeader { leader: None }.into());
+        assert_eq!(next_step(26, not_leader()), ReadStep::Retry(POLICY.retry_delay));
+        assert_eq!(next_step(25, not_leader()), ReadStep::Fail(FinalReadError::Unconfirmed));
+        assert_eq!(next_step(26, ReadAttemptFailure::Unanswered(Refusal::LeadershipLost.into())), ReadStep::Retry(POLICY.retry_delay));
+        let queue_full = Refusal::TooManyReads { waiting_reads_max: 1 };
+        let failure = ReadAttemptFailure::Unanswered(queue_full.clone().into());
+        assert_eq!(next_step(26, failure), ReadStep::Fail(FinalReadError::Refused(queue_full)), "retries would only add to the overload");
     }
 
     #[test]
-    fn only_what_may_be_lost_on_the_way_is_asked_again_after_a_silence() {
-        assert_eq!(next(1, ReadCame::Silence { is_confirmed: false }), ReadStep::AskAgain(Duration::ZERO));
-        assert_eq!(next(1, ReadCame::Silence { is_confirmed: true }), ReadStep::Wait);
-        let unconfirmed = next(0, ReadCame::Silence { is_confirmed: false });
-        assert_eq!(unconfirmed, ReadStep::GiveUp(Unread::Unconfirmed));
-        assert_eq!(next(0, ReadCame::Silence { is_confirmed: true }), ReadStep::GiveUp(Unread::Late));
+    fn only_unconfirmed_read_is_retried_after_timeout() {
+        assert_eq!(next_step(1, ReadAttemptFailure::NoResponse { is_confirmed: false }), ReadStep::Retry(Duration::ZERO));
+        assert_eq!(next_step(1, ReadAttemptFailure::NoResponse { is_confirmed: true }), ReadStep::Wait);
+        let unconfirmed = next_step(0, ReadAttemptFailure::NoResponse { is_confirmed: false });
+        assert_eq!(unconfirmed, ReadStep::Fail(FinalReadError::Unconfirmed));
+        assert_eq!(next_step(0, ReadAttemptFailure::NoResponse { is_confirmed: true }), ReadStep::Fail(FinalReadError::TimedOut));
     }
 }

@@ -1,6 +1,6 @@
 //! Decides when a range's size is measured for the placement driver. Snapshots alone are too rare for that.
 
-use crate::quotas::Measuring;
+use crate::quotas::MeasurementSchedule;
 use quorate_catalog::{CatalogState, ShardedGroup};
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, time::Duration};
@@ -51,7 +51,7 @@ impl RangeSize {
 /// Schedules the measurements of the ranges that a node leads.
 #[derive(Debug, Default)]
 pub struct SizeChecks {
-    rate_limit: Measuring,
+    rate_limit: MeasurementSchedule,
     /// When each range was first seen with unmeasured commands.
     changed_at: BTreeMap<GroupId, Duration>,
 }

@@ -186,7 +186,7 @@ impl ApplyWorker {
             self.shared.counters.record(&tally);
             // Includes duplicates and session keep-alives, because they also go through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
-            self.shared.meter.note(commands, tally.fuel());
+            self.shared.meter.record_usage(commands, tally.fuel());
             if is_timers {
                 self.shared.meter.charge_commands(commands);
             }
@@ -202,7 +202,7 @@ impl ApplyWorker {
             self.shared.log.write_lines(position.index, &logs, span.map(Span::context));
             deliveries += self.shared.events.publish(position, key.as_ref(), &events);
         });
-        self.shared.meter.load().note_work(EVENT_DELIVERY_COST * u32::try_from(deliveries).unwrap_or(u32::MAX));
+        self.shared.meter.load().record_work(EVENT_DELIVERY_COST * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);
         self.handles.waiters.answer(answers);
     }

@@ -21,19 +21,19 @@ pub(super) fn record_load<'a>(load: &Load, entries: impl Iterator<Item = &'a Ent
         let requests = commands.iter().filter(|command| !command.is_sign_of_life());
         let bytes = requests.map(Command::size).reduce(usize::saturating_add);
         if bytes.is_some() {
-            load.note_request();
+            load.record_request();
         }
         let bytes = u32::try_from(bytes.unwrap_or_default()).unwrap_or(u32::MAX);
         cost += ENTRY_COST + BYTE_COST * bytes;
     }
-    load.note_work(cost);
+    load.record_work(cost);
     cost
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_node::quotas::decide_who_gives_way;
+    use quorate_node::quotas::update_throttling;
 
     /// Returns whether a tenant that commits `entries` within one second is throttled, when another tenant
     /// commits only `other`.
@@ -41,8 +41,8 @@ mod tests {
         let (busy, light) = (Load::default(), Load::default());
         record_load(&busy, entries.iter());
         record_load(&light, [other].into_iter());
-        decide_who_gives_way(&[(&busy, 1), (&light, 1)], Duration::ZERO);
-        busy.gives_way()
+        update_throttling(&[(&busy, 1), (&light, 1)], Duration::ZERO);
+        busy.is_throttled()
     }
 
     #[test]

@@ -115,7 +115,7 @@ impl ObserveWorker {
         if self.metrics.measures_requests {
             self.metrics.record_calls(CallKind::Query, &tally);
         }
-        shared.meter.note(0, tally.fuel());
+        shared.meter.record_usage(0, tally.fuel());
         let results = calls.into_iter().map(|call| {
             shared.log.write_lines(applied, &call.logs, ticket.trace.as_ref());
             if let Outcome::Trapped(trap) = &call.outcome {

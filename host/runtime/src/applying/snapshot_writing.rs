@@ -85,7 +85,7 @@ fn spawn_scan(
     pools.spawn(tenant, load, move || {
         let started = Instant::now();
         shared.send_to_apply(scan(&shared, &mut throttle_callback(&workers, &shared)));
-        let is_throttled = shared.meter.load().gives_way();
+        let is_throttled = shared.meter.load().is_throttled();
         drop((workers, shared));
         if is_throttled {
             thread::sleep((started.elapsed() * SNAPSHOT_PAUSE_FACTOR).min(SNAPSHOT_PAUSE_MAX));

@@ -6,7 +6,7 @@
 
 use crate::{RequestError, blocking::run_blocking, clock, counters::Metrics};
 use quorate_catalog::{Act, Caller, CatalogState, Denied, Of, Who};
-use quorate_node::Refusals;
+use quorate_node::RefusalBuffer;
 use quorate_proto::reason;
 use quorate_storage::{DataDirectory, AuditCategory};
 use quorate_types::Refusal;
@@ -32,9 +32,9 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct AuditLog {
     directory: Arc<DataDirectory>,
     metrics: Arc<Metrics>,
-    denied_with_token: Mutex<Refusals>,
-    denied_without_token: Mutex<Refusals>,
-    allowed: Mutex<Refusals>,
+    denied_with_token: Mutex<RefusalBuffer>,
+    denied_without_token: Mutex<RefusalBuffer>,
+    allowed: Mutex<RefusalBuffer>,
     /// Broadcasts each flushed record to the subscribers.
     subscribers: broadcast::Sender<Refusal>,
     /// Allows one write at a time, so that no further write starts while one hangs.
@@ -89,7 +89,7 @@ impl AuditLog {
         Self { directory, metrics, denied_with_token, denied_without_token, allowed, subscribers, write_permit, flush_lock }
     }
 
-    fn buffer(&self, category: AuditCategory) -> &Mutex<Refusals> {
+    fn buffer(&self, category: AuditCategory) -> &Mutex<RefusalBuffer> {
         match category {
             AuditCategory::Authenticated => &self.denied_with_token,
             AuditCategory::Unauthenticated => &self.denied_without_token,
@@ -137,7 +137,7 @@ impl AuditLog {
 
     fn add(&self, category: AuditCategory, refusal: Refusal) {
         let mut buffered = self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner);
-        if !buffered.note(clock::now(), refusal) {
+        if !buffered.record(clock::now(), refusal) {
             self.metrics.audit_records_lost.add(1);
         }
     }
@@ -212,7 +212,7 @@ impl AuditLog {
         });
         let mut refusals = read.await.map_err(|why| RequestError::Internal { why })?.concat();
         for category in AuditCategory::ALL {
-            refusals.extend(self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner).waiting());
+            refusals.extend(self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner).pending());
         }
         refusals.sort_by_key(|refusal| refusal.time_ms);
         Ok(refusals)

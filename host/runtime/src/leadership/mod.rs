@@ -54,7 +54,7 @@ impl Leadership {
     ) -> Result<LeadershipTransferResult, RequestError> {
         let group = self.catalog.find_group_id(name, deadline).await?;
         let replica = self.router.leading_replica(group)?;
-        self.cluster.reporter().note_manual_transfer(clock::monotonic(), group);
+        self.cluster.reporter().record_manual_transfer(clock::monotonic(), group);
         self.transfer_from(&replica, name, to, deadline).await
     }
 

@@ -28,7 +28,7 @@ fn quotas(
 impl NodeMetrics {
     /// Returns the gauge of the tenants that are throttled on this node. Every node exports it.
     pub(super) fn throttled_tenants(&self) -> Family {
-        let tenants = self.meters.all().into_iter().filter(|(_, meter)| meter.load().gives_way());
+        let tenants = self.meters.all().into_iter().filter(|(_, meter)| meter.load().is_throttled());
         Family::gauges(
             "quorate_tenant_gives_way",
             "1 for each tenant that is throttled on this node to protect a tenant with a much lighter load.",

@@ -62,7 +62,7 @@ impl UploadValidator {
     ) -> Result<T, String> {
         let (meter, normal) = (self.meters.for_tenant(tenant), self.normal.clone());
         let throttled =
-            if meter.load().gives_way() { Some(self.throttled.clone().lock_owned().await) } else { None };
+            if meter.load().is_throttled() { Some(self.throttled.clone().lock_owned().await) } else { None };
         run_blocking(move || {
             let (engine, threads) = match throttled.as_deref() {
                 Some(engine) => (engine, compiler_pool(Priority::Lowest).num_threads(lowest_priority_cores())),
@@ -72,7 +72,7 @@ impl UploadValidator {
                 .build()
                 .map_err(|error| format!("failed to start a thread to compile the plugin: {error}"))?;
             let result = threads.install(|| work(engine));
-            meter.load().note_work(threads.broadcast(|_| clock::thread_cpu_time()).into_iter().sum());
+            meter.load().record_work(threads.broadcast(|_| clock::thread_cpu_time()).into_iter().sum());
             tokio::spawn(async move {
                 sleep(METER_RETENTION).await;
                 drop(meter);
@@ -87,7 +87,7 @@ impl UploadValidator {
 mod tests {
     use super::*;
     use quorate_machine::EngineConfig;
-    use quorate_node::quotas::{Load, decide_who_gives_way};
+    use quorate_node::quotas::{Load, update_throttling};
     use rustix::process::getpriority_process;
 
     #[tokio::test]
@@ -106,8 +106,8 @@ mod tests {
                 })
             };
             seen.push(validator.run_on_dedicated_threads("busy", compile).await.expect("threads"));
-            quiet.note_request();
-            decide_who_gives_way(&[(busy.load(), 1), (&quiet, 1)], Duration::ZERO);
+            quiet.record_request();
+            update_throttling(&[(busy.load(), 1), (&quiet, 1)], Duration::ZERO);
         }
         let lower = vec![(niceness() + 5).min(19); rayon::current_num_threads()];
         assert_eq!(seen, [lower.clone(), lower, vec![19; lowest_priority_cores()]]);

@@ -54,7 +54,7 @@ impl ThreadSlot {
         let delta = cpu_time.saturating_sub(self.recorded_cpu_time);
         self.recorded_cpu_time += delta;
         if let Some(turn) = &self.turn {
-            turn.load.note_work(delta);
+            turn.load.record_work(delta);
         }
     }
 
@@ -65,7 +65,7 @@ impl ThreadSlot {
         let cpu_time = clock.read();
         self.record_cpu_time(cpu_time);
         let Some(turn) = &mut self.turn else { return };
-        let wanted = if turn.load.gives_way() {
+        let wanted = if turn.load.is_throttled() {
             Priority::Lowest
         } else if cpu_time.saturating_sub(*turn.cpu_time_when_long.get_or_insert(cpu_time)) >= LONG_TURN_CPU_MAX {
             Priority::Lower

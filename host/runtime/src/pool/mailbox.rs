@@ -135,7 +135,7 @@ impl<W: Worker> Mailbox<W> {
 
     /// Returns the run queue that matches the tenant's current throttling state.
     fn queue(&self) -> &TenantQueue {
-        if self.load.gives_way() { &self.throttled } else { &self.normal }
+        if self.load.is_throttled() { &self.throttled } else { &self.normal }
     }
 
     fn schedule(self: &Arc<Self>) {

@@ -298,7 +298,7 @@ fn long_turn_blocks_no_other_tenant_during_shutdown() {
 
 #[test]
 fn throttled_tenant_runs_on_low_priority_threads() {
-    use quorate_node::quotas::decide_who_gives_way;
+    use quorate_node::quotas::update_throttling;
     /// Reports the name of its thread, and blocks until the test releases it.
     struct ThreadNameReporter(mpsc::Sender<Option<String>>, mpsc::Receiver<()>);
     impl Worker for ThreadNameReporter {
@@ -317,11 +317,11 @@ fn throttled_tenant_runs_on_low_priority_threads() {
     (0..3).for_each(|_| mailbox.push(()));
     for (name, is_other_active) in [("test", true), ("test-low", false), ("test", false)] {
         assert_eq!(names.recv(), Ok(Some(name.to_owned())));
-        busy.note_work(Duration::from_secs(10));
+        busy.record_work(Duration::from_secs(10));
         if is_other_active {
-            quiet.note_request();
+            quiet.record_request();
         }
-        decide_who_gives_way(&[(&busy, 1), (&quiet, 1)], Duration::from_secs(10));
+        update_throttling(&[(&busy, 1), (&quiet, 1)], Duration::from_secs(10));
         release.send(()).expect("the worker is waiting");
     }
     pools.stop();
@@ -329,7 +329,7 @@ fn throttled_tenant_runs_on_low_priority_threads() {
 
 #[test]
 fn queued_work_moves_to_low_priority_pool_when_throttled() {
-    use quorate_node::quotas::decide_who_gives_way;
+    use quorate_node::quotas::update_throttling;
     let (pools, busy, quiet) =
         (Pools::start("test", 1, Priority::Normal).expect("threads"), Arc::<Load>::default(), Load::default());
     let ((sender, names), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
@@ -341,9 +341,9 @@ fn queued_work_moves_to_low_priority_pool_when_throttled() {
     });
     assert_eq!(names.recv(), Ok(Some("test".to_owned())));
     (0..3).for_each(|_| pools.spawn("busy", &busy, report_thread.clone()));
-    busy.note_work(Duration::from_secs(10));
-    quiet.note_request();
-    decide_who_gives_way(&[(&busy, 1), (&quiet, 1)], Duration::from_secs(10));
+    busy.record_work(Duration::from_secs(10));
+    quiet.record_request();
+    update_throttling(&[(&busy, 1), (&quiet, 1)], Duration::from_secs(10));
     release.send(()).expect("the job is waiting");
     assert_eq!(names.iter().take(3).flatten().collect::<Vec<_>>(), ["test-low"; 3]);
     pools.stop();
@@ -352,7 +352,7 @@ fn queued_work_moves_to_low_priority_pool_when_throttled() {
 #[cfg(target_os = "linux")]
 #[test]
 fn long_turn_is_charged_and_throttled_while_running() {
-    use quorate_node::quotas::decide_who_gives_way;
+    use quorate_node::quotas::update_throttling;
     use std::sync::atomic::{AtomicBool, Ordering};
     const TIMEOUT: Duration = Duration::from_secs(60);
     let pools = Pools::start("test", 1, Priority::Normal).expect("threads");
@@ -365,9 +365,9 @@ fn long_turn_is_charged_and_throttled_while_running() {
     });
     while !is_lowest.load(Ordering::Relaxed) && started.elapsed() < TIMEOUT {
         thread::sleep(TIME_SLICE);
-        quiet.note_request();
+        quiet.record_request();
         // With zero elapsed time the load does not decay, however slowly the turn runs.
-        decide_who_gives_way(&[(&busy, 1), (&quiet, 1)], Duration::ZERO);
+        update_throttling(&[(&busy, 1), (&quiet, 1)], Duration::ZERO);
     }
     pools.stop();
     assert!(is_lowest.load(Ordering::Relaxed));

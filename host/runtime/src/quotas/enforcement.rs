@@ -6,7 +6,7 @@ use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_gro
 use quorate_consensus::{GroupInput, Input};
 use quorate_node::{
     applying::ApplyInput,
-    quotas::{Eviction, Fullness, Measuring, Meter, Parts, can_be_full},
+    quotas::{Eviction, FullnessTracker, MeasurementSchedule, Meter, LocalShares, can_be_full},
 };
 use quorate_types::{
     GroupName, MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses, shares::WEIGHT_DEFAULT,
@@ -21,10 +21,10 @@ const ENFORCEMENT_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct EnforcementState {
     last_pass: Duration,
-    shares: Parts,
+    shares: LocalShares,
     /// For the quotas on stored bytes and on plugin memory.
-    fullness: BTreeMap<TenantName, (Fullness, Fullness, Eviction)>,
-    measurement_schedule: Measuring,
+    fullness: BTreeMap<TenantName, (FullnessTracker, FullnessTracker, Eviction)>,
+    measurement_schedule: MeasurementSchedule,
 }
 
 /// The replicas that lead their groups on this node, by tenant. Includes only tenants that have a catalog
@@ -51,10 +51,10 @@ impl TenantQuotas {
         let mut usage = usage(&state, &meters, &leaders, elapsed);
         self.add_held_slots(&state, &mut usage);
         self.add_full_memory(&state, &mut usage);
-        if enforcement.shares.are_due(now, &usage)
+        if enforcement.shares.should_report(now, &usage)
             && let Some(shares) = self.request_shares(Some(usage), Deadline::after(LEADER_CALL_TIMEOUT)).await
         {
-            enforcement.shares.tell(now, shares);
+            enforcement.shares.update(now, shares);
         }
         let state = self.cluster.catalog_state();
         let weights = weights(&state);
@@ -141,7 +141,7 @@ fn usage(
 ) -> TenantUses {
     let mut usage = TenantUses::new();
     for (tenant, meter) in meters {
-        let rates = meter.take_use(elapsed);
+        let rates = meter.take_usage(elapsed);
         if let Some(tenant) = state.access().tenant(tenant) {
             let mut sum = StoredBytes::default();
             for replica in leaders.get(&tenant.name).into_iter().flatten() {
@@ -175,14 +175,14 @@ fn needs_expiry(state: &CatalogState, replica: &LocalReplica) -> bool {
     })
 }
 
-fn apply_limits(state: &CatalogState, local_shares: &Parts, now: Duration, meters: &[(String, Arc<Meter>)]) {
+fn apply_limits(state: &CatalogState, local_shares: &LocalShares, now: Duration, meters: &[(String, Arc<Meter>)]) {
     let nodes = state.nodes().count();
     for (tenant, meter) in meters {
         let max = rates_max(state, tenant);
         let record = state.access().tenant(tenant);
-        let local_shares = record.map(|tenant| local_shares.of(now, &tenant.name, max, nodes));
-        meter.limit(max, local_shares.unwrap_or_default());
-        meter.limit_memory(record.and_then(|tenant| tenant.quotas.per_node_max.memory_bytes));
+        let local_shares = record.map(|tenant| local_shares.rate_limits(now, &tenant.name, max, nodes));
+        meter.set_rate_limits(max, local_shares.unwrap_or_default());
+        meter.set_memory_limit(record.and_then(|tenant| tenant.quotas.per_node_max.memory_bytes));
     }
 }
 
@@ -202,9 +202,9 @@ fn update_full_groups(
         let record = state.access().tenant(tenant.as_str());
         let (Some(share), Some(record)) = (shares.get(tenant), record) else { continue };
         let (storage_fullness, memory_fullness, eviction) = enforcement.fullness.entry(tenant.clone()).or_default();
-        let storage = storage_fullness.look(share.stored, record.quotas.stored_bytes_max);
+        let storage = storage_fullness.check(share.stored, record.quotas.stored_bytes_max);
         let in_memory = StoredBytes { measured: share.held.memory_bytes, since: 0 };
-        let memory = memory_fullness.look(in_memory, record.quotas.per_node_max.memory_bytes);
+        let memory = memory_fullness.check(in_memory, record.quotas.per_node_max.memory_bytes);
         // Full groups stay full until the tenant is somewhat below its quota.
         let has_full_group = groups.iter().any(|group| {
             // Freeing storage does not help a machine that is full of memory.
@@ -227,11 +227,11 @@ fn update_full_groups(
             if let Some(wanted) = step.is_full.filter(|wanted| *wanted != is_full) {
                 group.apply(ApplyInput::Full(wanted));
             }
-            if storage.measures && needs_expiry(state, group) {
+            if storage.should_measure && needs_expiry(state, group) {
                 inbox.push_feedback([Input::group(group.shared.group, GroupInput::ProposeTimers)]);
             }
             let StoredBytes { measured, since: since_measured } = stored_bytes(group);
-            if step.measures && since_measured > 0 && enforcement.measurement_schedule.is_due(now, group.shared.group, measured) {
+            if step.should_measure && since_measured > 0 && enforcement.measurement_schedule.is_due(now, group.shared.group, measured) {
                 group.apply(ApplyInput::MeasurementDue);
             }
         }

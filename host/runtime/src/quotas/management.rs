@@ -44,7 +44,7 @@ impl ManagementLimiter {
 
     /// Records the active tenants. Must be called periodically, since it also starts the calls that are due.
     pub(super) fn record_active<'a>(&self, tenants: impl Iterator<Item = &'a str>) {
-        self.update(|queue| tenants.for_each(|tenant| queue.note_active(tenant)));
+        self.update(|queue| tenants.for_each(|tenant| queue.mark_active(tenant)));
     }
 
     fn update(&self, change: impl FnOnce(&mut ManagementQueue<WaitingCall>)) {

@@ -18,7 +18,7 @@ use crate::{
 use slots::SlotPool;
 use management::ManagementLimiter;
 use quorate_catalog::CatalogState;
-use quorate_node::quotas::Division;
+use quorate_node::quotas::QuotaAllocator;
 use quorate_tls::ConnectionInfo;
 use quorate_transport::Background;
 use quorate_types::{NodeId, PerNode, Rates, TenantName, TenantShares, TenantUses};
@@ -50,7 +50,7 @@ pub struct TenantQuotas {
     workers: Arc<Workers>,
     background: Arc<Background>,
     /// The usage that all nodes have reported. Used only while this node leads the catalog.
-    division: Mutex<Division>,
+    division: Mutex<QuotaAllocator>,
     watches: Arc<SlotPool>,
     uploads: Arc<SlotPool>,
     connections: Arc<SlotPool>,
@@ -127,7 +127,7 @@ impl TenantQuotas {
             let steps = u32::try_from(slot.ordinal % EVENT_BUFFER_JITTER_STEPS).unwrap_or_default();
             (runtime, buffer_delay) = (self.background.handle(), EVENT_BUFFER_DELAY + EVENT_BUFFER_JITTER_STEP * steps);
             let meter = self.meters.for_tenant(tenant);
-            connection.inspect(|connection| connection.give_way_while(move || meter.load().gives_way()));
+            connection.inspect(|connection| connection.give_way_while(move || meter.load().is_throttled()));
         }
         let tasks = ConnectionTasks::on(runtime);
         let tasks = match connection {
@@ -221,7 +221,7 @@ impl TenantQuotas {
         let tenants: Vec<TenantName> = match usage {
             Some(usage) => {
                 let tenants = usage.keys().cloned().collect();
-                division.tell(now, node, usage);
+                division.record_report(now, node, usage);
                 tenants
             }
             None => division.tenants(now),

@@ -4,7 +4,7 @@ use super::{TenantQuotas, enforcement::weight};
 use crate::clock;
 use quorate_catalog::catalog_group;
 use quorate_consensus::{ThrottledGroups, Input};
-use quorate_node::quotas::decide_who_gives_way;
+use quorate_node::quotas::update_throttling;
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
@@ -40,16 +40,16 @@ impl TenantQuotas {
         let mut meters = self.meters.all();
         meters.retain(|(tenant, _)| tenant != catalog.tenant());
         let loads = meters.iter().map(|(tenant, meter)| (&**meter.load(), weight(&state, tenant)));
-        let is_any_throttled = decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed);
+        let is_any_throttled = update_throttling(&loads.collect::<Vec<_>>(), elapsed);
         let active = meters.iter().filter(|(_, meter)| meter.load().is_active());
         self.management.record_active(active.map(|(tenant, _)| tenant.as_str()));
         if !is_any_throttled {
             return ThrottledGroups::new();
         }
-        let tenants = meters.iter().filter(|(_, meter)| meter.load().gives_way());
+        let tenants = meters.iter().filter(|(_, meter)| meter.load().is_throttled());
         let tenants: BTreeMap<&str, Arc<str>> =
             tenants.map(|(tenant, _)| (tenant.as_str(), tenant.as_str().into())).collect();
-        let replicas = self.registry.filter(|replica| replica.shared.meter.load().gives_way());
+        let replicas = self.registry.filter(|replica| replica.shared.meter.load().is_throttled());
         let groups = replicas.iter().filter_map(|replica| {
             Some((replica.shared.group, tenants.get(replica.shared.info.name.tenant())?.clone()))
         });

@@ -194,7 +194,7 @@ fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
         replica.meter.charge_commands(1);
         return Ok(());
     }
-    replica.meter.take_command(clock::monotonic).map_err(|exceeded| rate_exceeded(replica, exceeded))
+    replica.meter.admit_command(clock::monotonic).map_err(|exceeded| rate_exceeded(replica, exceeded))
 }
 
 fn refuse_expired(call: Deadline) -> Result<(), RequestError> {

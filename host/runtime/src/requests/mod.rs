@@ -23,7 +23,7 @@ use quorate_consensus::{Command, Input, ReplicaStatus, Request};
 use quorate_node::{
     applying::{Answer, ApplyInput},
     quotas::RateExceeded,
-    requests::{ReadAttempts, Unanswered, open_session},
+    requests::{ReadRetryPolicy, Unanswered, open_session},
 };
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -45,7 +45,7 @@ pub struct Requests {
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
     traces: Arc<Traces>,
-    attempts: ReadAttempts,
+    attempts: ReadRetryPolicy,
     stopping: CancellationToken,
 }
 
@@ -69,9 +69,9 @@ impl Requests {
         traces: Arc<Traces>,
         stopping: CancellationToken,
     ) -> Self {
-        let attempts = ReadAttempts {
-            attempt_max: config.election_timeout * READ_ATTEMPT_ELECTIONS,
-            pause: READ_RETRY_DELAY,
+        let attempts = ReadRetryPolicy {
+            attempt_timeout_max: config.election_timeout * READ_ATTEMPT_ELECTIONS,
+            retry_delay: READ_RETRY_DELAY,
         };
         Self { router, inbox, waiters, metrics, traces, attempts, stopping }
     }

@@ -10,7 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_consensus::{Input, ReadMode, Request};
-use quorate_node::requests::{ReadCame, ReadStep, Unread};
+use quorate_node::requests::{ReadAttemptFailure, ReadStep, FinalReadError};
 use quorate_replica::ports::Outcome;
 use quorate_types::{Caller, GroupId, Level, Route};
 use std::sync::{
@@ -80,7 +80,7 @@ impl Requests {
         }
         let replica = self.router.replica(group)?;
         let shared = &replica.shared;
-        shared.meter.load().note_request();
+        shared.meter.load().record_request();
         shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
         let bytes_max =
             usize::try_from(shared.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
@@ -127,22 +127,22 @@ impl Requests {
         }
         loop {
             let mut attempt = self.start_attempt(group, requests.to_vec(), routes.to_vec(), caller, consistency)?;
-            let mut attempt_timeout = self.attempts.patience(deadline.remaining());
+            let mut attempt_timeout = self.attempts.attempt_timeout(deadline.remaining());
             let retry_delay = loop {
                 let attempt_result = match timeout(attempt_timeout, &mut attempt.answer).await {
                     Ok(Ok(Ok(queried))) => return Ok(queried),
                     Ok(Ok(Err(ReadFailure::Error(error)))) => return Err(error),
-                    Ok(Ok(Err(ReadFailure::Unanswered(unanswered)))) => ReadCame::Unanswered(unanswered),
+                    Ok(Ok(Err(ReadFailure::Unanswered(unanswered)))) => ReadAttemptFailure::Unanswered(unanswered),
                     Ok(Err(_)) if self.stopping.is_cancelled() => return Err(RequestError::ShuttingDown),
-                    Ok(Err(_)) => ReadCame::Dropped,
+                    Ok(Err(_)) => ReadAttemptFailure::Dropped,
                     Err(_) => {
-                        ReadCame::Silence { is_confirmed: attempt.is_confirmed.load(Ordering::Relaxed) }
+                        ReadAttemptFailure::NoResponse { is_confirmed: attempt.is_confirmed.load(Ordering::Relaxed) }
                     }
                 };
-                match self.attempts.next(deadline.remaining(), attempt_result) {
+                match self.attempts.next_step(deadline.remaining(), attempt_result) {
                     ReadStep::Wait => attempt_timeout = deadline.remaining(),
-                    ReadStep::AskAgain(retry_delay) => break retry_delay,
-                    ReadStep::GiveUp(failure) => return Err(self.read_error(group, failure, deadline)),
+                    ReadStep::Retry(retry_delay) => break retry_delay,
+                    ReadStep::Fail(failure) => return Err(self.read_error(group, failure, deadline)),
                 }
             };
             drop(attempt);
@@ -183,20 +183,20 @@ impl Requests {
         Ok(ReadAttempt { answer, is_confirmed, _registration: Some(registration) })
     }
 
-    fn read_error(&self, group: GroupId, failure: Unread, deadline: Deadline) -> RequestError {
+    fn read_error(&self, group: GroupId, failure: FinalReadError, deadline: Deadline) -> RequestError {
         let waited = deadline.elapsed();
         match failure {
-            Unread::Refused(refusal) => self.router.refusal_error(group, 0, refusal),
+            FinalReadError::Refused(refusal) => self.router.refusal_error(group, 0, refusal),
             // Even a healthy quorum may take this long, for example during an election, so do not report
             // `NoQuorum` yet.
-            Unread::Unconfirmed if waited < self.attempts.attempt_max => {
+            FinalReadError::Unconfirmed if waited < self.attempts.attempt_timeout_max => {
                 let waiting_for = "a quorum to confirm the read index".to_owned();
                 RequestError::DeadlineExceeded { waiting_for, waited }
             }
-            Unread::Unconfirmed => {
+            FinalReadError::Unconfirmed => {
                 RequestError::NoQuorum { group, why: "no majority confirmed the read", waited }
             }
-            Unread::Late => {
+            FinalReadError::TimedOut => {
                 let waiting_for = "the replica to catch up and the plugin to respond".to_owned();
                 RequestError::DeadlineExceeded { waiting_for, waited }
             }

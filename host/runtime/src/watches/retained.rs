@@ -128,7 +128,7 @@ impl RetainedSource {
                 return Err(RequestError::RetentionRefused { name: self.group.name.to_string(), refusal });
             }
         };
-        self.meter.load().note_work(EVENT_DELIVERY_COST * page.scanned);
+        self.meter.load().record_work(EVENT_DELIVERY_COST * page.scanned);
         self.next = page.next;
         if page.scanned > 0 {
             self.has_skipped = page.ends_with_skip;

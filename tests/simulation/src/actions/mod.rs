@@ -346,7 +346,7 @@ impl Simulation {
         self.coverage.transfers += 1;
         let now = self.clocks(leader).monotonic;
         if let Some(running) = self.running(leader) {
-            running.reporter.note_manual_transfer(now, group);
+            running.reporter.record_manual_transfer(now, group);
         }
         let request = self.request(leader);
         self.tell(leader, [Input::request(group, request, Request::TransferLeader { to })]);

@@ -7,7 +7,7 @@ use crate::{
     planted::Bug,
 };
 use quorate_consensus::{Input, Request, RequestId};
-use quorate_node::requests::{Consistency, ReadCame, ReadStep, Unanswered};
+use quorate_node::requests::{Consistency, ReadAttemptFailure, ReadStep, Unanswered};
 use quorate_types::{GroupId, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -146,7 +146,7 @@ impl Simulation {
                 Attempt::Confirmed
             }
         };
-        let patience = self.plan.reads().patience(until.saturating_sub(now));
+        let patience = self.plan.reads().attempt_timeout(until.saturating_sub(now));
         self.turn_read(read, attempt, patience);
     }
 
@@ -173,7 +173,7 @@ impl Simulation {
         } else if attempt == Attempt::Paused {
             self.attempt_read(read);
         } else {
-            self.read_came(read, ReadCame::Silence { is_confirmed: attempt == Attempt::Confirmed });
+            self.read_came(read, ReadAttemptFailure::NoResponse { is_confirmed: attempt == Attempt::Confirmed });
         }
     }
 
@@ -182,21 +182,21 @@ impl Simulation {
         let attempt = self.reads.waiting.get(&read).map(|waiting| waiting.attempt);
         // Only the latest attempt counts.
         if matches!(attempt, Some(Attempt::Asked(last, _)) if last == request) {
-            self.read_came(read, ReadCame::Unanswered(unanswered));
+            self.read_came(read, ReadAttemptFailure::Unanswered(unanswered));
         }
     }
 
     /// Waits, retries or fails a read after an unsuccessful attempt, as the retry policy decides.
-    fn read_came(&mut self, read: RequestId, came: ReadCame) {
+    fn read_came(&mut self, read: RequestId, came: ReadAttemptFailure) {
         let Some(&ClientRead { node, until, attempt, .. }) = self.reads.waiting.get(&read) else { return };
         let remaining = until.saturating_sub(self.clocks(node).monotonic);
-        match self.plan.reads().next(remaining, came) {
+        match self.plan.reads().next_step(remaining, came) {
             ReadStep::Wait => self.turn_read(read, attempt, remaining),
-            ReadStep::AskAgain(pause) => {
+            ReadStep::Retry(pause) => {
                 self.coverage.reads_again += 1;
                 self.turn_read(read, Attempt::Paused, pause);
             }
-            ReadStep::GiveUp(_) => {
+            ReadStep::Fail(_) => {
                 self.reads.waiting.remove(&read);
                 self.history.refused(read);
             }

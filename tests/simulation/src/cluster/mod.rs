@@ -24,7 +24,7 @@ use crate::{
 };
 use quorate_catalog::CatalogState;
 use quorate_consensus::{Refusal, RequestId};
-use quorate_node::requests::{Came, PendingRequests, Unanswered};
+use quorate_node::requests::{RequestOutcome, PendingRequests, Unanswered};
 use quorate_types::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -326,7 +326,7 @@ impl Simulation {
     /// Like `register_request`, but optionally records the client read for which the request is an attempt.
     pub(crate) fn request_for(&mut self, id: NodeId, read: Option<RequestId>) -> RequestId {
         let (request, life) = (self.number(), self.node(id).life);
-        self.pending.begin(request, Asker { node: id, life, read });
+        self.pending.register(request, Asker { node: id, life, read });
         request
     }
 
@@ -338,7 +338,7 @@ impl Simulation {
 
     /// Completes a request that Raft has fulfilled, and returns its origin.
     pub(crate) fn answered(&mut self, request: RequestId) -> Option<Asker> {
-        let asker = self.pending.take(request);
+        let asker = self.pending.remove(request);
         self.check_answered_once(request, asker.is_some());
         self.question_over(request, true);
         asker
@@ -347,7 +347,7 @@ impl Simulation {
     /// Completes a request that Raft has refused. Returns its origin, and whether it certainly failed or has
     /// an unknown outcome.
     pub(crate) fn unanswered(&mut self, request: RequestId, refusal: Refusal) -> Option<(Asker, Unanswered)> {
-        let ended = self.pending.end(request, Came::Refused(refusal));
+        let ended = self.pending.complete(request, RequestOutcome::Refused(refusal));
         self.check_answered_once(request, ended.is_some());
         self.question_over(request, false);
         ended.and_then(|(asker, answer)| Some((asker, answer.err()?)))

@@ -52,10 +52,10 @@ fn priorities_outrank_balance() {
 }
 
 #[test]
-fn a_manual_transfer_holds_for_the_cooldown_also_under_a_new_driver() {
+fn manual_transfer_cooldown_survives_driver_change() {
     let mut cluster = lopsided(3);
     let now = cluster.now;
-    (1..=3).for_each(|group| cluster.node(2).reporter.note_manual_transfer(now, GroupId(group)));
+    (1..=3).for_each(|group| cluster.node(2).reporter.record_manual_transfer(now, GroupId(group)));
     cluster.run(300);
     cluster.replace_driver();
     cluster.run(299);

@@ -7,7 +7,7 @@ use quorate_types::{FolderId, NodeId, PlacementRule};
 use std::time::Duration;
 
 #[test]
-fn a_node_that_is_down_or_has_lost_its_storage_is_repaired_away_once_it_is_dead() {
+fn dead_or_failed_node_has_its_replicas_replaced() {
     let faults: [fn(&mut TestNode); 3] = [
         |node| node.is_up = false,
         |node| node.vitals.is_failed = true,
@@ -25,7 +25,7 @@ fn a_node_that_is_down_or_has_lost_its_storage_is_repaired_away_once_it_is_dead(
 }
 
 #[test]
-fn a_node_that_others_hear_is_never_dead() {
+fn node_reachable_by_peers_is_never_declared_dead() {
     let mut cluster = Cluster::balanced();
     cluster.node(4).is_cut_off_from_driver = true;
     cluster.run(3 * DEAD_AFTER_SECONDS);
@@ -33,7 +33,7 @@ fn a_node_that_others_hear_is_never_dead() {
 }
 
 #[test]
-fn an_isolated_driver_declares_nobody_dead() {
+fn isolated_driver_declares_no_node_dead() {
     let mut cluster = Cluster::balanced();
     (2..=4).for_each(|node| cluster.node(node).is_cut_off_from_driver = true);
     cluster.run(3 * DEAD_AFTER_SECONDS);

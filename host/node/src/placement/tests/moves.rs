@@ -38,7 +38,7 @@ fn a_new_node_is_filled_at_tens_of_moves_per_second() {
 }
 
 #[test]
-fn advise_mode_executes_only_a_drain_and_a_pause_delays_even_that() {
+fn advise_mode_executes_only_drains_unless_paused() {
     let mut cluster = Cluster::new(5, &[[1, 2, 4]; 6]);
     cluster.set_mode(PlacementMode::Advise);
     cluster.run(5);
@@ -54,7 +54,7 @@ fn advise_mode_executes_only_a_drain_and_a_pause_delays_even_that() {
 }
 
 #[test]
-fn a_move_to_a_silent_node_is_redirected_also_by_a_new_driver() {
+fn move_to_silent_node_is_redirected_even_by_new_driver() {
     let mut cluster = stuck_drain();
     let first = target(&mut cluster);
     cluster.node(first.0).is_up = false;
@@ -66,7 +66,7 @@ fn a_move_to_a_silent_node_is_redirected_also_by_a_new_driver() {
 }
 
 #[test]
-fn a_slow_move_is_retried_elsewhere_with_twice_the_time() {
+fn slow_move_is_retried_elsewhere_with_doubled_timeout() {
     let mut cluster = stuck_drain();
     let first = target(&mut cluster);
     cluster.run(305);

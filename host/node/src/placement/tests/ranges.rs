@@ -89,7 +89,7 @@ fn a_large_range_is_halved_once_onto_the_emptiest_nodes_and_merged_when_small() 
 }
 
 #[test]
-fn a_border_that_an_operator_set_stays() {
+fn operator_defined_border_is_not_merged_away() {
     let mut cluster = Cluster::with_range(0);
     let nodes = RangeNodes { voters: vec![NodeId(1)], witnesses: Vec::new() };
     let split = RangeChange::Begin {
@@ -105,7 +105,7 @@ fn a_border_that_an_operator_set_stays() {
 }
 
 #[test]
-fn a_lasting_load_is_split_at_its_median_unless_it_is_on_one_key() {
+fn sustained_load_splits_at_median_unless_on_one_key() {
     let mut cluster = Cluster::with_range(0);
     cluster.report().median = Some("k".into());
     assert_eq!(cluster.goals_after(55, 700), []);
@@ -169,7 +169,7 @@ fn a_range_is_not_merged_into_one_with_fewer_replicas() {
 }
 
 #[test]
-fn splits_without_a_quorum_give_their_slots_to_other_groups() {
+fn splits_without_quorum_release_their_slots() {
     let mut cluster = Cluster::new(6, &[[4, 5, 6], [4, 5, 6], [4, 5, 6], [4, 5, 6], [1, 2, 3]]);
     let last = GroupId(5);
     // While a node has just started, no replica is moved for balance.

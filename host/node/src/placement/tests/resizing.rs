@@ -17,7 +17,7 @@ fn want(replicas: u32) -> Change {
 }
 
 #[test]
-fn a_group_gets_its_wanted_number_until_an_operator_chooses_other_members() {
+fn group_converges_to_replica_count_until_operator_sets_members() {
     let mut cluster = Cluster::new(5, &[[1, 2, 3]]);
     cluster.apply(want(7));
     assert_eq!(voters_after(&mut cluster, 10), [1, 2, 3, 4, 5]);

@@ -5,27 +5,27 @@ use quorate_types::{Rates, TenantName, TenantShares, TenantUse, TenantUses};
 use std::time::Duration;
 
 /// How long a node keeps using the shares that it last received.
-const KEPT_MAX: Duration = Duration::from_secs(10);
+const SHARES_TTL: Duration = Duration::from_secs(10);
 
 /// This node's shares of the tenants' quotas, as assigned by the catalog's leader.
 #[derive(Debug, Default)]
-pub struct Parts {
+pub struct LocalShares {
     shares: TenantShares,
     /// When the shares were last received, or first requested. `None` while this node has no usage and so
     /// sends no reports.
-    since: Option<Duration>,
+    updated_at: Option<Duration>,
 }
 
-impl Parts {
+impl LocalShares {
     /// Returns whether to report `uses`, the usage since the last call, and request new shares. Resets the
     /// shares if there is no usage.
-    pub fn are_due(&mut self, now: Duration, uses: &TenantUses) -> bool {
+    pub fn should_report(&mut self, now: Duration, uses: &TenantUses) -> bool {
         let is_used = uses.values().any(|uses| *uses != TenantUse::default());
         // Report once more after the usage drops to zero, so that other nodes can take over this node's
         // share.
-        let is_due = is_used || self.since.is_some();
+        let is_due = is_used || self.updated_at.is_some();
         if is_used {
-            self.since.get_or_insert(now);
+            self.updated_at.get_or_insert(now);
         } else {
             *self = Self::default();
         }
@@ -33,38 +33,38 @@ impl Parts {
     }
 
     /// Stores the shares that the catalog's leader returned.
-    pub fn tell(&mut self, now: Duration, shares: TenantShares) {
-        if self.since.is_some() {
-            *self = Self { shares, since: Some(now) };
+    pub fn update(&mut self, now: Duration, shares: TenantShares) {
+        if self.updated_at.is_some() {
+            *self = Self { shares, updated_at: Some(now) };
         }
     }
 
     /// Returns the tenants' cluster-wide usage and shares, or `None` if no recent response contained any.
     #[must_use]
     pub fn shares(&self, now: Duration) -> Option<&TenantShares> {
-        let since = self.since?;
-        (now.saturating_sub(since) <= KEPT_MAX && !self.shares.is_empty()).then_some(&self.shares)
+        let updated_at = self.updated_at?;
+        (now.saturating_sub(updated_at) <= SHARES_TTL && !self.shares.is_empty()).then_some(&self.shares)
     }
 
     /// Returns the tenant's rate limits on this node, given its cluster-wide limits `max` and the number of
     /// nodes.
     #[must_use]
-    pub fn of(
+    pub fn rate_limits(
         &self,
         now: Duration,
         tenant: &TenantName,
         max: Rates<Option<u64>>,
         nodes: usize,
     ) -> Rates<Option<u64>> {
-        let Some(since) = self.since else { return max };
+        let Some(updated_at) = self.updated_at else { return max };
         let nodes = u64::try_from(nodes).unwrap_or(u64::MAX).max(1);
         let shares = self.shares.get(tenant).copied().unwrap_or_default();
-        let part = |max: Option<u64>, told: Option<u64>| {
+        let local_limit = |max: Option<u64>, assigned: Option<u64>| {
             // Without recent shares, each node assumes that all nodes have the same demand.
-            let is_known = now.saturating_sub(since) <= KEPT_MAX;
-            max.map(|max| if is_known { told.unwrap_or(max).min(max) } else { max / nodes })
+            let is_fresh = now.saturating_sub(updated_at) <= SHARES_TTL;
+            max.map(|max| if is_fresh { assigned.unwrap_or(max).min(max) } else { max / nodes })
         };
-        Rates { commands: part(max.commands, shares.parts.commands), fuel: part(max.fuel, shares.parts.fuel) }
+        Rates { commands: local_limit(max.commands, shares.parts.commands), fuel: local_limit(max.fuel, shares.parts.fuel) }
     }
 }
 
@@ -74,25 +74,25 @@ mod tests {
     use quorate_types::{RateUse, TenantShare};
 
     #[test]
-    fn parts_are_asked_for_while_anything_is_used_and_kept_for_a_time_without_an_answer() {
+    fn shares_are_requested_while_in_use_and_expire_to_equal_split() {
         let acme: TenantName = "acme".parse().expect("a valid name");
         let (at, max) = (Duration::from_secs, Rates { commands: Some(90), fuel: None });
         let idle = TenantUses::from([(acme.clone(), TenantUse::default())]);
         let rates = Rates { commands: RateUse { used: 1, is_short: false }, ..Rates::default() };
         let busy = TenantUses::from([(acme.clone(), TenantUse { rates, ..TenantUse::default() })]);
-        let mut parts = Parts::default();
-        let of = |parts: &Parts, now| parts.of(now, &acme, max, 3).commands;
-        assert!(!parts.are_due(at(1), &idle));
-        assert_eq!(of(&parts, at(1)), Some(90), "no other node is known to need the quota");
-        assert!(parts.are_due(at(2), &busy));
-        assert_eq!((of(&parts, at(2)), of(&parts, at(13))), (Some(90), Some(30)));
+        let mut local_shares = LocalShares::default();
+        let command_limit = |local_shares: &LocalShares, now| local_shares.rate_limits(now, &acme, max, 3).commands;
+        assert!(!local_shares.should_report(at(1), &idle));
+        assert_eq!(command_limit(&local_shares, at(1)), Some(90), "no other node is known to need the quota");
+        assert!(local_shares.should_report(at(2), &busy));
+        assert_eq!((command_limit(&local_shares, at(2)), command_limit(&local_shares, at(13))), (Some(90), Some(30)));
         let shares =
             TenantShare { parts: Rates { commands: Some(40), fuel: None }, ..TenantShare::default() };
-        parts.tell(at(3), [(acme.clone(), shares)].into());
-        assert!(parts.are_due(at(9), &busy), "reports continue without a response");
-        assert_eq!((of(&parts, at(13)), of(&parts, at(14))), (Some(40), Some(30)));
-        assert!(parts.are_due(at(15), &idle), "a final report announces zero usage");
-        assert!(!parts.are_due(at(16), &idle));
-        assert_eq!(of(&parts, at(16)), Some(90));
+        local_shares.update(at(3), [(acme.clone(), shares)].into());
+        assert!(local_shares.should_report(at(9), &busy), "reports continue without a response");
+        assert_eq!((command_limit(&local_shares, at(13)), command_limit(&local_shares, at(14))), (Some(40), Some(30)));
+        assert!(local_shares.should_report(at(15), &idle), "a final report announces zero usage");
+        assert!(!local_shares.should_report(at(16), &idle));
+        assert_eq!(command_limit(&local_shares, at(16)), Some(90));
     }
 }
