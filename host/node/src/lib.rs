@@ -26,8 +26,8 @@ pub mod quotas;
 mod refusals;
 pub mod requests;
 pub mod resharding;
-mod rights;
-mod runs;
+mod permissions;
+mod incarnations;
 pub mod watching;
 
 pub use admission::{recognize_peer, admit_peer};
@@ -40,5 +40,5 @@ pub use log_scheduler::LogScheduler;
 pub use log_writer::{LogWork, LogWriter, RefusedWrite, WriteOutcome};
 pub use observing::{ObserveEffect, ObserverDriver, QueryOutcome};
 pub use refusals::RefusalBuffer;
-pub use rights::RightsAge;
-pub use runs::Runs;
+pub use permissions::PermissionsAge;
+pub use incarnations::Incarnations;

@@ -186,7 +186,7 @@ impl PeerInbound for InboundHandle {
 
     fn left(&self, handshake: &Greeting) {
         if let Some(receiver) = self.receiver() {
-            receiver.cluster.incarnations().leave(handshake);
+            receiver.cluster.incarnations().record_disconnect(handshake);
         }
     }
 

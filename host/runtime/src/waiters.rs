@@ -28,7 +28,7 @@ pub(crate) async fn await_answer(
     match timeout(deadline.remaining(), answer).await {
         Ok(Ok(result)) => result,
         Ok(Err(_)) => Err(Unanswered::SHUT_DOWN),
-        Err(_) => Err(Unanswered::LATE),
+        Err(_) => Err(Unanswered::TIMED_OUT),
     }
 }
 

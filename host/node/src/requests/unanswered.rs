@@ -11,24 +11,24 @@ pub enum Unanswered {
     /// The request may have taken effect, or still may, and this node will not report the outcome.
     Unknown {
         /// Why the outcome is unknown, for the error message.
-        why: &'static str,
+        cause: &'static str,
     },
 }
 
 impl Unanswered {
     /// The caller's deadline passed before the answer arrived.
-    pub const LATE: Self = Self::Unknown { why: "it was not answered before the deadline" };
+    pub const TIMED_OUT: Self = Self::Unknown { cause: "it was not answered before the deadline" };
     /// The node is shutting down, and will not learn the outcome.
-    pub const SHUT_DOWN: Self = Self::Unknown { why: "this node is shutting down" };
+    pub const SHUT_DOWN: Self = Self::Unknown { cause: "this node is shutting down" };
 }
 
 impl From<Refusal> for Unanswered {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             refusal if planted!(AppendedIsRefused) => Self::Refused(refusal),
-            Refusal::LeadershipLost => Self::Unknown { why: "this node lost the leadership before it was applied" },
+            Refusal::LeadershipLost => Self::Unknown { cause: "this node lost the leadership before it was applied" },
             Refusal::Closed { appended: true } => {
-                Self::Unknown { why: "the replica was closed before it was applied" }
+                Self::Unknown { cause: "the replica was closed before it was applied" }
             }
             refusal => Self::Refused(refusal),
         }

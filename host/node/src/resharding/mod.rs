@@ -4,16 +4,16 @@
 //! A [`Resharder`] takes one [`Step`] at a time, and derives each from the range's state and the catalog. A
 //! successor therefore continues after a crash, and the control entries of a deposed leader have no effect.
 
-mod fitting;
+mod reconciling;
 mod measuring;
 mod moving;
 #[cfg(test)]
 mod tests;
 mod throttle;
 
-pub use fitting::deletion_waits_for;
+pub use reconciling::deletion_waits_for;
 pub use measuring::{RangeSize, SizeChecks};
-pub use throttle::{Throttle, Writes};
+pub use throttle::{Throttle, WriteAdmission};
 
 use quorate_catalog::{CatalogState, Change, ShardedGroup};
 use quorate_replica::{RangeOrder, ports::AppliedPoint};
@@ -21,14 +21,14 @@ use quorate_types::{GroupId, NodeId, RangeState};
 use std::{sync::Arc, time::Duration};
 
 /// The bounds of the backoff after a step that failed or had no effect.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(10);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(10);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// The delay after proposing a catalog change, which the catalog may have ignored.
-const CHANGE_PAUSE: Duration = Duration::from_millis(200);
+const CATALOG_CHANGE_DELAY: Duration = Duration::from_millis(200);
 
 /// Limits how fast a node moves keys between ranges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub struct MoveRate {
     /// The approximate size of a slice.
     pub slice_bytes: u32,
     /// The share of the time in which a slice is in flight, from 1 to 100.
@@ -43,7 +43,7 @@ pub struct Facts<'a> {
     pub applied: &'a AppliedPoint,
     /// The wall-clock time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    pub pace: Pace,
+    pub move_rate: MoveRate,
 }
 
 /// The settings that a split copies from its source's log to its target's.
@@ -94,13 +94,13 @@ pub fn has_work(facts: &Facts<'_>) -> bool {
 }
 
 /// The `Facts` of a group that is a range according to both the catalog and its own log.
-struct Situation<'a> {
+struct RangeContext<'a> {
     facts: &'a Facts<'a>,
     sharded: &'a ShardedGroup,
     range: &'a Arc<RangeState>,
 }
 
-impl Situation<'_> {
+impl RangeContext<'_> {
     fn order(&self, order: RangeOrder) -> Step {
         Step::Call { group: self.facts.group, order: Some(order) }
     }
@@ -110,7 +110,7 @@ impl Situation<'_> {
 #[derive(Debug)]
 pub struct Resharder {
     /// The latest step, and whether it addressed another range.
-    last: Option<(Step, bool)>,
+    last_step: Option<(Step, bool)>,
     /// The other range that was last called, with its state. The state is `None` if the call failed.
     peer: Option<(GroupId, Option<Arc<RangeState>>)>,
     /// The latest resharding that the target was asked to close.
@@ -118,25 +118,25 @@ pub struct Resharder {
     /// The range's state and the map's version before the latest refresh.
     refreshed: Option<(Arc<RangeState>, u64)>,
     /// The latest target that has received its [`Inheritance`].
-    heir: Option<GroupId>,
+    initialized_target: Option<GroupId>,
     released_at: Option<Duration>,
     resume_at: Duration,
     /// Doubles with each retry. It has no jitter, because this crate draws no randomness.
-    retry_pause: Duration,
+    retry_backoff: Duration,
     is_retrying: bool,
 }
 
 impl Default for Resharder {
     fn default() -> Self {
         Self {
-            last: None,
+            last_step: None,
             peer: None,
             closed_at_target: 0,
             refreshed: None,
-            heir: None,
+            initialized_target: None,
             released_at: None,
             resume_at: Duration::ZERO,
-            retry_pause: RETRY_PAUSE_MIN,
+            retry_backoff: RETRY_BACKOFF_MIN,
             is_retrying: false,
         }
     }
@@ -149,33 +149,33 @@ impl Resharder {
             return Step::Wait(self.resume_at - now);
         }
         let step = self.decide(now, facts);
-        self.is_retrying = self.last.as_ref().is_some_and(|(last, _)| *last == step);
+        self.is_retrying = self.last_step.as_ref().is_some_and(|(last, _)| *last == step);
         if !self.is_retrying {
-            self.retry_pause = RETRY_PAUSE_MIN;
+            self.retry_backoff = RETRY_BACKOFF_MIN;
         }
         let is_remote = matches!(step, Step::Call { group, .. } if group != facts.group);
-        self.last = Some((step.clone(), is_remote));
+        self.last_step = Some((step.clone(), is_remote));
         step
     }
 
     /// Records the outcome of the latest step.
-    pub fn answered(&mut self, now: Duration, outcome: StepOutcome) {
+    pub fn record_outcome(&mut self, now: Duration, outcome: StepOutcome) {
         if self.is_retrying || outcome == StepOutcome::Failed {
-            self.resume_at = self.resume_at.max(now + self.retry_pause);
-            self.retry_pause = (self.retry_pause * 2).min(RETRY_PAUSE_MAX);
+            self.resume_at = self.resume_at.max(now + self.retry_backoff);
+            self.retry_backoff = (self.retry_backoff * 2).min(RETRY_BACKOFF_MAX);
         }
-        match (&self.last, outcome) {
+        match (&self.last_step, outcome) {
             (Some((Step::Call { group, .. }, true)), StepOutcome::Range(state)) => {
                 self.peer = Some((*group, Some(state)));
             }
             (Some((Step::Call { group, .. }, true)), _) => self.peer = Some((*group, None)),
             (Some((Step::Inherit(inheritance), _)), StepOutcome::Done) => {
-                self.heir = Some(inheritance.target);
+                self.initialized_target = Some(inheritance.target);
             }
             (Some((Step::Refresh, _)), StepOutcome::Failed) => self.refreshed = None,
             (Some((Step::Change(_), _)), _) => {
                 (self.peer, self.refreshed) = (None, None);
-                self.resume_at = self.resume_at.max(now + CHANGE_PAUSE);
+                self.resume_at = self.resume_at.max(now + CATALOG_CHANGE_DELAY);
             }
             _ => {}
         }
@@ -185,7 +185,7 @@ impl Resharder {
     /// progress.
     #[must_use]
     pub fn waits_for(&self) -> Option<&'static str> {
-        Some(match self.last.as_ref().filter(|_| self.is_retrying)? {
+        Some(match self.last_step.as_ref().filter(|_| self.is_retrying)? {
             (Step::Call { .. }, true) | (Step::Inherit(_), _) => {
                 "the target range to have a leader and a quorum"
             }
@@ -204,23 +204,23 @@ impl Resharder {
             return Step::Done;
         };
         let Some(range) = &applied.range else { return Step::Call { group, order: Some(RangeOrder::Shard) } };
-        let situation = Situation { facts, sharded, range };
+        let context = RangeContext { facts, sharded, range };
         if let Some(slice) = range.outgoing.as_ref().filter(|_| !applied.is_fenced()) {
-            return self.deliver(&situation, slice);
+            return self.deliver(&context, slice);
         }
         match sharded.resharding_of(group) {
-            Some(resharding) if resharding.source == group => self.advance(now, &situation, resharding),
+            Some(resharding) if resharding.source == group => self.advance(now, &context, resharding),
             // The source range drives the resharding. A fenced target refuses slices, which makes the source
             // end it.
             Some(_) => Step::Done,
-            None => self.fit(now, &situation),
+            None => self.reconcile(now, &context),
         }
     }
 
     /// Returns `Step::Refresh`, unless neither the range nor the map has changed since before the last
     /// refresh. Only then do both describe the same moment.
-    fn refresh(&mut self, situation: &Situation<'_>) -> Option<Step> {
-        let current = Some((situation.range.clone(), situation.sharded.version));
+    fn refresh(&mut self, context: &RangeContext<'_>) -> Option<Step> {
+        let current = Some((context.range.clone(), context.sharded.version));
         (self.refreshed != current).then(|| {
             (self.refreshed, self.peer) = (current, None);
             Step::Refresh

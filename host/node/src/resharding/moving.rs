@@ -1,6 +1,6 @@
 //! The source's side of a split or a merge: release, adopt and settle for each slice, and then the report to the catalog.
 
-use super::{Facts, Inheritance, Resharder, Situation, Step};
+use super::{Facts, Inheritance, Resharder, RangeContext, Step};
 use crate::{placement::priorities, planted::planted};
 use bytes::Bytes;
 use quorate_catalog::{Change, FailureRecord, Goal, RangeChange, Resharding, ReshardingEnd};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// The longest delay between two slices. The duration of a slice that waited for an election does not reflect
 /// the load.
-const SLICE_PAUSE_MAX: Duration = Duration::from_secs(1);
+const SLICE_DELAY_MAX: Duration = Duration::from_secs(1);
 /// A slice is requested at no more than this fraction of `changed_bytes_per_migration_max`, so that only a large key
 /// exceeds the limit on its size.
 const SLICE_LIMIT_DIVISOR: u64 = 8;
@@ -18,7 +18,7 @@ const SLICE_LIMIT_DIVISOR: u64 = 8;
 /// requested.
 const GOAL_TOLERANCE_DIVISOR: u64 = 16;
 
-impl Situation<'_> {
+impl RangeContext<'_> {
     fn progress(&self, resharding: &Resharding) -> Option<&ReshardingProgress> {
         Some(&self.range.progress).filter(|progress| progress.resharding == resharding.number)
     }
@@ -35,15 +35,15 @@ impl Situation<'_> {
         let slice = self.range.next_slice(resharding.number).filter(|_| !resharding.is_stopping)?;
         let limit = self.facts.catalog.group(resharding.source)?.limits.changed_bytes_per_migration_max;
         let slice_bytes =
-            u32::try_from(limit / SLICE_LIMIT_DIVISOR).unwrap_or(u32::MAX).min(self.facts.pace.slice_bytes);
+            u32::try_from(limit / SLICE_LIMIT_DIVISOR).unwrap_or(u32::MAX).min(self.facts.move_rate.slice_bytes);
         let bounds = &self.range.bounds;
         let (floor, bytes) = match &resharding.goal {
             Goal::At(position) => (position, slice_bytes),
             Goal::Merge => (&bounds.start, slice_bytes),
             Goal::Bytes(goal) => {
                 let moved = self.progress(resharding).map_or(0, |progress| progress.bytes);
-                let left = goal.checked_sub(moved).filter(|left| *left > goal / GOAL_TOLERANCE_DIVISOR)?;
-                (&bounds.start, u32::try_from(left).unwrap_or(u32::MAX).min(slice_bytes))
+                let remaining = goal.checked_sub(moved).filter(|remaining| *remaining > goal / GOAL_TOLERANCE_DIVISOR)?;
+                (&bounds.start, u32::try_from(remaining).unwrap_or(u32::MAX).min(slice_bytes))
             }
         };
         let (target, may_empty) = (resharding.target, resharding.goal == Goal::Merge);
@@ -91,12 +91,12 @@ impl Situation<'_> {
 
 impl Resharder {
     /// Sends the outgoing slice until the target has decided on it, and then settles it.
-    pub(super) fn deliver(&mut self, situation: &Situation<'_>, slice: &Slice) -> Step {
-        let settle = |verdict| situation.order(RangeOrder::Settle { slice: slice.id, verdict });
+    pub(super) fn deliver(&mut self, context: &RangeContext<'_>, slice: &Slice) -> Step {
+        let settle = |verdict| context.order(RangeOrder::Settle { slice: slice.id, verdict });
         let has_timed_out = self.peer == Some((slice.target, None));
-        if situation.facts.catalog.was_deleted(slice.target) || (has_timed_out && planted!(ReturnOnTimeout)) {
+        if context.facts.catalog.was_deleted(slice.target) || (has_timed_out && planted!(ReturnOnTimeout)) {
             return self
-                .refresh(situation)
+                .refresh(context)
                 .filter(|_| !planted!(ReturnOnTimeout))
                 .unwrap_or_else(|| settle(Verdict::Refused("it no longer exists".to_owned())));
         }
@@ -106,7 +106,7 @@ impl Resharder {
         }
         // Without a reply, query the target first: it may already have the slice, or be unable to adopt it.
         let part =
-            target.and_then(|target| situation.facts.applied.outgoing_part(target.received_bytes(slice.id)));
+            target.and_then(|target| context.facts.applied.outgoing_part(target.received_bytes(slice.id)));
         Step::Call { group: slice.target, order: part.map(RangeOrder::Adopt) }
     }
 
@@ -114,20 +114,20 @@ impl Resharder {
     pub(super) fn advance(
         &mut self,
         now: Duration,
-        situation: &Situation<'_>,
+        context: &RangeContext<'_>,
         resharding: &Resharding,
     ) -> Step {
-        if !situation.is_intact(resharding) {
-            return self.refresh(situation).unwrap_or_else(|| self.abandon(situation, resharding));
+        if !context.is_intact(resharding) {
+            return self.refresh(context).unwrap_or_else(|| self.abandon(context, resharding));
         }
         let released_at = self.released_at.take();
-        let Some(release) = situation.next_release(resharding) else {
-            return self.end(situation, resharding);
+        let Some(release) = context.next_release(resharding) else {
+            return self.end(context, resharding);
         };
-        let percent = situation.facts.pace.time_percent.clamp(1, 100);
+        let percent = context.facts.move_rate.time_percent.clamp(1, 100);
         if let Some(released_at) = released_at.filter(|_| percent < 100) {
             return Step::Wait(
-                (now.saturating_sub(released_at) * (100 - percent) / percent).min(SLICE_PAUSE_MAX),
+                (now.saturating_sub(released_at) * (100 - percent) / percent).min(SLICE_DELAY_MAX),
             );
         }
         // A slice's keys are unavailable until it is adopted, so the target must be known to work.
@@ -135,18 +135,18 @@ impl Resharder {
             return Step::Call { group: resharding.target, order: None };
         }
         if let Some(inheritance) =
-            situation.inheritance(resharding).filter(|_| self.heir != Some(resharding.target))
+            context.inheritance(resharding).filter(|_| self.initialized_target != Some(resharding.target))
         {
             return Step::Inherit(inheritance);
         }
         self.released_at = Some(now);
-        situation.order(RangeOrder::Release(release))
+        context.order(RangeOrder::Release(release))
     }
 
-    fn end(&mut self, situation: &Situation<'_>, resharding: &Resharding) -> Step {
-        let (range, close) = (situation.range, RangeOrder::Close { resharding: resharding.number });
+    fn end(&mut self, context: &RangeContext<'_>, resharding: &Resharding) -> Step {
+        let (range, close) = (context.range, RangeOrder::Close { resharding: resharding.number });
         if range.closed < resharding.number {
-            return situation.order(close);
+            return context.order(close);
         }
         // A lost target must not block a stop, so only one attempt is made to close it. A target that misses
         // it closes itself.
@@ -155,7 +155,7 @@ impl Resharder {
             return Step::Call { group: resharding.target, order: Some(close) };
         }
         let failure =
-            situation.progress(resharding).and_then(|progress| match progress.failure.as_ref()? {
+            context.progress(resharding).and_then(|progress| match progress.failure.as_ref()? {
                 // The range was smaller than estimated, but has been split.
                 ReshardingFailure::Indivisible if progress.bytes > 0 => None,
                 failure => {
@@ -163,22 +163,22 @@ impl Resharder {
                     Some(FailureRecord { is_key_too_large, why: failure.to_string() })
                 }
             });
-        situation.finish(resharding, range.bounds.end.clone(), range.generation, failure)
+        context.finish(resharding, range.bounds.end.clone(), range.generation, failure)
     }
 
     /// Ends a resharding of which the source has lost track. Once the target is closed, its start is the border.
-    fn abandon(&self, situation: &Situation<'_>, resharding: &Resharding) -> Step {
+    fn abandon(&self, context: &RangeContext<'_>, resharding: &Resharding) -> Step {
         let Resharding { target, number, .. } = *resharding;
         let Some(closed) = self.state_of(target).filter(|target| target.closed >= number) else {
             return Step::Call { group: target, order: Some(RangeOrder::Close { resharding: number }) };
         };
         let border = (!closed.bounds.is_empty()).then(|| closed.bounds.start.clone());
-        let why = "the source range was recovered or replaced".to_owned();
-        situation.finish(
+        let reason = "the source range was recovered or replaced".to_owned();
+        context.finish(
             resharding,
             border,
             closed.generation,
-            Some(FailureRecord { is_key_too_large: false, why }),
+            Some(FailureRecord { is_key_too_large: false, why: reason }),
         )
     }
 }

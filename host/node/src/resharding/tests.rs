@@ -123,10 +123,10 @@ impl World {
         let (now, time_ms, mut is_busy) = (self.cluster.now, self.wall_ms(), false);
         for group in self.ranges.keys().copied().collect::<Vec<_>>() {
             let mut resharder = self.resharders.remove(&group).unwrap_or_default();
-            let (applied, pace) =
-                (self.ranges[&group].replica.applied(), Pace { slice_bytes: 1, time_percent: 100 });
+            let (applied, move_rate) =
+                (self.ranges[&group].replica.applied(), MoveRate { slice_bytes: 1, time_percent: 100 });
             let outcome = match resharder
-                .next(now, &Facts { catalog: &self.cluster.catalog, group, applied, wall_ms: time_ms, pace })
+                .next(now, &Facts { catalog: &self.cluster.catalog, group, applied, wall_ms: time_ms, move_rate })
             {
                 Step::Done => continue,
                 Step::Wait(_) => None,
@@ -145,7 +145,7 @@ impl World {
                 }
             };
             if let Some(outcome) = outcome {
-                resharder.answered(now, if self.loses_replies { StepOutcome::Failed } else { outcome });
+                resharder.record_outcome(now, if self.loses_replies { StepOutcome::Failed } else { outcome });
             }
             self.resharders.insert(group, resharder);
             is_busy = true;
@@ -256,7 +256,7 @@ fn every_key_has_an_owner_again_after_a_range_has_lost_data() {
 }
 
 #[test]
-fn a_recovered_catalog_reads_a_lost_merge_back() {
+fn recovered_catalog_restores_lost_merge_from_ranges() {
     for steps in 0..STEPS {
         let mut world = World::new();
         world.begin(Goal::At("t".into()));

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_resumes_only_after_an_event_that_is_here() {
+    fn watch_resumes_only_after_buffered_event() {
         let recent = recent(&[2, 1, 1]);
         assert_eq!(indexes_after(&recent, "1.0.1"), Some(vec![1, 2, 3]));
         assert_eq!(indexes_after(&recent, "1.0.2.50"), Some(vec![2, 3]));

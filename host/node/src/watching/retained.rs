@@ -97,7 +97,7 @@ impl RetainedReader {
                 break;
             }
         }
-        let next = self.pace(scanned, stream.newest().number, point.index);
+        let next = self.schedule_next_page(scanned, stream.newest().number, point.index);
         Ok(EventPage { messages, scanned, ends_with_skip, next })
     }
 
@@ -113,7 +113,7 @@ impl RetainedReader {
         EventPage { messages, scanned: 0, ends_with_skip: false, next: NextPage::OnChange }
     }
 
-    fn pace(&mut self, scanned: u32, newest: u64, applied: u64) -> NextPage {
+    fn schedule_next_page(&mut self, scanned: u32, newest: u64, applied: u64) -> NextPage {
         let added = newest.saturating_sub(mem::replace(&mut self.newest, newest));
         self.allowance = (self.allowance + added).min(BURST_EVENTS_MAX);
         if self.cursor.number == newest {

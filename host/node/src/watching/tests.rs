@@ -113,7 +113,7 @@ fn a_reader_continues_across_a_snapshot_and_fails_when_unread_events_expire() {
 }
 
 #[test]
-fn a_backlog_is_paced_only_while_commands_run_and_never_grows() {
+fn backlog_is_rate_limited_only_under_load_and_never_grows() {
     let mut replica = replica(RETENTION_MS);
     let point = emit(&mut replica, 1, &["a"; 3 * PAGE]);
     let topics = Topics::from_iter(["other".to_owned()]);

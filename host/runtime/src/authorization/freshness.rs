@@ -1,7 +1,7 @@
 //! Confirms with a quorum that the local copy of the catalog, on which authorization is based, is recent.
 
 use crate::{Deadline, RequestError, catalog::Catalog, clock};
-use quorate_node::RightsAge;
+use quorate_node::PermissionsAge;
 use quorate_types::GroupId;
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -16,18 +16,18 @@ const FIRST_ATTEMPT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Tracks the age of the local copy of the catalog, and refreshes it with quorum reads.
 pub(super) struct CatalogFreshness {
     catalog: Arc<Catalog>,
-    age: Mutex<RightsAge>,
+    age: Mutex<PermissionsAge>,
     /// Allows only one token check at a time to refresh the catalog.
     refresh_lock: tokio::sync::Mutex<()>,
 }
 
 impl CatalogFreshness {
     pub(super) fn new(catalog: Arc<Catalog>) -> Self {
-        let age = RightsAge::new(clock::monotonic(), catalog.cluster.config.rights_kept);
+        let age = PermissionsAge::new(clock::monotonic(), catalog.cluster.config.rights_kept);
         Self { catalog, age: Mutex::new(age), refresh_lock: tokio::sync::Mutex::default() }
     }
 
-    fn age(&self) -> MutexGuard<'_, RightsAge> {
+    fn age(&self) -> MutexGuard<'_, PermissionsAge> {
         self.age.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -58,22 +58,22 @@ impl CatalogFreshness {
     /// Ensures that the catalog is recent enough to authenticate tokens. It nearly always is, because
     /// [`confirm_if_due`](Self::confirm_if_due) confirms it in time. Otherwise the first caller confirms it.
     pub(super) async fn refresh(&self, deadline: Deadline) -> Result<(), RequestError> {
-        if self.age().holds(clock::monotonic()) {
+        if self.age().is_valid(clock::monotonic()) {
             return Ok(());
         }
         let outdated = || RequestError::PermissionsOutdated { node: self.catalog.cluster.node() };
         let _guard = self.refresh_lock.lock().await;
-        if self.age().needs_word(clock::monotonic()) {
+        if self.age().needs_confirmation(clock::monotonic()) {
             return self.confirm(deadline).await.map_err(|_| outdated());
         }
-        if self.age().holds(clock::monotonic()) { Ok(()) } else { Err(outdated()) }
+        if self.age().is_valid(clock::monotonic()) { Ok(()) } else { Err(outdated()) }
     }
 
     /// Confirms the catalog if that is due. Records a failure to reach a quorum, so that the confirmation is
     /// retried.
     pub(super) async fn confirm_if_due(&self) {
         let has_tokens = self.catalog.cluster.catalog_state().access().tokens().next().is_some();
-        if !self.age().is_due(clock::monotonic(), has_tokens) {
+        if !self.age().is_refresh_due(clock::monotonic(), has_tokens) {
             return;
         }
         let result = self.confirm(Deadline::after(CONFIRM_TIMEOUT)).await;
@@ -82,13 +82,13 @@ impl CatalogFreshness {
         let is_starting_or_stopping =
             matches!(result, Err(RequestError::GroupNotReady { .. } | RequestError::ShuttingDown));
         if result.is_err() && !is_starting_or_stopping {
-            self.age().note_silence();
+            self.age().record_failure();
         }
     }
 
     /// Waits until the first confirmation attempt since startup has either succeeded or failed.
     pub(super) async fn wait_for_first_attempt(&self, deadline: Deadline) -> Result<(), RequestError> {
-        while !self.age().was_asked() {
+        while !self.age().has_attempted() {
             if deadline.remaining() <= FIRST_ATTEMPT_POLL_INTERVAL {
                 let why = "the node does not know yet whether clients must authenticate";
                 return Err(RequestError::NoQuorum {

@@ -16,7 +16,7 @@ use crate::{LeaderHint, NodeConfig, RequestError, clock};
 use quorate_catalog::{CatalogHandle, CatalogState};
 use quorate_consensus::ClockReport;
 use quorate_node::{
-    Runs,
+    Incarnations,
     placement::{Reporter, creation_facts},
 };
 use quorate_placement::Candidate;
@@ -49,7 +49,7 @@ pub(crate) struct Cluster {
     /// The client addresses that other nodes have advertised.
     pub(crate) client_addresses: ClientAddresses,
     /// The accepted incarnation of each peer, used to detect processes that run on a copied data directory.
-    pub(crate) incarnations: Mutex<Runs>,
+    pub(crate) incarnations: Mutex<Incarnations>,
     /// The state of this node's exchange of reports with the placement driver.
     pub(crate) reporter: Mutex<Reporter>,
     /// The ID of this node's data directory.
@@ -147,13 +147,13 @@ impl Cluster {
     pub(crate) fn admit_peer(&self, handshake: &Greeting) -> Admission {
         match quorate_node::admit_peer(&self.catalog_state(), self.identity.get(), handshake) {
             Admission::Welcome => {
-                self.incarnations().hear(handshake, clock::monotonic(), self.config.election_timeout)
+                self.incarnations().admit(handshake, clock::monotonic(), self.config.election_timeout)
             }
             refused => refused,
         }
     }
 
-    pub(crate) fn incarnations(&self) -> MutexGuard<'_, Runs> {
+    pub(crate) fn incarnations(&self) -> MutexGuard<'_, Incarnations> {
         self.incarnations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -112,7 +112,7 @@ impl ControlTask {
         self.inbox.push_feedback([Input::request(group, waiting.request(), request)]);
         let refused = match timeout(REQUEST_TIMEOUT, answer).await {
             Ok(Ok(Err(Unanswered::Refused(refusal)))) => Some(refusal.to_string()),
-            Ok(Ok(Err(Unanswered::Unknown { why: cause }))) => Some(cause.to_owned()),
+            Ok(Ok(Err(Unanswered::Unknown { cause }))) => Some(cause.to_owned()),
             _ => None,
         };
         // No need to wake the controller: its next pass sees the step's outcome in the group's membership.

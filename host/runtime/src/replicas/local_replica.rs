@@ -15,7 +15,7 @@ use quorate_node::{
     applying::{ApplyInput, ReplicaLocation},
     quotas::Meter,
     requests::Freshness,
-    resharding::{RangeSize, Throttle, Writes},
+    resharding::{RangeSize, Throttle, WriteAdmission},
 };
 use quorate_replica::{
     KeySample, TimerTraps,
@@ -238,8 +238,8 @@ impl ReplicaShared {
             let progress = self.progress();
             (progress.applied.range.as_ref().map_or(0, |range| range.generation), progress.range_size())
         });
-        let is_throttled = writes != Writes::Admitted && self.is_leader();
-        if is_throttled && writes == (Writes::Refused { measure: true }) {
+        let is_throttled = writes != WriteAdmission::Admitted && self.is_leader();
+        if is_throttled && writes == (WriteAdmission::Refused { measure: true }) {
             self.send_to_apply(ApplyInput::MeasurementDue);
         }
         is_throttled

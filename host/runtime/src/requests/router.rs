@@ -153,7 +153,7 @@ impl Router {
     pub(crate) fn unanswered_error(&self, group: GroupId, bytes: usize, unanswered: Unanswered) -> RequestError {
         match unanswered {
             Unanswered::Refused(refusal) => self.refusal_error(group, bytes, refusal),
-            Unanswered::Unknown { why: cause } => RequestError::OutcomeUnknown { group, why: cause },
+            Unanswered::Unknown { cause } => RequestError::OutcomeUnknown { group, why: cause },
         }
     }
 

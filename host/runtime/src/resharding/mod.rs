@@ -8,7 +8,7 @@ use crate::{
 use quorate_catalog::{CatalogState, Change, RangeChange};
 use quorate_node::{
     applying::ApplyInput,
-    resharding::{Facts, Inheritance, Pace, Resharder, SizeChecks, Step, StepOutcome, has_work},
+    resharding::{Facts, Inheritance, MoveRate, Resharder, SizeChecks, Step, StepOutcome, has_work},
 };
 use quorate_proto::peer::v1::{self, range_request::Ask};
 use quorate_replica::RangeOrder;
@@ -100,7 +100,7 @@ impl Resharders {
                     let progress = replica.progress();
                     (progress.range_size(), progress.can_reshard)
                 };
-                replica.throttle().follow(&catalog, sharded, can_reshard, clock::now().wall_ms);
+                replica.throttle().update_limit(&catalog, sharded, can_reshard, clock::now().wall_ms);
                 if sizes.is_due(clock::monotonic(), sharded, replica.group, size) {
                     replica.send_to_apply(ApplyInput::MeasurementDue);
                 }
@@ -122,7 +122,7 @@ impl Resharders {
     ) -> T {
         let config = self.config.current();
         let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
-        let move_rate = Pace {
+        let move_rate = MoveRate {
             slice_bytes: narrow(config.resharding_slice_bytes),
             time_percent: if replica.throttle().is_active() {
                 100
@@ -135,7 +135,7 @@ impl Resharders {
             group: replica.group,
             applied: &replica.applied_point(),
             wall_ms: clock::now().wall_ms,
-            pace: move_rate,
+            move_rate,
         })
     }
 
@@ -170,7 +170,7 @@ impl Resharders {
             };
             let outcome = outcome
                 .inspect_err(|error| tracing::debug!(%range, %error, "resharding step failed; retrying"));
-            resharder.answered(clock::monotonic(), outcome.unwrap_or(StepOutcome::Failed));
+            resharder.record_outcome(clock::monotonic(), outcome.unwrap_or(StepOutcome::Failed));
         }
     }
 

@@ -4,7 +4,7 @@ use super::calls::{Origin, Payload, RangeEvent, Reply};
 use crate::{Bug, cluster::Simulation, random::mix};
 use quorate_catalog::CatalogCommand;
 use quorate_consensus::Command;
-use quorate_node::resharding::{Facts, Pace, Resharder, Step, StepOutcome, has_work};
+use quorate_node::resharding::{Facts, MoveRate, Resharder, Step, StepOutcome, has_work};
 use quorate_replica::RangeOrder;
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
@@ -36,8 +36,8 @@ impl Simulation {
             self.local(node, group).filter(|local| is_alive && local.leads())?.replica().applied_point();
         let (catalog, wall_ms) = (self.known_catalog(node), self.clocks(node).wall_ms);
         let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
-        let pace = Pace { slice_bytes, time_percent: 80 };
-        Some(decide(self, &Facts { catalog: &catalog, group, applied: &applied, wall_ms, pace }))
+        let pace = MoveRate { slice_bytes, time_percent: 80 };
+        Some(decide(self, &Facts { catalog: &catalog, group, applied: &applied, wall_ms, move_rate: pace }))
     }
 
     pub(super) fn start_resharders(&mut self) {
@@ -79,7 +79,7 @@ impl Simulation {
             }
             // The step is skipped, because no invariant depends on the inherited settings.
             Step::Inherit(_) => {
-                self.ranges.resharders.entry(leader).or_default().answered(now, StepOutcome::Done);
+                self.ranges.resharders.entry(leader).or_default().record_outcome(now, StepOutcome::Done);
                 return self.push_range_event(Duration::from_millis(1), RangeEvent::Step(leader));
             }
             Step::Change(change) => {
@@ -106,7 +106,7 @@ impl Simulation {
             Reply::State(None) | Reply::Failed => StepOutcome::Failed,
         };
         let now = self.clocks(leader.node).monotonic;
-        self.ranges.resharders.entry(leader).or_default().answered(now, outcome);
+        self.ranges.resharders.entry(leader).or_default().record_outcome(now, outcome);
         self.step_resharder(leader);
     }
 }

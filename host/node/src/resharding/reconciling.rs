@@ -5,7 +5,7 @@
 //! map. A recovered catalog takes a border from the upper of its two ranges, which has the newer data, since
 //! keys only ever move up.
 
-use super::{Facts, RETRY_PAUSE_MAX, Resharder, Situation, Step};
+use super::{Facts, RETRY_BACKOFF_MAX, Resharder, RangeContext, Step};
 use crate::planted::planted;
 use quorate_catalog::{Change, RangeChange};
 use quorate_replica::{
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// A retired range is kept at least this long, so that routers and watches learn where its keys went.
 const RETIRED_MS_MIN: u64 = 10_000;
 /// The interval between the log entries that let the sessions of a retired range expire.
-const EXPIRY_PAUSE: Duration = Duration::from_secs(5);
+const SESSION_EXPIRY_INTERVAL: Duration = Duration::from_secs(5);
 
 fn restore_border(source: GroupId, target: GroupId, upper: &RangeState) -> Step {
     let (border, generation) = (upper.bounds.start.clone(), upper.generation);
@@ -26,7 +26,7 @@ fn restore_border(source: GroupId, target: GroupId, upper: &RangeState) -> Step 
 }
 
 /// Describes why the events of a range that was emptied `age_ms` ago block its deletion, if they do.
-fn needed_events(tables: &Tables, limits: &GroupLimits, age_ms: u64) -> Option<&'static str> {
+fn events_blocking_deletion(tables: &Tables, limits: &GroupLimits, age_ms: u64) -> Option<&'static str> {
     let events = tables.events.as_ref().filter(|events| events.count() > 0)?;
     if events.pending_bytes() > 0 {
         return Some("its consumers to acknowledge its events");
@@ -42,13 +42,13 @@ pub fn deletion_waits_for(facts: &Facts<'_>) -> Option<&'static str> {
     let retired =
         facts.catalog.sharded_of(group)?.retired.iter().find(|retired| retired.group == group.id)?;
     let (tables, age_ms) = (&facts.applied.tables, facts.wall_ms.saturating_sub(retired.since_ms));
-    needed_events(tables, &group.limits, age_ms)
+    events_blocking_deletion(tables, &group.limits, age_ms)
         .or_else(|| (!tables.sessions.is_empty()).then_some("its sessions to end"))
 }
 
 impl Resharder {
-    pub(super) fn fit(&mut self, now: Duration, situation: &Situation<'_>) -> Step {
-        let Situation { facts, sharded, range } = *situation;
+    pub(super) fn reconcile(&mut self, now: Duration, context: &RangeContext<'_>) -> Step {
+        let RangeContext { facts, sharded, range } = *context;
         let wanted = sharded.range(facts.group).map_or(Bounds::empty(), |entry| entry.bounds.clone());
         let fits = range.bounds == wanted || (range.bounds.is_empty() && wanted.is_empty());
         if (fits || planted!(RecoveredKeepsBounds)) && !facts.applied.is_fenced() {
@@ -57,12 +57,12 @@ impl Resharder {
                 // The range was a target, and missed the end of the resharding. Closing makes it measure its
                 // size.
                 return self
-                    .refresh(situation)
-                    .unwrap_or_else(|| situation.order(RangeOrder::Close { resharding }));
+                    .refresh(context)
+                    .unwrap_or_else(|| context.order(RangeOrder::Close { resharding }));
             }
-            return self.retire(now, situation).unwrap_or(Step::Done);
+            return self.retire(now, context).unwrap_or(Step::Done);
         }
-        if let Some(step) = self.refresh(situation).or_else(|| self.correct_map(situation, &wanted)) {
+        if let Some(step) = self.refresh(context).or_else(|| self.correct_map(context, &wanted)) {
             return step;
         }
         if let Some(slice) = &range.outgoing {
@@ -73,9 +73,9 @@ impl Resharder {
             } else {
                 Verdict::Adopted
             };
-            return situation.order(RangeOrder::Settle { slice: slice.id, verdict });
+            return context.order(RangeOrder::Settle { slice: slice.id, verdict });
         }
-        situation.order(RangeOrder::SetBounds(SetBounds {
+        context.order(RangeOrder::SetBounds(SetBounds {
             expected_generation: range.generation,
             epoch: facts.applied.configuration.epoch,
             bounds: if planted!(RecoveredKeepsBounds) { range.bounds.clone() } else { wanted },
@@ -91,8 +91,8 @@ impl Resharder {
     }
 
     /// Returns the next step if the catalog may have lost a merge into this range or out of it.
-    fn correct_map(&mut self, situation: &Situation<'_>, wanted: &Bounds) -> Option<Step> {
-        let Situation { facts, sharded, range } = *situation;
+    fn correct_map(&mut self, context: &RangeContext<'_>, wanted: &Bounds) -> Option<Step> {
+        let RangeContext { facts, sharded, range } = *context;
         if !range.bounds.is_empty() && range.bounds.start < wanted.start {
             return Some(restore_border(sharded.range_at(&wanted.start, true).group, facts.group, range));
         }
@@ -102,7 +102,7 @@ impl Resharder {
             // The upper range may have passed this range's keys on, and must correct its own map entry first.
             Some(upper) if upper.bounds.is_empty() => {
                 self.peer = None;
-                Some(Step::Wait(RETRY_PAUSE_MAX))
+                Some(Step::Wait(RETRY_BACKOFF_MAX))
             }
             Some(upper) => (upper.bounds.start < above.bounds.start)
                 .then(|| restore_border(facts.group, above.group, upper)),
@@ -111,22 +111,22 @@ impl Resharder {
 
     /// Returns the next step toward deleting the range, or `None` if it is not retired or its events are
     /// still needed.
-    fn retire(&mut self, now: Duration, situation: &Situation<'_>) -> Option<Step> {
-        let Situation { facts, sharded, range } = *situation;
+    fn retire(&mut self, now: Duration, context: &RangeContext<'_>) -> Option<Step> {
+        let RangeContext { facts, sharded, range } = *context;
         let retired = sharded.retired.iter().find(|retired| retired.group == facts.group)?;
         let limits = &facts.catalog.group(facts.group).filter(|group| group.phase.is_active())?.limits;
         let (tables, age_ms) = (&facts.applied.tables, facts.wall_ms.saturating_sub(retired.since_ms));
         if !planted!(DeleteWithSessions) {
-            if age_ms < RETIRED_MS_MIN || needed_events(tables, limits, age_ms).is_some() {
+            if age_ms < RETIRED_MS_MIN || events_blocking_deletion(tables, limits, age_ms).is_some() {
                 return None;
             }
             // Only this range can tell a session whether its command was applied.
             if !tables.sessions.is_empty() && age_ms < limits.session_timeout_ms_max {
                 // Repeating this control entry does not count as a retry, so it causes no backoff.
-                (self.resume_at, self.last) = (now + EXPIRY_PAUSE, None);
-                return Some(situation.order(RangeOrder::Close { resharding: range.closed }));
+                (self.resume_at, self.last_step) = (now + SESSION_EXPIRY_INTERVAL, None);
+                return Some(context.order(RangeOrder::Close { resharding: range.closed }));
             }
         }
-        self.refresh(situation).or(Some(Step::Change(Change::Ranges(RangeChange::Remove(facts.group)))))
+        self.refresh(context).or(Some(Step::Change(Change::Ranges(RangeChange::Remove(facts.group)))))
     }
 }
