@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog};
-use quorate_replica::interception::{InterceptedPlugin, Interceptor, Request};
+use quorate_replica::interception::{InterceptedPlugin, Interceptor, CallKind};
 use quorate_replica::ports::{
     Call, Callback, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
 };
@@ -34,7 +34,7 @@ pub struct ScriptReplica {
 struct WithoutCheckpoints;
 
 impl Interceptor for WithoutCheckpoints {
-    fn before(&self, _: Request, at: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
+    fn before(&self, _: CallKind, at: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
         // Maps the indexes 2, 4, 6, ... to 2, 3, 4, ...
         Ok(Position { index: at.index / 2 + 1, ..at })
     }
@@ -171,7 +171,7 @@ impl ScriptReplica {
     /// # Errors
     /// Fails on a host fault.
     pub fn tell(&mut self, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
-        self.memory.tell(event)
+        self.memory.run_callback(event)
     }
 
     /// Takes a checkpoint: a memory machine saves its state, and continues from the saved state. Returns

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// There is no new conclusion.
-    Nothing,
+    Inconclusive,
     /// All voters have reported, and all reported digests match.
     Agreed,
     /// A majority reported the same digest and another replica did not, so the leader proposes a verdict.
@@ -39,29 +39,29 @@ pub struct Attestations {
     index: u64,
     /// One digest per replica. The vector has no spare capacity, because it lives as long as the replica
     /// leads.
-    said: Vec<(ReplicaId, StateDigest)>,
+    digests: Vec<(ReplicaId, StateDigest)>,
     /// The last index before `index` at which all replicas agreed.
     agreed: u64,
     is_agreed: bool,
-    is_found: bool,
+    is_divergence_reported: bool,
 }
 
 impl Attestations {
     /// Records a replica's digest and compares it with the others. `voters` are the voters that hold data, so
     /// witnesses are excluded.
-    pub fn take(&mut self, replica: ReplicaId, attested: Attested, voters: &[ReplicaId]) -> Finding {
+    pub fn record(&mut self, replica: ReplicaId, attested: Attested, voters: &[ReplicaId]) -> Finding {
         if attested.index < self.index {
-            return Finding::Nothing;
+            return Finding::Inconclusive;
         }
         if attested.index > self.index {
             let agreed = if self.is_agreed { self.index } else { self.agreed };
             *self = Self { index: attested.index, agreed, ..Self::default() };
         }
-        match self.said.iter_mut().find(|(said_by, _)| *said_by == replica) {
+        match self.digests.iter_mut().find(|(reporter, _)| *reporter == replica) {
             Some((_, digest)) => *digest = attested.digest,
             None => {
-                self.said.reserve_exact(1);
-                self.said.push((replica, attested.digest));
+                self.digests.reserve_exact(1);
+                self.digests.push((replica, attested.digest));
             }
         }
         self.compare(voters)
@@ -69,40 +69,40 @@ impl Attestations {
 
     fn compare(&mut self, voters: &[ReplicaId]) -> Finding {
         let mut counts: BTreeMap<[u8; 32], usize> = BTreeMap::new();
-        for (_, digest) in &self.said {
+        for (_, digest) in &self.digests {
             counts.entry(digest.0).or_default();
         }
-        let heard: Vec<_> = self.said.iter().filter(|(replica, _)| voters.contains(replica)).collect();
-        for (_, digest) in &heard {
+        let voter_reports: Vec<_> = self.digests.iter().filter(|(replica, _)| voters.contains(replica)).collect();
+        for (_, digest) in &voter_reports {
             *counts.entry(digest.0).or_default() += 1;
         }
         if counts.len() == 1 {
-            if heard.len() < voters.len() {
-                return Finding::Nothing;
+            if voter_reports.len() < voters.len() {
+                return Finding::Inconclusive;
             }
             self.is_agreed = true;
             return Finding::Agreed;
         }
         // A learner may report a different digest after all voters have agreed.
         self.is_agreed = false;
-        if self.is_found {
-            return Finding::Nothing;
+        if self.is_divergence_reported {
+            return Finding::Inconclusive;
         }
         let (index, agreed) = (self.index, self.agreed);
         let majority = voters.len() / 2 + 1;
-        let unheard = voters.len() - heard.len();
-        let Some((digest, most)) = counts.into_iter().max_by_key(|(_, count)| *count) else {
-            return Finding::Nothing;
+        let missing_voters = voters.len() - voter_reports.len();
+        let Some((digest, top_count)) = counts.into_iter().max_by_key(|(_, count)| *count) else {
+            return Finding::Inconclusive;
         };
-        if most >= majority {
-            self.is_found = true;
+        if top_count >= majority {
+            self.is_divergence_reported = true;
             return Finding::Verdict { attested: Attested { index, digest: StateDigest(digest) }, agreed };
         }
-        if most + unheard < majority {
-            self.is_found = true;
+        if top_count + missing_voters < majority {
+            self.is_divergence_reported = true;
             return Finding::Undecided { index, agreed };
         }
-        Finding::Nothing
+        Finding::Inconclusive
     }
 }
 
@@ -116,70 +116,70 @@ mod tests {
         Attested { index, digest: StateDigest([digest; 32]) }
     }
 
-    fn take(attestations: &mut Attestations, said: &[(u64, u64, u8)]) -> Vec<Finding> {
-        said.iter()
+    fn record(attestations: &mut Attestations, reports: &[(u64, u64, u8)]) -> Vec<Finding> {
+        reports.iter()
             .map(|&(replica, index, digest)| {
-                attestations.take(ReplicaId(replica), attested(index, digest), &VOTERS)
+                attestations.record(ReplicaId(replica), attested(index, digest), &VOTERS)
             })
             .collect()
     }
 
     #[test]
-    fn all_agree_when_all_have_said_the_same() {
-        let found = take(&mut Attestations::default(), &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
-        assert_eq!(found, [Finding::Nothing, Finding::Nothing, Finding::Agreed]);
+    fn agreed_once_all_voters_report_same_digest() {
+        let findings = record(&mut Attestations::default(), &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
+        assert_eq!(findings, [Finding::Inconclusive, Finding::Inconclusive, Finding::Agreed]);
     }
 
     #[test]
-    fn a_majority_decides_whoever_leads_and_in_whatever_order_they_speak() {
+    fn majority_decides_regardless_of_report_order() {
         let verdict = Finding::Verdict { attested: attested(9, 7), agreed: 5 };
-        for odd in 1..=3 {
+        for diverged in 1..=3 {
             let mut attestations = Attestations::default();
-            take(&mut attestations, &[(1, 5, 1), (2, 5, 1), (3, 5, 1)]);
-            let said: Vec<_> =
-                (1..=3).map(|replica| (replica, 9, if replica == odd { 8 } else { 7 })).collect();
-            let found = take(&mut attestations, &said);
-            assert_eq!(found.iter().filter(|found| **found == verdict).count(), 1, "{odd}: {found:?}");
-            assert!(!found.contains(&Finding::Agreed));
+            record(&mut attestations, &[(1, 5, 1), (2, 5, 1), (3, 5, 1)]);
+            let reports: Vec<_> =
+                (1..=3).map(|replica| (replica, 9, if replica == diverged { 8 } else { 7 })).collect();
+            let findings = record(&mut attestations, &reports);
+            assert_eq!(findings.iter().filter(|findings| **findings == verdict).count(), 1, "{diverged}: {findings:?}");
+            assert!(!findings.contains(&Finding::Agreed));
         }
     }
 
     #[test]
-    fn a_learner_that_differs_is_found_and_does_not_count() {
+    fn diverged_learner_is_detected_but_has_no_vote() {
         let mut attestations = Attestations::default();
-        let found = take(&mut attestations, &[(4, 5, 8), (1, 5, 7), (2, 5, 7)]);
+        let findings = record(&mut attestations, &[(4, 5, 8), (1, 5, 7), (2, 5, 7)]);
         let verdict = Finding::Verdict { attested: attested(5, 7), agreed: 0 };
-        assert_eq!(found, [Finding::Nothing, Finding::Nothing, verdict]);
-        let found = take(&mut attestations, &[(4, 6, 8), (5, 6, 8), (1, 6, 7)]);
-        assert_eq!(found, [Finding::Nothing; 3], "learners do not count toward a majority");
+        assert_eq!(findings, [Finding::Inconclusive, Finding::Inconclusive, verdict]);
+        let findings = record(&mut attestations, &[(4, 6, 8), (5, 6, 8), (1, 6, 7)]);
+        assert_eq!(findings, [Finding::Inconclusive; 3], "learners do not count toward a majority");
     }
 
     #[test]
-    fn a_learner_that_speaks_last_takes_back_that_all_agreed() {
+    fn late_diverged_learner_revokes_agreement() {
         let mut attestations = Attestations::default();
-        take(&mut attestations, &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
-        let found = take(&mut attestations, &[(1, 9, 6), (2, 9, 6), (3, 9, 6), (4, 9, 8)]);
+        record(&mut attestations, &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
+        let findings = record(&mut attestations, &[(1, 9, 6), (2, 9, 6), (3, 9, 6), (4, 9, 8)]);
         let verdict = |index, digest| Finding::Verdict { attested: attested(index, digest), agreed: 5 };
-        assert_eq!(found[2..], [Finding::Agreed, verdict(9, 6)], "5 is the last index at which all replicas agreed");
-        let found = take(&mut attestations, &[(1, 12, 6), (2, 12, 6), (4, 12, 8)]);
-        assert_eq!(found[2], verdict(12, 6));
+        assert_eq!(findings[2..], [Finding::Agreed, verdict(9, 6)], "5 is the last index at which all replicas agreed");
+        let findings = record(&mut attestations, &[(1, 12, 6), (2, 12, 6), (4, 12, 8)]);
+        assert_eq!(findings[2], verdict(12, 6));
     }
 
     #[test]
-    fn where_no_majority_can_be_had_nobody_is_right() {
+    fn undecided_when_no_majority_is_possible() {
         let undecided = Finding::Undecided { index: 5, agreed: 0 };
-        let found = take(&mut Attestations::default(), &[(1, 5, 7), (2, 5, 8), (3, 5, 9), (3, 5, 9)]);
-        assert_eq!(found, [Finding::Nothing, Finding::Nothing, undecided, Finding::Nothing]);
+        let findings = record(&mut Attestations::default(), &[(1, 5, 7), (2, 5, 8), (3, 5, 9), (3, 5, 9)]);
+        assert_eq!(findings, [Finding::Inconclusive, Finding::Inconclusive, undecided, Finding::Inconclusive]);
         let mut two = Attestations::default();
-        let mut take = |replica, digest| two.take(ReplicaId(replica), attested(5, digest), &VOTERS[..2]);
-        assert_eq!((take(1, 7), take(2, 8)), (Finding::Nothing, undecided));
+        let mut record = |replica, digest| two.record(ReplicaId(replica), attested(5, digest), &VOTERS[..2]);
+        assert_eq!((record(1, 7), record(2, 8)), (Finding::Inconclusive, undecided));
     }
 
     #[test]
-    fn what_is_said_of_an_earlier_entry_comes_too_late() {
+    fn reports_for_earlier_index_are_ignored() {
         let mut attestations = Attestations::default();
-        let found = take(&mut attestations, &[(1, 9, 7), (2, 5, 8), (3, 5, 8), (2, 9, 7), (3, 9, 7)]);
-        assert_eq!(found[1..3], [Finding::Nothing; 2]);
-        assert_eq!(found[4], Finding::Agreed);
+        let findings = record(&mut attestations, &[(1, 9, 7), (2, 5, 8), (3, 5, 8), (2, 9, 7), (3, 9, 7)]);
+        assert_eq!(findings[1..3], [Finding::Inconclusive; 2]);
+        assert_eq!(findings[4], Finding::Agreed);
     }
 }

@@ -8,11 +8,11 @@ use bytes::Bytes;
 
 /// Returns the trap for a command or query that is too large to be passed to the plugin, or `None` if it
 /// fits.
-pub(crate) fn oversized(command: &Bytes, limits: &GroupLimits, budget: u64) -> Option<Call> {
+pub(crate) fn oversized_trap(command: &Bytes, limits: &GroupLimits, budget: u64) -> Option<Call> {
     let bytes = length(command.len());
     let max = limits.command_bytes_max;
     (bytes > max).then(|| {
-        let outcome = exceeded(format!("the command is {bytes} bytes, but the group's limit is {max}"));
+        let outcome = limit_exceeded(format!("the command is {bytes} bytes, but the group's limit is {max}"));
         Call { fuel: budget, ..Call::of(outcome) }
     })
 }
@@ -20,8 +20,8 @@ pub(crate) fn oversized(command: &Bytes, limits: &GroupLimits, budget: u64) -> O
 /// Enforces the limits on a finished call. Exceeding one turns the outcome into a trap, and a trap is charged
 /// the whole fuel budget.
 pub(crate) fn enforce(mut call: Call, limits: &GroupLimits, budget: u64) -> Call {
-    if let Some(message) = passed(&call, limits) {
-        call.outcome = exceeded(message);
+    if let Some(message) = limit_violation(&call, limits) {
+        call.outcome = limit_exceeded(message);
     }
     if matches!(call.outcome, Outcome::Trapped(_)) {
         call.fuel = budget;
@@ -77,7 +77,7 @@ pub(crate) fn enforce_callback(mut callback: Callback, limits: &GroupLimits) -> 
     callback
 }
 
-fn passed(call: &Call, limits: &GroupLimits) -> Option<String> {
+fn limit_violation(call: &Call, limits: &GroupLimits) -> Option<String> {
     let (Outcome::Reply(answer) | Outcome::Rejection(answer)) = &call.outcome else { return None };
     let bytes = length(answer.len());
     let max = limits.reply_bytes_max;
@@ -103,7 +103,7 @@ fn enforce_logs(logs: &mut Vec<LogLine>, limits: &GroupLimits) {
     }
 }
 
-fn exceeded(message: String) -> Outcome {
+fn limit_exceeded(message: String) -> Outcome {
     Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message })
 }
 
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_within_the_limits_is_left_alone() {
+    fn call_within_limits_is_unchanged() {
         let call = Call {
             events: vec![event("a", "bcd"), event("", "")],
             logs: vec![line("four"), line("")],
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_too_large_becomes_a_trap_and_costs_the_whole_budget() {
+    fn oversized_response_traps_and_costs_whole_budget() {
         let call = enforce(reply(b"large"), &limits(), BUDGET);
         assert_eq!((kind(&call), call.fuel), (Some(TrapKind::LimitExceeded), BUDGET));
         let rejection = Call::of(Outcome::Rejection(Bytes::from_static(b"large")));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_events_and_too_large_ones_become_a_trap_that_emits_nothing() {
+    fn exceeding_event_limits_traps_and_emits_nothing() {
         let many = Call { events: vec![event("", ""); 3], ..reply(b"") };
         let large = Call { events: vec![event("abc", "de")], ..reply(b"") };
         for call in [many, large] {
@@ -188,21 +188,21 @@ mod tests {
     }
 
     #[test]
-    fn log_lines_over_the_limits_are_cut_at_a_character_and_dropped() {
+    fn log_lines_are_truncated_and_excess_lines_dropped() {
         let call = Call { logs: vec![line("abcéf"), line("b"), line("c")], ..reply(b"") };
         let call = enforce(call, &limits(), BUDGET);
         assert_eq!(call.logs, [line("abc"), line("b")]);
     }
 
     #[test]
-    fn a_command_that_is_too_large_is_not_handed_over() {
-        assert_eq!(oversized(&Bytes::from_static(b"four"), &limits(), BUDGET), None);
-        let call = oversized(&Bytes::from_static(b"large"), &limits(), BUDGET).expect("five bytes exceed the limit");
+    fn oversized_command_traps_without_calling_plugin() {
+        assert_eq!(oversized_trap(&Bytes::from_static(b"four"), &limits(), BUDGET), None);
+        let call = oversized_trap(&Bytes::from_static(b"large"), &limits(), BUDGET).expect("five bytes exceed the limit");
         assert_eq!((kind(&call), call.fuel), (Some(TrapKind::LimitExceeded), BUDGET));
     }
 
     #[test]
-    fn a_callback_that_proposes_too_much_proposes_nothing() {
+    fn callback_over_limits_loses_all_proposals() {
         let proposing = |proposals: Vec<&'static [u8]>| Callback {
             proposals: proposals.into_iter().map(Bytes::from_static).collect(),
             ..Callback::default()

@@ -54,7 +54,7 @@ impl Default for CheckpointPolicy {
 
 /// The log growth since the last checkpoint, snapshot or measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Growth {
+pub(crate) struct LogGrowth {
     pub(crate) entries: u64,
     pub(crate) commands: u64,
     pub(crate) bytes: u64,
@@ -70,7 +70,7 @@ pub(crate) struct Growth {
     pub(crate) last_slice_ms: Option<u64>,
 }
 
-impl Growth {
+impl LogGrowth {
     pub(crate) fn add(&mut self, entry: &CommittedEntry) {
         self.entries += 1;
         if let EntryBody::Commands { commands, .. } = &entry.body {
@@ -97,7 +97,7 @@ impl CheckpointPolicy {
     /// and is called only if it can affect the result.
     pub(crate) fn is_due(
         &self,
-        growth: &Growth,
+        growth: &LogGrowth,
         retained_bytes: u64,
         state_bytes: impl FnOnce() -> u64,
     ) -> bool {
@@ -105,11 +105,11 @@ impl CheckpointPolicy {
         growth.entries > 0
             && (growth.is_resized
                 || growth.repeated_commands >= self.repeated_commands_max
-                || (self.is_past(growth, 1, retained_bytes)
-                    && self.is_past(growth, self.stretch(state_bytes()), retained_bytes)))
+                || (self.exceeds_thresholds(growth, 1, retained_bytes)
+                    && self.exceeds_thresholds(growth, self.stretch(state_bytes()), retained_bytes)))
     }
 
-    fn is_past(&self, growth: &Growth, stretch: u64, retained_bytes: u64) -> bool {
+    fn exceeds_thresholds(&self, growth: &LogGrowth, stretch: u64, retained_bytes: u64) -> bool {
         // Small commands would otherwise pay more for rewriting their retained events than for running.
         let counts_stretch = (retained_bytes / RETAINED_BYTES_PER_STRETCH).min(self.stretch_max).max(stretch);
         growth.entries >= self.entries_max.saturating_mul(counts_stretch)
@@ -126,13 +126,13 @@ impl CheckpointPolicy {
 
     /// Returns whether a sync of the state is due. Its cost does not depend on the state's size, so the
     /// thresholds are not scaled.
-    pub(crate) fn is_sync_due(&self, growth: &Growth) -> bool {
+    pub(crate) fn is_sync_due(&self, growth: &LogGrowth) -> bool {
         let entries = growth.entries.saturating_sub(growth.synced_entries);
         let bytes = growth.bytes.saturating_sub(growth.synced_bytes);
         entries > 0 && (entries >= self.entries_max || bytes >= self.bytes_max)
     }
 
-    pub(crate) fn is_due_by_time(&self, growth: &Growth) -> bool {
+    pub(crate) fn is_due_by_time(&self, growth: &LogGrowth) -> bool {
         growth.entries >= self.timed_entries_min.max(1)
     }
 }
@@ -151,15 +151,15 @@ mod tests {
         timed_entries_min: 1,
     };
 
-    fn is_due(growth: Growth, state_bytes: u64) -> bool {
-        POLICY.is_due(&Growth { entries: growth.entries.max(1), ..growth }, 0, || state_bytes)
+    fn is_due(growth: LogGrowth, state_bytes: u64) -> bool {
+        POLICY.is_due(&LogGrowth { entries: growth.entries.max(1), ..growth }, 0, || state_bytes)
     }
 
     #[test]
-    fn retained_events_stretch_the_counts_but_not_the_bytes() {
+    fn retained_events_scale_count_thresholds_but_not_bytes() {
         let is_due = |entries, bytes, steps: u64| {
             POLICY.is_due(
-                &Growth { entries, bytes, ..Growth::default() },
+                &LogGrowth { entries, bytes, ..LogGrowth::default() },
                 steps * RETAINED_BYTES_PER_STRETCH,
                 || 0,
             )
@@ -170,44 +170,44 @@ mod tests {
     }
 
     /// Returns the effective thresholds for bytes, entries and commands, for a state of this size.
-    fn bounds(state_bytes: u64) -> [Option<u64>; 3] {
+    fn thresholds(state_bytes: u64) -> [Option<u64>; 3] {
         let first =
-            |growth: fn(u64) -> Growth| (1..=100_000).find(|count| is_due(growth(*count), state_bytes));
+            |growth: fn(u64) -> LogGrowth| (1..=100_000).find(|count| is_due(growth(*count), state_bytes));
         [
-            first(|bytes| Growth { bytes, ..Growth::default() }),
-            first(|entries| Growth { entries, ..Growth::default() }),
-            first(|commands| Growth { commands, ..Growth::default() }),
+            first(|bytes| LogGrowth { bytes, ..LogGrowth::default() }),
+            first(|entries| LogGrowth { entries, ..LogGrowth::default() }),
+            first(|commands| LogGrowth { commands, ..LogGrowth::default() }),
         ]
     }
 
     #[test]
-    fn a_small_state_is_saved_whenever_a_bound_is_reached() {
+    fn small_state_uses_unscaled_thresholds() {
         for state_bytes in [0, 10_000, 39_999] {
-            assert_eq!(bounds(state_bytes), [Some(10_000), Some(100), Some(1_000)], "{state_bytes}");
+            assert_eq!(thresholds(state_bytes), [Some(10_000), Some(100), Some(1_000)], "{state_bytes}");
         }
     }
 
     #[test]
-    fn a_large_state_is_saved_when_the_log_has_come_to_a_part_of_it() {
-        assert_eq!(bounds(60_000), [Some(30_000), Some(300), Some(3_000)]);
+    fn thresholds_scale_with_state_size() {
+        assert_eq!(thresholds(60_000), [Some(30_000), Some(300), Some(3_000)]);
     }
 
     #[test]
-    fn the_log_of_a_huge_state_is_bounded_all_the_same() {
+    fn threshold_scaling_is_capped() {
         for state_bytes in [80_000, 1_000_000, u64::MAX] {
-            assert_eq!(bounds(state_bytes), [Some(40_000), Some(400), Some(4_000)], "{state_bytes}");
+            assert_eq!(thresholds(state_bytes), [Some(40_000), Some(400), Some(4_000)], "{state_bytes}");
         }
     }
 
     #[test]
-    fn what_traps_cost_is_bounded_whatever_the_size() {
-        assert!(is_due(Growth { repeated_commands: 50, ..Growth::default() }, u64::MAX));
+    fn replay_threshold_ignores_state_size() {
+        assert!(is_due(LogGrowth { repeated_commands: 50, ..LogGrowth::default() }, u64::MAX));
     }
 
     #[test]
-    fn nothing_is_never_due() {
-        let none = CheckpointPolicy { entries_max: 0, commands_max: 0, bytes_max: 0, ..POLICY };
-        assert!(!none.is_due(&Growth::default(), 0, || 0));
-        assert!(none.is_due(&Growth { entries: 1, ..Growth::default() }, 0, || 0));
+    fn checkpoint_is_never_due_without_entries() {
+        let zero_thresholds = CheckpointPolicy { entries_max: 0, commands_max: 0, bytes_max: 0, ..POLICY };
+        assert!(!zero_thresholds.is_due(&LogGrowth::default(), 0, || 0));
+        assert!(zero_thresholds.is_due(&LogGrowth { entries: 1, ..LogGrowth::default() }, 0, || 0));
     }
 }

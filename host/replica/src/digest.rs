@@ -30,14 +30,14 @@ mod tag {
     pub(super) const ORDER: u8 = 13;
     pub(super) const ACTIVATION: u8 = 14;
     pub(super) const SESSION_OPENED: u8 = 15;
-    pub(super) const SESSION_KEPT: u8 = 16;
+    pub(super) const SESSION_KEPT_ALIVE: u8 = 16;
     pub(super) const SESSION_CLOSED: u8 = 17;
     pub(super) const SESSION_REFUSED: u8 = 18;
     pub(super) const SESSION_ROW_SET: u8 = 19;
     pub(super) const SESSION_ROW_REMOVED: u8 = 20;
     pub(super) const FULL: u8 = 21;
     pub(super) const ANY_TRAP: u8 = 22;
-    pub(super) const SESSION_REPLY_KEPT: u8 = 23;
+    pub(super) const SESSION_REPLY_CACHED: u8 = 23;
     pub(super) const RETENTION: u8 = 24;
     pub(super) const RANGE_REFUSAL: u8 = 25;
     pub(super) const RANGE: u8 = 26;
@@ -46,9 +46,9 @@ mod tag {
 }
 
 impl EntryDigest {
-    pub(crate) fn new(before: StateDigest, index: u64) -> Self {
+    pub(crate) fn new(previous: StateDigest, index: u64) -> Self {
         let mut hash = Hasher::new();
-        hash.update(&before.0);
+        hash.update(&previous.0);
         hash.update(&index.to_le_bytes());
         Self(hash)
     }
@@ -88,7 +88,7 @@ impl EntryDigest {
                 Some(_) if TableRows::is_slice(key) => add_bytes(&mut self.0, tag::SLICE_ROW, key),
                 // The row may hold the kind of a trap. The rest of it follows from the log and the call's outcome.
                 Some(_) if !execution.depends_on_engine() && TableRows::is_output(key) => {
-                    add_bytes(&mut self.0, tag::SESSION_REPLY_KEPT, key);
+                    add_bytes(&mut self.0, tag::SESSION_REPLY_CACHED, key);
                 }
                 Some(value) => {
                     add_bytes(&mut self.0, tag::SESSION_ROW_SET, key);
@@ -99,8 +99,8 @@ impl EntryDigest {
         }
     }
 
-    pub(crate) fn add_checkpoint(&mut self, taken: bool) {
-        self.0.update(&[tag::CHECKPOINT, u8::from(taken)]);
+    pub(crate) fn add_checkpoint(&mut self, succeeded: bool) {
+        self.0.update(&[tag::CHECKPOINT, u8::from(succeeded)]);
     }
 
     pub(crate) fn add_configuration(&mut self, encoded: &[u8]) {
@@ -130,8 +130,8 @@ impl EntryDigest {
         add_bytes(&mut self.0, tag::RELEASED, &crc32c::crc32c(state).to_le_bytes());
     }
 
-    pub(crate) fn add_activation(&mut self, taken: bool) {
-        self.0.update(&[tag::ACTIVATION, u8::from(taken)]);
+    pub(crate) fn add_activation(&mut self, succeeded: bool) {
+        self.0.update(&[tag::ACTIVATION, u8::from(succeeded)]);
     }
 
     pub(crate) fn finish(self) -> StateDigest {
@@ -198,7 +198,7 @@ fn add_session_answer(hash: &mut Hasher, answer: &SessionAnswer) {
                 hash.update(&number.to_le_bytes());
             }
         }
-        SessionAnswer::Kept => hash.update(&[tag::SESSION_KEPT]),
+        SessionAnswer::Kept => hash.update(&[tag::SESSION_KEPT_ALIVE]),
         SessionAnswer::Closed => hash.update(&[tag::SESSION_CLOSED]),
         SessionAnswer::Refused(refusal) => hash.update(&[tag::SESSION_REFUSED, refusal.code()]),
     }
@@ -216,7 +216,7 @@ mod tests {
     use crate::ports::{KeyRange, Trap};
     use bytes::Bytes;
 
-    fn of(calls: &[Outcome], changes: &StoreChanges) -> StateDigest {
+    fn digest_of(calls: &[Outcome], changes: &StoreChanges) -> StateDigest {
         let mut digest = EntryDigest::new(StateDigest::default(), 2);
         for (ordinal, outcome) in (0..).zip(calls) {
             digest.add_call(ordinal, &Call::of(outcome.clone()), ExecutionVersion::V1);
@@ -230,42 +230,42 @@ mod tests {
     }
 
     #[test]
-    fn every_outcome_and_every_change_shows() {
+    fn digest_distinguishes_all_outcomes_and_changes() {
         let text = Bytes::from_static;
-        let none = StoreChanges::default();
-        let set = |value| StoreChanges { keys: [(text(b"k"), value)].into(), ..none.clone() };
+        let no_changes = StoreChanges::default();
+        let set = |value| StoreChanges { keys: [(text(b"k"), value)].into(), ..no_changes.clone() };
         let removed =
-            |end| StoreChanges { removed: vec![KeyRange { start: text(b"k"), end }], ..none.clone() };
+            |end| StoreChanges { removed: vec![KeyRange { start: text(b"k"), end }], ..no_changes.clone() };
         let all = [
-            of(&[], &none),
-            of(&[Outcome::Reply(text(b"a"))], &none),
-            of(&[Outcome::Rejection(text(b"a"))], &none),
-            of(&[Outcome::Reply(text(b"a")), Outcome::Reply(text(b""))], &none),
-            of(&[Outcome::Reply(text(b"")), Outcome::Reply(text(b"a"))], &none),
-            of(&[trap(TrapKind::OutOfFuel, "")], &none),
-            of(&[trap(TrapKind::Instruction, "")], &none),
-            of(&[], &set(None)),
-            of(&[], &set(Some(text(b"")))),
-            of(&[], &set(Some(text(b"k")))),
-            of(&[], &removed(None)),
-            of(&[], &removed(Some(text(b"l")))),
+            digest_of(&[], &no_changes),
+            digest_of(&[Outcome::Reply(text(b"a"))], &no_changes),
+            digest_of(&[Outcome::Rejection(text(b"a"))], &no_changes),
+            digest_of(&[Outcome::Reply(text(b"a")), Outcome::Reply(text(b""))], &no_changes),
+            digest_of(&[Outcome::Reply(text(b"")), Outcome::Reply(text(b"a"))], &no_changes),
+            digest_of(&[trap(TrapKind::OutOfFuel, "")], &no_changes),
+            digest_of(&[trap(TrapKind::Instruction, "")], &no_changes),
+            digest_of(&[], &set(None)),
+            digest_of(&[], &set(Some(text(b"")))),
+            digest_of(&[], &set(Some(text(b"k")))),
+            digest_of(&[], &removed(None)),
+            digest_of(&[], &removed(Some(text(b"l")))),
         ];
-        for (place, one) in all.iter().enumerate() {
-            assert!(!all[..place].contains(one), "the digest of case {place} collides with an earlier case");
+        for (case, digest) in all.iter().enumerate() {
+            assert!(!all[..case].contains(digest), "the digest of case {case} collides with an earlier case");
         }
     }
 
     #[test]
-    fn what_an_engine_says_about_a_trap_does_not_show() {
-        let none = StoreChanges::default();
+    fn digest_ignores_trap_message() {
+        let no_changes = StoreChanges::default();
         assert_eq!(
-            of(&[trap(TrapKind::Instruction, "at 0x1")], &none),
-            of(&[trap(TrapKind::Instruction, "at 0x2")], &none)
+            digest_of(&[trap(TrapKind::Instruction, "at 0x1")], &no_changes),
+            digest_of(&[trap(TrapKind::Instruction, "at 0x2")], &no_changes)
         );
     }
 
     #[test]
-    fn the_digest_before_and_the_index_show() {
+    fn digest_depends_on_previous_digest_and_index() {
         let digest = |before, index| EntryDigest::new(StateDigest([before; 32]), index).finish();
         assert_ne!(digest(0, 2), digest(1, 2));
         assert_ne!(digest(0, 2), digest(0, 3));

@@ -26,12 +26,12 @@ impl GroupSchedule {
     /// node's start.
     #[must_use]
     pub fn is_due(&self, group: GroupId, from: Duration, through: Duration) -> bool {
-        let first = self.first_nanos(group);
-        self.moments(first, through) > self.moments(first, from)
+        let first = self.first_due_nanos(group);
+        self.due_count(first, through) > self.due_count(first, from)
     }
 
     /// Returns the number of due times up to and including `through`, given the first one in nanoseconds.
-    fn moments(&self, first: u64, through: Duration) -> u64 {
+    fn due_count(&self, first: u64, through: Duration) -> u64 {
         nanos(through).checked_sub(first).map_or(0, |since| since / nanos(self.interval).max(1) + 1)
     }
 
@@ -39,12 +39,12 @@ impl GroupSchedule {
     ///
     /// The offsets follow M. Roberts's R2 low-discrepancy sequence. It spreads them evenly over the interval
     /// and is cheap to compute, which matters because every poll checks every group.
-    fn first_nanos(&self, group: GroupId) -> u64 {
-        const OF_GROUPS: u64 = 0xC13F_A9A9_02A6_328F;
-        const OF_NODES: u64 = 0x91E1_0DA5_C79E_7B1D;
-        let part = group.0.wrapping_mul(OF_GROUPS).wrapping_add(self.node.0.wrapping_mul(OF_NODES));
+    fn first_due_nanos(&self, group: GroupId) -> u64 {
+        const GROUP_MULTIPLIER: u64 = 0xC13F_A9A9_02A6_328F;
+        const NODE_MULTIPLIER: u64 = 0x91E1_0DA5_C79E_7B1D;
+        let fraction = group.0.wrapping_mul(GROUP_MULTIPLIER).wrapping_add(self.node.0.wrapping_mul(NODE_MULTIPLIER));
         // Less than the interval, since `fraction` is less than 2^64, and at least 1.
-        let offset = (u128::from(nanos(self.interval)) * u128::from(part)) >> u64::BITS;
+        let offset = (u128::from(nanos(self.interval)) * u128::from(fraction)) >> u64::BITS;
         u64::try_from(offset).unwrap_or(u64::MAX).max(1)
     }
 }
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_look_that_comes_late_misses_nothing_and_finds_it_once() {
+    fn late_poll_misses_no_due_time() {
         let schedule = schedule(1);
         assert!(schedule.is_due(GroupId(7), Duration::ZERO, 5 * INTERVAL));
         assert!(!schedule.is_due(GroupId(7), INTERVAL, INTERVAL), "no time has passed");
@@ -88,22 +88,22 @@ mod tests {
 
     #[test]
     fn the_groups_of_a_node_are_spread_over_the_interval() {
-        let mut of_minutes = [0; 10];
+        let mut per_minute = [0; 10];
         for group in 1..=1_000 {
-            let moment = due(schedule(1), group, INTERVAL.as_secs())[0];
-            of_minutes[usize::try_from(moment / 60).expect("small")] += 1;
+            let due_second = due(schedule(1), group, INTERVAL.as_secs())[0];
+            per_minute[usize::try_from(due_second / 60).expect("small")] += 1;
         }
-        assert!(of_minutes.iter().all(|count| (50..=150).contains(count)), "{of_minutes:?}");
+        assert!(per_minute.iter().all(|count| (50..=150).contains(count)), "{per_minute:?}");
     }
 
     #[test]
     fn the_nodes_of_a_group_are_due_at_different_moments() {
-        let moments: Vec<_> = (1..=3).map(|node| due(schedule(node), 7, INTERVAL.as_secs())).collect();
-        assert!(moments[0] != moments[1] && moments[1] != moments[2], "{moments:?}");
+        let due_times: Vec<_> = (1..=3).map(|node| due(schedule(node), 7, INTERVAL.as_secs())).collect();
+        assert!(due_times[0] != due_times[1] && due_times[1] != due_times[2], "{due_times:?}");
     }
 
     #[test]
-    fn without_an_interval_there_is_no_schedule() {
+    fn zero_interval_disables_schedule() {
         assert_eq!(GroupSchedule::new(Duration::ZERO, NodeId(1)), None);
     }
 }

@@ -16,7 +16,7 @@ use std::{
 
 /// The kind of call into an instance.
 #[derive(Clone, Copy, Debug)]
-pub enum Request {
+pub enum CallKind {
     Command,
     Timer,
     Query,
@@ -32,7 +32,7 @@ pub trait Interceptor: Clone + Send + Sync + 'static {
     /// Runs before a call at the position `at`, and returns the position that the instance will see instead.
     fn before(
         &self,
-        request: Request,
+        kind: CallKind,
         at: Position,
         instance: &mut dyn Instance,
     ) -> Result<Position, HostFault>;
@@ -93,8 +93,8 @@ struct InterceptedInstance<I> {
 }
 
 impl<I: Interceptor> InterceptedInstance<I> {
-    fn before(&mut self, request: Request, at: Position) -> Result<Position, HostFault> {
-        self.interceptor.before(request, at, self.instance.as_mut())
+    fn before(&mut self, kind: CallKind, at: Position) -> Result<Position, HostFault> {
+        self.interceptor.before(kind, at, self.instance.as_mut())
     }
 }
 
@@ -121,12 +121,12 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         command: &Bytes,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let position = self.before(Request::Command, position)?;
+        let position = self.before(CallKind::Command, position)?;
         self.instance.apply(position, command, store)
     }
 
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        let position = self.before(Request::Timer, position)?;
+        let position = self.before(CallKind::Timer, position)?;
         self.instance.fired(position, id, store)
     }
 
@@ -146,7 +146,7 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         sink: Box<dyn Write + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let position = self.before(Request::Reshard, position)?;
+        let position = self.before(CallKind::Reshard, position)?;
         self.instance.release(position, floor, bytes, sink, store)
     }
 
@@ -156,12 +156,12 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         source: Box<dyn Read + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let position = self.before(Request::Reshard, position)?;
+        let position = self.before(CallKind::Reshard, position)?;
         self.instance.adopt(position, source, store)
     }
 
     fn query(&mut self, at: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        let at = self.before(Request::Query, at)?;
+        let at = self.before(CallKind::Query, at)?;
         self.instance.query(at, request, store)
     }
 
@@ -170,7 +170,7 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         at: Position,
         sink: Box<dyn Write + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        let at = self.before(Request::Save, at)?;
+        let at = self.before(CallKind::Save, at)?;
         self.instance.save(at, sink)
     }
 
@@ -179,7 +179,7 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         at: Position,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        let at = self.before(Request::Load, at)?;
+        let at = self.before(CallKind::Load, at)?;
         self.instance.load(at, source)
     }
 
@@ -189,7 +189,7 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         from: u32,
         store: Overlay,
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
-        let at = self.before(Request::Migrate, at)?;
+        let at = self.before(CallKind::Migrate, at)?;
         self.instance.migrate_store(at, from, store)
     }
 
@@ -199,7 +199,7 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         from: u32,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        let at = self.before(Request::Migrate, at)?;
+        let at = self.before(CallKind::Migrate, at)?;
         self.instance.migrate_memory(at, from, source)
     }
 
@@ -209,7 +209,7 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         event: &LifecycleEvent,
         store: Arc<dyn StoreView>,
     ) -> Result<Callback, HostFault> {
-        let at = self.before(Request::Lifecycle, at)?;
+        let at = self.before(CallKind::Lifecycle, at)?;
         self.instance.lifecycle(at, event, store)
     }
 

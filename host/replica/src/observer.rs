@@ -162,7 +162,7 @@ impl Observer {
             return Err(ReplicaFault::Behind { index: at.applied.index });
         }
         let budget = start.limits.fuel_per_query;
-        if let Some(trapped) = bounds::oversized(request, &start.limits, budget) {
+        if let Some(trapped) = bounds::oversized_trap(request, &start.limits, budget) {
             return Ok(trapped);
         }
         let call = if at.memory.is_none() {
@@ -305,9 +305,9 @@ impl Observer {
             instance: &mut follower.instance,
             timers: &mut follower.timers,
             skipped: &memory.skipped,
-            observe: &mut |_, _| {},
+            on_call: &mut |_, _| {},
         };
-        let followed = replay.entries(follower.at.index + 1, applied.index)?.is_ok();
+        let followed = replay.replay_entries(follower.at.index + 1, applied.index)?.is_ok();
         if followed && follower.at.index <= applied.index {
             follower.at = applied.position();
         }

@@ -6,7 +6,7 @@
 
 use crate::{
     CommittedEntry, ReplicaFault, ReplicaStart,
-    execution::{ApplyInstance, LogCalls, Replay, Skipped},
+    execution::{ApplyInstance, LogCalls, Replay, SkippedCalls},
     ports::{CallFailure, HostFault, SnapshotHeader, SnapshotTail},
     range::{RangeChange, SliceCall},
     sink::LentReader,
@@ -63,7 +63,7 @@ struct TailRangeChange {
 
 impl TailRangeChange {
     /// Returns the message, and the input that must be written after it.
-    fn of(RangeChange { range, time_ms, call }: &RangeChange) -> (Self, &[u8]) {
+    fn from_change(RangeChange { range, time_ms, call }: &RangeChange) -> (Self, &[u8]) {
         let (release_bytes, input): (_, &[u8]) = match call {
             Some((SliceCall::Release { floor, bytes }, _)) => (Some(*bytes), floor),
             Some((SliceCall::Adopt { state }, _)) => (None, state),
@@ -88,10 +88,10 @@ impl TailRangeChange {
 pub(crate) fn write(
     sink: &mut dyn Write,
     entry: &CommittedEntry,
-    skipped: &Skipped,
+    skipped: &SkippedCalls,
 ) -> Result<(), HostFault> {
-    let (trapped, frozen) = skipped.of_entry(entry.index);
-    let (range_change, input) = skipped.range_change(entry.index).map(TailRangeChange::of).unzip();
+    let (trapped, frozen) = skipped.for_entry(entry.index);
+    let (range_change, input) = skipped.range_change(entry.index).map(TailRangeChange::from_change).unzip();
     let message = TailEntry { term: entry.term, body: entry.body.encode(), trapped, frozen, range_change };
     let length = u32::try_from(message.encoded_len())
         .map_err(|error| HostFault::new(format!("entry {} is too large", entry.index), error))?;
@@ -110,40 +110,40 @@ pub(crate) fn load(
     tail: &SnapshotTail,
     source: Box<dyn Read + Send>,
 ) -> Result<Result<ApplyInstance, CallFailure>, ReplicaFault> {
-    let reading = || ReplicaFault::while_doing("reading the tail of a snapshot");
+    let tail_fault = || ReplicaFault::while_doing("reading the tail of a snapshot");
     if header.point.range.is_some() {
         instance.set_range(&tail.saved.range.clone().unwrap_or_default());
     }
-    let lent = LentReader::new(source, tail.saved_bytes);
-    let loaded = instance.load(tail.saved.position(), lent.source());
+    let reader = LentReader::new(source, tail.saved_bytes);
+    let loaded = instance.load(tail.saved.position(), reader.source());
     if let Err(failure) = loaded.map_err(ReplicaFault::while_doing("loading a snapshot"))? {
         return Ok(Err(failure));
     }
-    let mut source = lent.take_back().map_err(reading())?;
+    let mut source = reader.take_back().map_err(tail_fault())?;
     let mut timers = tail.saved.timers.clone();
     for index in tail.saved.index + 1..header.point.index {
-        let (entry, skipped) = read(source.as_mut(), index).map_err(reading())?;
+        let (entry, skipped) = read(source.as_mut(), index).map_err(tail_fault())?;
         let mut replay = Replay {
             start,
             instance: &mut instance,
             timers: &mut timers,
             skipped: &skipped,
-            observe: &mut |_, _| {},
+            on_call: &mut |_, _| {},
         };
-        if replay.entry(&entry, None)?.is_err() {
+        if replay.replay_entry(&entry, None)?.is_err() {
             return Err(ReplicaFault::Diverged { base: tail.saved.index, index });
         }
     }
     // Read to the end, so that a source that checksums its whole content can report a mismatch.
-    match source.read(&mut [0; 1]).map_err(HostFault::from).map_err(reading())? {
+    match source.read(&mut [0; 1]).map_err(HostFault::from).map_err(tail_fault())? {
         0 => Ok(Ok(instance)),
-        _ => Err(reading()(damaged("unexpected trailing data"))),
+        _ => Err(tail_fault()(damaged("unexpected trailing data"))),
     }
 }
 
-pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry, Skipped), HostFault> {
+pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry, SkippedCalls), HostFault> {
     let mut length = [0; LENGTH_BYTES];
-    source.read_exact(&mut length).map_err(early)?;
+    source.read_exact(&mut length).map_err(read_fault)?;
     let length = u64::from(u32::from_le_bytes(length));
     if length > ENTRY_BYTES_MAX {
         return Err(damaged("an entry exceeds the maximum size"));
@@ -152,7 +152,7 @@ pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry,
         .map_err(|error| HostFault::new("decoding an entry of a snapshot's tail", error))?;
     let body = EntryBody::decode(&message.body)
         .map_err(|error| HostFault::new(format!("decoding entry {index} of a snapshot's tail"), error))?;
-    let mut skipped = Skipped::in_entry(index, message.trapped, message.frozen);
+    let mut skipped = SkippedCalls::from_entry(index, message.trapped, message.frozen);
     if let Some(change) = message.range_change {
         skipped.add_range_change(index, change.read_input(source)?);
     }
@@ -170,13 +170,13 @@ fn read_bytes(source: &mut dyn Read, length: u64) -> Result<Bytes, HostFault> {
     Ok(bytes.into())
 }
 
-fn early(error: io::Error) -> HostFault {
+fn read_fault(error: io::Error) -> HostFault {
     match error.kind() {
         ErrorKind::UnexpectedEof => damaged("unexpected end of data"),
         _ => error.into(),
     }
 }
 
-fn damaged(how: &str) -> HostFault {
-    HostFault::because(format!("the tail of a snapshot is damaged: {how}"))
+fn damaged(cause: &str) -> HostFault {
+    HostFault::because(format!("the tail of a snapshot is damaged: {cause}"))
 }

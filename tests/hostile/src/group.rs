@@ -88,7 +88,7 @@ impl Group {
     }
 
     pub(crate) fn tell(&mut self, event: &LifecycleEvent) -> Faulty<Callback> {
-        self.memory.tell(event).map_err(|fault| format!("running a callback: {fault}"))
+        self.memory.run_callback(event).map_err(|fault| format!("running a callback: {fault}"))
     }
 
     /// Reopens the replica from its disk, and replays the log entries that follow the stored state.

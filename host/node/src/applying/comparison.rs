@@ -74,8 +74,8 @@ impl DigestComparison {
         let voters = configuration.members.iter().filter(|member| member.role == MemberRole::Voter);
         let voters: Vec<ReplicaId> = voters.map(|member| member.replica).collect();
         let attested = Attested { index: attestation.index, digest: StateDigest(attestation.digest) };
-        let notice = match self.attestations.take(attestation.replica, attested, &voters) {
-            Finding::Nothing => return,
+        let notice = match self.attestations.record(attestation.replica, attested, &voters) {
+            Finding::Inconclusive => return,
             Finding::Agreed => Notice::DigestsMatch { index: attested.index },
             Finding::Verdict { attested: Attested { index, digest }, agreed } => {
                 let body = EntryBody::VerifyDigest { time_ms: 0, index, digest: digest.0, agreed };

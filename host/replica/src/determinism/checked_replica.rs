@@ -1,6 +1,6 @@
 //! An in-memory replica for the determinism check.
 
-use super::{DeterminismFailure, Subject, log::Entry};
+use super::{DeterminismFailure, CheckSubject, log::Entry};
 use crate::{
     CommittedEntry, EntryResult, ReplicaFault, ReplicaStart,
     in_memory::{InMemoryReplica, MemoryDisk},
@@ -16,11 +16,11 @@ const GROUP_NAME: &str = "check/trial";
 const TERM: u64 = 1;
 
 /// The result of applying an entry, and the replica's applied point afterwards.
-pub(super) struct Record {
+pub(super) struct EntryRecord {
     pub(super) result: EntryResult,
     pub(super) applied: AppliedPoint,
     /// The snapshot's content, if the entry took a checkpoint.
-    pub(super) saved: Option<Bytes>,
+    pub(super) snapshot: Option<Bytes>,
 }
 
 pub(super) struct CheckedReplica {
@@ -30,13 +30,13 @@ pub(super) struct CheckedReplica {
 }
 
 impl CheckedReplica {
-    pub(super) fn open(subject: &Subject) -> Result<Self, DeterminismFailure> {
-        Self::open_logging(subject, Arc::new(NoLogSink))
+    pub(super) fn open(subject: &CheckSubject) -> Result<Self, DeterminismFailure> {
+        Self::open_with_log_sink(subject, Arc::new(NoLogSink))
     }
 
     /// Opens a replica whose plugin logs to `log_sink` while it saves, loads and migrates its state.
-    pub(super) fn open_logging(
-        subject: &Subject,
+    pub(super) fn open_with_log_sink(
+        subject: &CheckSubject,
         log_sink: Arc<dyn LogSink>,
     ) -> Result<Self, DeterminismFailure> {
         let name = GROUP_NAME.parse().map_err(|error: NameError| {
@@ -54,17 +54,17 @@ impl CheckedReplica {
     }
 
     /// Appends an entry to the replica's log, and applies it.
-    pub(super) fn apply(&mut self, entry: &Entry) -> Result<Record, ReplicaFault> {
+    pub(super) fn apply(&mut self, entry: &Entry) -> Result<EntryRecord, ReplicaFault> {
         let Entry { index, body, .. } = entry;
         let result = self.memory.apply(&CommittedEntry { index: *index, term: TERM, body: body.clone() })?;
-        let saved = result.checkpoint.as_ref().and_then(|_| self.memory.disk.snapshots.content(*index));
-        Ok(Record { result, applied: self.memory.replica.applied().clone(), saved })
+        let snapshot = result.checkpoint.as_ref().and_then(|_| self.memory.disk.snapshots.content(*index));
+        Ok(EntryRecord { result, applied: self.memory.replica.applied().clone(), snapshot })
     }
 
     /// Reopens the replica from its disk. If `lose_unsynced` is set, writes that were not durable are lost
     /// first, as in a crash.
-    pub(super) fn restart(&mut self, lose: bool) -> Result<(), ReplicaFault> {
-        if lose {
+    pub(super) fn restart(&mut self, lose_unsynced: bool) -> Result<(), ReplicaFault> {
+        if lose_unsynced {
             self.memory.disk.state.crash();
         } else {
             self.memory.disk.state.flush();
@@ -74,7 +74,7 @@ impl CheckedReplica {
 
     /// Grows or shrinks the ballast to `instances` unused instances, which shifts the addresses of later
     /// ones.
-    pub(super) fn shift(&mut self, instances: usize) -> Result<(), ReplicaFault> {
+    pub(super) fn set_ballast(&mut self, instances: usize) -> Result<(), ReplicaFault> {
         self.ballast.truncate(instances);
         let start = &self.memory.start;
         while self.ballast.len() < instances {

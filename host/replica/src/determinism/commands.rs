@@ -6,7 +6,7 @@ use bytes::Bytes;
 /// The number of generated commands.
 const COUNT: u64 = 48;
 /// Commands that many plugins understand.
-const WORDS: [&str; 12] = [
+const COMMON_COMMANDS: [&str; 12] = [
     "get a",
     "set a 1",
     "set b 2",
@@ -28,9 +28,9 @@ pub fn derived_commands() -> Vec<Bytes> {
     let random = &mut Random::new(1);
     let byte = |random: &mut Random| u8::try_from(random.below(256)).unwrap_or_default();
     let mut commands = vec![Bytes::new()];
-    for place in 1..COUNT {
-        let word = WORDS.get(random.length(WORDS.len())).copied().unwrap_or_default();
-        commands.push(match place % 4 {
+    for index in 1..COUNT {
+        let word = COMMON_COMMANDS.get(random.length(COMMON_COMMANDS.len())).copied().unwrap_or_default();
+        commands.push(match index % 4 {
             0 => (0..random.below(40)).map(|_| byte(random)).collect(),
             1 => Bytes::from(vec![byte(random)]),
             _ => Bytes::from(word),

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use std::fmt;
 
 /// The maximum number of bytes of a command or a response that a message quotes.
-const SHOWN_BYTES_MAX: usize = 60;
+const QUOTED_BYTES_MAX: usize = 60;
 
 /// The conditions under which a plugin behaved differently than on the undisturbed replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Difference {
     /// The bytes of that command.
     pub command: Bytes,
     /// A phrase that names what differed, such as "the outcome was" or "the fuel used was".
-    pub what: &'static str,
+    pub aspect: &'static str,
     /// The value on the undisturbed replica.
     pub first: String,
     /// The value under `conditions`.
@@ -49,18 +49,18 @@ pub struct Difference {
 
 impl fmt::Display for Difference {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { number, command, what, first, second, conditions } = self;
-        let command = shown(command);
+        let Self { number, command, aspect, first, second, conditions } = self;
+        let command = quote_bytes(command);
         write!(
             formatter,
-            "at command {number} ({command}) {what} {first} in the first run, but {second} {conditions}"
+            "at command {number} ({command}) {aspect} {first} in the first run, but {second} {conditions}"
         )
     }
 }
 
 /// Compares two calls of the same command. Returns the aspect that differs and both values, or `None` if the
 /// calls match.
-pub(super) fn between_calls(
+pub(super) fn compare_calls(
     first: &Call,
     second: &Call,
     with_fuel: bool,
@@ -70,16 +70,16 @@ pub(super) fn between_calls(
         (Outcome::Trapped(first), Outcome::Trapped(second)) => first.kind == second.kind,
         (first, second) => first == second,
     };
-    let counted = |count: usize, call: &Call, what: &str| {
-        if count == 0 { format!("no {what}") } else { format!("{count} {what} with {}", outcome(call)) }
+    let describe_count = |count: usize, call: &Call, noun: &str| {
+        if count == 0 { format!("no {noun}") } else { format!("{count} {noun} with {}", describe_outcome(call)) }
     };
     if !same_outcome {
-        Some(("the outcome was", outcome(first), outcome(second)))
+        Some(("the outcome was", describe_outcome(first), describe_outcome(second)))
     } else if first.events != second.events {
-        let events = |call: &Call| counted(call.events.len(), call, "events");
+        let events = |call: &Call| describe_count(call.events.len(), call, "events");
         Some(("the plugin emitted", events(first), events(second)))
     } else if first.timers != second.timers {
-        let timers = |call: &Call| counted(call.timers.len(), call, "timer changes");
+        let timers = |call: &Call| describe_count(call.timers.len(), call, "timer changes");
         Some(("the plugin made", timers(first), timers(second)))
     } else if with_fuel && first.fuel != second.fuel {
         Some(("the fuel used was", first.fuel.to_string(), second.fuel.to_string()))
@@ -88,10 +88,10 @@ pub(super) fn between_calls(
     }
 }
 
-fn outcome(call: &Call) -> String {
+fn describe_outcome(call: &Call) -> String {
     match &call.outcome {
-        Outcome::Reply(reply) => format!("the reply {}", shown(reply)),
-        Outcome::Rejection(rejection) => format!("the rejection {}", shown(rejection)),
+        Outcome::Reply(reply) => format!("the reply {}", quote_bytes(reply)),
+        Outcome::Rejection(rejection) => format!("the rejection {}", quote_bytes(rejection)),
         Outcome::Trapped(trap) => format!("a trap ({})", trap.kind),
         Outcome::Frozen => "none (the group is frozen)".to_owned(),
         Outcome::Retention(answer) => format!("none ({answer:?})"),
@@ -102,8 +102,8 @@ fn outcome(call: &Call) -> String {
 }
 
 /// Returns the bytes quoted, escaped and truncated for a message.
-pub(super) fn shown(bytes: &[u8]) -> String {
-    let cut = &bytes[..bytes.len().min(SHOWN_BYTES_MAX)];
-    let more = if cut.len() < bytes.len() { "…" } else { "" };
-    format!("\"{}{more}\"", cut.escape_ascii())
+pub(super) fn quote_bytes(bytes: &[u8]) -> String {
+    let prefix = &bytes[..bytes.len().min(QUOTED_BYTES_MAX)];
+    let ellipsis = if prefix.len() < bytes.len() { "…" } else { "" };
+    format!("\"{}{ellipsis}\"", prefix.escape_ascii())
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     Activation, EntryBody, Order,
-    interception::{Interceptor, Request},
+    interception::{Interceptor, CallKind},
     ports::{HostFault, Instance},
 };
 use bytes::Bytes;
@@ -15,9 +15,9 @@ pub(super) const CHUNK_COMMANDS: usize = 16;
 /// The entry sizes of `Packing::Mixed`, in commands. They repeat cyclically.
 const SIZES: [usize; 6] = [1, 3, 2, 1, 5, 4];
 /// The log time of the first chunk. It is a realistic date, because a plugin may not expect zero.
-const BEGIN_MS: u64 = 1_700_000_000_000;
+const START_TIME_MS: u64 = 1_700_000_000_000;
 /// The log time between two chunks.
-const CHUNK_MS: u64 = 60_000;
+const CHUNK_INTERVAL_MS: u64 = 60_000;
 const FIRST_INDEX: u64 = 2;
 
 /// An entry of a generated log.
@@ -26,7 +26,7 @@ pub(super) struct Entry {
     pub(super) body: EntryBody,
     /// The offset of the entry's first command among all commands. For an entry without commands, that of the
     /// last command before it.
-    pub(super) command: usize,
+    pub(super) command_offset: usize,
 }
 
 /// How commands are batched into entries.
@@ -45,11 +45,11 @@ pub(super) fn log(commands: &[Bytes], packing: Packing, mut next: Option<PluginD
     let mut entries = Vec::new();
     let mut index = FIRST_INDEX;
     let mut sizes = SIZES.into_iter().cycle();
-    let mut done = 0;
+    let mut packed_count = 0;
     for (chunk, commands) in (0_u64..).zip(commands.chunks(CHUNK_COMMANDS)) {
-        let time_ms = BEGIN_MS + chunk * CHUNK_MS;
-        let mut push = |body, command| {
-            entries.push(Entry { index, body, command });
+        let time_ms = START_TIME_MS + chunk * CHUNK_INTERVAL_MS;
+        let mut push = |body, command_offset| {
+            entries.push(Entry { index, body, command_offset });
             index += 1;
         };
         let mut rest = commands;
@@ -58,20 +58,20 @@ pub(super) fn log(commands: &[Bytes], packing: Packing, mut next: Option<PluginD
                 Packing::Mixed => sizes.next().unwrap_or(1),
                 Packing::Equal(size) => size,
             };
-            let (packed, behind) = rest.split_at(size.clamp(1, rest.len()));
-            push(EntryBody::commands(time_ms, packed.to_vec()), done);
-            done += packed.len();
-            rest = behind;
-            if done >= middle
+            let (packed, remainder) = rest.split_at(size.clamp(1, rest.len()));
+            push(EntryBody::commands(time_ms, packed.to_vec()), packed_count);
+            packed_count += packed.len();
+            rest = remainder;
+            if packed_count >= middle
                 && let Some(plugin) = next.take()
             {
                 let order = Order::Activate(Activation { number: 1, plugin });
-                push(EntryBody::Order { time_ms, order }, done.saturating_sub(1));
+                push(EntryBody::Order { time_ms, order }, packed_count.saturating_sub(1));
             }
         }
-        let last = done.saturating_sub(1);
-        push(EntryBody::Timers { time_ms: time_ms + CHUNK_MS / 2 }, last);
-        push(EntryBody::Checkpoint { time_ms: time_ms + CHUNK_MS / 2 }, last);
+        let last = packed_count.saturating_sub(1);
+        push(EntryBody::Timers { time_ms: time_ms + CHUNK_INTERVAL_MS / 2 }, last);
+        push(EntryBody::Checkpoint { time_ms: time_ms + CHUNK_INTERVAL_MS / 2 }, last);
     }
     entries
 }
@@ -81,50 +81,50 @@ pub(super) fn log(commands: &[Bytes], packing: Packing, mut next: Option<PluginD
 /// Batching the same commands differently changes their positions, and a plugin may legitimately use its
 /// position or values derived from it. Given the positions of the first log, it must behave as it did there.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OtherPositions(Arc<Positions>);
+pub(super) struct PositionMapper(Arc<Positions>);
 
 #[derive(Debug, Default)]
 struct Positions {
     commands: BTreeMap<(u64, u32), Position>,
-    others: BTreeMap<u64, u64>,
+    other_indexes: BTreeMap<u64, u64>,
 }
 
-impl OtherPositions {
+impl PositionMapper {
     /// Maps the positions of `log` to those of `first`.
     pub(super) fn new(log: &[Entry], first: &[Entry]) -> Self {
-        let others = |log: &[Entry]| -> Vec<u64> {
-            log.iter().filter(|entry| count(entry) == 0).map(|entry| entry.index).collect()
+        let non_command_indexes = |log: &[Entry]| -> Vec<u64> {
+            log.iter().filter(|entry| command_count(entry) == 0).map(|entry| entry.index).collect()
         };
         Self(Arc::new(Positions {
             commands: positions(log)
                 .zip(positions(first))
-                .map(|(here, there)| ((here.index, here.ordinal), there))
+                .map(|(from, to)| ((from.index, from.ordinal), to))
                 .collect(),
-            others: others(log).into_iter().zip(others(first)).collect(),
+            other_indexes: non_command_indexes(log).into_iter().zip(non_command_indexes(first)).collect(),
         }))
     }
 
-    fn of(&self, position: Position) -> Position {
+    fn map_position(&self, position: Position) -> Position {
         if let Some(other) = self.0.commands.get(&(position.index, position.ordinal)) {
             return *other;
         }
-        Position { index: self.0.others.get(&position.index).copied().unwrap_or(position.index), ..position }
+        Position { index: self.0.other_indexes.get(&position.index).copied().unwrap_or(position.index), ..position }
     }
 }
 
-impl Interceptor for OtherPositions {
+impl Interceptor for PositionMapper {
     fn before(
         &self,
-        _request: Request,
+        _request: CallKind,
         at: Position,
         _instance: &mut dyn Instance,
     ) -> Result<Position, HostFault> {
-        Ok(self.of(at))
+        Ok(self.map_position(at))
     }
 }
 
 /// Returns the number of commands in an entry.
-pub(super) fn count(entry: &Entry) -> usize {
+pub(super) fn command_count(entry: &Entry) -> usize {
     match &entry.body {
         EntryBody::Commands { commands, .. } => commands.len(),
         _ => 0,
@@ -134,6 +134,6 @@ pub(super) fn count(entry: &Entry) -> usize {
 fn positions(log: &[Entry]) -> impl Iterator<Item = Position> + '_ {
     log.iter().flat_map(|entry| {
         let time_ms = entry.body.time_ms().unwrap_or_default();
-        (0..).take(count(entry)).map(move |ordinal| Position { index: entry.index, ordinal, time_ms })
+        (0..).take(command_count(entry)).map(move |ordinal| Position { index: entry.index, ordinal, time_ms })
     })
 }

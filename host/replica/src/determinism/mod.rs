@@ -79,7 +79,7 @@ pub enum DeterminismFailure {
 }
 
 #[derive(Clone)]
-struct Subject {
+struct CheckSubject {
     plugin: Arc<dyn Plugin>,
     digest: PluginDigest,
     limits: GroupLimits,
@@ -109,7 +109,7 @@ pub fn check_determinism_and_log(
     plugin: Arc<dyn Plugin>,
     digest: PluginDigest,
     commands: &[Bytes],
-    tell: &mut dyn FnMut(&[LogLine]),
+    on_logs: &mut dyn FnMut(&[LogLine]),
 ) -> Result<DeterminismReport, DeterminismFailure> {
     let limits = GroupLimits {
         fuel_per_command: FUEL_PER_COMMAND,
@@ -122,29 +122,29 @@ pub fn check_determinism_and_log(
     };
     let commands = &commands[..commands.len().min(CHECK_COMMANDS_MAX)];
     let plugins = CompiledPlugins::default();
-    let subject = Subject { plugin: plugin.clone(), digest, limits, plugins: plugins.clone() };
-    let report = try_commands(&subject, commands, tell)?;
+    let subject = CheckSubject { plugin: plugin.clone(), digest, limits, plugins: plugins.clone() };
+    let report = check_commands(&subject, commands, on_logs)?;
     if !plugin.migrates() {
         return Ok(report);
     }
     plugins.add(digest, plugin.clone());
     let previous = Arc::new(PreviousVersion(plugin));
-    let subject = Subject { plugin: previous, digest: PreviousVersion::digest(), ..subject };
-    let first = FirstRun::new(&subject, commands, Some(digest), tell)?;
+    let subject = CheckSubject { plugin: previous, digest: PreviousVersion::digest(), ..subject };
+    let first = FirstRun::new(&subject, commands, Some(digest), on_logs)?;
     first.compare_with_disturbed()?;
-    first.compare_with_newcomer()?;
+    first.compare_with_snapshot_start()?;
     Ok(DeterminismReport { migration: first.migration(), ..report })
 }
 
 /// Runs the commands under all conditions, without a plugin upgrade.
-fn try_commands(
-    subject: &Subject,
+fn check_commands(
+    subject: &CheckSubject,
     commands: &[Bytes],
-    tell: &mut dyn FnMut(&[LogLine]),
+    on_logs: &mut dyn FnMut(&[LogLine]),
 ) -> Result<DeterminismReport, DeterminismFailure> {
-    let first = FirstRun::new(subject, commands, None, tell)?;
+    let first = FirstRun::new(subject, commands, None, on_logs)?;
     first.compare_with_disturbed()?;
-    first.compare_with_newcomer()?;
+    first.compare_with_snapshot_start()?;
     first.compare_with_repacked(1)?;
     first.compare_with_repacked(log::CHUNK_COMMANDS)?;
     let mut report = DeterminismReport {

@@ -23,7 +23,7 @@ use std::{
 };
 
 /// Returns commands that the native test plugin understands.
-fn known() -> Vec<Bytes> {
+fn known_commands() -> Vec<Bytes> {
     let texts: Vec<String> = (0..60)
         .map(|number| match number % 6 {
             0 => "trap".into(),
@@ -38,16 +38,16 @@ fn known() -> Vec<Bytes> {
 
 /// Computes a probe plugin's reply from a counter that all instances share, the instance's own state, and the
 /// position.
-type Odd = fn(&AtomicU64, &mut u64, Position) -> u64;
+type ReplyFn = fn(&AtomicU64, &mut u64, Position) -> u64;
 
 /// A plugin that replies with a number computed by `reply_fn`, which may be nondeterministic.
-struct OddPlugin {
+struct ProbePlugin {
     kind: MachineKind,
     shared: Arc<AtomicU64>,
-    odd: Odd,
+    reply_fn: ReplyFn,
 }
 
-impl Plugin for OddPlugin {
+impl Plugin for ProbePlugin {
     fn kind(&self) -> MachineKind {
         self.kind
     }
@@ -57,19 +57,19 @@ impl Plugin for OddPlugin {
     }
 
     fn start(&self, _: &GroupInfo, _: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
-        Ok(Box::new(OddInstance { shared: self.shared.clone(), own: 0, odd: self.odd }))
+        Ok(Box::new(ProbeInstance { shared: self.shared.clone(), local_state: 0, reply_fn: self.reply_fn }))
     }
 }
 
-struct OddInstance {
+struct ProbeInstance {
     shared: Arc<AtomicU64>,
-    own: u64,
-    odd: Odd,
+    local_state: u64,
+    reply_fn: ReplyFn,
 }
 
-impl Instance for OddInstance {
+impl Instance for ProbeInstance {
     fn apply(&mut self, at: Position, _: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        let number = (self.odd)(&self.shared, &mut self.own, at);
+        let number = (self.reply_fn)(&self.shared, &mut self.local_state, at);
         Ok((Call::of(Outcome::Reply(number.to_string().into())), store))
     }
 
@@ -83,7 +83,7 @@ impl Instance for OddInstance {
         _: Position,
         mut sink: Box<dyn Write + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        sink.write_all(&self.own.to_le_bytes())?;
+        sink.write_all(&self.local_state.to_le_bytes())?;
         Ok(Ok(()))
     }
 
@@ -94,7 +94,7 @@ impl Instance for OddInstance {
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let mut bytes = [0; 8];
         source.read_exact(&mut bytes)?;
-        self.own = u64::from_le_bytes(bytes);
+        self.local_state = u64::from_le_bytes(bytes);
         Ok(Ok(()))
     }
 
@@ -108,49 +108,49 @@ impl Instance for OddInstance {
     }
 }
 
-fn try_odd(kind: MachineKind, odd: Odd) -> Result<DeterminismReport, DeterminismFailure> {
-    let plugin = OddPlugin { kind, shared: Arc::default(), odd };
+fn check_probe(kind: MachineKind, reply_fn: ReplyFn) -> Result<DeterminismReport, DeterminismFailure> {
+    let plugin = ProbePlugin { kind, shared: Arc::default(), reply_fn };
     check_determinism(Arc::new(plugin), PluginDigest::of(b"odd"), &derived_commands())
 }
 
-fn difference(kind: MachineKind, odd: Odd) -> super::Difference {
-    match try_odd(kind, odd).expect_err("the plugin is nondeterministic") {
+fn expect_difference(kind: MachineKind, reply_fn: ReplyFn) -> super::Difference {
+    match check_probe(kind, reply_fn).expect_err("the plugin is nondeterministic") {
         DeterminismFailure::NotDeterministic(difference) => *difference,
         DeterminismFailure::Host(fault) => panic!("{fault}"),
     }
 }
 
 #[test]
-fn it_is_told_whether_a_state_was_ever_loaded() {
+fn report_shows_whether_snapshot_was_exercised() {
     let report = |kind| {
-        check_determinism(Arc::new(NativePlugin::new(kind)), PluginDigest::of(b"native"), &known())
-            .unwrap_or_else(|why| panic!("{why}"))
+        check_determinism(Arc::new(NativePlugin::new(kind)), PluginDigest::of(b"native"), &known_commands())
+            .unwrap_or_else(|error| panic!("{error}"))
     };
     assert_eq!(report(MachineKind::Memory).snapshot, Some(Ok(())));
     assert_eq!(report(MachineKind::Store).snapshot, None);
 }
 
 #[test]
-fn a_plugin_that_does_as_it_should_passes() {
+fn deterministic_plugin_passes() {
     for kind in [MachineKind::Memory, MachineKind::Store] {
         let plugin = Arc::new(NativePlugin::new(kind));
-        let report = check_determinism(plugin, PluginDigest::of(b"native"), &known())
-            .unwrap_or_else(|why| panic!("{why}"));
+        let report = check_determinism(plugin, PluginDigest::of(b"native"), &known_commands())
+            .unwrap_or_else(|error| panic!("{error}"));
         assert_eq!((report.commands, report.trapped, report.rejected), (60, 10, 10), "{kind}");
     }
 }
 
 /// Computes a migration's result from a counter that all instances share, and the old state version.
-type OddMigration = fn(&AtomicU64, u32) -> Result<(), CallFailure>;
+type MigrateFn = fn(&AtomicU64, u32) -> Result<(), CallFailure>;
 
 /// A plugin that is deterministic except possibly in its migration.
-struct OddlyMigrating {
+struct MigrationProbePlugin {
     kind: MachineKind,
     shared: Arc<AtomicU64>,
-    odd: OddMigration,
+    migrate_fn: MigrateFn,
 }
 
-impl Plugin for OddlyMigrating {
+impl Plugin for MigrationProbePlugin {
     fn kind(&self) -> MachineKind {
         self.kind
     }
@@ -168,16 +168,16 @@ impl Plugin for OddlyMigrating {
     }
 
     fn start(&self, _: &GroupInfo, _: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
-        Ok(Box::new(OddlyMigratingInstance { shared: self.shared.clone(), odd: self.odd }))
+        Ok(Box::new(MigrationProbeInstance { shared: self.shared.clone(), migrate_fn: self.migrate_fn }))
     }
 }
 
-struct OddlyMigratingInstance {
+struct MigrationProbeInstance {
     shared: Arc<AtomicU64>,
-    odd: OddMigration,
+    migrate_fn: MigrateFn,
 }
 
-impl Instance for OddlyMigratingInstance {
+impl Instance for MigrationProbeInstance {
     fn apply(&mut self, _: Position, command: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         Ok((Call::of(Outcome::Reply(command.clone())), store))
     }
@@ -200,7 +200,7 @@ impl Instance for OddlyMigratingInstance {
         from: u32,
         store: Overlay,
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
-        Ok(((self.odd)(&self.shared, from), store))
+        Ok(((self.migrate_fn)(&self.shared, from), store))
     }
 
     fn migrate_memory(
@@ -209,7 +209,7 @@ impl Instance for OddlyMigratingInstance {
         from: u32,
         _: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        Ok((self.odd)(&self.shared, from))
+        Ok((self.migrate_fn)(&self.shared, from))
     }
 
     fn lifecycle(
@@ -222,35 +222,35 @@ impl Instance for OddlyMigratingInstance {
     }
 }
 
-fn try_migration(kind: MachineKind, odd: OddMigration) -> Result<DeterminismReport, DeterminismFailure> {
-    let plugin = OddlyMigrating { kind, shared: Arc::default(), odd };
+fn check_migration(kind: MachineKind, migrate_fn: MigrateFn) -> Result<DeterminismReport, DeterminismFailure> {
+    let plugin = MigrationProbePlugin { kind, shared: Arc::default(), migrate_fn };
     check_determinism(Arc::new(plugin), PluginDigest::of(b"odd"), &derived_commands())
 }
 
 #[test]
-fn a_migration_is_tried_from_an_earlier_version_of_the_state() {
-    let refuses: OddMigration = |_, from| match from {
+fn migration_is_checked_from_earlier_state_version() {
+    let refuses: MigrateFn = |_, from| match from {
         2 => Err(CallFailure::Refused("too old".into())),
         other => panic!("version {other}"),
     };
     for kind in [MachineKind::Memory, MachineKind::Store] {
         let plugin = Arc::new(NativePlugin::with_state_version(kind, 7));
-        let report = check_determinism(plugin, PluginDigest::of(b"native"), &known())
-            .unwrap_or_else(|why| panic!("{why}"));
+        let report = check_determinism(plugin, PluginDigest::of(b"native"), &known_commands())
+            .unwrap_or_else(|error| panic!("{error}"));
         assert_eq!((report.commands, report.migration), (60, Some(Ok(()))), "{kind}");
-        let report = try_migration(kind, refuses).unwrap_or_else(|why| panic!("{why}"));
-        assert!(matches!(&report.migration, Some(Err(why)) if why.contains("too old")), "{report:?}");
+        let report = check_migration(kind, refuses).unwrap_or_else(|error| panic!("{error}"));
+        assert!(matches!(&report.migration, Some(Err(error)) if error.contains("too old")), "{report:?}");
     }
 }
 
 #[test]
-fn a_migration_that_does_not_do_the_same_everywhere_is_found() {
-    let odd: OddMigration = |shared, _| match shared.fetch_add(1, Ordering::Relaxed) {
+fn nondeterministic_migration_is_detected() {
+    let migrate_fn: MigrateFn = |shared, _| match shared.fetch_add(1, Ordering::Relaxed) {
         0 => Ok(()),
         _ => Err(CallFailure::Refused("once is enough".into())),
     };
     for kind in [MachineKind::Memory, MachineKind::Store] {
-        let DeterminismFailure::NotDeterministic(found) = try_migration(kind, odd).expect_err("the migration is nondeterministic")
+        let DeterminismFailure::NotDeterministic(found) = check_migration(kind, migrate_fn).expect_err("the migration is nondeterministic")
         else {
             panic!("expected a difference, not a host fault");
         };
@@ -271,12 +271,12 @@ fn logged(state_version: u32, commands: &[&'static str]) -> Vec<String> {
     let checked = check_determinism_and_log(plugin, PluginDigest::of(b"native"), &commands, &mut |lines| {
         logged.extend(lines.iter().map(ToString::to_string));
     });
-    checked.unwrap_or_else(|why| panic!("{why}"));
+    checked.unwrap_or_else(|error| panic!("{error}"));
     logged
 }
 
 #[test]
-fn what_a_plugin_logs_is_told_once_though_many_replicas_run_it() {
+fn log_lines_are_reported_once() {
     assert_eq!(logged(0, &["log one", "log two"]), ["info one", "info two", "info saving", "info loading"]);
     // The trap reloads the state, but the lines of that load are not reported again.
     let mut commands = vec!["add a 1"; CHUNK_COMMANDS];
@@ -292,41 +292,41 @@ fn what_a_plugin_logs_is_told_once_though_many_replicas_run_it() {
 }
 
 #[test]
-fn without_commands_there_is_nothing_to_find() {
+fn empty_command_list_passes() {
     let plugin = Arc::new(NativePlugin::new(MachineKind::Memory));
     let report =
-        check_determinism(plugin, PluginDigest::of(b"native"), &[]).unwrap_or_else(|why| panic!("{why}"));
+        check_determinism(plugin, PluginDigest::of(b"native"), &[]).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(report, DeterminismReport::default());
 }
 
 #[test]
-fn positions_may_be_used() {
-    let own: Odd = |_, _, at| at.index * 1_000 + u64::from(at.ordinal) + at.time_ms;
+fn using_positions_is_deterministic() {
+    let from_position: ReplyFn = |_, _, at| at.index * 1_000 + u64::from(at.ordinal) + at.time_ms;
     for kind in [MachineKind::Memory, MachineKind::Store] {
         assert_eq!(
-            try_odd(kind, own).unwrap_or_else(|why| panic!("{why}")).replied,
+            check_probe(kind, from_position).unwrap_or_else(|error| panic!("{error}")).replied,
             derived_commands().len()
         );
     }
 }
 
 #[test]
-fn memory_may_be_used_by_a_memory_machine_and_not_by_a_store_machine() {
-    let count: Odd = |_, own, _| {
+fn only_memory_machine_may_keep_state_in_memory() {
+    let count: ReplyFn = |_, own, _| {
         *own += 1;
         *own
     };
-    try_odd(MachineKind::Memory, count).unwrap_or_else(|why| panic!("{why}"));
-    let found = difference(MachineKind::Store, count);
-    assert_eq!((found.conditions, found.what), (Conditions::Repacked, "the outcome was"));
+    check_probe(MachineKind::Memory, count).unwrap_or_else(|error| panic!("{error}"));
+    let found = expect_difference(MachineKind::Store, count);
+    assert_eq!((found.conditions, found.aspect), (Conditions::Repacked, "the outcome was"));
     assert_eq!(found.command, derived_commands()[found.number - 1]);
 }
 
 #[test]
-fn what_comes_from_outside_is_found() {
-    let outside: Odd = |shared, _, _| shared.fetch_add(1, Ordering::Relaxed);
+fn state_shared_between_instances_is_detected() {
+    let outside: ReplyFn = |shared, _, _| shared.fetch_add(1, Ordering::Relaxed);
     for kind in [MachineKind::Memory, MachineKind::Store] {
-        let found = difference(kind, outside);
+        let found = expect_difference(kind, outside);
         assert_eq!((found.number, found.conditions), (1, Conditions::Disturbed));
         let message = found.to_string();
         assert!(
@@ -337,7 +337,7 @@ fn what_comes_from_outside_is_found() {
 }
 
 #[test]
-fn commands_are_derived_the_same_each_time_and_shown_without_control_characters() {
+fn derived_commands_are_stable_and_quoted_safely() {
     assert_eq!(derived_commands(), derived_commands());
-    assert_eq!(super::difference::shown(b"a\x1b[2J\n"), r#""a\x1b[2J\n""#);
+    assert_eq!(super::difference::quote_bytes(b"a\x1b[2J\n"), r#""a\x1b[2J\n""#);
 }

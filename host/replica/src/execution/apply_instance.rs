@@ -104,14 +104,14 @@ pub(crate) struct ApplyInstance {
     /// Receives the log lines of saves, loads and migrations, whose results do not carry them.
     log_sink: Arc<dyn LogSink>,
     /// The position of the last call, or of the state that was loaded.
-    last: Position,
+    last_position: Position,
 }
 
 impl ApplyInstance {
     /// Starts a fresh instance.
     pub(crate) fn start(start: &ReplicaStart, range: Option<&Arc<RangeState>>) -> Result<Self, ReplicaFault> {
         let (instance, log_sink) = (start.instance(range)?, start.log_sink.clone());
-        Ok(Self { instance, log_sink, last: Position::default() })
+        Ok(Self { instance, log_sink, last_position: Position::default() })
     }
 
     /// See [`Instance::set_limits`].
@@ -130,7 +130,7 @@ impl ApplyInstance {
         at: Position,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        self.last = at;
+        self.last_position = at;
         let loaded = self.instance.load(at, source);
         self.write_logs(at);
         loaded
@@ -143,7 +143,7 @@ impl ApplyInstance {
         from: u32,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        self.last = at;
+        self.last_position = at;
         let migrated = self.instance.migrate_memory(at, from, source);
         self.write_logs(at);
         migrated
@@ -187,15 +187,15 @@ impl ApplyInstance {
         self.instance
     }
 
-    fn advance(&mut self, position: Position) -> Result<(), HostFault> {
-        let place = |position: Position| (position.index, position.ordinal);
-        if place(position) <= place(self.last) {
+    fn advance_to(&mut self, position: Position) -> Result<(), HostFault> {
+        let sort_key = |position: Position| (position.index, position.ordinal);
+        if sort_key(position) <= sort_key(self.last_position) {
             return Err(HostFault::because(format!(
                 "cannot apply {position:?} on an instance that is at {:?}",
-                self.last
+                self.last_position
             )));
         }
-        self.last = position;
+        self.last_position = position;
         Ok(())
     }
 }
@@ -208,12 +208,12 @@ impl LogCalls for ApplyInstance {
         caller: Option<&Caller>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        self.advance(position)?;
+        self.advance_to(position)?;
         self.instance.apply(position, command, caller, store)
     }
 
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        self.advance(position)?;
+        self.advance_to(position)?;
         self.instance.fired(position, id, store)
     }
 
@@ -233,7 +233,7 @@ impl LogCalls for ApplyInstance {
         sink: Box<dyn Write + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        self.advance(position)?;
+        self.advance_to(position)?;
         self.instance.release(position, floor, bytes, sink, store)
     }
 
@@ -243,7 +243,7 @@ impl LogCalls for ApplyInstance {
         source: Box<dyn Read + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        self.advance(position)?;
+        self.advance_to(position)?;
         self.instance.adopt(position, source, store)
     }
 }

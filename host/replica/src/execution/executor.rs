@@ -38,7 +38,7 @@ pub(crate) struct EntryExecutor<'a, M> {
     machine: &'a mut M,
     tables: &'a mut Tables,
     poison: &'a mut Poison,
-    of_entry: &'a mut EntryTables,
+    entry_tables: &'a mut EntryTables,
     output: EntryOutput,
     calls: Vec<Call>,
 }
@@ -50,12 +50,12 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
         start: &'a ReplicaStart,
         tasks: &EntryTasks,
         point: &'a mut AppliedPoint,
-        of_entry: &'a mut EntryTables,
+        entry_tables: &'a mut EntryTables,
         machine: &'a mut M,
     ) -> Result<Vec<Call>, ReplicaFault> {
         let AppliedPoint { timers, poison, tables, .. } = point;
         let (output, calls) = (EntryOutput::new(&start.limits), Vec::with_capacity(tasks.len()));
-        let mut executor = Self { start, machine, tables, poison, of_entry, output, calls };
+        let mut executor = Self { start, machine, tables, poison, entry_tables, output, calls };
         execute(tasks, timers, &mut executor)?;
         Ok(executor.calls)
     }
@@ -74,26 +74,26 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
 impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
     fn admit(&mut self, task: &Task, position: Position) -> Admission {
         // Checked first, so that a cached result is returned even if the group is now frozen.
-        if let Some(answered) = self.of_entry.answer(self.tables, &self.start.limits, task, position) {
+        if let Some(result) = self.entry_tables.answer(self.tables, &self.start.limits, task, position) {
             // A rebuild skips host tasks by itself.
             if !matches!(task, Task::Host(_)) {
                 self.machine.skip(position);
             }
-            self.calls.push(answered);
+            self.calls.push(result);
             return Admission::Answered;
         }
-        let holds =
-            matches!(task, Task::Timer(_)) && (self.machine.holds_timers() || self.of_entry.holds_timers());
+        let is_timer_held =
+            matches!(task, Task::Timer(_)) && (self.machine.holds_timers() || self.entry_tables.holds_timers());
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
-            None if holds => Call::of(Outcome::Full),
+            None if is_timer_held => Call::of(Outcome::Full),
             None => return Admission::Call,
         };
         self.machine.skip_from(position);
         match task {
             // The remaining timers stay pending, and the leader proposes another timer entry.
             Task::Timer(_) => Admission::End,
-            Task::Command(..) | Task::Once(..) | Task::Keyed(_) | Task::Host(_) => {
+            Task::Command(..) | Task::SessionCommand(..) | Task::Keyed(_) | Task::Host(_) => {
                 self.calls.push(refusal);
                 Admission::Refused
             }
@@ -106,12 +106,12 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         position: Position,
         timers: &mut PendingTimers,
     ) -> Result<(), ReplicaFault> {
-        let (call, changed_bytes) = match task.oversized(self.start) {
+        let (call, changed_bytes) = match task.oversized_trap(self.start) {
             Some(trapped) => {
                 self.machine.skip(position);
                 (trapped, 0)
             }
-            None => self.machine.call(task, position, timers, self.of_entry.may_emit())?,
+            None => self.machine.call(task, position, timers, self.entry_tables.may_emit())?,
         };
         // The position that the client receives must be the one that its session caches.
         assert_eq!(
@@ -122,8 +122,8 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         task.finish(self.start, timers, position.time_ms, matches!(call.outcome, Outcome::Trapped(_)));
         timers.change(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
-        self.poison.note(position.index, &call.outcome);
-        self.of_entry.record(self.tables, self.start, task, position, &call);
+        self.poison.record_outcome(position.index, &call.outcome);
+        self.entry_tables.record(self.tables, self.start, task, position, &call);
         self.calls.push(call);
         Ok(())
     }

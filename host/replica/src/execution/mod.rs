@@ -16,8 +16,8 @@ mod tests;
 
 pub(crate) use apply_instance::{ApplyInstance, LogCalls};
 pub(crate) use executor::{EntryExecutor, EntryMachine};
-pub(crate) use replay::{Base, PAGE_BYTES_MAX, Replay, load_base, missing, rebuild};
-pub(crate) use skipped::Skipped;
+pub(crate) use replay::{ReplayBase, PAGE_BYTES_MAX, Replay, load_base, missing_entry_fault, rebuild};
+pub(crate) use skipped::SkippedCalls;
 pub(crate) use tables::{EntryTables, refuse_events};
 pub(crate) use task::{EntryTasks, Task, check_call};
 

@@ -38,8 +38,8 @@ impl EntryOutput {
         let events =
             call.events.iter().map(|event| length(key_bytes + event.topic.len() + event.payload.len()));
         let logs = call.logs.iter().map(|line| length(line.message.len()));
-        let all = events.chain(logs).fold(answer.saturating_add(changed_bytes), u64::saturating_add);
-        self.bytes = self.bytes.saturating_add(all);
+        let total = events.chain(logs).fold(answer.saturating_add(changed_bytes), u64::saturating_add);
+        self.bytes = self.bytes.saturating_add(total);
     }
 
     /// Returns the result for a command that is not run because the limit is reached. It consumes no fuel.
@@ -64,7 +64,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn all_that_is_held_counts() {
+    fn responses_events_logs_and_writes_count_toward_limit() {
         let limits = GroupLimits { entry_output_bytes_max: 20, ..GroupLimits::default() };
         let mut output = EntryOutput::new(&limits);
         let call = Call {

@@ -1,7 +1,7 @@
 //! Rebuilds an instance of a memory machine by loading its base and replaying the entries after it.
 
 use super::{
-    Admission, ApplyInstance, EntryTasks, Execution, Skipped, Task, apply_instance::LogCalls, execute,
+    Admission, ApplyInstance, EntryTasks, Execution, SkippedCalls, Task, apply_instance::LogCalls, execute,
 };
 use crate::{
     CommittedEntry, Overlay, ReplicaFault, ReplicaStart,
@@ -19,7 +19,7 @@ pub(crate) const PAGE_BYTES_MAX: u64 = 4 << 20;
 
 /// The state from which a memory machine's instance starts: a snapshot, or the group's empty initial state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Base {
+pub(crate) struct ReplayBase {
     /// The last log index that the base includes.
     pub(crate) index: u64,
     /// Whether the base is the snapshot at `index`. Otherwise it is the group's empty initial state.
@@ -29,9 +29,9 @@ pub(crate) struct Base {
     pub(crate) range: Option<Arc<RangeState>>,
 }
 
-impl Base {
+impl ReplayBase {
     /// Returns the base for the snapshot at `point`.
-    pub(crate) fn of_snapshot(point: &AppliedPoint) -> Self {
+    pub(crate) fn from_snapshot(point: &AppliedPoint) -> Self {
         Self {
             index: point.index,
             has_snapshot: true,
@@ -44,7 +44,7 @@ impl Base {
 /// Starts a fresh instance and loads the base into it.
 pub(crate) fn load_base(
     start: &ReplicaStart,
-    base: &Base,
+    base: &ReplayBase,
 ) -> Result<Result<ApplyInstance, CallFailure>, ReplicaFault> {
     let mut instance = ApplyInstance::start(start, base.range.as_ref())?;
     if !base.has_snapshot {
@@ -69,13 +69,13 @@ pub(crate) struct Replay<'a> {
     pub(crate) instance: &'a mut dyn LogCalls,
     /// The timers that are pending at the instance's current position.
     pub(crate) timers: &'a mut PendingTimers,
-    pub(crate) skipped: &'a Skipped,
-    pub(crate) observe: &'a mut dyn FnMut(Position, &Call),
+    pub(crate) skipped: &'a SkippedCalls,
+    pub(crate) on_call: &'a mut dyn FnMut(Position, &Call),
 }
 
 impl Replay<'_> {
     /// Reads the entries from `first` to `last`, inclusive, from the log and replays them.
-    pub(crate) fn entries(
+    pub(crate) fn replay_entries(
         &mut self,
         first: u64,
         last: u64,
@@ -85,13 +85,13 @@ impl Replay<'_> {
             let page = self.start.history.entries(next, last, PAGE_BYTES_MAX);
             let page = page.map_err(ReplicaFault::while_doing("reading the log"))?;
             if page.is_empty() {
-                return Err(missing(next));
+                return Err(missing_entry_fault(next));
             }
             for entry in &page {
                 if entry.index != next {
-                    return Err(missing(next));
+                    return Err(missing_entry_fault(next));
                 }
-                if let Err(trap) = self.entry(entry, None)? {
+                if let Err(trap) = self.replay_entry(entry, None)? {
                     return Ok(Err(trap));
                 }
                 next += 1;
@@ -101,29 +101,29 @@ impl Replay<'_> {
     }
 
     /// Replays the calls of one entry. If `end` is given, stops before the call with that ordinal.
-    pub(crate) fn entry(
+    pub(crate) fn replay_entry(
         &mut self,
         entry: &CommittedEntry,
         end: Option<u32>,
     ) -> Result<Result<(), UnexpectedTrap>, ReplicaFault> {
         if let Some(change) = self.skipped.range_change(entry.index) {
-            return self.range_change(entry, change);
+            return self.replay_range_change(entry, change);
         }
-        let tasks = EntryTasks::of(entry, self.timers);
-        let mut repeated = RepeatedEntry {
+        let tasks = EntryTasks::new(entry, self.timers);
+        let mut entry_replay = EntryReplay {
             start: self.start,
             instance: self.instance,
             skipped: self.skipped,
-            observe: self.observe,
-            end: end.unwrap_or(u32::MAX),
+            on_call: self.on_call,
+            end_ordinal: end.unwrap_or(u32::MAX),
             has_trapped: false,
         };
-        execute(&tasks, self.timers, &mut repeated)?;
-        Ok(if repeated.has_trapped { Err(UnexpectedTrap) } else { Ok(()) })
+        execute(&tasks, self.timers, &mut entry_replay)?;
+        Ok(if entry_replay.has_trapped { Err(UnexpectedTrap) } else { Ok(()) })
     }
 
     /// Replays a `RangeOrder`. A call that fails, or that cuts at another border, counts as a trap.
-    fn range_change(
+    fn replay_range_change(
         &mut self,
         entry: &CommittedEntry,
         change: &RangeChange,
@@ -144,7 +144,7 @@ impl Replay<'_> {
                 return Ok(Err(UnexpectedTrap));
             }
             self.timers.change(&output.call.timers, position.time_ms, &self.start.limits);
-            (self.observe)(position, &output.call);
+            (self.on_call)(position, &output.call);
         }
         self.instance.set_range(&change.range);
         Ok(Ok(()))
@@ -152,19 +152,19 @@ impl Replay<'_> {
 }
 
 /// The replay of a single entry.
-struct RepeatedEntry<'a> {
+struct EntryReplay<'a> {
     start: &'a ReplicaStart,
     instance: &'a mut dyn LogCalls,
-    skipped: &'a Skipped,
-    observe: &'a mut dyn FnMut(Position, &Call),
-    end: u32,
+    skipped: &'a SkippedCalls,
+    on_call: &'a mut dyn FnMut(Position, &Call),
+    end_ordinal: u32,
     has_trapped: bool,
 }
 
-impl Execution for RepeatedEntry<'_> {
+impl Execution for EntryReplay<'_> {
     fn admit(&mut self, _task: &Task, position: Position) -> Admission {
-        let is_over = self.has_trapped || position.ordinal >= self.end || self.skipped.has_ended(position);
-        if is_over { Admission::End } else { Admission::Call }
+        let is_finished = self.has_trapped || position.ordinal >= self.end_ordinal || self.skipped.is_past_end(position);
+        if is_finished { Admission::End } else { Admission::Call }
     }
 
     fn call(
@@ -173,7 +173,7 @@ impl Execution for RepeatedEntry<'_> {
         position: Position,
         timers: &mut PendingTimers,
     ) -> Result<(), ReplicaFault> {
-        if matches!(task, Task::Host(_)) || self.skipped.has(position) {
+        if matches!(task, Task::Host(_)) || self.skipped.contains(position) {
             // A timer is skipped only because it trapped, and later entries must find its retry.
             task.finish(self.start, timers, position.time_ms, true);
             return Ok(());
@@ -186,7 +186,7 @@ impl Execution for RepeatedEntry<'_> {
         }
         task.finish(self.start, timers, position.time_ms, false);
         timers.change(&call.timers, position.time_ms, &self.start.limits);
-        (self.observe)(position, &call);
+        (self.on_call)(position, &call);
         Ok(())
     }
 }
@@ -195,30 +195,30 @@ impl Execution for RepeatedEntry<'_> {
 /// `skipped`. The replay must reproduce the digest `expected`, or else the replica has diverged.
 pub(crate) fn rebuild(
     start: &ReplicaStart,
-    base: &Base,
-    skipped: &Skipped,
-    done: &ReplayDigest,
+    base: &ReplayBase,
+    skipped: &SkippedCalls,
+    expected: &ReplayDigest,
     last: u64,
 ) -> Result<ApplyInstance, ReplicaFault> {
     let diverged = || ReplicaFault::Diverged { base: base.index, index: last };
     // This base has been loaded successfully before, so a failure now is a divergence.
     let mut instance = load_base(start, base)?.map_err(|_| diverged())?;
-    let mut again = ReplayDigest::default();
+    let mut actual = ReplayDigest::default();
     let mut replay = Replay {
         start,
         instance: &mut instance,
         timers: &mut base.timers.clone(),
         skipped,
-        observe: &mut |position, call| again.add(position, call),
+        on_call: &mut |position, call| actual.add(position, call),
     };
-    let replayed = replay.entries(base.index + 1, last)?;
-    if replayed.is_err() || again != *done {
+    let replayed = replay.replay_entries(base.index + 1, last)?;
+    if replayed.is_err() || actual != *expected {
         return Err(diverged());
     }
     Ok(instance)
 }
 
-pub(crate) fn missing(index: u64) -> ReplicaFault {
+pub(crate) fn missing_entry_fault(index: u64) -> ReplicaFault {
     let fault = HostFault::because(format!("applied entry {index} is missing from the log"));
     ReplicaFault::Host { doing: "reading the log", fault }
 }

@@ -11,16 +11,16 @@ use std::{
 /// answered, and commands that were refused because the group was frozen or their entry's output limit was
 /// reached.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Skipped {
+pub(crate) struct SkippedCalls {
     /// Individual skipped calls, as `(index, ordinal)`.
     calls: BTreeSet<(u64, u32)>,
     /// For each entry that was cut short, by index: the first ordinal that was not executed.
-    ends: BTreeMap<u64, u32>,
+    end_ordinals: BTreeMap<u64, u32>,
     /// Each `RangeOrder` that changed the bounds, by index. A replay skips all others.
     range_changes: BTreeMap<u64, Arc<RangeChange>>,
 }
 
-impl Skipped {
+impl SkippedCalls {
     /// Records that the call at `position` trapped or was not made.
     pub(crate) fn add(&mut self, position: Position) {
         self.calls.insert((position.index, position.ordinal));
@@ -28,21 +28,21 @@ impl Skipped {
 
     /// Records that the rest of an entry was not executed, starting at `position`.
     pub(crate) fn add_from(&mut self, position: Position) {
-        self.ends.entry(position.index).or_insert(position.ordinal);
+        self.end_ordinals.entry(position.index).or_insert(position.ordinal);
     }
 
     /// Returns the ordinals of an entry's skipped calls, and the ordinal at which the entry was cut short, if
     /// it was.
-    pub(crate) fn of_entry(&self, index: u64) -> (Vec<u32>, Option<u32>) {
+    pub(crate) fn for_entry(&self, index: u64) -> (Vec<u32>, Option<u32>) {
         let calls = self.calls.range((index, 0)..=(index, u32::MAX)).map(|(_, ordinal)| *ordinal);
-        (calls.collect(), self.ends.get(&index).copied())
+        (calls.collect(), self.end_ordinals.get(&index).copied())
     }
 
     /// Creates the set for a single entry from the result of [`for_entry`](Self::for_entry).
-    pub(crate) fn in_entry(index: u64, calls: Vec<u32>, end: Option<u32>) -> Self {
+    pub(crate) fn from_entry(index: u64, calls: Vec<u32>, end: Option<u32>) -> Self {
         Self {
             calls: calls.into_iter().map(|ordinal| (index, ordinal)).collect(),
-            ends: end.map(|ordinal| (index, ordinal)).into_iter().collect(),
+            end_ordinals: end.map(|ordinal| (index, ordinal)).into_iter().collect(),
             range_changes: BTreeMap::new(),
         }
     }
@@ -55,11 +55,11 @@ impl Skipped {
         self.range_changes.get(&index).map(Arc::as_ref)
     }
 
-    pub(super) fn has(&self, position: Position) -> bool {
+    pub(super) fn contains(&self, position: Position) -> bool {
         self.calls.contains(&(position.index, position.ordinal))
     }
 
-    pub(super) fn has_ended(&self, position: Position) -> bool {
-        self.ends.get(&position.index).is_some_and(|end| position.ordinal >= *end)
+    pub(super) fn is_past_end(&self, position: Position) -> bool {
+        self.end_ordinals.get(&position.index).is_some_and(|end| position.ordinal >= *end)
     }
 }

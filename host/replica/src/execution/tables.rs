@@ -74,7 +74,7 @@ impl EntryTables {
         let gate = &self.gate;
         let out_of_range =
             |routing| gate.refuse_command(routing).map(|refusal| Call::of(Outcome::Range(refusal)));
-        let repeat = |kept: Kept| Call { repeats: Some(kept.position), ..Call::of(kept.outcome(gate)) };
+        let repeat = |cached: Kept| Call { repeats: Some(cached.position), ..Call::of(cached.outcome(gate)) };
         let refuse = |refusal| Call::of(Outcome::Session(SessionAnswer::Refused(refusal)));
         let time_ms = self.entry.time_ms;
         match task {
@@ -83,14 +83,14 @@ impl EntryTables {
             Task::Host(command) => self.manage(tables, limits, command).map(Call::of),
             // The session is checked before the bounds: a command that was applied before its key left must
             // not be forwarded to the next owner.
-            Task::Once(ticket, command, caller, routing) => {
+            Task::SessionCommand(ticket, command, caller, routing) => {
                 match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
                     Turn::Apply => out_of_range(routing).inspect(|refused| {
-                        if let Some(kept) = Kept::of(position, fingerprint(command), &refused.outcome) {
-                            tables.sessions.answered(ticket, kept, &mut self.rows);
+                        if let Some(cached) = Kept::of(position, fingerprint(command), &refused.outcome) {
+                            tables.sessions.answered(ticket, cached, &mut self.rows);
                         }
                     }),
-                    Turn::Repeat(kept) if kept.is_visible_to(*caller) => Some(repeat(kept)),
+                    Turn::Repeat(cached) if cached.is_visible_to(*caller) => Some(repeat(cached)),
                     Turn::Repeat(_) => Some(refuse(SessionRefusal::OtherCommand)),
                     Turn::Refused(refusal) => Some(refuse(refusal)),
                 }
@@ -98,7 +98,7 @@ impl EntryTables {
             // The bounds are checked first here, because an idempotency record moves with its routing key.
             Task::Keyed(command) => out_of_range(&command.routing).or_else(|| {
                 match tables.keys.begin(command, gate.partitioning(), time_ms, limits, &mut self.rows) {
-                    Ok(kept) => kept.map(repeat),
+                    Ok(cached) => cached.map(repeat),
                     Err(refusal) => Some(Call::of(refusal.into())),
                 }
             }),
@@ -153,18 +153,18 @@ impl EntryTables {
         // Other plugins answer all callers alike, so any token may retry their commands.
         let owner = task.caller().filter(|_| start.plugin.imports_caller());
         match task {
-            Task::Once(ticket, command, ..) => {
-                if let Some(kept) = Kept::of(position, fingerprint(command), &call.outcome) {
-                    tables.sessions.answered(ticket, kept.owned_by(owner), &mut self.rows);
+            Task::SessionCommand(ticket, command, ..) => {
+                if let Some(cached) = Kept::of(position, fingerprint(command), &call.outcome) {
+                    tables.sessions.answered(ticket, cached.owned_by(owner), &mut self.rows);
                 }
             }
             Task::Keyed(command) => {
                 // A command that the host refused does not use up its key.
-                if let Some(kept) = Kept::of(position, 0, &call.outcome) {
+                if let Some(cached) = Kept::of(position, 0, &call.outcome) {
                     tables.keys.record(
                         command,
                         self.gate.partitioning(),
-                        kept.owned_by(owner),
+                        cached.owned_by(owner),
                         limits,
                         &mut self.rows,
                     );

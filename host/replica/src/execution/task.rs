@@ -15,7 +15,7 @@ pub(crate) enum Task<'a> {
     /// A client's command without a session.
     Command(&'a Bytes, Option<&'a Caller>, &'a Routing),
     /// A client's command in a session, which is applied at most once.
-    Once(&'a Ticket, &'a Bytes, Option<&'a Caller>, &'a Routing),
+    SessionCommand(&'a Ticket, &'a Bytes, Option<&'a Caller>, &'a Routing),
     /// A client's command with an idempotency key.
     Keyed(&'a KeyedCommand),
     /// An operation on a session or a consumer, which never reaches the plugin.
@@ -34,7 +34,7 @@ pub(crate) struct EntryTasks<'a> {
 
 impl<'a> EntryTasks<'a> {
     /// Lists the tasks of an entry, given the timers that are pending before it.
-    pub(crate) fn of(entry: &'a CommittedEntry, timers: &PendingTimers) -> Self {
+    pub(crate) fn new(entry: &'a CommittedEntry, timers: &PendingTimers) -> Self {
         let (time_ms, tasks) = tasks(&entry.body, timers);
         Self { index: entry.index, time_ms, tasks }
     }
@@ -46,7 +46,7 @@ impl<'a> EntryTasks<'a> {
 
 fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>) {
     match body {
-        EntryBody::Commands { time_ms, commands } => (*time_ms, commands.iter().map(Task::of).collect()),
+        EntryBody::Commands { time_ms, commands } => (*time_ms, commands.iter().map(Task::from_command).collect()),
         EntryBody::Timers { time_ms } => {
             (*time_ms, timers.due(*time_ms).into_iter().map(Task::Timer).collect())
         }
@@ -64,13 +64,13 @@ fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>
 }
 
 impl<'a> Task<'a> {
-    pub(crate) fn of(command: &'a Command) -> Self {
+    pub(crate) fn from_command(command: &'a Command) -> Self {
         match command {
             Command::Apply { bytes, ticket: None, caller, routing } => {
                 Self::Command(bytes, caller.as_ref(), routing)
             }
             Command::Apply { bytes, ticket: Some(ticket), caller, routing } => {
-                Self::Once(ticket, bytes, caller.as_ref(), routing)
+                Self::SessionCommand(ticket, bytes, caller.as_ref(), routing)
             }
             Command::ApplyKeyed(keyed) => Self::Keyed(keyed),
             other => Self::Host(other),
@@ -79,7 +79,7 @@ impl<'a> Task<'a> {
 
     pub(super) fn caller(&self) -> Option<&'a Caller> {
         match *self {
-            Self::Command(_, caller, _) | Self::Once(_, _, caller, _) => caller,
+            Self::Command(_, caller, _) | Self::SessionCommand(_, _, caller, _) => caller,
             Self::Keyed(keyed) => keyed.caller.as_ref(),
             Self::Host(_) | Self::Timer(_) => None,
         }
@@ -88,7 +88,7 @@ impl<'a> Task<'a> {
     /// Returns the routing of a command for the plugin, or `None` for any other task.
     pub(super) fn routing(&self) -> Option<&'a Routing> {
         match *self {
-            Self::Command(.., routing) | Self::Once(.., routing) => Some(routing),
+            Self::Command(.., routing) | Self::SessionCommand(.., routing) => Some(routing),
             Self::Keyed(keyed) => Some(&keyed.routing),
             Self::Host(_) | Self::Timer(_) => None,
         }
@@ -98,7 +98,7 @@ impl<'a> Task<'a> {
     /// pending timers.
     pub(super) fn begin(&self, timers: &mut PendingTimers, time_ms: u64) -> bool {
         match self {
-            Self::Command(..) | Self::Once(..) | Self::Keyed(_) | Self::Host(_) => true,
+            Self::Command(..) | Self::SessionCommand(..) | Self::Keyed(_) | Self::Host(_) => true,
             Self::Timer(id) => timers.fire(*id, time_ms),
         }
     }
@@ -120,12 +120,12 @@ impl<'a> Task<'a> {
     }
 
     /// Returns the trap for a command that is too large to be passed to the plugin, or `None` if it fits.
-    pub(super) fn oversized(&self, start: &ReplicaStart) -> Option<Call> {
+    pub(super) fn oversized_trap(&self, start: &ReplicaStart) -> Option<Call> {
         match *self {
             Self::Command(command, ..)
-            | Self::Once(_, command, ..)
+            | Self::SessionCommand(_, command, ..)
             | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
-                bounds::oversized(command, &start.limits, start.limits.fuel_per_command)
+                bounds::oversized_trap(command, &start.limits, start.limits.fuel_per_command)
             }
             Self::Host(_) | Self::Timer(_) => None,
         }
@@ -142,7 +142,7 @@ impl<'a> Task<'a> {
     ) -> Result<(Call, Overlay), HostFault> {
         let (call, store) = match *self {
             Self::Command(command, ..)
-            | Self::Once(_, command, ..)
+            | Self::SessionCommand(_, command, ..)
             | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
                 if let Some(route) = self.routing().and_then(Routing::route) {
                     instance.set_route(route);
@@ -156,7 +156,7 @@ impl<'a> Task<'a> {
             }
             Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, id, store)?,
             // The timer was set by the group's previous plugin.
-            Self::Timer(_) => (Call::of(Outcome::Trapped(no_timers())), store),
+            Self::Timer(_) => (Call::of(Outcome::Trapped(no_timers_trap())), store),
         };
         Ok((check_call(start, call, timers, &start.limits, start.limits.fuel_per_command)?, store))
     }
@@ -179,14 +179,14 @@ pub(crate) fn check_call(
         let trap = if start.plugin.has_timers() {
             bounds::timers_trap(&call.timers, timers, limits)
         } else {
-            Some(no_timers())
+            Some(no_timers_trap())
         };
         call.outcome = trap.map_or(call.outcome, Outcome::Trapped);
     }
     Ok(bounds::enforce(call, limits, budget))
 }
 
-fn no_timers() -> Trap {
+fn no_timers_trap() -> Trap {
     let message = "the plugin cannot use timers because it does not export `timers`".to_owned();
     Trap { kind: TrapKind::NotAllowed, message }
 }

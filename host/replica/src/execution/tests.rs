@@ -21,26 +21,26 @@ fn at(index: u64, ordinal: u32) -> Position {
 }
 
 #[test]
-fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
+fn apply_instance_refuses_repeated_or_earlier_position() {
     let mut instance = ApplyInstance::start(&start(), None).expect("the instance starts");
     let mut apply = |position| {
         let called = instance.apply(position, &Bytes::from_static(b"add a 1"), None, Overlay::empty());
         called.map(|(call, _)| call.outcome).map_err(|fault| fault.to_string())
     };
-    for (place, sum) in [(at(2, 0), "1"), (at(2, 1), "2"), (at(4, 0), "3")] {
-        assert_eq!(apply(place), Ok(Outcome::Reply(sum.into())));
+    for (next_position, sum) in [(at(2, 0), "1"), (at(2, 1), "2"), (at(4, 0), "3")] {
+        assert_eq!(apply(next_position), Ok(Outcome::Reply(sum.into())));
     }
-    for place in [at(4, 0), at(3, 7)] {
-        let fault = apply(place).expect_err("the position is not after the last applied position");
+    for next_position in [at(4, 0), at(3, 7)] {
+        let fault = apply(next_position).expect_err("the position is not after the last applied position");
         assert!(fault.contains("instance that is at"), "{fault}");
     }
     assert_eq!(apply(at(4, 1)), Ok(Outcome::Reply("4".into())));
 }
 
 /// An instance whose every call is interrupted by the watchdog.
-struct Endless;
+struct EndlessInstance;
 
-impl LogCalls for Endless {
+impl LogCalls for EndlessInstance {
     fn set_route(&mut self, _: &quorate_types::Route) {}
 
     fn set_range(&mut self, _: &Arc<quorate_types::RangeState>) {}
@@ -82,10 +82,10 @@ impl LogCalls for Endless {
 }
 
 #[test]
-fn what_the_watchdog_ended_is_a_fault_of_the_host_and_no_outcome() {
+fn watchdog_interrupt_is_host_fault_not_outcome() {
     for task in [Task::Command(&Bytes::new(), None, &crate::Routing::Unrouted), Task::Timer(1)] {
         let timers = PendingTimers::default();
-        let performed = task.perform(&start(), &mut Endless, at(2, 0), Overlay::empty(), &timers);
+        let performed = task.perform(&start(), &mut EndlessInstance, at(2, 0), Overlay::empty(), &timers);
         let fault = performed.expect_err("a watchdog interrupt is a host fault");
         assert!(fault.to_string().contains("ten seconds"), "{fault}");
     }

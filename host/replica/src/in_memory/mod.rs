@@ -118,7 +118,7 @@ impl InMemoryReplica {
     }
 
     /// Drops every instance that can be rebuilt, as a hibernating group does.
-    pub fn rest(&mut self) {
+    pub fn drop_instances(&mut self) {
         self.replica.rest();
         self.observer.rest();
     }
@@ -149,16 +149,16 @@ impl InMemoryReplica {
         caller: Option<&Caller>,
         route: Option<&Route>,
     ) -> Result<Call, ReplicaFault> {
-        let answered = self.observer.query_sharing(&self.replica.read_point()?, request, caller, route);
+        let result = self.observer.query_sharing(&self.replica.read_point()?, request, caller, route);
         self.observer.end_sharing();
-        answered
+        result
     }
 
     /// Runs the plugin's lifecycle callback for `event`.
     ///
     /// # Errors
     /// If the host fails.
-    pub fn tell(&mut self, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
+    pub fn run_callback(&mut self, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
         let point = self.replica.read_point()?;
         self.observer.lifecycle(&point, event)
     }
@@ -177,13 +177,13 @@ impl InMemoryReplica {
     ///
     /// # Errors
     /// If the host fails, or the snapshot cannot be loaded.
-    pub fn install_newest(&mut self, theirs: &MemorySnapshots) -> Result<Option<u64>, ReplicaFault> {
-        let newest = theirs.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
+    pub fn install_newest(&mut self, source: &MemorySnapshots) -> Result<Option<u64>, ReplicaFault> {
+        let newest = source.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
         let newest = newest.map_or(0, |newest| newest.header.point.index);
         if newest <= self.index() {
             return Ok(None);
         }
-        self.disk.snapshots.receive_newest(theirs);
+        self.disk.snapshots.receive_newest(source);
         self.disk.history.cut_through(newest);
         self.replica.install_snapshot(newest)?;
         Ok(Some(newest))

@@ -8,16 +8,16 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-type Stored = BTreeMap<u64, (SnapshotInfo, Bytes)>;
+type SnapshotsByIndex = BTreeMap<u64, (SnapshotInfo, Bytes)>;
 
 /// The snapshots of one replica, held in memory. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct MemorySnapshots {
-    stored: Arc<Mutex<Stored>>,
+    stored: Arc<Mutex<SnapshotsByIndex>>,
 }
 
 impl MemorySnapshots {
-    fn stored(&self) -> MutexGuard<'_, Stored> {
+    fn stored(&self) -> MutexGuard<'_, SnapshotsByIndex> {
         self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -43,8 +43,8 @@ impl MemorySnapshots {
     /// Copies another replica's newest snapshot, as if it had been transferred, and returns its index.
     pub fn receive_newest(&self, from: &Self) -> Option<u64> {
         let (index, snapshot) = {
-            let theirs = from.stored();
-            let (index, snapshot) = theirs.last_key_value()?;
+            let source = from.stored();
+            let (index, snapshot) = source.last_key_value()?;
             (*index, snapshot.clone())
         };
         self.stored().insert(index, snapshot);

@@ -17,7 +17,7 @@ type Pairs = BTreeMap<Bytes, Bytes>;
 /// Like a database with unsynced writes, it can lose its latest commits: see [`MemoryStore::crash`].
 #[derive(Clone, Debug, Default)]
 pub struct MemoryStore {
-    now: Arc<Mutex<State>>,
+    current: Arc<Mutex<State>>,
     durable: Arc<Mutex<State>>,
 }
 
@@ -26,18 +26,18 @@ struct State {
     pairs: Arc<Pairs>,
     /// The applied point without the rows of the host's tables, which are in `table_rows`.
     applied: Option<AppliedPoint>,
-    sessions: Arc<Pairs>,
+    table_rows: Arc<Pairs>,
     size: Option<StateSize>,
 }
 
 /// Returns the point as it is stored: without the rows of the host's tables.
-fn without_sessions(point: &AppliedPoint) -> AppliedPoint {
+fn without_table_rows(point: &AppliedPoint) -> AppliedPoint {
     AppliedPoint { tables: point.tables.without_rows(), ..point.clone() }
 }
 
 impl MemoryStore {
-    fn now(&self) -> MutexGuard<'_, State> {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+    fn current(&self) -> MutexGuard<'_, State> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn durable(&self) -> MutexGuard<'_, State> {
@@ -46,38 +46,38 @@ impl MemoryStore {
 
     /// Makes all commits so far durable.
     pub fn flush(&self) {
-        let now = self.now().clone();
-        *self.durable() = now;
+        let current = self.current().clone();
+        *self.durable() = current;
     }
 
     /// Simulates a crash: discards all commits since the last [`MemoryStore::flush`] or finished load.
     pub fn crash(&self) {
         let durable = self.durable().clone();
-        *self.now() = durable;
+        *self.current() = durable;
     }
 
     /// Returns a copy of all key-value pairs.
     #[must_use]
     pub fn pairs(&self) -> BTreeMap<Bytes, Bytes> {
-        Pairs::clone(&self.now().pairs)
+        Pairs::clone(&self.current().pairs)
     }
 }
 
 impl StateStore for MemoryStore {
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
-        Ok(Arc::new(View(self.now().pairs.clone())))
+        Ok(Arc::new(View(self.current().pairs.clone())))
     }
 
     fn applied(&self) -> Result<Option<AppliedPoint>, HostFault> {
-        let State { applied, sessions, .. } = self.now().clone();
+        let State { applied, table_rows, .. } = self.current().clone();
         let Some(mut applied) = applied else { return Ok(None) };
-        applied.tables.load(sessions.iter())?;
+        applied.tables.load(table_rows.iter())?;
         Ok(Some(applied))
     }
 
     fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
-        let mut now = self.now();
-        let pairs = Arc::make_mut(&mut now.pairs);
+        let mut current = self.current();
+        let pairs = Arc::make_mut(&mut current.pairs);
         for range in &changes.removed {
             pairs.retain(|key, _| !range.contains(key));
         }
@@ -88,14 +88,14 @@ impl StateStore for MemoryStore {
                 None => drop(pairs.remove(key)),
             }
         }
-        let sessions = Arc::make_mut(&mut now.sessions);
+        let table_rows = Arc::make_mut(&mut current.table_rows);
         for (key, value) in changes.rows.iter() {
             match value {
-                Some(value) => drop(sessions.insert(key.clone(), value.clone())),
-                None => drop(sessions.remove(key)),
+                Some(value) => drop(table_rows.insert(key.clone(), value.clone())),
+                None => drop(table_rows.remove(key)),
             }
         }
-        now.applied = Some(without_sessions(point));
+        current.applied = Some(without_table_rows(point));
         Ok(())
     }
 
@@ -105,16 +105,16 @@ impl StateStore for MemoryStore {
     }
 
     fn recorded_size(&self) -> Result<Option<StateSize>, HostFault> {
-        Ok(self.now().size)
+        Ok(self.current().size)
     }
 
     fn record_size(&self, size: StateSize) -> Result<(), HostFault> {
-        self.now().size = Some(size);
+        self.current().size = Some(size);
         Ok(())
     }
 
     fn begin_load(&self) -> Result<Box<dyn StateLoader>, HostFault> {
-        *self.now() = State::default();
+        *self.current() = State::default();
         self.flush();
         Ok(Box::new(Loader { store: self.clone(), pairs: Pairs::new() }))
     }
@@ -137,9 +137,9 @@ impl StateLoader for Loader {
     }
 
     fn finish(self: Box<Self>, point: &AppliedPoint) -> Result<(), HostFault> {
-        let applied = Some(without_sessions(point));
-        let sessions = Arc::new(point.tables.rows().into_iter().collect());
-        *self.store.now() = State { pairs: Arc::new(self.pairs), applied, sessions, size: None };
+        let applied = Some(without_table_rows(point));
+        let table_rows = Arc::new(point.tables.rows().into_iter().collect());
+        *self.store.current() = State { pairs: Arc::new(self.pairs), applied, table_rows, size: None };
         self.store.flush();
         Ok(())
     }

@@ -30,8 +30,8 @@ pub(crate) struct EmptyRangeCache {
 impl EmptyRangeCache {
     /// Records that a range is empty. `has_command_changes` is whether the current command has changed
     /// anything, on which that may depend.
-    pub(super) fn add(&mut self, range: KeyRange, changed: bool) {
-        if changed {
+    pub(super) fn add(&mut self, range: KeyRange, has_command_changes: bool) {
+        if has_command_changes {
             self.command.insert(range);
         } else {
             self.add_to_entry(&range);
@@ -53,30 +53,30 @@ impl EmptyRangeCache {
     }
 
     /// Records that a key was written, which removes it from the empty ranges.
-    pub(super) fn fill(&mut self, key: &Bytes) {
+    pub(super) fn mark_written(&mut self, key: &Bytes) {
         for ranges in [&mut self.entry, &mut self.old, &mut self.command] {
-            ranges.split(key);
+            ranges.remove_key(key);
         }
     }
 
-    pub(super) fn keep_command(&mut self) {
+    pub(super) fn commit_command(&mut self) {
         for range in mem::take(&mut self.command).into_ranges() {
             self.add_to_entry(&range);
         }
     }
 
-    pub(super) fn drop_command(&mut self) {
+    pub(super) fn roll_back_command(&mut self) {
         self.command = RangeSet::default();
     }
 
     /// Shrinks `rest` past any known empty ranges at the end where the scan starts. Returns whether any were
     /// skipped.
-    pub(super) fn jump(&mut self, rest: &mut KeyRange, reverse: bool) -> bool {
-        let mut jumped = false;
+    pub(super) fn skip_empty(&mut self, rest: &mut KeyRange, reverse: bool) -> bool {
+        let mut has_skipped = false;
         while !rest.is_empty() {
-            let met = self.entry.at(rest, reverse).or_else(|| self.command.at(rest, reverse));
-            let Some(empty) = met.or_else(|| {
-                let old = self.old.at(rest, reverse)?;
+            let recent = self.entry.find_at_scan_start(rest, reverse).or_else(|| self.command.find_at_scan_start(rest, reverse));
+            let Some(empty) = recent.or_else(|| {
+                let old = self.old.find_at_scan_start(rest, reverse)?;
                 self.add_to_entry(&old);
                 Some(old)
             }) else {
@@ -90,14 +90,14 @@ impl EmptyRangeCache {
                     None => rest.end = Some(rest.start.clone()),
                 }
             }
-            jumped = true;
+            has_skipped = true;
         }
-        jumped
+        has_skipped
     }
 }
 
 /// Returns the part of `range` that comes after `key` in scan order.
-pub(super) fn behind(key: &Bytes, range: &KeyRange, reverse: bool) -> KeyRange {
+pub(super) fn after(key: &Bytes, range: &KeyRange, reverse: bool) -> KeyRange {
     if reverse {
         KeyRange { start: range.start.clone(), end: Some(key.clone()) }
     } else {

@@ -9,12 +9,12 @@ use bytes::Bytes;
 /// but not credited.
 const REMOVED_PAIRS_MAX: usize = 1_000;
 
-fn signed(bytes: u64) -> i64 {
+fn to_i64_saturating(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
-fn size(key: &Bytes, value: &Bytes) -> i64 {
-    signed(length(key).saturating_add(length(value)))
+fn pair_bytes(key: &Bytes, value: &Bytes) -> i64 {
+    to_i64_saturating(length(key).saturating_add(length(value)))
 }
 
 impl Overlay {
@@ -29,24 +29,24 @@ impl Overlay {
             };
             if let Some(before) = before {
                 growth.pairs -= 1;
-                growth.bytes = growth.bytes.saturating_sub(size(key, &before));
+                growth.bytes = growth.bytes.saturating_sub(pair_bytes(key, &before));
             }
             if let Some(value) = value {
                 growth.pairs += 1;
                 growth.written += 1;
-                growth.bytes = growth.bytes.saturating_add(size(key, value));
+                growth.bytes = growth.bytes.saturating_add(pair_bytes(key, value));
             }
         }
         for keys in self.0.command.removed.ranges() {
             let range =
                 ScanRange { keys, limit: REMOVED_PAIRS_MAX, bytes_max: SCAN_BYTES_MAX, reverse: false };
-            let (nothing, mut known) = (Layer::default(), EmptyRangeCache::default());
-            let removed = scan::scan(self.0.view.as_ref(), &self.0.entry, &nothing, &mut known, &range)?;
+            let (empty_layer, mut empty_ranges) = (Layer::default(), EmptyRangeCache::default());
+            let removed = scan::scan(self.0.view.as_ref(), &self.0.entry, &empty_layer, &mut empty_ranges, &range)?;
             // Keys that the command wrote again were counted above.
             let removed = removed.iter().filter(|(key, _)| !self.0.command.keys.contains_key(key));
             for (key, value) in removed {
                 growth.pairs -= 1;
-                growth.bytes = growth.bytes.saturating_sub(size(key, value));
+                growth.bytes = growth.bytes.saturating_sub(pair_bytes(key, value));
             }
         }
         Ok(growth)

@@ -152,7 +152,7 @@ impl Overlay {
             return Err(StoreError::Limit { what: "a value", bytes, max });
         }
         self.charge(length(&key) + bytes)?;
-        self.0.empty_ranges.get_mut().fill(&key);
+        self.0.empty_ranges.get_mut().mark_written(&key);
         self.0.command.keys.insert(key, Some(value));
         Ok(())
     }
@@ -194,7 +194,7 @@ impl Overlay {
     pub fn keep_command(&mut self) -> u64 {
         let bytes = mem::take(&mut self.0.command_bytes);
         self.0.entry.take(&mut self.0.command);
-        self.0.empty_ranges.get_mut().keep_command();
+        self.0.empty_ranges.get_mut().commit_command();
         bytes
     }
 
@@ -202,7 +202,7 @@ impl Overlay {
     pub fn drop_command(&mut self) {
         self.0.command_bytes = 0;
         self.0.command = Layer::default();
-        self.0.empty_ranges.get_mut().drop_command();
+        self.0.empty_ranges.get_mut().roll_back_command();
     }
 
     /// Returns the changes of the committed commands.
@@ -216,7 +216,7 @@ impl Overlay {
     /// are written.
     pub(crate) fn into_changes_and_empty_ranges(mut self) -> (StoreChanges, EmptyRangeCache) {
         let mut empty_ranges = mem::take(self.0.empty_ranges.get_mut());
-        empty_ranges.drop_command();
+        empty_ranges.roll_back_command();
         (self.into_changes(), empty_ranges)
     }
 

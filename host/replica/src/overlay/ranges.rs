@@ -16,8 +16,8 @@ impl RangeSet {
             return None;
         }
         let (start, end) = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
-        let holds = end.as_ref().is_none_or(|end| key < end.as_ref());
-        holds.then_some((start, end.as_ref()))
+        let contains = end.as_ref().is_none_or(|end| key < end.as_ref());
+        contains.then_some((start, end.as_ref()))
     }
 
     /// Returns the range that covers the keys directly before `key`. A `key` of `None` means the end of the
@@ -36,7 +36,7 @@ impl RangeSet {
     }
 
     /// Returns the range in which a scan over `keys` would start.
-    pub(super) fn at(&self, keys: &KeyRange, reverse: bool) -> Option<KeyRange> {
+    pub(super) fn find_at_scan_start(&self, keys: &KeyRange, reverse: bool) -> Option<KeyRange> {
         let found = if reverse { self.find_before(keys.end.as_deref()) } else { self.find(&keys.start) };
         found.map(|(start, end)| KeyRange { start: start.clone(), end: end.cloned() })
     }
@@ -54,16 +54,16 @@ impl RangeSet {
         }
         loop {
             let next = self.0.range::<Bytes, _>(&start..).next();
-            let Some((met, met_end)) = next else { break };
-            if end.as_ref().is_some_and(|end| met > end) {
+            let Some((next_start, next_end)) = next else { break };
+            if end.as_ref().is_some_and(|end| next_start > end) {
                 break;
             }
-            end = match (end, met_end) {
-                (Some(end), Some(met_end)) => Some(end.max(met_end.clone())),
+            end = match (end, next_end) {
+                (Some(end), Some(next_end)) => Some(end.max(next_end.clone())),
                 _ => None,
             };
-            let met = met.clone();
-            self.0.remove(&met);
+            let next_start = next_start.clone();
+            self.0.remove(&next_start);
         }
         self.0.insert(start, end);
     }
@@ -73,7 +73,7 @@ impl RangeSet {
     }
 
     /// Removes `key` from the set, by splitting the range that contains it.
-    pub(super) fn split(&mut self, key: &Bytes) {
+    pub(super) fn remove_key(&mut self, key: &Bytes) {
         let Some((start, end)) = self.find(key) else { return };
         let (start, end) = (start.clone(), end.cloned());
         self.0.remove(&start);

@@ -21,16 +21,16 @@ pub(super) fn scan(
     view: &dyn StoreView,
     entry: &Layer,
     command: &Layer,
-    known: &mut EmptyRangeCache,
+    empty_cache: &mut EmptyRangeCache,
     range: &ScanRange,
 ) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
     let mut pairs: Vec<(Bytes, Bytes)> = Vec::new();
     let mut bytes = 0_u64;
     let mut rest = range.keys.clone();
-    let changed = !command.is_empty();
+    let has_command_changes = !command.is_empty();
     // One iteration for each stretch between known empty ranges.
     loop {
-        known.jump(&mut rest, range.reverse);
+        empty_cache.skip_empty(&mut rest, range.reverse);
         if rest.is_empty() {
             return Ok(pairs);
         }
@@ -40,9 +40,9 @@ pub(super) fn scan(
             base: BaseCursor::new(view, [entry, command], &stretch),
             entry: keys_of(entry, &stretch).peekable(),
             command: keys_of(command, &stretch).peekable(),
-            hidden: command,
+            command_layer: command,
             reverse: range.reverse,
-            passed: 0,
+            skipped: 0,
         };
         loop {
             if pairs.len() >= range.limit {
@@ -55,25 +55,25 @@ pub(super) fn scan(
             };
             // Always cache the first gap: it may have been expensive in the view too, if the store still has
             // tombstones there.
-            if pairs.is_empty() || merge.passed >= EMPTY_KEYS_MIN {
-                known.add(gap, changed);
+            if pairs.is_empty() || merge.skipped >= EMPTY_KEYS_MIN {
+                empty_cache.add(gap, has_command_changes);
             }
             let Some((key, value)) = found else { return Ok(pairs) };
             bytes = bytes.saturating_add(super::length(&key)).saturating_add(super::length(&value));
             if bytes > range.bytes_max && !pairs.is_empty() {
                 return Ok(pairs);
             }
-            rest = empty_ranges::behind(&key, &rest, range.reverse);
+            rest = empty_ranges::after(&key, &rest, range.reverse);
             pairs.push((key, value));
-            if known.jump(&mut rest, range.reverse) {
+            if empty_cache.skip_empty(&mut rest, range.reverse) {
                 break;
             }
         }
     }
 }
 
-type Changed<'a> = (&'a Bytes, &'a Option<Bytes>);
-type ChangedKeys<'a> = Box<dyn Iterator<Item = Changed<'a>> + 'a>;
+type ChangedKey<'a> = (&'a Bytes, &'a Option<Bytes>);
+type ChangedKeys<'a> = Box<dyn Iterator<Item = ChangedKey<'a>> + 'a>;
 
 fn keys_of<'a>(layer: &'a Layer, range: &ScanRange) -> ChangedKeys<'a> {
     let end = range.keys.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
@@ -86,16 +86,16 @@ struct Merge<'a> {
     entry: Peekable<ChangedKeys<'a>>,
     command: Peekable<ChangedKeys<'a>>,
     /// The layer whose deleted ranges hide keys of the entry's layer.
-    hidden: &'a Layer,
+    command_layer: &'a Layer,
     reverse: bool,
     /// The number of deleted keys that the last [`Merge::next`] skipped.
-    passed: usize,
+    skipped: usize,
 }
 
 impl Merge<'_> {
     fn next(&mut self) -> Result<Option<(Bytes, Bytes)>, HostFault> {
-        self.passed = 0;
-        self.base.passed = 0;
+        self.skipped = 0;
+        self.base.skipped = 0;
         loop {
             let candidates = [
                 self.command.peek().map(|(key, _)| (*key).clone()),
@@ -104,7 +104,7 @@ impl Merge<'_> {
             ];
             let candidates = candidates.into_iter().flatten();
             let Some(key) = (if self.reverse { candidates.max() } else { candidates.min() }) else {
-                self.passed += self.base.passed;
+                self.skipped += self.base.skipped;
                 return Ok(None);
             };
             let from_command = self.command.next_if(|(candidate, _)| **candidate == key);
@@ -112,15 +112,15 @@ impl Merge<'_> {
             let from_base = self.base.next_if(&key);
             let value = match (from_command, from_entry) {
                 (Some((_, value)), _) => value.clone(),
-                (None, Some((_, value))) if self.hidden.removed.find(&key).is_none() => value.clone(),
+                (None, Some((_, value))) if self.command_layer.removed.find(&key).is_none() => value.clone(),
                 (None, Some(_)) => None,
                 (None, None) => from_base,
             };
             if let Some(value) = value {
-                self.passed += self.base.passed;
+                self.skipped += self.base.skipped;
                 return Ok(Some((key, value)));
             }
-            self.passed += 1;
+            self.skipped += 1;
         }
     }
 }
@@ -130,13 +130,13 @@ struct BaseCursor<'a> {
     view: &'a dyn StoreView,
     layers: [&'a Layer; 2],
     /// The range that has not been fetched yet, or `None` if the view is exhausted.
-    rest: Option<KeyRange>,
+    remaining: Option<KeyRange>,
     page: VecDeque<(Bytes, Bytes)>,
     limit: usize,
     bytes_max: u64,
     reverse: bool,
     /// The number of keys that were skipped because a deleted range hides them.
-    passed: usize,
+    skipped: usize,
 }
 
 impl<'a> BaseCursor<'a> {
@@ -144,12 +144,12 @@ impl<'a> BaseCursor<'a> {
         Self {
             view,
             layers,
-            rest: Some(range.keys.clone()),
+            remaining: Some(range.keys.clone()),
             page: VecDeque::new(),
             limit: range.limit.min(PAGE_PAIRS_MAX),
             bytes_max: range.bytes_max,
             reverse: range.reverse,
-            passed: 0,
+            skipped: 0,
         }
     }
 
@@ -160,13 +160,13 @@ impl<'a> BaseCursor<'a> {
                     break;
                 }
                 self.page.pop_front();
-                self.passed += 1;
+                self.skipped += 1;
             }
             if !self.page.is_empty() {
                 break;
             }
-            self.jump_over_removed();
-            let Some(rest) = self.rest.take() else { break };
+            self.skip_removed_ranges();
+            let Some(rest) = self.remaining.take() else { break };
             self.fetch(rest)?;
         }
         Ok(self.page.front().map(|(key, _)| key))
@@ -187,7 +187,7 @@ impl<'a> BaseCursor<'a> {
         // Double the page size, in case the fetched keys turn out to be deleted.
         self.limit = self.limit.saturating_mul(2).min(PAGE_PAIRS_MAX);
         // A short page may have hit the byte limit, so only an empty page marks the end.
-        self.rest = page.last().map(|(last, _)| {
+        self.remaining = page.last().map(|(last, _)| {
             if self.reverse {
                 KeyRange { end: Some(last.clone()), ..rest }
             } else {
@@ -198,10 +198,10 @@ impl<'a> BaseCursor<'a> {
         Ok(())
     }
 
-    fn jump_over_removed(&mut self) {
-        while let Some(rest) = self.rest.as_mut() {
+    fn skip_removed_ranges(&mut self) {
+        while let Some(rest) = self.remaining.as_mut() {
             if rest.is_empty() {
-                self.rest = None;
+                self.remaining = None;
                 return;
             }
             let reverse = self.reverse;
@@ -216,7 +216,7 @@ impl<'a> BaseCursor<'a> {
                 None => return,
                 Some((start, _)) if reverse => rest.end = Some(start.clone()),
                 Some((_, Some(end))) => rest.start = end.clone(),
-                Some((_, None)) => self.rest = None,
+                Some((_, None)) => self.remaining = None,
             }
         }
     }

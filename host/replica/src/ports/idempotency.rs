@@ -38,7 +38,7 @@ struct Record {
     /// Fixed at the first use, so that lowering the group's retention does not affect retries in flight.
     expires_ms: u64,
     command_sha256: Vec<u8>,
-    kept: Kept,
+    cached: Kept,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -53,12 +53,12 @@ struct RecordRow {
 
 impl Record {
     fn bytes(&self, key: &[u8]) -> u64 {
-        RECORD_OVERHEAD_BYTES + key.len() as u64 + self.kept.bytes()
+        RECORD_OVERHEAD_BYTES + key.len() as u64 + self.cached.bytes()
     }
 
     fn encode(&self) -> Bytes {
         let (expires_ms, command_sha256) = (self.expires_ms, self.command_sha256.clone());
-        RecordRow { expires_ms, command_sha256, kept: self.kept.encode() }.encode_to_vec().into()
+        RecordRow { expires_ms, command_sha256, kept: self.cached.encode() }.encode_to_vec().into()
     }
 }
 
@@ -121,7 +121,7 @@ impl IdempotencyKeys {
     /// Returns whether any outcome is restricted to its caller, which nodes before level 13 would ignore.
     #[must_use]
     pub fn has_owners(&self) -> bool {
-        self.records.values().any(|record| record.kept.owner.is_some())
+        self.records.values().any(|record| record.cached.owner.is_some())
     }
 
     /// Returns whether any record has a routing key, which nodes before level 16 cannot read.
@@ -143,8 +143,8 @@ impl IdempotencyKeys {
         let live = |key: &Bytes| self.records.get(key).filter(|record| time_ms <= record.expires_ms);
         let repeat = |record: &Record| {
             let is_same = record.command_sha256 == digest(&SHA256, &command.bytes).as_ref()
-                && record.kept.is_visible_to(command.caller.as_ref());
-            is_same.then(|| record.kept.clone())
+                && record.cached.is_visible_to(command.caller.as_ref());
+            is_same.then(|| record.cached.clone())
         };
         if let Some(record) = live(&key) {
             return repeat(record).map(Some).ok_or(RetentionRefusal::KeyReused);
@@ -172,14 +172,14 @@ impl IdempotencyKeys {
         &mut self,
         command: &KeyedCommand,
         partitioning: Partitioning,
-        kept: Kept,
+        cached: Kept,
         limits: &GroupLimits,
         rows: &mut TableRows,
     ) {
         // Unrelated callers can choose the same key, so SHA-256 replaces the short fingerprint of sessions.
         let command_sha256 = digest(&SHA256, &command.bytes).as_ref().to_vec();
-        let expires_ms = kept.position.time_ms.saturating_add(limits.idempotency_retention_ms);
-        let (key, record) = (row_key(command, partitioning), Record { expires_ms, command_sha256, kept });
+        let expires_ms = cached.position.time_ms.saturating_add(limits.idempotency_retention_ms);
+        let (key, record) = (row_key(command, partitioning), Record { expires_ms, command_sha256, cached });
         rows.set((key.clone(), record.encode()));
         self.insert(key, record);
     }
@@ -254,7 +254,7 @@ impl IdempotencyKeys {
         if self.records.contains_key(&key) || command_sha256.len() != SHA256.output_len() {
             return Err(damaged("an idempotency key is duplicated or malformed"));
         }
-        self.insert(key, Record { expires_ms, command_sha256, kept: Kept::decode(&kept)? });
+        self.insert(key, Record { expires_ms, command_sha256, cached: Kept::decode(&kept)? });
         Ok(())
     }
 }

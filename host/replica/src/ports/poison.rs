@@ -32,7 +32,7 @@ impl Poison {
 
     /// Records the outcome of a command or timer in the entry at `index`, and freezes the group if the
     /// threshold is reached.
-    pub(crate) fn note(&mut self, index: u64, outcome: &Outcome) {
+    pub(crate) fn record_outcome(&mut self, index: u64, outcome: &Outcome) {
         match outcome {
             Outcome::Reply(_) | Outcome::Rejection(_) => self.traps_in_a_row = 0,
             Outcome::Trapped(_) => {
@@ -49,7 +49,7 @@ impl Poison {
 
     /// Changes the threshold at the entry `index`. The group freezes immediately if it has already reached
     /// the new threshold.
-    pub(crate) fn set(&mut self, index: u64, freeze_after: u32) {
+    pub(crate) fn set_threshold(&mut self, index: u64, freeze_after: u32) {
         self.freeze_after = freeze_after;
         self.freeze_if_due(index);
     }
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_freezes_when_so_many_have_trapped_in_a_row() {
+    fn group_freezes_after_consecutive_traps() {
         let mut poison = Poison::freezing_after(2);
         for (index, outcome) in [
             (5, trap()),
@@ -85,28 +85,28 @@ mod tests {
             (7, trap()),
             (8, Outcome::Rejection(Bytes::new())),
         ] {
-            poison.note(index, &outcome);
+            poison.record_outcome(index, &outcome);
             assert!(!poison.is_frozen(), "{index}");
         }
-        poison.note(9, &trap());
-        poison.note(10, &trap());
+        poison.record_outcome(9, &trap());
+        poison.record_outcome(10, &trap());
         assert_eq!(poison.frozen_at, Some(10));
-        poison.note(11, &trap());
+        poison.record_outcome(11, &trap());
         assert_eq!(poison.frozen_at, Some(10), "later traps do not change the index");
         poison.unfreeze();
         assert_eq!(poison, Poison::freezing_after(2));
     }
 
     #[test]
-    fn without_a_bound_nothing_freezes_until_one_is_set() {
+    fn setting_threshold_freezes_group_with_enough_traps() {
         let mut poison = Poison::default();
         for index in 5..105 {
-            poison.note(index, &trap());
+            poison.record_outcome(index, &trap());
         }
         assert!(!poison.is_frozen());
-        poison.set(200, 100);
+        poison.set_threshold(200, 100);
         assert_eq!(poison.frozen_at, Some(200));
-        poison.set(201, 0);
+        poison.set_threshold(201, 0);
         assert_eq!(poison.frozen_at, Some(200), "only an unfreeze or a plugin upgrade ends the freeze");
     }
 }

@@ -122,7 +122,7 @@ impl Replayer {
             let page = self.ports.history.entries(next, last, PAGE_BYTES_MAX);
             let page = page.map_err(ReplicaFault::while_doing("reading the log"))?;
             if page.is_empty() {
-                return Err(execution::missing(next).into());
+                return Err(execution::missing_entry_fault(next).into());
             }
             for entry in page {
                 self.apply(entry)?;

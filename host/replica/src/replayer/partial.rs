@@ -103,7 +103,7 @@ impl<'a> PartialEntry<'a> {
     /// Repeats a call if it reached the plugin and was not rolled back.
     fn execute(&mut self, recorded: &ReplayedCall) -> Result<(), ReplicaFault> {
         let task = match &recorded.input {
-            CallInput::Command(command) => command.bytes().map(|_| Task::of(command)),
+            CallInput::Command(command) => command.bytes().map(|_| Task::from_command(command)),
             CallInput::Timer(id) => Some(Task::Timer(*id)),
         };
         let Some(task) = task.filter(|_| recorded.call.repeats.is_none()) else { return Ok(()) };
@@ -158,9 +158,9 @@ impl<'a> PartialEntry<'a> {
             instance: &mut instance,
             timers: &mut memory.base.timers.clone(),
             skipped: &memory.skipped,
-            observe: &mut |_, _| {},
+            on_call: &mut |_, _| {},
         };
-        replay.entries(memory.base.index + 1, self.point.applied.index)?.map_err(|_| self.diverged())?;
+        replay.replay_entries(memory.base.index + 1, self.point.applied.index)?.map_err(|_| self.diverged())?;
         Ok(instance.into_observer())
     }
 

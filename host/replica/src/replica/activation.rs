@@ -4,7 +4,7 @@
 use super::{CheckpointResult, EntryResult, Machine, Replica, ReplicaStart, store};
 use crate::{
     CommittedEntry, ReplicaFault,
-    checkpoint_policy::Growth,
+    checkpoint_policy::LogGrowth,
     digest::EntryDigest,
     execution::EntryTables,
     overlay::EmptyRangeCache,
@@ -106,7 +106,7 @@ impl Replica {
                 self.ordered(point, digest)
             }
             Order::FreezeAfter { traps } => {
-                point.poison.set(entry.index, *traps);
+                point.poison.set_threshold(entry.index, *traps);
                 self.ordered(point, digest)
             }
             Order::Full { bytes } => {
@@ -221,7 +221,7 @@ impl Replica {
             Ok(Migrated { next, changes, snapshot }) => {
                 self.commit(StoreChanges { rows, ..changes }, &after)?;
                 self.start = Arc::new(next);
-                self.growth = if snapshot.is_some() { Growth::default() } else { self.growth };
+                self.growth = if snapshot.is_some() { LogGrowth::default() } else { self.growth };
                 result.checkpoint = snapshot.map(CheckpointResult::Taken);
                 self.applied = Arc::new(after);
             }

@@ -9,7 +9,7 @@ use super::ReplicaStart;
 use crate::{
     CommittedEntry, ReplicaFault,
     digest::ReplayDigest,
-    execution::{self, ApplyInstance, Base, PAGE_BYTES_MAX, Replay, Skipped},
+    execution::{self, ApplyInstance, ReplayBase, PAGE_BYTES_MAX, Replay, SkippedCalls},
     ports::{
         AppliedPoint, CallFailure, HostFault, PendingTimers, SnapshotInfo, SnapshotTail, SnapshotWriter,
     },
@@ -23,24 +23,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const LAG_ENTRIES_MAX: u64 = 16;
 /// The maximum number of catch-up rounds while a successor is being prepared. Under load, it may never get
 /// close to the apply instance.
-const CATCH_UPS_MAX: u32 = 8;
+const CATCH_UP_ROUNDS_MAX: u32 = 8;
 
 /// The progress of the apply instance, shared with the thread that prepares the successor.
 #[derive(Clone)]
-struct Followed {
+struct ApplyProgress {
     applied: u64,
-    skipped: Arc<Skipped>,
+    skipped: Arc<SkippedCalls>,
 }
 
 /// The replica's record of a background checkpoint that is in progress.
-pub(super) struct Pending {
+pub(super) struct PendingCheckpoint {
     /// The applied point at which the state is saved.
     point: Arc<AppliedPoint>,
-    base: Base,
-    skipped: Arc<Skipped>,
-    done: ReplayDigest,
-    followed: Arc<Mutex<Followed>>,
-    is_handed_out: bool,
+    base: ReplayBase,
+    skipped: Arc<SkippedCalls>,
+    replay_digest: ReplayDigest,
+    progress: Arc<Mutex<ApplyProgress>>,
+    is_dispatched: bool,
     /// The result of the background work, once it has been returned to the replica.
     prepared: Option<Result<Successor, CallFailure>>,
 }
@@ -52,19 +52,19 @@ pub(super) struct Pending {
 pub struct BackgroundCheckpoint {
     start: Arc<ReplicaStart>,
     point: Arc<AppliedPoint>,
-    base: Base,
-    skipped: Arc<Skipped>,
-    done: ReplayDigest,
-    followed: Arc<Mutex<Followed>>,
+    base: ReplayBase,
+    skipped: Arc<SkippedCalls>,
+    replay_digest: ReplayDigest,
+    progress: Arc<Mutex<ApplyProgress>>,
 }
 
 /// The result of a `BackgroundCheckpoint`, which must be returned to the replica.
 pub struct PreparedCheckpoint {
     index: u64,
-    outcome: Prepared,
+    outcome: PrepareOutcome,
 }
 
-enum Prepared {
+enum PrepareOutcome {
     /// The successor, or the plugin failure that prevented it from being built.
     Done(Box<Result<Successor, CallFailure>>),
     /// The entries that the successor needs have been removed from the log. The log now starts at a snapshot
@@ -84,33 +84,33 @@ struct Successor {
 }
 
 /// The new apply instance, and the snapshot that is its base.
-type TakenOver = (ApplyInstance, SnapshotInfo);
+type PromotedSuccessor = (ApplyInstance, SnapshotInfo);
 
 /// Turns a host fault into `Superseded` if the entries after `base_index`, which the work needed, are no
 /// longer in the log.
-fn or_superseded(
+fn check_superseded(
     start: &ReplicaStart,
-    begins: u64,
-    done: Result<Result<Successor, CallFailure>, ReplicaFault>,
-) -> Result<Prepared, ReplicaFault> {
-    match done {
-        Ok(done) => Ok(Prepared::Done(Box::new(done))),
-        Err(fault @ ReplicaFault::Host { .. }) if start.begins_behind()? > begins => {
-            Ok(Prepared::Superseded(fault))
+    base_index: u64,
+    result: Result<Result<Successor, CallFailure>, ReplicaFault>,
+) -> Result<PrepareOutcome, ReplicaFault> {
+    match result {
+        Ok(result) => Ok(PrepareOutcome::Done(Box::new(result))),
+        Err(fault @ ReplicaFault::Host { .. }) if start.begins_behind()? > base_index => {
+            Ok(PrepareOutcome::Superseded(fault))
         }
         Err(fault) => Err(fault),
     }
 }
 
-fn lock(followed: &Mutex<Followed>) -> MutexGuard<'_, Followed> {
-    followed.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(progress: &Mutex<ApplyProgress>) -> MutexGuard<'_, ApplyProgress> {
+    progress.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Pending {
-    pub(super) fn new(point: AppliedPoint, base: Base, skipped: Arc<Skipped>, done: ReplayDigest) -> Self {
-        let followed = Arc::new(Mutex::new(Followed { applied: point.index, skipped: skipped.clone() }));
+impl PendingCheckpoint {
+    pub(super) fn new(point: AppliedPoint, base: ReplayBase, skipped: Arc<SkippedCalls>, replay_digest: ReplayDigest) -> Self {
+        let progress = Arc::new(Mutex::new(ApplyProgress { applied: point.index, skipped: skipped.clone() }));
         let point = Arc::new(point);
-        Self { point, base, skipped, done, followed, is_handed_out: false, prepared: None }
+        Self { point, base, skipped, replay_digest, progress, is_dispatched: false, prepared: None }
     }
 
     /// Returns the log index of the checkpoint.
@@ -123,18 +123,18 @@ impl Pending {
         self.prepared.is_some()
     }
 
-    pub(super) fn hand_out(&mut self, start: &Arc<ReplicaStart>) -> Option<BackgroundCheckpoint> {
-        (!std::mem::replace(&mut self.is_handed_out, true)).then(|| self.work(start))
+    pub(super) fn dispatch(&mut self, start: &Arc<ReplicaStart>) -> Option<BackgroundCheckpoint> {
+        (!std::mem::replace(&mut self.is_dispatched, true)).then(|| self.background_work(start))
     }
 
-    fn work(&self, start: &Arc<ReplicaStart>) -> BackgroundCheckpoint {
+    fn background_work(&self, start: &Arc<ReplicaStart>) -> BackgroundCheckpoint {
         BackgroundCheckpoint {
             start: start.clone(),
             point: self.point.clone(),
             base: self.base.clone(),
             skipped: self.skipped.clone(),
-            done: self.done.clone(),
-            followed: self.followed.clone(),
+            replay_digest: self.replay_digest.clone(),
+            progress: self.progress.clone(),
         }
     }
 
@@ -145,35 +145,35 @@ impl Pending {
         start: &ReplicaStart,
         prepared: PreparedCheckpoint,
     ) -> Result<Result<(), ReplicaFault>, ReplicaFault> {
-        let Followed { applied, skipped } = lock(&self.followed).clone();
+        let ApplyProgress { applied, skipped } = lock(&self.progress).clone();
         let outcome = match prepared.outcome {
-            Prepared::Done(done) => match *done {
+            PrepareOutcome::Done(result) => match *result {
                 Ok(successor) => {
-                    let begins = successor.index;
-                    or_superseded(start, begins, successor.follow(start, applied, &skipped))?
+                    let base_index = successor.index;
+                    check_superseded(start, base_index, successor.catch_up(start, applied, &skipped))?
                 }
-                failed @ Err(_) => Prepared::Done(Box::new(failed)),
+                failed @ Err(_) => PrepareOutcome::Done(Box::new(failed)),
             },
-            superseded @ Prepared::Superseded(_) => superseded,
+            superseded @ PrepareOutcome::Superseded(_) => superseded,
         };
         match outcome {
-            Prepared::Done(done) => self.prepared = Some(*done),
-            Prepared::Superseded(fault) => return Ok(Err(fault)),
+            PrepareOutcome::Done(result) => self.prepared = Some(*result),
+            PrepareOutcome::Superseded(fault) => return Ok(Err(fault)),
         }
         Ok(Ok(()))
     }
 
     /// Records that the apply instance has executed `entry`, and applies the entry to the successor if that
     /// is ready.
-    pub(super) fn applied(
+    pub(super) fn on_entry_applied(
         &mut self,
         start: &ReplicaStart,
         entry: &CommittedEntry,
-        skipped: &Arc<Skipped>,
+        skipped: &Arc<SkippedCalls>,
     ) -> Result<(), ReplicaFault> {
-        *lock(&self.followed) = Followed { applied: entry.index, skipped: skipped.clone() };
+        *lock(&self.progress) = ApplyProgress { applied: entry.index, skipped: skipped.clone() };
         self.prepared = match self.prepared.take() {
-            Some(Ok(successor)) => Some(successor.follow_one(start, entry, skipped)?),
+            Some(Ok(successor)) => Some(successor.apply_entry(start, entry, skipped)?),
             prepared => prepared,
         };
         Ok(())
@@ -182,7 +182,7 @@ impl Pending {
     /// Runs the background work on this thread, unless its result has already been returned.
     pub(super) fn prepare(&mut self, start: &Arc<ReplicaStart>) -> Result<(), ReplicaFault> {
         if self.prepared.is_none() {
-            let prepared = self.work(start).run()?;
+            let prepared = self.background_work(start).run()?;
             // The checkpoint cannot be superseded here: no snapshot replaces entries that are still waiting
             // to be applied.
             self.prepared(start, prepared)??;
@@ -196,13 +196,13 @@ impl Pending {
         self,
         start: &ReplicaStart,
         point: &AppliedPoint,
-    ) -> Result<Result<TakenOver, CallFailure>, ReplicaFault> {
+    ) -> Result<Result<PromotedSuccessor, CallFailure>, ReplicaFault> {
         let successor = match self.prepared {
             Some(Ok(successor)) => successor,
             Some(Err(failure)) => return Ok(Err(failure)),
             None => return Err(ReplicaFault::Stopped { cause: "no successor".into() }),
         };
-        successor.become_base(start, point).map(Ok)
+        successor.promote(start, point).map(Ok)
     }
 }
 
@@ -216,20 +216,20 @@ impl BackgroundCheckpoint {
     /// Saves the state, loads it into a successor, and replays the log until the successor has nearly caught
     /// up with the apply instance.
     pub fn run(self) -> Result<PreparedCheckpoint, ReplicaFault> {
-        let outcome = or_superseded(&self.start, self.base.index, self.prepare())?;
+        let outcome = check_superseded(&self.start, self.base.index, self.prepare())?;
         Ok(PreparedCheckpoint { index: self.point.index, outcome })
     }
 
     fn prepare(&self) -> Result<Result<Successor, CallFailure>, ReplicaFault> {
         let mut successor = self.save_and_load()?;
-        for _ in 0..CATCH_UPS_MAX {
-            let Followed { applied, skipped } = lock(&self.followed).clone();
+        for _ in 0..CATCH_UP_ROUNDS_MAX {
+            let ApplyProgress { applied, skipped } = lock(&self.progress).clone();
             successor = match successor {
-                Ok(near) if applied.saturating_sub(near.index) <= LAG_ENTRIES_MAX => {
-                    successor = Ok(near);
+                Ok(caught_up) if applied.saturating_sub(caught_up.index) <= LAG_ENTRIES_MAX => {
+                    successor = Ok(caught_up);
                     break;
                 }
-                Ok(behind) => behind.follow(&self.start, applied, &skipped)?,
+                Ok(lagging) => lagging.catch_up(&self.start, applied, &skipped)?,
                 Err(_) => break,
             };
         }
@@ -240,9 +240,9 @@ impl BackgroundCheckpoint {
         let start = &self.start;
         let position = self.point.position();
         let (base, skipped) = (&self.base, &self.skipped);
-        let instance = execution::rebuild(start, base, skipped, &self.done, self.point.index)?;
-        let begun = start.snapshots.begin(&start.header(AppliedPoint::clone(&self.point)));
-        let writer = LentWriter::new(begun.map_err(ReplicaFault::while_doing("beginning a snapshot"))?);
+        let instance = execution::rebuild(start, base, skipped, &self.replay_digest, self.point.index)?;
+        let new_writer = start.snapshots.begin(&start.header(AppliedPoint::clone(&self.point)));
+        let writer = LentWriter::new(new_writer.map_err(ReplicaFault::while_doing("beginning a snapshot"))?);
         let saved = instance.save(position, writer.sink());
         if let Err(failure) = saved.map_err(ReplicaFault::while_doing("saving a snapshot"))? {
             return Ok(Err(failure));
@@ -275,23 +275,23 @@ impl PreparedCheckpoint {
 
 impl Successor {
     /// Applies the log entries up to and including `last`.
-    fn follow(
+    fn catch_up(
         mut self,
         start: &ReplicaStart,
         last: u64,
-        skipped: &Skipped,
+        skipped: &SkippedCalls,
     ) -> Result<Result<Self, CallFailure>, ReplicaFault> {
         while self.index < last {
             let page = start.history.entries(self.index + 1, last, PAGE_BYTES_MAX);
             let page = page.map_err(ReplicaFault::while_doing("reading the log"))?;
             if page.is_empty() {
-                return Err(execution::missing(self.index + 1));
+                return Err(execution::missing_entry_fault(self.index + 1));
             }
             for entry in page {
                 if entry.index != self.index + 1 {
-                    return Err(execution::missing(self.index + 1));
+                    return Err(execution::missing_entry_fault(self.index + 1));
                 }
-                self = match self.follow_one(start, &entry, skipped)? {
+                self = match self.apply_entry(start, &entry, skipped)? {
                     Ok(successor) => successor,
                     failed @ Err(_) => return Ok(failed),
                 };
@@ -300,24 +300,24 @@ impl Successor {
         Ok(Ok(self))
     }
 
-    fn follow_one(
+    fn apply_entry(
         mut self,
         start: &ReplicaStart,
         entry: &CommittedEntry,
-        skipped: &Skipped,
+        skipped: &SkippedCalls,
     ) -> Result<Result<Self, CallFailure>, ReplicaFault> {
         let mut replay = Replay {
             start,
             instance: &mut self.instance,
             timers: &mut self.timers,
             skipped,
-            observe: &mut |_, _| {},
+            on_call: &mut |_, _| {},
         };
-        if replay.entry(entry, None)?.is_err() {
+        if replay.replay_entry(entry, None)?.is_err() {
             // This is not a host fault. The successor needs more memory or fuel than the apply instance did,
             // and the same happens on every replica.
-            let why = format!("a command of entry {} trapped when replayed on the saved state", entry.index);
-            return Ok(Err(CallFailure::Refused(why)));
+            let reason = format!("a command of entry {} trapped when replayed on the saved state", entry.index);
+            return Ok(Err(CallFailure::Refused(reason)));
         }
         let written = tail::write(self.writer.as_mut(), entry, skipped);
         written.map_err(ReplicaFault::while_doing("writing the tail of a snapshot"))?;
@@ -325,7 +325,7 @@ impl Successor {
         Ok(Ok(self))
     }
 
-    fn become_base(self, start: &ReplicaStart, point: &AppliedPoint) -> Result<TakenOver, ReplicaFault> {
+    fn promote(self, start: &ReplicaStart, point: &AppliedPoint) -> Result<PromotedSuccessor, ReplicaFault> {
         let Self { instance, index, mut writer, tail, .. } = self;
         if index + 1 != point.index {
             let fault = HostFault::because(format!(

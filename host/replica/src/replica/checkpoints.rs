@@ -1,9 +1,9 @@
 //! Decides when a replica's next checkpoint is due, and dispatches the work of background checkpoints.
 
 use super::{
-    BackgroundCheckpoint, Machine, PreparedCheckpoint, Replica, background::Pending, memory::MemoryMachine,
+    BackgroundCheckpoint, Machine, PreparedCheckpoint, Replica, background::PendingCheckpoint, memory::MemoryMachine,
 };
-use crate::{CheckpointPolicy, ReplicaFault, checkpoint_policy::Growth};
+use crate::{CheckpointPolicy, ReplicaFault, checkpoint_policy::LogGrowth};
 
 impl Replica {
     /// Returns the work of the background checkpoint in progress, at most once per checkpoint. The caller
@@ -11,7 +11,7 @@ impl Replica {
     /// not arrived by the `TakeOver` entry, the replica does the work itself.
     pub fn background_checkpoint(&mut self) -> Option<BackgroundCheckpoint> {
         let start = self.start.clone();
-        self.pending()?.hand_out(&start)
+        self.pending()?.dispatch(&start)
     }
 
     /// Accepts the result of a `BackgroundCheckpoint`. The result is dropped if that checkpoint is no longer
@@ -26,7 +26,7 @@ impl Replica {
         if let (Ok(Err(fault)), Machine::Memory(machine)) = (&result, &mut self.machine) {
             tracing::info!(group = %self.start.group.name, %fault, "dropping a checkpoint that is superseded by \
                 a snapshot");
-            machine.pending = None;
+            machine.pending_checkpoint = None;
         }
         let result = result.map(|_| ());
         self.stop_on_fault(result)
@@ -36,15 +36,15 @@ impl Replica {
     /// it is, the leader proposes the `TakeOver` entry.
     #[must_use]
     pub fn checkpoint_under_way(&self) -> Option<(u64, bool)> {
-        let Machine::Memory(MemoryMachine { pending: Some(pending), .. }) = &self.machine else {
+        let Machine::Memory(MemoryMachine { pending_checkpoint: Some(pending), .. }) = &self.machine else {
             return None;
         };
         Some((pending.index(), pending.is_prepared()))
     }
 
-    fn pending(&mut self) -> Option<&mut Pending> {
+    fn pending(&mut self) -> Option<&mut PendingCheckpoint> {
         match &mut self.machine {
-            Machine::Memory(machine) => machine.pending.as_deref_mut(),
+            Machine::Memory(machine) => machine.pending_checkpoint.as_deref_mut(),
             Machine::Store(_) => None,
         }
     }
@@ -70,7 +70,7 @@ impl Replica {
         // A store machine does not replay the commands that it has on disk, so only entries and bytes bound
         // its log.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
-        let growth = Growth { commands, ..self.growth };
+        let growth = LogGrowth { commands, ..self.growth };
         self.checkpoint_under_way().is_none()
             && self.checkpoint_policy.is_due(&growth, self.applied.tables.retained_bytes(), state_bytes)
     }

@@ -20,7 +20,7 @@ pub use synced_state::StateSync;
 
 use crate::{
     Observer, ReadPoint, ReplicaFault, TimerTraps,
-    checkpoint_policy::{CheckpointPolicy, Growth},
+    checkpoint_policy::{CheckpointPolicy, LogGrowth},
     overlay::EmptyRangeCache,
     ports::{AppliedPoint, EmptyView, GroupLimits, Plugin, StateSize},
 };
@@ -45,7 +45,7 @@ pub struct Replica {
     /// The store view that a store machine's read points share.
     view: SharedView,
     /// The growth of the log since the last checkpoint, snapshot or size measurement.
-    growth: Growth,
+    growth: LogGrowth,
     /// The size that the state store has recorded.
     recorded_size: Option<StateSize>,
     /// The log may be compacted up to this index, whether or not a local snapshot covers it.
@@ -93,11 +93,11 @@ impl Replica {
             Machine::Memory(_) => None,
         };
         let from = recorded_size.map_or(from, |size| size.index.max(from));
-        let growth = Growth {
+        let growth = LogGrowth {
             entries: applied.index.saturating_sub(from),
             synced_entries: begins_behind.saturating_sub(from),
             is_resized: applied.range.as_ref().is_some_and(|range| range.resized_at > from),
-            ..Growth::default()
+            ..LogGrowth::default()
         };
         let (applied, view) = (Arc::new(applied), SharedView::default());
         Ok(Self {
@@ -212,7 +212,7 @@ impl Replica {
     /// Whether this is a memory machine that currently has no instance. The instance is rebuilt on demand.
     #[must_use]
     pub fn sleeps(&self) -> bool {
-        matches!(&self.machine, Machine::Memory(machine) if machine.sleeps())
+        matches!(&self.machine, Machine::Memory(machine) if machine.is_instance_released())
     }
 
     fn lacks(&self, code: CodeId) -> Option<CodeId> {
@@ -224,7 +224,7 @@ impl Replica {
     /// ranges.
     pub fn rest(&mut self) {
         match &mut self.machine {
-            Machine::Memory(machine) => machine.rest(),
+            Machine::Memory(machine) => machine.release_instance(),
             Machine::Store(empty_ranges) => *empty_ranges = EmptyRangeCache::default(),
         }
     }

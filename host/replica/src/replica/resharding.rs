@@ -3,7 +3,7 @@
 use super::{EntryResult, Machine, Replica, ReplicaStart};
 use crate::{
     CommittedEntry, Overlay, RangeOrder, ReplicaFault,
-    checkpoint_policy::Growth,
+    checkpoint_policy::LogGrowth,
     digest::EntryDigest,
     execution::{ApplyInstance, EntryTables, LogCalls},
     overlay::EmptyRangeCache,
@@ -56,8 +56,8 @@ impl Replica {
             growth: &mut self.growth,
             digest: &mut digest,
             position: Position { index: point.index, ordinal: 0, time_ms: point.time_ms },
-            called: None,
-            kept: None,
+            last_call: None,
+            kept_reply: None,
         };
         RangeEntry {
             start,
@@ -105,10 +105,10 @@ impl Replica {
 fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) -> GroupLimits {
     // The timer limit still applies to the target, because exceeding it would prevent the target from setting
     // other timers.
-    let of_sizes = || GroupLimits { timers_max: limits.timers_max, ..limits.admitting_any_state() };
+    let without_size_limits = || GroupLimits { timers_max: limits.timers_max, ..limits.admitting_any_state() };
     match order {
         RangeOrder::Release(release) if release.is_exempt => limits.admitting_any_state(),
-        RangeOrder::Adopt(part) if part.slice.is_exempt => of_sizes(),
+        RangeOrder::Adopt(part) if part.slice.is_exempt => without_size_limits(),
         RangeOrder::Settle { .. } if range.outgoing.as_ref().is_some_and(|slice| slice.is_exempt) => {
             limits.admitting_any_state()
         }
@@ -118,9 +118,9 @@ fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) ->
 
 /// A view whose scans bypass the block cache. Released keys are never read again, and would evict keys that
 /// are.
-struct Uncached(Arc<dyn StoreView>);
+struct UncachedView(Arc<dyn StoreView>);
 
-impl StoreView for Uncached {
+impl StoreView for UncachedView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
         self.0.get(key)
     }
@@ -139,24 +139,24 @@ struct OrderMachine<'a> {
     start: &'a ReplicaStart,
     limits: GroupLimits,
     machine: &'a mut Machine,
-    growth: &'a mut Growth,
+    growth: &'a mut LogGrowth,
     digest: &'a mut EntryDigest,
     position: Position,
     /// The call and its changes to the store.
-    called: Option<(SliceCall, Overlay)>,
+    last_call: Option<(SliceCall, Overlay)>,
     /// The call's reply, set once its changes are to be kept.
-    kept: Option<Bytes>,
+    kept_reply: Option<Bytes>,
 }
 
 impl OrderMachine<'_> {
     /// Returns the call that was kept, its reply, and its changes to the store. Any other call is undone.
     fn finish(self) -> (Option<(SliceCall, Bytes)>, StoreChanges) {
-        match (self.called, self.kept, self.machine) {
+        match (self.last_call, self.kept_reply, self.machine) {
             (Some((call, mut overlay)), Some(reply), _) => {
                 overlay.keep_command();
                 return (Some((call, reply)), overlay.into_changes());
             }
-            (Some(_), None, Machine::Memory(machine)) => machine.rest(),
+            (Some(_), None, Machine::Memory(machine)) => machine.release_instance(),
             _ => {}
         }
         (None, StoreChanges::default())
@@ -179,7 +179,7 @@ impl SliceMachine for OrderMachine<'_> {
                     .view_of_writer()
                     .map_err(ReplicaFault::while_doing("taking a view of the state"))?;
                 fresh = ApplyInstance::start(start, None)?;
-                (&mut fresh, Overlay::for_migration(Arc::new(Uncached(view)), &self.limits))
+                (&mut fresh, Overlay::for_migration(Arc::new(UncachedView(view)), &self.limits))
             }
             Machine::Memory(machine) => {
                 (machine.instance_before(start, position, None, self.growth)?, Overlay::empty())
@@ -191,20 +191,20 @@ impl SliceMachine for OrderMachine<'_> {
         if !output.call.logs.is_empty() {
             start.log_sink.write(position.index, &output.call.logs);
         }
-        self.called = Some((call, store));
+        self.last_call = Some((call, store));
         Ok(output)
     }
 
     fn keep(&mut self, output: &SliceOutput) {
         if let Outcome::Reply(reply) = &output.call.outcome {
-            self.kept = Some(Bytes::copy_from_slice(reply));
+            self.kept_reply = Some(Bytes::copy_from_slice(reply));
         }
         self.growth.last_slice_ms = Some(self.position.time_ms);
         self.digest.add_call(0, &output.call, self.start.plugin.execution());
         self.digest.add_released(&output.state);
         match self.machine {
             Machine::Store(empty_ranges) => *empty_ranges = EmptyRangeCache::default(),
-            Machine::Memory(machine) => machine.note_call(self.position, &output.call),
+            Machine::Memory(machine) => machine.record_call(self.position, &output.call),
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::{Machine, Replica, memory::MemoryMachine, store};
 use crate::{
     ReplicaFault, StoreSnapshot,
-    checkpoint_policy::Growth,
+    checkpoint_policy::LogGrowth,
     overlay::EmptyRangeCache,
     ports::{AppliedPoint, SnapshotInfo},
 };
@@ -30,7 +30,7 @@ impl Replica {
             return Ok(None);
         }
         let snapshot = self.state_now()?;
-        self.growth = Growth::default();
+        self.growth = LogGrowth::default();
         Ok(snapshot)
     }
 
@@ -85,7 +85,7 @@ impl Replica {
         self.applied = Arc::new(point);
         self.timer_traps = crate::TimerTraps::default();
         self.recorded_size = None;
-        self.growth = Growth::default();
+        self.growth = LogGrowth::default();
         Ok(())
     }
 
@@ -99,7 +99,7 @@ impl Replica {
                 let view = view.map_err(ReplicaFault::while_doing("taking a view of the state"))?;
                 StoreSnapshot { header, view, snapshots: self.start.snapshots.clone() }.write().map(Some)
             }
-            Machine::Memory(machine) => machine.write_evidence(&self.start, &header),
+            Machine::Memory(machine) => machine.write_diagnostic_snapshot(&self.start, &header),
         }
     }
 }

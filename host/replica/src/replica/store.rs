@@ -20,10 +20,10 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
     let newest = start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
     let newest = newest.map(|newest| newest.header.point.index);
     // Checked first, because an outdated state may name a plugin that no node has any more.
-    let reached = applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
-    let begins_behind = start.begins_behind()?;
-    if reached < begins_behind {
-        return Err(ReplicaFault::StateBehindLog { applied: reached, begins_behind });
+    let recoverable_index = applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
+    let compacted_index = start.begins_behind()?;
+    if recoverable_index < compacted_index {
+        return Err(ReplicaFault::StateBehindLog { applied: recoverable_index, begins_behind: compacted_index });
     }
     match (applied, newest) {
         // Use the store only if it is at least as recent as the newest snapshot. It may have lost commits
@@ -69,7 +69,7 @@ pub(super) fn execute(
     tables: &mut EntryTables,
     empty_ranges: &mut EmptyRangeCache,
 ) -> Result<(Vec<Call>, StoreChanges), ReplicaFault> {
-    let tasks = EntryTasks::of(entry, &point.timers);
+    let tasks = EntryTasks::new(entry, &point.timers);
     let mut machine = StoreEntry {
         start,
         instance: None,
@@ -82,8 +82,8 @@ pub(super) fn execute(
     let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
     point.full = machine.full;
     let Some(overlay) = machine.overlay else { return Ok((calls, StoreChanges::default())) };
-    let (changes, known) = overlay.into_changes_and_empty_ranges();
-    *empty_ranges = known;
+    let (changes, updated_ranges) = overlay.into_changes_and_empty_ranges();
+    *empty_ranges = updated_ranges;
     Ok((calls, changes))
 }
 
@@ -107,7 +107,7 @@ struct StoreEntry<'a> {
 impl StoreEntry<'_> {
     /// Replaces a call's outcome with `Outcome::Full` if the call would grow a group that has reached its
     /// storage quota.
-    fn hold_back(&mut self, task: &Task, call: Call, overlay: &Overlay) -> Result<Call, ReplicaFault> {
+    fn enforce_quota(&mut self, task: &Task, call: Call, overlay: &Overlay) -> Result<Call, ReplicaFault> {
         let (Some(full), Outcome::Reply(_)) = (&mut self.full, &call.outcome) else { return Ok(call) };
         let growth = overlay.command_growth().map_err(ReplicaFault::while_doing("measuring a command"))?;
         if full.takes(&growth, matches!(task, Task::Timer(_))) {
@@ -153,7 +153,7 @@ impl EntryMachine for StoreEntry<'_> {
             let was_fresh = !mem::replace(&mut self.is_used, true);
             let (call, mut overlay) = self.perform(task, position, timers)?;
             let call = refuse_events(call, may_emit, &self.start.limits);
-            let call = self.hold_back(task, call, &overlay)?;
+            let call = self.enforce_quota(task, call, &overlay)?;
             let changed_bytes = if matches!(call.outcome, Outcome::Reply(_)) {
                 overlay.keep_command()
             } else {

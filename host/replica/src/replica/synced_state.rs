@@ -4,7 +4,7 @@
 use super::Replica;
 use crate::{
     ReplicaFault, StoreSnapshot,
-    checkpoint_policy::Growth,
+    checkpoint_policy::LogGrowth,
     ports::{Snapshots, StateSize, StateStore},
 };
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub struct StateSync {
     state: Arc<dyn StateStore>,
     snapshots: Arc<dyn Snapshots>,
     /// The index of the newest snapshot that the sync makes redundant, or 0 if there is none.
-    redundant: u64,
+    redundant_index: u64,
 }
 
 impl StateSync {
@@ -28,7 +28,7 @@ impl StateSync {
     /// Makes the state durable, and then deletes the snapshots that existed when the sync began. Blocks.
     pub fn run(self) -> Result<(), ReplicaFault> {
         self.state.sync().map_err(ReplicaFault::while_doing("syncing the state"))?;
-        let deleted = self.snapshots.discard_through(self.redundant);
+        let deleted = self.snapshots.discard_through(self.redundant_index);
         deleted.map_err(ReplicaFault::while_doing("deleting redundant snapshots"))
     }
 }
@@ -55,7 +55,7 @@ impl Replica {
         self.synced_index = index;
         (self.growth.synced_entries, self.growth.synced_bytes) = (self.growth.entries, self.growth.bytes);
         let (state, snapshots) = (self.start.state.clone(), self.start.snapshots.clone());
-        Ok(Some(StateSync { index, state, snapshots, redundant: newest.map_or(0, |newest| newest.index) }))
+        Ok(Some(StateSync { index, state, snapshots, redundant_index: newest.map_or(0, |newest| newest.index) }))
     }
 
     /// Returns the index of the last sync that was started, or else the start of the log when the replica was
@@ -73,7 +73,7 @@ impl Replica {
 
     /// Returns the state to [measure](StoreSnapshot::measure) instead of taking a snapshot that is due.
     pub fn begin_measurement(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
-        self.growth = Growth::default();
+        self.growth = LogGrowth::default();
         self.state_now()
     }
 

@@ -2,20 +2,20 @@
 //! that point, so the whole entry can be retried later.
 
 use super::{Machine, Replica, memory};
-use crate::{CommittedEntry, ReplicaFault, checkpoint_policy::Growth};
+use crate::{CommittedEntry, ReplicaFault, checkpoint_policy::LogGrowth};
 
 /// The fields that applying an entry changes before the entry is committed.
 pub(super) struct Before {
-    growth: Growth,
+    growth: LogGrowth,
     unattested_entries: u64,
     /// The undo state of a memory machine. A store machine changes nothing before it commits.
-    memory: Option<memory::Before>,
+    memory: Option<memory::UndoState>,
 }
 
 impl Replica {
     pub(super) fn before(&self) -> Before {
         let memory = match &self.machine {
-            Machine::Memory(machine) => Some(machine.before()),
+            Machine::Memory(machine) => Some(machine.undo_state()),
             Machine::Store(_) => None,
         };
         Before { growth: self.growth, unattested_entries: self.unattested_entries, memory }

@@ -1,7 +1,7 @@
 //! Fuzz target for the contents of a snapshot: store blocks, sessions and log entries. See `tests/fuzz/README.md`.
 
 use super::format::{Block, BlockReader, Encoder, StreamDecoder};
-use crate::{Command, CommittedEntry, EntryBody, execution::Skipped, ports::Tables, tail};
+use crate::{Command, CommittedEntry, EntryBody, execution::SkippedCalls, ports::Tables, tail};
 use bytes::Bytes;
 use quorate_types::SessionId;
 
@@ -41,7 +41,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ] {
         seeds.push([&[ENTRY][..], &body.encode()[..]].concat());
         let mut seed = vec![TAIL];
-        tail::write(&mut seed, &CommittedEntry { index: 2, term: 1, body }, &Skipped::default())
+        tail::write(&mut seed, &CommittedEntry { index: 2, term: 1, body }, &SkippedCalls::default())
             .expect("writing to a Vec cannot fail");
         seeds.push(seed);
     }
@@ -63,11 +63,11 @@ fn retained_events() -> Vec<u8> {
 /// Returns whether the input was accepted. Panics if a property is violated.
 pub fn run(input: &[u8]) -> bool {
     match *input {
-        [STORE, piece, ref stream @ ..] => check_store(stream, usize::from(piece) + 1),
-        [STORE_WITH_REPAIRED_CHECKSUMS, piece, ref stream @ ..] => {
+        [STORE, chunk, ref stream @ ..] => check_store(stream, usize::from(chunk) + 1),
+        [STORE_WITH_REPAIRED_CHECKSUMS, chunk, ref stream @ ..] => {
             let mut stream = stream.to_vec();
             repair_checksums(&mut stream);
-            check_store(&stream, usize::from(piece) + 1)
+            check_store(&stream, usize::from(chunk) + 1)
         }
         [SESSIONS, ref rows @ ..] => check_sessions(rows),
         [TAIL, ref entry @ ..] => check_tail(entry),
@@ -118,10 +118,10 @@ fn read(mut stream: &[u8], blocks: &mut Blocks) -> Option<()> {
 
 /// Decodes in chunks, as when receiving from the network. If `resumes` is set, the transfer is interrupted
 /// and resumed after each block.
-fn receive(stream: &[u8], piece_bytes: usize, resumes: bool, blocks: &mut Blocks) -> Option<()> {
+fn receive(stream: &[u8], chunk_bytes: usize, resumes: bool, blocks: &mut Blocks) -> Option<()> {
     let mut decoder = StreamDecoder::default();
-    while let Some(piece) = stream[usize::try_from(decoder.received()).ok()?..].chunks(piece_bytes).next() {
-        decoder.push(Bytes::copy_from_slice(piece));
+    while let Some(chunk) = stream[usize::try_from(decoder.received()).ok()?..].chunks(chunk_bytes).next() {
+        decoder.push(Bytes::copy_from_slice(chunk));
         while let Some(block) = decoder.next_block().ok()? {
             blocks.push(block);
             if resumes {
@@ -132,12 +132,12 @@ fn receive(stream: &[u8], piece_bytes: usize, resumes: bool, blocks: &mut Blocks
     decoder.has_ended().then_some(())
 }
 
-fn check_store(stream: &[u8], piece_bytes: usize) -> bool {
+fn check_store(stream: &[u8], chunk_bytes: usize) -> bool {
     let mut blocks = Blocks::new();
     let is_valid = read(stream, &mut blocks).is_some();
     for resumes in [false, true] {
         let mut received = Blocks::new();
-        assert_eq!(receive(stream, piece_bytes, resumes, &mut received).is_some(), is_valid);
+        assert_eq!(receive(stream, chunk_bytes, resumes, &mut received).is_some(), is_valid);
         assert_eq!(received, blocks);
     }
     assert!(blocks.iter().flatten().is_sorted_by(|left, right| left.0 < right.0));
@@ -146,13 +146,13 @@ fn check_store(stream: &[u8], piece_bytes: usize) -> bool {
 }
 
 fn check_sessions(rows: &[u8]) -> bool {
-    let (mut sessions, mut again) = (Tables::default(), Tables::default());
+    let (mut sessions, mut decoded) = (Tables::default(), Tables::default());
     if sessions.decode(Bytes::copy_from_slice(rows)).is_err() {
         return false;
     }
-    again.decode(sessions.encode()).expect("encoded tables must decode");
-    assert_eq!(again, sessions);
-    if let Some(events) = &again.events {
+    decoded.decode(sessions.encode()).expect("encoded tables must decode");
+    assert_eq!(decoded, sessions);
+    if let Some(events) = &decoded.events {
         assert_eq!(events.after(events.oldest()).map(|read| read.count() as u64), Ok(events.count()));
         assert_eq!(events.consumers().count() as u64, events.consumer_count());
     }
@@ -163,8 +163,8 @@ fn check_tail(mut bytes: &[u8]) -> bool {
     let Ok((entry, skipped)) = tail::read(&mut bytes, 2) else { return false };
     let mut written: Vec<u8> = Vec::new();
     tail::write(&mut written, &entry, &skipped).expect("writing to a Vec cannot fail");
-    let (again, skipped_again) = tail::read(&mut written.as_slice(), 2).expect("a written entry must be readable");
-    assert_eq!((again, skipped_again.of_entry(2)), (entry, skipped.of_entry(2)));
+    let (decoded, decoded_skipped) = tail::read(&mut written.as_slice(), 2).expect("a written entry must be readable");
+    assert_eq!((decoded, decoded_skipped.for_entry(2)), (entry, skipped.for_entry(2)));
     true
 }
 

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     Command, EntryBody, Order, Ticket,
     in_memory::InMemoryReplica,
-    interception::{InterceptedPlugin, Interceptor, Request},
+    interception::{InterceptedPlugin, Interceptor, CallKind},
     ports::{HostFault, Instance, Outcome, SessionAnswer, StateDigest, TrapKind},
     testing::NativePlugin,
 };
@@ -40,7 +40,7 @@ fn failure(host: &mut Host, order: EntryBody) -> Option<String> {
 }
 
 #[test]
-fn new_limits_apply_from_their_entry_on_also_in_a_replay() {
+fn new_limits_apply_from_their_entry_even_in_replay() {
     let burn = format!("burn {}", 2 * FUEL);
     for kind in BOTH {
         let mut host = host(kind);
@@ -76,7 +76,7 @@ fn a_group_moves_to_another_execution_version_and_back() {
 }
 
 #[test]
-fn a_repeated_order_does_nothing() {
+fn duplicate_reconfiguration_is_ignored() {
     let mut host = host(MachineKind::Store);
     failure(&mut host, order(1, Some(ExecutionVersion::V2), &[]));
     failure(&mut host, order(2, Some(ExecutionVersion::V1), &[]));
@@ -85,7 +85,7 @@ fn a_repeated_order_does_nothing() {
 }
 
 #[test]
-fn a_state_that_cannot_be_moved_keeps_its_settings() {
+fn failed_save_or_load_keeps_the_old_settings() {
     for fault in ["break-save", "break-load"] {
         let mut host = host(MachineKind::Memory);
         host.apply(&["add a 1", fault]);
@@ -147,8 +147,8 @@ fn the_kind_of_a_trap_is_replicated_only_on_version_1() {
 struct CommandCount(Arc<AtomicU64>);
 
 impl Interceptor for CommandCount {
-    fn before(&self, request: Request, at: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
-        self.0.fetch_add(matches!(request, Request::Command).into(), Ordering::Relaxed);
+    fn before(&self, request: CallKind, at: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
+        self.0.fetch_add(matches!(request, CallKind::Command).into(), Ordering::Relaxed);
         Ok(at)
     }
 }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use quorate_replica::{
-    interception::{Interceptor, Request},
+    interception::{Interceptor, CallKind},
     ports::{EmptyView, HostFault, Instance},
 };
 use quorate_types::Position;
@@ -28,11 +28,11 @@ impl MisplacedQueries {
 impl Interceptor for MisplacedQueries {
     fn before(
         &self,
-        request: Request,
+        request: CallKind,
         at: Position,
         instance: &mut dyn Instance,
     ) -> Result<Position, HostFault> {
-        if matches!(request, Request::Command)
+        if matches!(request, CallKind::Command)
             && let Some(query) = self.take()
         {
             instance.query(at, &query, Arc::new(EmptyView))?;

@@ -73,7 +73,7 @@ impl<'a> Run<'a> {
                 "flush"
             }
             3 => {
-                replica.memory.rest();
+                replica.memory.drop_instances();
                 "evict"
             }
             4 => {
@@ -96,7 +96,7 @@ impl<'a> Run<'a> {
             }
             13 | 14 => {
                 let event = event(&mut self.random);
-                replica.memory.tell(&event).map_err(met(who))?;
+                replica.memory.run_callback(&event).map_err(met(who))?;
                 "call back"
             }
             15 => {

@@ -3,18 +3,18 @@
 use super::{MemoryMachine, discard};
 use crate::{
     CheckpointResult, ReplicaFault, ReplicaStart,
-    checkpoint_policy::Growth,
+    checkpoint_policy::LogGrowth,
     digest::EntryDigest,
-    execution::{self, ApplyInstance, Base},
+    execution::{self, ApplyInstance, ReplayBase},
     ports::{AppliedPoint, CallFailure, SnapshotHeader, SnapshotInfo, SnapshotWriter, StateDigest},
-    replica::background::Pending,
+    replica::background::PendingCheckpoint,
     sink::LentWriter,
 };
 use quorate_proto::entry::EntryBody;
 use std::sync::Arc;
 
 /// The result of a checkpoint: the snapshot, or the plugin's failure.
-type Saved = Result<SnapshotInfo, CallFailure>;
+type SaveResult = Result<SnapshotInfo, CallFailure>;
 
 impl MemoryMachine {
     /// Performs the entry's checkpoint step, if it has one, and stores the entry's final digest in `point`.
@@ -25,25 +25,25 @@ impl MemoryMachine {
         body: &EntryBody,
         digest: EntryDigest,
         point: &mut AppliedPoint,
-        growth: &mut Growth,
+        growth: &mut LogGrowth,
     ) -> Result<Option<CheckpointResult>, ReplicaFault> {
-        let ended = match body {
+        let completed = match body {
             EntryBody::Checkpoint { .. } => {
-                point.digest = with_checkpoint(&digest, true);
+                point.digest = digest_with_checkpoint(&digest, true);
                 let saved = self.checkpoint(start, point, growth)?;
-                *growth = Growth::default();
+                *growth = LogGrowth::default();
                 Some(saved)
             }
             EntryBody::TakeOver { checkpoint, .. } => {
-                point.digest = with_checkpoint(&digest, true);
+                point.digest = digest_with_checkpoint(&digest, true);
                 self.take_over(start, *checkpoint, point)?
             }
             _ => None,
         };
-        match ended {
+        match completed {
             Some(Ok(info)) => return Ok(Some(CheckpointResult::Taken(info))),
             Some(Err(failure)) => {
-                point.digest = with_checkpoint(&digest, false);
+                point.digest = digest_with_checkpoint(&digest, false);
                 return Ok(Some(CheckpointResult::Failed(failure)));
             }
             None => point.digest = digest.finish(),
@@ -51,16 +51,16 @@ impl MemoryMachine {
         if !matches!(body, EntryBody::BackgroundCheckpoint { .. }) {
             return Ok(None);
         }
-        *growth = Growth::default();
+        *growth = LogGrowth::default();
         Ok(Some(CheckpointResult::UnderWay { checkpoint: self.begin_checkpoint(point) }))
     }
 
     /// Starts a background checkpoint at `point`, unless one is already in progress. Returns the index of the
     /// checkpoint in progress.
     fn begin_checkpoint(&mut self, point: &AppliedPoint) -> u64 {
-        let pending = self.pending.get_or_insert_with(|| {
+        let pending = self.pending_checkpoint.get_or_insert_with(|| {
             let (base, skipped) = (self.base.clone(), self.skipped.clone());
-            Box::new(Pending::new(point.clone(), base, skipped, self.done.clone()))
+            Box::new(PendingCheckpoint::new(point.clone(), base, skipped, self.replay_digest.clone()))
         });
         pending.index()
     }
@@ -72,16 +72,16 @@ impl MemoryMachine {
         start: &Arc<ReplicaStart>,
         checkpoint: u64,
         point: &AppliedPoint,
-    ) -> Result<Option<Saved>, ReplicaFault> {
-        let under_way = self.pending.as_deref_mut().filter(|pending| pending.index() == checkpoint);
-        let Some(pending) = under_way else { return Ok(None) };
+    ) -> Result<Option<SaveResult>, ReplicaFault> {
+        let in_progress = self.pending_checkpoint.as_deref_mut().filter(|pending| pending.index() == checkpoint);
+        let Some(pending) = in_progress else { return Ok(None) };
         // Prepare before taking `self.pending`, so that it is still there for the retry if the node has no
         // capacity for another instance.
         pending.prepare(start)?;
-        let Some(pending) = self.pending.take() else { return Ok(None) };
+        let Some(pending) = self.pending_checkpoint.take() else { return Ok(None) };
         // If the takeover fails, the apply instance is unchanged.
         Ok(Some(pending.take_over(start, point)?.map(|(instance, info)| {
-            *self = Self::at(Base::of_snapshot(point), instance);
+            *self = Self::new(ReplayBase::from_snapshot(point), instance);
             info
         })))
     }
@@ -92,10 +92,10 @@ impl MemoryMachine {
         &mut self,
         start: &ReplicaStart,
         point: &AppliedPoint,
-        growth: &mut Growth,
-    ) -> Result<Saved, ReplicaFault> {
+        growth: &mut LogGrowth,
+    ) -> Result<SaveResult, ReplicaFault> {
         // This checkpoint makes any background checkpoint unnecessary.
-        self.pending = None;
+        self.pending_checkpoint = None;
         let instance = self.take_instance(start, point, growth)?;
         let saved = match save(start, instance, point)? {
             Ok(info) => self.load_saved(start, point)?.map(|()| info),
@@ -114,7 +114,7 @@ impl MemoryMachine {
         &mut self,
         start: &ReplicaStart,
         point: &AppliedPoint,
-        growth: &mut Growth,
+        growth: &mut LogGrowth,
     ) -> Result<ApplyInstance, ReplicaFault> {
         self.instance_before(start, point.position(), None, growth)?;
         self.instance.take().ok_or_else(|| ReplicaFault::Stopped { cause: "no instance".into() })
@@ -127,10 +127,10 @@ impl MemoryMachine {
         start: &ReplicaStart,
         point: &AppliedPoint,
     ) -> Result<Result<(), CallFailure>, ReplicaFault> {
-        let base = Base::of_snapshot(point);
+        let base = ReplayBase::from_snapshot(point);
         match execution::load_base(start, &base)? {
             Ok(instance) => {
-                *self = Self::at(base, instance);
+                *self = Self::new(base, instance);
                 Ok(Ok(()))
             }
             Err(failure) => {
@@ -142,18 +142,18 @@ impl MemoryMachine {
 
     /// Saves the apply instance's state for diagnosis, consuming the machine. Returns `None` if there is no
     /// instance, as after a trap, or if the plugin fails to save.
-    pub(in crate::replica) fn write_evidence(
+    pub(in crate::replica) fn write_diagnostic_snapshot(
         self,
         start: &ReplicaStart,
         header: &SnapshotHeader,
     ) -> Result<Option<SnapshotInfo>, ReplicaFault> {
         let Some(instance) = self.instance else { return Ok(None) };
-        Ok(save_as(start, instance, header)?.ok())
+        Ok(save_with_header(start, instance, header)?.ok())
     }
 }
 
 /// Returns the digest of an entry that completes a checkpoint, successfully (`taken`) or not.
-fn with_checkpoint(digest: &EntryDigest, taken: bool) -> StateDigest {
+fn digest_with_checkpoint(digest: &EntryDigest, taken: bool) -> StateDigest {
     let mut digest = digest.clone();
     digest.add_checkpoint(taken);
     digest.finish()
@@ -165,15 +165,15 @@ pub(super) fn save(
     start: &ReplicaStart,
     instance: ApplyInstance,
     point: &AppliedPoint,
-) -> Result<Saved, ReplicaFault> {
-    save_as(start, instance, &start.header(point.clone()))
+) -> Result<SaveResult, ReplicaFault> {
+    save_with_header(start, instance, &start.header(point.clone()))
 }
 
-fn save_as(
+fn save_with_header(
     start: &ReplicaStart,
     instance: ApplyInstance,
     header: &SnapshotHeader,
-) -> Result<Saved, ReplicaFault> {
+) -> Result<SaveResult, ReplicaFault> {
     match save_unfinished(start, instance, header)? {
         Ok(writer) => writer.finish().map(Ok).map_err(ReplicaFault::while_doing("finishing a snapshot")),
         Err(failure) => Ok(Err(failure)),
@@ -187,8 +187,8 @@ pub(super) fn save_unfinished(
     instance: ApplyInstance,
     header: &SnapshotHeader,
 ) -> Result<Result<Box<dyn SnapshotWriter>, CallFailure>, ReplicaFault> {
-    let begun = start.snapshots.begin(header);
-    let writer = LentWriter::new(begun.map_err(ReplicaFault::while_doing("beginning a snapshot"))?);
+    let new_writer = start.snapshots.begin(header);
+    let writer = LentWriter::new(new_writer.map_err(ReplicaFault::while_doing("beginning a snapshot"))?);
     let saved = instance.save(header.point.position(), writer.sink());
     if let Err(failure) = saved.map_err(ReplicaFault::while_doing("saving a snapshot"))? {
         return Ok(Err(failure));

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     ReplicaFault, ReplicaStart,
-    checkpoint_policy::Growth,
-    execution::{ApplyInstance, Base},
+    checkpoint_policy::LogGrowth,
+    execution::{ApplyInstance, ReplayBase},
     ports::{AppliedPoint, CallFailure, SnapshotInfo},
     replica::activation::StateMigration,
     sink::LentReader,
@@ -26,25 +26,25 @@ impl MemoryMachine {
         next: &ReplicaStart,
         migration: StateMigration,
         point: &AppliedPoint,
-        growth: &mut Growth,
+        growth: &mut LogGrowth,
     ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
         let mut instance = self.take_instance(start, point, growth)?;
         let migrated = match migration {
-            StateMigration::Unchanged { whole: true } => self.hand_over_whole(next, instance, point)?,
+            StateMigration::Unchanged { whole: true } => self.transfer_full_state(next, instance, point)?,
             StateMigration::Unchanged { whole: false } => {
                 let saved = save(next, instance, point)?;
-                self.go_on_from(saved, next, point)?
+                self.load_if_saved(saved, next, point)?
             }
             StateMigration::Reconfigure => {
                 // Saving under the new limits proves that they allow checkpoints, and rescues a state that has outgrown
                 // the old ones.
                 instance.set_limits(&next.limits);
                 let saved = save(next, instance, point)?;
-                self.go_on_from(saved, next, point)?
+                self.load_if_saved(saved, next, point)?
             }
             StateMigration::Migrate { from } => {
                 let saved = save_migrated(start, next, from, instance, point)?;
-                self.go_on_from(saved, next, point)?
+                self.load_if_saved(saved, next, point)?
             }
         };
         if migrated.is_err() {
@@ -59,7 +59,7 @@ impl MemoryMachine {
 
 impl MemoryMachine {
     /// Loads the snapshot into an instance of the new plugin, or passes on the failure to save it.
-    fn go_on_from(
+    fn load_if_saved(
         &mut self,
         saved: Result<SnapshotInfo, CallFailure>,
         next: &ReplicaStart,
@@ -74,32 +74,32 @@ impl MemoryMachine {
     /// Saves the old plugin's state and loads it into the new plugin, which must read all of it: unread state
     /// would be lost. The snapshot is finished only after this check, because a restarting replica loads any
     /// snapshot that it finds without checking again.
-    fn hand_over_whole(
+    fn transfer_full_state(
         &mut self,
         next: &ReplicaStart,
         instance: ApplyInstance,
         point: &AppliedPoint,
     ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
-        let doing = "loading a snapshot";
+        let operation = "loading a snapshot";
         let mut writer = match save_unfinished(next, instance, &next.header(point.clone()))? {
             Ok(writer) => writer,
             Err(failure) => return Ok(Err(failure)),
         };
         let source = writer.read_back().map_err(ReplicaFault::while_doing("reading a snapshot back"))?;
-        let lent = LentReader::new(source, u64::MAX);
+        let reader = LentReader::new(source, u64::MAX);
         let mut instance = ApplyInstance::start(next, point.range.as_ref())?;
         let loaded =
-            instance.load(point.position(), lent.source()).map_err(ReplicaFault::while_doing(doing))?;
+            instance.load(point.position(), reader.source()).map_err(ReplicaFault::while_doing(operation))?;
         if let Err(failure) = loaded {
             return Ok(Err(failure));
         }
-        if !lent.was_read().map_err(ReplicaFault::while_doing(doing))? {
-            let why = "it did not read the state to its end, and what it leaves would be lost: read what the version before \
+        if !reader.was_read().map_err(ReplicaFault::while_doing(operation))? {
+            let reason = "it did not read the state to its end, and what it leaves would be lost: read what the version before \
                        writes, or give the state another version and migrate it";
-            return Ok(Err(CallFailure::Refused(why.to_owned())));
+            return Ok(Err(CallFailure::Refused(reason.to_owned())));
         }
         let info = writer.finish().map_err(ReplicaFault::while_doing("finishing a snapshot"))?;
-        *self = Self::at(Base::of_snapshot(point), instance);
+        *self = Self::new(ReplayBase::from_snapshot(point), instance);
         Ok(Ok(info))
     }
 }

@@ -5,14 +5,14 @@ mod checkpoints;
 mod migration;
 mod wake;
 
-use super::{ReplicaStart, background::Pending};
+use super::{ReplicaStart, background::PendingCheckpoint};
 use crate::{
     CommittedEntry, Overlay, ReplicaFault,
-    checkpoint_policy::Growth,
+    checkpoint_policy::LogGrowth,
     digest::ReplayDigest,
     execution::{
-        self, ApplyInstance, Base, EntryExecutor, EntryMachine, EntryTables, EntryTasks, LogCalls, Replay,
-        Skipped, Task,
+        self, ApplyInstance, ReplayBase, EntryExecutor, EntryMachine, EntryTables, EntryTasks, LogCalls, Replay,
+        SkippedCalls, Task,
     },
     ports::{AppliedPoint, Call, CallFailure, Full, Outcome, PendingTimers},
     range::RangeChange,
@@ -28,31 +28,31 @@ pub(super) struct MemoryMachine {
     /// The apply instance. `None` after a trap and while the group hibernates, until the next command needs
     /// it.
     instance: Option<ApplyInstance>,
-    base: Base,
-    skipped: Arc<Skipped>,
+    base: ReplayBase,
+    skipped: Arc<SkippedCalls>,
     /// The digest of the instance's calls since `base`, which a rebuild must reproduce.
-    done: ReplayDigest,
+    replay_digest: ReplayDigest,
     /// The background checkpoint in progress, if any.
-    pub(super) pending: Option<Box<Pending>>,
+    pub(super) pending_checkpoint: Option<Box<PendingCheckpoint>>,
 }
 
 /// The fields that an entry's calls change, saved so that the entry can be undone.
-pub(super) struct Before {
-    skipped: Arc<Skipped>,
-    done: ReplayDigest,
+pub(super) struct UndoState {
+    skipped: Arc<SkippedCalls>,
+    replay_digest: ReplayDigest,
 }
 
 /// The information that an observer needs to reproduce the apply instance's state.
 #[derive(Clone)]
 pub(crate) struct MemoryPoint {
-    pub(crate) base: Base,
-    pub(crate) skipped: Arc<Skipped>,
+    pub(crate) base: ReplayBase,
+    pub(crate) skipped: Arc<SkippedCalls>,
 }
 
-type Loaded = Result<(AppliedPoint, MemoryMachine), CallFailure>;
+type LoadedMachine = Result<(AppliedPoint, MemoryMachine), CallFailure>;
 
 /// An opened machine, with its applied point and the plugin that its state belongs to.
-type Opened = (ReplicaStart, AppliedPoint, MemoryMachine);
+type OpenedMachine = (ReplicaStart, AppliedPoint, MemoryMachine);
 
 impl MemoryMachine {
     /// Opens the newest snapshot that the plugin can load, or starts empty if there is none.
@@ -60,7 +60,7 @@ impl MemoryMachine {
     /// A snapshot that fails to load is discarded: it is left from a failed checkpoint, after which the node
     /// crashed. However, if the log has been compacted up to that snapshot or starts with it, the failure is
     /// a fault.
-    pub(super) fn open(start: &ReplicaStart) -> Result<Opened, ReplicaFault> {
+    pub(super) fn open(start: &ReplicaStart) -> Result<OpenedMachine, ReplicaFault> {
         loop {
             let newest = start.snapshots.newest();
             let newest = newest.map_err(ReplicaFault::while_doing("listing the snapshots"))?;
@@ -83,36 +83,36 @@ impl MemoryMachine {
             }
         }
         let start = start.at(&start.initial)?;
-        let base = Base { has_snapshot: false, ..Base::of_snapshot(&start.initial) };
+        let base = ReplayBase { has_snapshot: false, ..ReplayBase::from_snapshot(&start.initial) };
         let instance = execution::load_base(&start, &base)?
             .map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;
         let point = start.initial.clone();
-        Ok((start, point, Self::at(base, instance)))
+        Ok((start, point, Self::new(base, instance)))
     }
 
     /// Loads the snapshot at `index`.
-    pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<Loaded, ReplicaFault> {
+    pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<LoadedMachine, ReplicaFault> {
         let (header, _) = crate::snapshot_source::open_snapshot(start, index)?;
-        let base = Base::of_snapshot(&header.point);
-        Ok(execution::load_base(start, &base)?.map(|instance| (header.point, Self::at(base, instance))))
+        let base = ReplayBase::from_snapshot(&header.point);
+        Ok(execution::load_base(start, &base)?.map(|instance| (header.point, Self::new(base, instance))))
     }
 
-    fn at(base: Base, instance: ApplyInstance) -> Self {
-        let (skipped, done) = (Arc::default(), ReplayDigest::default());
-        Self { instance: Some(instance), base, skipped, done, pending: None }
+    fn new(base: ReplayBase, instance: ApplyInstance) -> Self {
+        let (skipped, replay_digest) = (Arc::default(), ReplayDigest::default());
+        Self { instance: Some(instance), base, skipped, replay_digest, pending_checkpoint: None }
     }
 
     /// Drops the instance. Nothing is lost, because it can be rebuilt from its base and the log.
-    pub(super) fn rest(&mut self) {
+    pub(super) fn release_instance(&mut self) {
         self.instance = None;
     }
 
-    pub(super) fn sleeps(&self) -> bool {
+    pub(super) fn is_instance_released(&self) -> bool {
         self.instance.is_none()
     }
 
-    pub(super) fn before(&self) -> Before {
-        Before { skipped: self.skipped.clone(), done: self.done.clone() }
+    pub(super) fn undo_state(&self) -> UndoState {
+        UndoState { skipped: self.skipped.clone(), replay_digest: self.replay_digest.clone() }
     }
 
     /// Restores the machine to its state before the entry at `index`. The instance is dropped, because it may
@@ -120,11 +120,11 @@ impl MemoryMachine {
     pub(super) fn undo(
         &mut self,
         start: &ReplicaStart,
-        before: Before,
+        undo_state: UndoState,
         index: u64,
     ) -> Result<(), ReplicaFault> {
-        let Before { skipped, done } = before;
-        *self = Self { instance: None, skipped, done, base: self.base.clone(), pending: self.pending.take() };
+        let UndoState { skipped, replay_digest } = undo_state;
+        *self = Self { instance: None, skipped, replay_digest, base: self.base.clone(), pending_checkpoint: self.pending_checkpoint.take() };
         // Discard the entry's snapshot, in case the entry was a checkpoint.
         discard(start, index)
     }
@@ -139,9 +139,9 @@ impl MemoryMachine {
         entry: &CommittedEntry,
         point: &mut AppliedPoint,
         tables: &mut EntryTables,
-        growth: &mut Growth,
+        growth: &mut LogGrowth,
     ) -> Result<Vec<Call>, ReplicaFault> {
-        let tasks = EntryTasks::of(entry, &point.timers);
+        let tasks = EntryTasks::new(entry, &point.timers);
         let mut machine = MemoryEntry { machine: self, start, entry, growth, store: None, full: point.full };
         let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
         point.full = machine.full;
@@ -149,8 +149,8 @@ impl MemoryMachine {
     }
 
     /// Records the call that a `RangeOrder` made, which a rebuild must reproduce.
-    pub(super) fn note_call(&mut self, position: Position, call: &Call) {
-        self.done.add(position, call);
+    pub(super) fn record_call(&mut self, position: Position, call: &Call) {
+        self.replay_digest.add(position, call);
     }
 
     /// Gives the instance its new bounds, and records the change for rebuilds.
@@ -167,8 +167,8 @@ impl MemoryMachine {
         start: &ReplicaStart,
         entry: &CommittedEntry,
     ) -> Result<(), ReplicaFault> {
-        match &mut self.pending {
-            Some(pending) => pending.applied(start, entry, &self.skipped),
+        match &mut self.pending_checkpoint {
+            Some(pending) => pending.on_entry_applied(start, entry, &self.skipped),
             None => Ok(()),
         }
     }
@@ -181,30 +181,30 @@ impl MemoryMachine {
         start: &ReplicaStart,
         position: Position,
         entry: Option<&CommittedEntry>,
-        growth: &mut Growth,
+        growth: &mut LogGrowth,
     ) -> Result<&mut ApplyInstance, ReplicaFault> {
         if self.instance.is_none() {
             let base = self.base.clone();
             let diverged = || ReplicaFault::Diverged { base: base.index, index: position.index };
             // The base has loaded before, so a failure to load it now is a divergence.
             let mut instance = execution::load_base(start, &base)?.map_err(|_| diverged())?;
-            let mut done = ReplayDigest::default();
+            let mut replay_digest = ReplayDigest::default();
             let mut replay = Replay {
                 start,
                 instance: &mut instance,
                 timers: &mut base.timers.clone(),
                 skipped: &self.skipped,
-                observe: &mut |position, call| {
+                on_call: &mut |position, call| {
                     growth.repeated_commands += 1;
-                    done.add(position, call);
+                    replay_digest.add(position, call);
                 },
             };
-            let again = replay.entries(base.index + 1, position.index - 1)?;
-            let again = match entry {
-                Some(entry) if again.is_ok() => replay.entry(entry, Some(position.ordinal))?,
-                _ => again,
+            let replayed = replay.replay_entries(base.index + 1, position.index - 1)?;
+            let replayed = match entry {
+                Some(entry) if replayed.is_ok() => replay.replay_entry(entry, Some(position.ordinal))?,
+                _ => replayed,
             };
-            if again.is_err() || done != self.done {
+            if replayed.is_err() || replay_digest != self.replay_digest {
                 return Err(diverged());
             }
             self.instance = Some(instance);
@@ -219,7 +219,7 @@ struct MemoryEntry<'a> {
     machine: &'a mut MemoryMachine,
     start: &'a ReplicaStart,
     entry: &'a CommittedEntry,
-    growth: &'a mut Growth,
+    growth: &'a mut LogGrowth,
     /// An empty overlay that is reused across calls. A memory machine never accesses it.
     store: Option<Overlay>,
     full: Option<Full>,
@@ -236,8 +236,8 @@ impl EntryMachine for MemoryEntry<'_> {
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
         let store = self.store.take().unwrap_or_else(Overlay::empty);
         let bytes_before = instance.memory_bytes();
-        let called = task.perform(self.start, instance, position, store, timers);
-        let (call, store) = called.map_err(ReplicaFault::while_doing("applying a command"))?;
+        let performed = task.perform(self.start, instance, position, store, timers);
+        let (call, store) = performed.map_err(ReplicaFault::while_doing("applying a command"))?;
         self.store = Some(store);
         let mut call = execution::refuse_events(call, may_emit, &self.start.limits);
         if let Some(full) = &mut self.full
@@ -250,7 +250,7 @@ impl EntryMachine for MemoryEntry<'_> {
             self.machine.instance = None;
             self.skip(position);
         } else {
-            self.machine.done.add(position, &call);
+            self.machine.replay_digest.add(position, &call);
         }
         Ok((call, 0))
     }

@@ -22,7 +22,7 @@ impl Range {
             0 => self.replace(),
             1 | 2 => self.restart(),
             3 | 4 => self.advance_checkpoint(),
-            5 => self.0.rest(),
+            5 => self.0.drop_instances(),
             _ => {}
         }
     }
@@ -95,7 +95,7 @@ fn a_snapshot_waits_for_the_end_of_a_resharding_and_is_then_due() {
 }
 
 #[test]
-fn a_replay_can_take_the_outgoing_slice_back() {
+fn replay_can_readopt_the_outgoing_slice() {
     for kind in KINDS {
         let (mut source, _) = Range::pair(kind);
         let whole = source.0.index();

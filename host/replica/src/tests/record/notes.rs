@@ -1,7 +1,7 @@
 //! Records the calls that plugin instances receive, for the golden tests.
 
 use crate::{
-    interception::{Interceptor, Request},
+    interception::{Interceptor, CallKind},
     ports::{HostFault, Instance},
 };
 use quorate_types::Position;
@@ -20,7 +20,7 @@ impl Notes {
 impl Interceptor for Notes {
     fn before(
         &self,
-        request: Request,
+        request: CallKind,
         at: Position,
         _instance: &mut dyn Instance,
     ) -> Result<Position, HostFault> {
