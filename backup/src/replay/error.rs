@@ -13,7 +13,7 @@ impl From<ReplayFault> for BackupError {
                 error(errors::REPLAY_DIVERGED)
             }
             ReplayFault::Invalid { .. }
-            | ReplayFault::Replica(ReplicaFault::Gap { .. } | ReplicaFault::SnapshotOfOther { .. }) => {
+            | ReplayFault::Replica(ReplicaFault::Gap { .. } | ReplicaFault::SnapshotMismatch { .. }) => {
                 error(errors::ARCHIVE_CORRUPT)
             }
             ReplayFault::Replica(ReplicaFault::Host { fault, .. }) if fault.is_damage() => {

@@ -212,13 +212,13 @@ fn perform(
         }
         Step::Load { state, query } => {
             let call = load(subject, state, query.as_ref(), replica.caller(), &mut seen.lines)
-                .map_err(|fault| ReplicaFault::Host { doing: "loading a state", fault })?;
+                .map_err(|fault| ReplicaFault::Host { operation: "loading a state", fault })?;
             seen.lines.extend_from_slice(&call.logs);
             compare(expected, &[call])
         }
         Step::Migrate { state, from, query } => {
             let call = migrate(subject, state, *from, query.as_ref(), replica.caller(), &mut seen.lines)
-                .map_err(|fault| ReplicaFault::Host { doing: "migrating a state", fault })?;
+                .map_err(|fault| ReplicaFault::Host { operation: "migrating a state", fault })?;
             seen.lines.extend_from_slice(&call.logs);
             compare(expected, &[call])
         }
@@ -256,7 +256,7 @@ fn migrate(
             let migrated = instance.migrate_store(at, from, overlay);
             lines.append(&mut instance.take_logs());
             let (migrated, mut overlay) = migrated?;
-            overlay.keep_command();
+            overlay.commit_command();
             store.commit(overlay.into_changes(), &point)?;
             // Query a fresh instance, as a replica would for the entries after a migration.
             instance = subject.plugin.start(&group(), &subject.limits)?;

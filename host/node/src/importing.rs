@@ -123,11 +123,11 @@ pub fn first_snapshot(
 pub fn open_failure(phase: &Phase, failure: ReplicaOpenError) -> ReplicaOpenError {
     match failure {
         _ if !matches!(phase, Phase::Importing(_)) => failure,
-        ReplicaOpenError::Transient(fault @ (ReplicaFault::Snapshot { .. } | ReplicaFault::SnapshotOfOther { .. })) => {
+        ReplicaOpenError::Transient(fault @ (ReplicaFault::Snapshot { .. } | ReplicaFault::SnapshotMismatch { .. })) => {
             ReplicaOpenError::Permanent(fault)
         }
         ReplicaOpenError::PluginRefused(reason) => ReplicaOpenError::Permanent(ReplicaFault::Host {
-            doing: "compiling the plugin",
+            operation: "compiling the plugin",
             fault: HostFault::because(reason),
         }),
         failure => failure,

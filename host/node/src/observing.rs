@@ -68,8 +68,8 @@ impl ObserverDriver {
         match self.with_observer(point, |observer| observer.query_sharing(point, request, caller, route)) {
             None => QueryOutcome::Replacing,
             Some(Ok(call)) => QueryOutcome::Answered(call),
-            Some(Err(ReplicaFault::Behind { .. })) => QueryOutcome::ReadPointMissed,
-            Some(Err(fault)) if fault.is_no_room() => QueryOutcome::NoCapacity,
+            Some(Err(ReplicaFault::StaleReadPoint { .. })) => QueryOutcome::ReadPointMissed,
+            Some(Err(fault)) if fault.is_out_of_capacity() => QueryOutcome::NoCapacity,
             Some(Err(fault)) => {
                 self.observer = None;
                 QueryOutcome::Failed(fault)
@@ -99,7 +99,7 @@ impl ObserverDriver {
                 Some(Ok(callback)) => effects.push(ObserveEffect::Called { event, applied, callback }),
                 // The replacement observer will run this callback.
                 None => return self.pending_callbacks.push_front(event),
-                Some(Err(ReplicaFault::Behind { .. })) => {
+                Some(Err(ReplicaFault::StaleReadPoint { .. })) => {
                     self.pending_callbacks.push_front(event);
                     return effects.push(ObserveEffect::CallbackReadPointMissed);
                 }
@@ -130,13 +130,13 @@ impl ObserverDriver {
     /// Returns whether the observer holds an instance that persists until it is released.
     #[must_use]
     pub fn keeps_instance(&self) -> bool {
-        self.observer.as_ref().is_some_and(Observer::keeps_instance)
+        self.observer.as_ref().is_some_and(Observer::has_retained_instance)
     }
 
     /// Releases the instance. It is recreated on demand.
     pub fn release(&mut self) {
         if let Some(observer) = &mut self.observer {
-            observer.rest();
+            observer.drop_instances();
         }
     }
 
@@ -144,10 +144,10 @@ impl ObserverDriver {
     /// no capacity for another long-lived instance, the instance is released after the call.
     fn with_observer<T>(&mut self, point: &ReadPoint, call: impl FnOnce(&mut Observer) -> T) -> Option<T> {
         let observer = self.observer.as_mut()?;
-        let lacks_capacity = observer.lacks_room_for(point);
+        let lacks_capacity = observer.lacks_capacity_for(point);
         let result = call(observer);
         if lacks_capacity {
-            observer.rest();
+            observer.drop_instances();
         }
         Some(result)
     }

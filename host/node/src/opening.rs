@@ -86,8 +86,8 @@ impl From<ReplicaFault> for ReplicaOpenError {
     fn from(fault: ReplicaFault) -> Self {
         match fault {
             ReplicaFault::PluginMissing { code } => Self::PluginMissing(code),
-            fault if fault.is_no_room() => Self::NoCapacity,
-            fault if fault.lasts() => Self::Permanent(fault),
+            fault if fault.is_out_of_capacity() => Self::NoCapacity,
+            fault if fault.is_permanent() => Self::Permanent(fault),
             fault => Self::Transient(fault),
         }
     }
@@ -134,7 +134,7 @@ pub fn open(
     // then conflict with the snapshot.
     let foreign = disk
         .remove_foreign_snapshots(&|point| is_consistent_with(&log, point))
-        .map_err(|fault| ReplicaFault::Host { doing: "removing snapshots of other logs", fault })?;
+        .map_err(|fault| ReplicaFault::Host { operation: "removing snapshots of other logs", fault })?;
     let group = spec.info.id;
     let replica = Replica::open(ReplicaStart {
         initial: initial_point(&log, spec.freeze_after_traps, spec.range),

@@ -9,10 +9,10 @@ use quorate_types::CodeId;
 /// replica, which is reopened from its disk or rebuilt from another replica's snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaFault {
-    #[error("{doing}: {fault}")]
+    #[error("{operation}: {fault}")]
     Host {
         /// The operation that failed, such as "reading the log".
-        doing: &'static str,
+        operation: &'static str,
         fault: HostFault,
     },
     /// The replica received an entry that does not directly follow the last applied entry.
@@ -40,7 +40,7 @@ pub enum ReplicaFault {
     #[error(
         "the replica has diverged: its digest at entry {index} differs from the majority's{}: its state is \
         corrupt, or its node's results depend on something that is not in the log",
-        since(*agreed)
+        agreement_note(*agreed)
     )]
     Outvoted {
         /// The last index at which all replicas agreed, or 0 if unknown.
@@ -50,7 +50,7 @@ pub enum ReplicaFault {
     },
     /// The state on disk ends before the log begins, and no snapshot closes the gap: the disk has lost data.
     #[error(
-        "the state ends at entry {applied}, the log starts after entry {begins_behind}, and no snapshot on this \
+        "the state ends at entry {applied}, the log starts after entry {compacted_index}, and no snapshot on this \
         node closes the gap: the disk has lost data; remove this replica with `quorate group members remove`, \
         and add a new one with `quorate group members add`, which copies the state from the other replicas"
     )]
@@ -58,7 +58,7 @@ pub enum ReplicaFault {
         /// The index of the last entry that the state includes.
         applied: u64,
         /// The index of the last entry that was compacted from the log.
-        begins_behind: u64,
+        compacted_index: u64,
     },
     /// The plugin failed to load a snapshot.
     #[error("the snapshot at entry {index} cannot be loaded: {failure}")]
@@ -69,7 +69,7 @@ pub enum ReplicaFault {
     },
     /// A snapshot does not match the plugin that the group runs.
     #[error("the snapshot at entry {index} belongs to {found}, but the group runs {expected}")]
-    SnapshotOfOther {
+    SnapshotMismatch {
         index: u64,
         /// A description of the plugin that the snapshot belongs to.
         found: String,
@@ -83,7 +83,7 @@ pub enum ReplicaFault {
     /// An observer can no longer reach the requested read point, because the replica has moved past it. Retry
     /// with a newer read point.
     #[error("the observer can no longer reach entry {index}: use a newer read point")]
-    Behind {
+    StaleReadPoint {
         /// The index of the requested read point.
         index: u64,
     },
@@ -92,7 +92,7 @@ pub enum ReplicaFault {
     Stopped { cause: String },
 }
 
-fn since(agreed: u64) -> String {
+fn agreement_note(agreed: u64) -> String {
     if agreed == 0 { String::new() } else { format!(", and all replicas still agreed at entry {agreed}") }
 }
 
@@ -100,7 +100,7 @@ impl ReplicaFault {
     /// Returns whether the node had no capacity for another instance. A retry may succeed once other
     /// instances have been dropped.
     #[must_use]
-    pub fn is_no_room(&self) -> bool {
+    pub fn is_out_of_capacity(&self) -> bool {
         matches!(self, Self::Host { fault, .. } if fault.is_no_room())
     }
 
@@ -113,21 +113,21 @@ impl ReplicaFault {
     /// Returns whether reopening the replica from its disk would only repeat the fault, because its data is
     /// corrupt, lost or has diverged. Such a replica must be replaced.
     #[must_use]
-    pub fn lasts(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
             Self::Diverged { .. } | Self::Outvoted { .. } | Self::StateBehindLog { .. } => true,
             Self::Host { fault, .. } => fault.is_damage(),
             Self::Gap { .. }
             | Self::Snapshot { .. }
-            | Self::SnapshotOfOther { .. }
+            | Self::SnapshotMismatch { .. }
             | Self::PluginMissing { .. }
-            | Self::Behind { .. }
+            | Self::StaleReadPoint { .. }
             | Self::Stopped { .. } => false,
         }
     }
 
     /// Returns a function for `map_err` that wraps a host fault with the operation that failed.
-    pub(crate) fn while_doing(doing: &'static str) -> impl FnOnce(HostFault) -> Self {
-        move |fault| Self::Host { doing, fault }
+    pub(crate) fn context(operation: &'static str) -> impl FnOnce(HostFault) -> Self {
+        move |fault| Self::Host { operation, fault }
     }
 }

@@ -49,7 +49,7 @@ impl ReadPoint {
 /// be sent to another thread, and dropped at any time.
 pub struct Observer {
     start: Arc<ReplicaStart>,
-    follower: Option<Follower>,
+    retained: Option<ObserverInstance>,
     shared: Option<SharedInstance>,
 }
 
@@ -60,7 +60,7 @@ struct SharedInstance {
     start: Arc<ReplicaStart>,
     instance: Box<dyn Instance>,
     /// The number of queries that the instance has answered.
-    queries: u32,
+    query_count: u32,
     /// The generation of its bounds, which a plugin may cache for the life of the instance.
     generation: Option<u64>,
 }
@@ -68,21 +68,21 @@ struct SharedInstance {
 impl SharedInstance {
     fn start(at: &ReadPoint) -> Result<Self, ReplicaFault> {
         let instance = at.start.instance(at.applied.range.as_ref())?;
-        Ok(Self { start: at.start.clone(), instance, queries: 0, generation: at.generation() })
+        Ok(Self { start: at.start.clone(), instance, query_count: 0, generation: at.generation() })
     }
 
-    fn may_answer(&self, at: &ReadPoint) -> bool {
-        self.queries < QUERIES_PER_INSTANCE_MAX
+    fn is_reusable_for(&self, at: &ReadPoint) -> bool {
+        self.query_count < QUERIES_PER_INSTANCE_MAX
             && Arc::ptr_eq(&self.start, &at.start)
             && self.generation == at.generation()
     }
 }
 
 /// A memory machine's observer instance, with its position in the log.
-struct Follower {
+struct ObserverInstance {
     plugin: PluginDigest,
     instance: Box<dyn Instance>,
-    at: Position,
+    position: Position,
     /// The timers that are pending at that position.
     timers: PendingTimers,
     /// The generation of the range's bounds at that position.
@@ -91,12 +91,12 @@ struct Follower {
 
 impl Observer {
     pub(crate) fn new(start: Arc<ReplicaStart>) -> Self {
-        Self { start, follower: None, shared: None }
+        Self { start, retained: None, shared: None }
     }
 
     /// Drops all instances. The next query or callback recreates what it needs.
-    pub fn rest(&mut self) {
-        self.follower = None;
+    pub fn drop_instances(&mut self) {
+        self.retained = None;
         self.end_sharing();
     }
 
@@ -108,15 +108,15 @@ impl Observer {
 
     /// Returns whether the observer holds a long-lived instance, which only happens for a memory machine.
     #[must_use]
-    pub fn keeps_instance(&self) -> bool {
-        self.follower.is_some()
+    pub fn has_retained_instance(&self) -> bool {
+        self.retained.is_some()
     }
 
     /// Returns whether serving `at` needs a new long-lived instance for which the node has no capacity. The
     /// instance may still be used, but should then be dropped with [`Observer::drop_instances`].
     #[must_use]
-    pub fn lacks_room_for(&self, at: &ReadPoint) -> bool {
-        at.memory.is_some() && self.follower.is_none() && !at.start.plugin.has_room()
+    pub fn lacks_capacity_for(&self, at: &ReadPoint) -> bool {
+        at.memory.is_some() && self.retained.is_none() && !at.start.plugin.has_room()
     }
 
     /// Answers a query from the state at `at`, or from a later state if a memory machine's observer is
@@ -132,9 +132,9 @@ impl Observer {
         request: &Bytes,
         caller: Option<&Caller>,
     ) -> Result<Call, ReplicaFault> {
-        let answered = self.query_sharing(at, request, caller, None);
+        let result = self.query_sharing(at, request, caller, None);
         self.end_sharing();
-        answered
+        result
     }
 
     /// Answers one query of a batch. Creating and dropping a store machine's instance costs more than most
@@ -158,18 +158,18 @@ impl Observer {
             return Ok(Call::of(Outcome::Range(refusal)));
         }
         // An instance that is ahead of the point may have released the key.
-        if self.follower.as_ref().is_some_and(|follower| follower.generation > at.generation()) {
-            return Err(ReplicaFault::Behind { index: at.applied.index });
+        if self.retained.as_ref().is_some_and(|retained| retained.generation > at.generation()) {
+            return Err(ReplicaFault::StaleReadPoint { index: at.applied.index });
         }
         let budget = start.limits.fuel_per_query;
         if let Some(trapped) = bounds::oversized_trap(request, &start.limits, budget) {
             return Ok(trapped);
         }
         let call = if at.memory.is_none() {
-            self.ask_shared(at, request, caller, route)?
+            self.query_store_machine(at, request, caller, route)?
         } else {
             self.run(at, |instance, position| {
-                let call = ask(instance, position, at, request, caller, route)?;
+                let call = run_query(instance, position, at, request, caller, route)?;
                 let trapped = matches!(call.outcome, Outcome::Trapped(_));
                 Ok((call, trapped))
             })?
@@ -178,7 +178,7 @@ impl Observer {
     }
 
     /// Queries a store machine, reusing the previous query's instance if possible.
-    fn ask_shared(
+    fn query_store_machine(
         &mut self,
         at: &ReadPoint,
         request: &Bytes,
@@ -187,20 +187,20 @@ impl Observer {
     ) -> Result<Call, ReplicaFault> {
         loop {
             // Drop an unusable instance first, because there may be no capacity for a second one.
-            let kept = self.shared.take().filter(|shared| shared.may_answer(at));
-            let was_fresh = kept.is_none();
-            let mut shared = match kept {
+            let reusable = self.shared.take().filter(|shared| shared.is_reusable_for(at));
+            let was_fresh = reusable.is_none();
+            let mut shared = match reusable {
                 Some(shared) => shared,
                 None => SharedInstance::start(at)?,
             };
-            let call = ask(shared.instance.as_mut(), at.applied.position(), at, request, caller, route)?;
+            let call = run_query(shared.instance.as_mut(), at.applied.position(), at, request, caller, route)?;
             match &call.outcome {
                 // Retry on a fresh instance: an answer must not depend on what earlier queries did to the
                 // instance.
                 Outcome::Trapped(trap) if trap.kind.depends_on_history() && !was_fresh => {}
                 Outcome::Trapped(_) => return Ok(call),
                 _ => {
-                    shared.queries += 1;
+                    shared.query_count += 1;
                     self.shared = Some(shared);
                     return Ok(call);
                 }
@@ -217,7 +217,7 @@ impl Observer {
         }
         let callback = self.run(at, |instance, position| {
             let callback = instance.lifecycle(position, event, at.view.clone());
-            let callback = callback.map_err(ReplicaFault::while_doing("running a lifecycle callback"))?;
+            let callback = callback.map_err(ReplicaFault::context("running a lifecycle callback"))?;
             let trapped = callback.failure.is_some();
             Ok((callback, trapped))
         })?;
@@ -238,23 +238,23 @@ impl Observer {
             return call(instance.as_mut(), point.applied.position()).map(|(value, _)| value);
         };
         // The instance is put back only on success. After a trap or a fault, it must never be called again.
-        let mut follower = self.catch_up(&point.applied, memory)?;
-        follower.generation = follower.generation.max(point.generation());
-        let (value, trapped) = call(follower.instance.as_mut(), follower.at)?;
+        let mut retained = self.catch_up(&point.applied, memory)?;
+        retained.generation = retained.generation.max(point.generation());
+        let (value, trapped) = call(retained.instance.as_mut(), retained.position)?;
         if !trapped {
-            self.follower = Some(follower);
+            self.retained = Some(retained);
         }
         Ok(value)
     }
 
     /// Returns an instance that is at or past the applied point.
-    fn catch_up(&mut self, applied: &AppliedPoint, memory: &MemoryPoint) -> Result<Follower, ReplicaFault> {
+    fn catch_up(&mut self, applied: &AppliedPoint, memory: &MemoryPoint) -> Result<ObserverInstance, ReplicaFault> {
         self.try_catch_up(applied, memory).map_err(|fault| {
             // The snapshot or the entries after it may have been removed, because the replica now has a newer
             // snapshot.
             match self.start.snapshots.newest() {
                 Ok(Some(newest)) if newest.header.point.index > memory.base.index => {
-                    ReplicaFault::Behind { index: applied.index }
+                    ReplicaFault::StaleReadPoint { index: applied.index }
                 }
                 _ => fault,
             }
@@ -265,16 +265,16 @@ impl Observer {
         &mut self,
         applied: &AppliedPoint,
         memory: &MemoryPoint,
-    ) -> Result<Follower, ReplicaFault> {
+    ) -> Result<ObserverInstance, ReplicaFault> {
         // An instance from before the base is unusable: the log up to the base may be compacted, and its
         // skipped calls are no longer recorded.
         let plugin = self.start.plugin_digest;
-        let kept = self.follower.take();
-        let kept = kept.filter(|kept| kept.plugin == plugin && kept.at.index >= memory.base.index);
-        if let Some(mut follower) = kept
-            && self.follow(&mut follower, applied, memory)?
+        let previous = self.retained.take();
+        let previous = previous.filter(|previous| previous.plugin == plugin && previous.position.index >= memory.base.index);
+        if let Some(mut retained) = previous
+            && self.replay_to(&mut retained, applied, memory)?
         {
-            return Ok(follower);
+            return Ok(retained);
         }
         // Earlier queries may have used up the old instance's memory, so start a fresh instance from the
         // base.
@@ -283,39 +283,39 @@ impl Observer {
         let silent = ReplicaStart { log_sink: Arc::new(NoLogSink), ..ReplicaStart::clone(&self.start) };
         let loaded = execution::load_base(&silent, base)?;
         let instance = loaded.map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;
-        let at = Position { index: base.index, ..Position::default() };
+        let position = Position { index: base.index, ..Position::default() };
         let instance = instance.into_observer();
-        let mut follower = Follower { plugin, instance, at, timers: base.timers.clone(), generation: None };
-        if self.follow(&mut follower, applied, memory)? {
-            return Ok(follower);
+        let mut retained = ObserverInstance { plugin, instance, position, timers: base.timers.clone(), generation: None };
+        if self.replay_to(&mut retained, applied, memory)? {
+            return Ok(retained);
         }
         Err(ReplicaFault::Diverged { base: base.index, index: applied.index })
     }
 
     /// Replays the log up to the applied point. Returns false if a call trapped that had not trapped on the
     /// apply instance.
-    fn follow(
+    fn replay_to(
         &self,
-        follower: &mut Follower,
+        retained: &mut ObserverInstance,
         applied: &AppliedPoint,
         memory: &MemoryPoint,
     ) -> Result<bool, ReplicaFault> {
         let mut replay = Replay {
             start: &self.start,
-            instance: &mut follower.instance,
-            timers: &mut follower.timers,
+            instance: &mut retained.instance,
+            timers: &mut retained.timers,
             skipped: &memory.skipped,
             on_call: &mut |_, _| {},
         };
-        let followed = replay.replay_entries(follower.at.index + 1, applied.index)?.is_ok();
-        if followed && follower.at.index <= applied.index {
-            follower.at = applied.position();
+        let has_caught_up = replay.replay_entries(retained.position.index + 1, applied.index)?.is_ok();
+        if has_caught_up && retained.position.index <= applied.index {
+            retained.position = applied.position();
         }
-        Ok(followed)
+        Ok(has_caught_up)
     }
 }
 
-fn ask(
+fn run_query(
     instance: &mut dyn Instance,
     position: Position,
     at: &ReadPoint,
@@ -328,5 +328,5 @@ fn ask(
         instance.set_route(route);
     }
     let call = instance.query(position, request, at.view.clone());
-    call.map_err(ReplicaFault::while_doing("answering a query"))
+    call.map_err(ReplicaFault::context("answering a query"))
 }

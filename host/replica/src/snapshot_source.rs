@@ -6,38 +6,38 @@ use crate::{
 };
 use std::io::Read;
 
-type Opened = (SnapshotHeader, Box<dyn Read + Send>);
+type OpenedSnapshot = (SnapshotHeader, Box<dyn Read + Send>);
 
 /// Opens a snapshot, and checks that its index, machine kind, plugin and state version are the expected ones.
-pub(crate) fn open_snapshot(start: &ReplicaStart, index: u64) -> Result<Opened, ReplicaFault> {
-    checked(start, index, start.snapshots.open(index))
+pub(crate) fn open_snapshot(start: &ReplicaStart, index: u64) -> Result<OpenedSnapshot, ReplicaFault> {
+    check_header(start, index, start.snapshots.open(index))
 }
 
 /// Like [`open_snapshot`], for a caller that needs only the plugin's state.
-pub(crate) fn open_state(start: &ReplicaStart, index: u64) -> Result<Opened, ReplicaFault> {
-    checked(start, index, start.snapshots.open_state(index))
+pub(crate) fn open_state(start: &ReplicaStart, index: u64) -> Result<OpenedSnapshot, ReplicaFault> {
+    check_header(start, index, start.snapshots.open_state(index))
 }
 
-fn checked(
+fn check_header(
     start: &ReplicaStart,
     index: u64,
-    opened: Result<Opened, HostFault>,
-) -> Result<Opened, ReplicaFault> {
-    let (header, source) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
+    opened: Result<OpenedSnapshot, HostFault>,
+) -> Result<OpenedSnapshot, ReplicaFault> {
+    let (header, source) = opened.map_err(ReplicaFault::context("opening a snapshot"))?;
     if header.point.index != index {
         let found = header.point.index;
         let fault =
             HostFault::because(format!("the snapshot at entry {index} has index {found} in its header"));
-        return Err(ReplicaFault::Host { doing: "opening a snapshot", fault });
+        return Err(ReplicaFault::Host { operation: "opening a snapshot", fault });
     }
     let expected = start.header(header.point.clone());
-    let of = |header: &SnapshotHeader| (header.kind, header.plugin, header.state_version);
-    if of(&header) != of(&expected) {
-        return Err(ReplicaFault::SnapshotOfOther { index, found: text(&header), expected: text(&expected) });
+    let identity = |header: &SnapshotHeader| (header.kind, header.plugin, header.state_version);
+    if identity(&header) != identity(&expected) {
+        return Err(ReplicaFault::SnapshotMismatch { index, found: describe(&header), expected: describe(&expected) });
     }
     Ok((header, source))
 }
 
-fn text(SnapshotHeader { kind, plugin, state_version, .. }: &SnapshotHeader) -> String {
+fn describe(SnapshotHeader { kind, plugin, state_version, .. }: &SnapshotHeader) -> String {
     format!("a {kind} machine of plugin {plugin} with state version {state_version}")
 }

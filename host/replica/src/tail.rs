@@ -110,13 +110,13 @@ pub(crate) fn load(
     tail: &SnapshotTail,
     source: Box<dyn Read + Send>,
 ) -> Result<Result<ApplyInstance, CallFailure>, ReplicaFault> {
-    let tail_fault = || ReplicaFault::while_doing("reading the tail of a snapshot");
+    let tail_fault = || ReplicaFault::context("reading the tail of a snapshot");
     if header.point.range.is_some() {
         instance.set_range(&tail.saved.range.clone().unwrap_or_default());
     }
     let reader = LentReader::new(source, tail.saved_bytes);
     let loaded = instance.load(tail.saved.position(), reader.source());
-    if let Err(failure) = loaded.map_err(ReplicaFault::while_doing("loading a snapshot"))? {
+    if let Err(failure) = loaded.map_err(ReplicaFault::context("loading a snapshot"))? {
         return Ok(Err(failure));
     }
     let mut source = reader.take_back().map_err(tail_fault())?;

@@ -85,7 +85,7 @@ fn a_checkpoint_never_shows_readers_an_empty_catalog_and_a_restart_finds_everyth
     }
     let before = host.handle.state();
     assert!(matches!(host.checkpoint(), CheckpointResult::Taken(_)));
-    host.memory.disk.history.cut_through(host.memory.index());
+    host.memory.disk.history.compact_through(host.memory.index());
     assert_eq!(host.handle.state(), before);
     host.change(create("acme/b", "acme/kv@1", &[2])).expect("a valid change");
 

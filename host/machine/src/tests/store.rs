@@ -15,7 +15,7 @@ fn run(guest: &Guest, view: Arc<dyn StoreView>, command: &'static [u8]) -> (Call
     let overlay = Overlay::new(view, &GroupLimits::default());
     let (call, mut overlay) =
         guest.start().apply(at(10), &Bytes::from_static(command), overlay).expect("no fault");
-    overlay.keep_command();
+    overlay.commit_command();
     (call, overlay.into_changes())
 }
 
@@ -122,7 +122,7 @@ fn a_rejection_and_a_trap_hand_the_overlay_back() {
         let overlay = Overlay::new(MapView::of(&[]), &GroupLimits::default());
         let (_, mut overlay) =
             guest.start().apply(at(10), &Bytes::from_static(command), overlay).expect("no fault");
-        overlay.drop_command();
+        overlay.roll_back_command();
         assert!(overlay.into_changes().is_empty());
     }
 }

@@ -60,7 +60,7 @@ fn a_timer_that_fires_is_told_where_it_stands_and_may_do_what_a_command_may() {
         .collect();
     assert_eq!(numbers, [10, 0, 1_000, 99]);
     assert_eq!(call.timers.len(), 2);
-    overlay.keep_command();
+    overlay.commit_command();
     assert_eq!(overlay.into_changes().keys.len(), 1);
 }
 

@@ -129,7 +129,7 @@ impl<W> Applier<W> {
                 if fault.is_disk_full() {
                     effects.push(ApplyEffect::DiskFull(fault.to_string()));
                 }
-                (fault.to_string(), Some(fault).filter(ReplicaFault::lasts))
+                (fault.to_string(), Some(fault).filter(ReplicaFault::is_permanent))
             }
             StopReason::External(reason) => (reason, None),
             StopReason::Closed => {
@@ -189,7 +189,7 @@ mod tests {
         let stops = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::CloseRaft);
         let diverged = effects_after(ReplicaFault::Diverged { base: 1, index: 3 });
         assert!(diverged.iter().any(discards) && diverged.iter().any(stops), "a diverged replica is replaced");
-        let lagging = effects_after(ReplicaFault::Behind { index: 3 });
+        let lagging = effects_after(ReplicaFault::StaleReadPoint { index: 3 });
         assert!(matches!(lagging[..], [ApplyEffect::ReplaceObserver { slot: 1, .. }]), "only the observer is replaced");
     }
 }

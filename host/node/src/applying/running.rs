@@ -154,7 +154,7 @@ impl<W> RunningReplica<W> {
             ApplyInput::CallbackReadPointMissed => effects.extend(self.callback_read_point().map(ApplyEffect::CallbackReadPoint)),
             ApplyInput::ObserverFailed { slot, fault } => {
                 // A permanent fault that an observer finds in the local state affects the whole replica.
-                if fault.lasts() {
+                if fault.is_permanent() {
                     return Err(fault.into());
                 }
                 effects.push(ApplyEffect::ReplaceObserver { slot, observer: self.replica.observer() });
@@ -188,7 +188,7 @@ impl<W> RunningReplica<W> {
         effects: &mut Effects<W>,
     ) -> Result<(), StopReason> {
         let awaited = BlockedOn::CheckpointPreparation(index);
-        let lacks_capacity = matches!(&prepared, Err(fault) if fault.is_no_room());
+        let lacks_capacity = matches!(&prepared, Err(fault) if fault.is_out_of_capacity());
         if lacks_capacity && self.blocked.reason() != Some(awaited) {
             self.checkpoints.schedule_retry(index, effects);
             return Ok(());

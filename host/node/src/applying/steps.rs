@@ -85,7 +85,7 @@ impl<W> RunningReplica<W> {
                 Ok(())
             }
             // The entry had no effect, and is retried once there is capacity.
-            Err(fault) if fault.is_no_room() => {
+            Err(fault) if fault.is_out_of_capacity() => {
                 let requests = mem::take(&mut self.applying_requests);
                 self.requeue(entry, requests);
                 self.blocked.block(BlockedOn::InstanceCapacity, effects);
@@ -168,7 +168,7 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         match self.replica.install_snapshot(point.index) {
-            Err(fault) if fault.is_no_room() => {
+            Err(fault) if fault.is_out_of_capacity() => {
                 self.blocked.block(BlockedOn::InstanceCapacity, effects);
                 return Ok(());
             }

@@ -55,7 +55,7 @@ pub(crate) fn load_base(
         return tail::load(start, instance, &header, tail, source);
     }
     let loaded = instance.load(header.point.position(), source);
-    let loaded = loaded.map_err(ReplicaFault::while_doing("loading a snapshot"))?;
+    let loaded = loaded.map_err(ReplicaFault::context("loading a snapshot"))?;
     Ok(loaded.map(|()| instance))
 }
 
@@ -83,7 +83,7 @@ impl Replay<'_> {
         let mut next = first;
         while next <= last {
             let page = self.start.history.entries(next, last, PAGE_BYTES_MAX);
-            let page = page.map_err(ReplicaFault::while_doing("reading the log"))?;
+            let page = page.map_err(ReplicaFault::context("reading the log"))?;
             if page.is_empty() {
                 return Err(missing_entry_fault(next));
             }
@@ -139,7 +139,7 @@ impl Replay<'_> {
             let performed =
                 call.perform(self.start, u64::MAX, self.instance, position, Overlay::empty(), self.timers);
             let (output, _) =
-                performed.map_err(ReplicaFault::while_doing("replaying the move of a slice"))?;
+                performed.map_err(ReplicaFault::context("replaying the move of a slice"))?;
             if output.call.outcome != Outcome::Reply(reply.clone()) {
                 return Ok(Err(UnexpectedTrap));
             }
@@ -179,7 +179,7 @@ impl Execution for EntryReplay<'_> {
             return Ok(());
         }
         let called = task.perform(self.start, self.instance, position, Overlay::empty(), timers);
-        let (call, _) = called.map_err(ReplicaFault::while_doing("replaying a command"))?;
+        let (call, _) = called.map_err(ReplicaFault::context("replaying a command"))?;
         if matches!(call.outcome, Outcome::Trapped(_)) {
             self.has_trapped = true;
             return Ok(());
@@ -220,5 +220,5 @@ pub(crate) fn rebuild(
 
 pub(crate) fn missing_entry_fault(index: u64) -> ReplicaFault {
     let fault = HostFault::because(format!("applied entry {index} is missing from the log"));
-    ReplicaFault::Host { doing: "reading the log", fault }
+    ReplicaFault::Host { operation: "reading the log", fault }
 }

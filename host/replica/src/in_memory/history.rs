@@ -18,7 +18,7 @@ struct Log {
     /// The entries, sorted by index.
     entries: Vec<CommittedEntry>,
     /// The index of the last compacted entry.
-    cut_through: u64,
+    compacted_index: u64,
 }
 
 impl MemoryHistory {
@@ -29,7 +29,7 @@ impl MemoryHistory {
     /// Appends an entry with the next index, and returns it. As in every group, the first entry has index 2.
     pub fn push(&self, term: u64, body: EntryBody) -> CommittedEntry {
         let mut log = self.log();
-        let last = log.entries.last().map_or(log.cut_through, |last| last.index);
+        let last = log.entries.last().map_or(log.compacted_index, |last| last.index);
         let entry = CommittedEntry { index: last.max(AppliedPoint::FIRST) + 1, term, body };
         log.entries.push(entry.clone());
         entry
@@ -38,28 +38,28 @@ impl MemoryHistory {
     /// Inserts an entry that already has an index.
     pub fn insert(&self, entry: CommittedEntry) {
         let mut log = self.log();
-        let place = log.entries.partition_point(|known| known.index < entry.index);
-        log.entries.insert(place, entry);
+        let offset = log.entries.partition_point(|known| known.index < entry.index);
+        log.entries.insert(offset, entry);
     }
 
     /// Returns the entry at `index`, if the log has it.
     #[must_use]
     pub fn entry(&self, index: u64) -> Option<CommittedEntry> {
         let log = self.log();
-        let place = log.entries.binary_search_by_key(&index, |entry| entry.index).ok()?;
-        log.entries.get(place).cloned()
+        let offset = log.entries.binary_search_by_key(&index, |entry| entry.index).ok()?;
+        log.entries.get(offset).cloned()
     }
 
     /// Removes one entry, to simulate a damaged disk.
-    pub fn lose(&self, index: u64) {
+    pub fn lose_entry(&self, index: u64) {
         self.log().entries.retain(|entry| entry.index != index);
     }
 
     /// Compacts the log by removing all entries up to and including `index`.
-    pub fn cut_through(&self, index: u64) {
+    pub fn compact_through(&self, index: u64) {
         let mut log = self.log();
         log.entries.retain(|entry| entry.index > index);
-        log.cut_through = log.cut_through.max(index);
+        log.compacted_index = log.compacted_index.max(index);
     }
 }
 
@@ -83,6 +83,6 @@ impl History for MemoryHistory {
     }
 
     fn begins_behind(&self) -> Result<u64, HostFault> {
-        Ok(self.log().cut_through)
+        Ok(self.log().compacted_index)
     }
 }

@@ -120,7 +120,7 @@ impl InMemoryReplica {
     /// Drops every instance that can be rebuilt, as a hibernating group does.
     pub fn drop_instances(&mut self) {
         self.replica.rest();
-        self.observer.rest();
+        self.observer.drop_instances();
     }
 
     /// Answers a query from the current state.
@@ -178,13 +178,13 @@ impl InMemoryReplica {
     /// # Errors
     /// If the host fails, or the snapshot cannot be loaded.
     pub fn install_newest(&mut self, source: &MemorySnapshots) -> Result<Option<u64>, ReplicaFault> {
-        let newest = source.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
+        let newest = source.newest().map_err(ReplicaFault::context("listing the snapshots"))?;
         let newest = newest.map_or(0, |newest| newest.header.point.index);
         if newest <= self.index() {
             return Ok(None);
         }
         self.disk.snapshots.receive_newest(source);
-        self.disk.history.cut_through(newest);
+        self.disk.history.compact_through(newest);
         self.replica.install_snapshot(newest)?;
         Ok(Some(newest))
     }

@@ -19,10 +19,10 @@ use std::{cell::RefCell, collections::BTreeMap, fmt, iter, mem, ops::Bound, sync
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The plugin exceeded a limit of its group, and traps with `LimitExceeded` and this message.
-    #[error("{what} is {bytes} bytes, but the group's limit is {max}")]
+    #[error("{item} is {bytes} bytes, but the group's limit is {max}")]
     Limit {
         /// The item that is too large, such as "a key".
-        what: &'static str,
+        item: &'static str,
         /// The item's size in bytes.
         bytes: u64,
         /// The limit in bytes.
@@ -84,7 +84,7 @@ impl Layer {
     }
 
     /// Moves the changes of `top`, the layer above, into this layer.
-    fn take(&mut self, top: &mut Self) {
+    fn merge_from(&mut self, top: &mut Self) {
         for range in mem::take(&mut top.removed).into_ranges() {
             self.remove_range(range);
         }
@@ -97,16 +97,16 @@ impl Overlay {
     /// Creates an overlay without changes on top of `view`.
     #[must_use]
     pub fn new(view: Arc<dyn StoreView>, limits: &GroupLimits) -> Self {
-        Self::with_room(view, limits, limits.changed_bytes_per_command_max)
+        Self::with_change_limit(view, limits, limits.changed_bytes_per_command_max)
     }
 
     /// Creates an overlay for a migration of the whole state, which may change more bytes than a command.
     #[must_use]
     pub fn for_migration(view: Arc<dyn StoreView>, limits: &GroupLimits) -> Self {
-        Self::with_room(view, limits, limits.changed_bytes_per_migration_max)
+        Self::with_change_limit(view, limits, limits.changed_bytes_per_migration_max)
     }
 
-    fn with_room(view: Arc<dyn StoreView>, limits: &GroupLimits, changed_bytes_max: u64) -> Self {
+    fn with_change_limit(view: Arc<dyn StoreView>, limits: &GroupLimits, changed_bytes_max: u64) -> Self {
         let limits = StoreLimits {
             key_bytes_max: limits.key_bytes_max,
             value_bytes_max: limits.value_bytes_max,
@@ -123,7 +123,7 @@ impl Overlay {
     }
 
     /// Adds a cache of the ranges that are known to be empty in the view.
-    pub(crate) fn knowing(mut self, empty_ranges: EmptyRangeCache) -> Self {
+    pub(crate) fn with_empty_ranges(mut self, empty_ranges: EmptyRangeCache) -> Self {
         self.0.empty_ranges = RefCell::new(empty_ranges);
         self
     }
@@ -149,7 +149,7 @@ impl Overlay {
         let bytes = length(&value);
         let max = self.0.limits.value_bytes_max;
         if bytes > max {
-            return Err(StoreError::Limit { what: "a value", bytes, max });
+            return Err(StoreError::Limit { item: "a value", bytes, max });
         }
         self.charge(length(&key) + bytes)?;
         self.0.empty_ranges.get_mut().mark_written(&key);
@@ -191,15 +191,15 @@ impl Overlay {
     }
 
     /// Commits the current command's changes to the entry, after a reply. Returns their size in bytes.
-    pub fn keep_command(&mut self) -> u64 {
+    pub fn commit_command(&mut self) -> u64 {
         let bytes = mem::take(&mut self.0.command_bytes);
-        self.0.entry.take(&mut self.0.command);
+        self.0.entry.merge_from(&mut self.0.command);
         self.0.empty_ranges.get_mut().commit_command();
         bytes
     }
 
     /// Discards the current command's changes, after a rejection or a trap.
-    pub fn drop_command(&mut self) {
+    pub fn roll_back_command(&mut self) {
         self.0.command_bytes = 0;
         self.0.command = Layer::default();
         self.0.empty_ranges.get_mut().roll_back_command();
@@ -225,7 +225,7 @@ impl Overlay {
         let bytes = self.0.command_bytes.saturating_add(bytes);
         let max = self.0.limits.changed_bytes_max;
         if bytes > max {
-            return Err(StoreError::Limit { what: "the command's write set", bytes, max });
+            return Err(StoreError::Limit { item: "the command's write set", bytes, max });
         }
         self.0.command_bytes = bytes;
         Ok(())
@@ -234,7 +234,7 @@ impl Overlay {
     fn check_key(&self, key: &[u8]) -> Result<(), StoreError> {
         let bytes = length(key);
         let max = self.0.limits.key_bytes_max;
-        if bytes > max { Err(StoreError::Limit { what: "a key", bytes, max }) } else { Ok(()) }
+        if bytes > max { Err(StoreError::Limit { item: "a key", bytes, max }) } else { Ok(()) }
     }
 
     fn check_range(&self, range: &KeyRange) -> Result<(), StoreError> {

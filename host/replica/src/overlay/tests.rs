@@ -37,7 +37,7 @@ fn commit(store: &MemoryStore, changes: StoreChanges) {
     store.commit(changes, &AppliedPoint::initial(Configuration::default())).expect("no fault");
 }
 
-fn over(store: &MemoryStore) -> Overlay {
+fn overlay_on(store: &MemoryStore) -> Overlay {
     Overlay::new(store.view().expect("no fault"), &GroupLimits::default())
 }
 
@@ -48,7 +48,7 @@ fn keys(overlay: &Overlay, reverse: bool) -> Vec<String> {
 
 #[test]
 fn a_command_sees_its_own_changes() {
-    let mut overlay = over(&store_of(&[("a", "1"), ("b", "1")]));
+    let mut overlay = overlay_on(&store_of(&[("a", "1"), ("b", "1")]));
     overlay.put(key("c"), key("2")).expect("within limits");
     overlay.put(key("a"), key("2")).expect("within limits");
     overlay.delete(key("b")).expect("within limits");
@@ -59,30 +59,30 @@ fn a_command_sees_its_own_changes() {
 }
 
 #[test]
-fn dropping_a_command_leaves_those_before_it() {
-    let mut overlay = over(&store_of(&[("a", "1")]));
+fn rollback_keeps_changes_of_earlier_commands() {
+    let mut overlay = overlay_on(&store_of(&[("a", "1")]));
     overlay.put(key("b"), key("1")).expect("within limits");
-    overlay.keep_command();
+    overlay.commit_command();
     overlay.delete_range(KeyRange::all()).expect("within limits");
     overlay.put(key("c"), key("1")).expect("within limits");
     assert_eq!(keys(&overlay, false), ["c"]);
-    overlay.drop_command();
+    overlay.roll_back_command();
     assert_eq!(keys(&overlay, false), ["a", "b"]);
     assert_eq!(overlay.into_changes().keys.len(), 1);
 }
 
 #[test]
-fn a_removed_range_hides_what_was_there_and_not_what_comes_later() {
+fn range_delete_hides_earlier_keys_but_not_later_writes() {
     let store = store_of(&[("a", "1"), ("b", "1"), ("c", "1"), ("d", "1")]);
-    let mut overlay = over(&store);
+    let mut overlay = overlay_on(&store);
     overlay.put(key("bb"), key("1")).expect("within limits");
-    overlay.keep_command();
+    overlay.commit_command();
     overlay.delete_range(range("b", Some("d"))).expect("within limits");
     overlay.put(key("c"), key("2")).expect("within limits");
     assert_eq!(overlay.get(b"bb").expect("no fault"), None);
     assert_eq!(keys(&overlay, false), ["a", "c", "d"]);
     assert_eq!(keys(&overlay, true), ["d", "c", "a"]);
-    overlay.keep_command();
+    overlay.commit_command();
     let changes = overlay.into_changes();
     assert_eq!(changes.removed, [range("b", Some("d"))]);
     assert_eq!(changes.keys, [(key("c"), Some(key("2")))].into());
@@ -91,34 +91,34 @@ fn a_removed_range_hides_what_was_there_and_not_what_comes_later() {
 }
 
 #[test]
-fn ranges_that_meet_become_one() {
-    let mut overlay = over(&store_of(&[]));
+fn adjacent_ranges_are_merged() {
+    let mut overlay = overlay_on(&store_of(&[]));
     for (start, end) in
         [("c", Some("d")), ("a", Some("b")), ("b", Some("c")), ("x", Some("y")), ("z", Some("z"))]
     {
         overlay.delete_range(range(start, end)).expect("within limits");
     }
-    overlay.keep_command();
+    overlay.commit_command();
     overlay.delete_range(range("y", None)).expect("within limits");
-    overlay.keep_command();
+    overlay.commit_command();
     assert_eq!(overlay.into_changes().removed, [range("a", Some("d")), range("x", None)]);
 }
 
 #[test]
-fn a_range_whose_end_is_not_behind_its_start_is_empty() {
-    let mut overlay = over(&store_of(&[("a", "1"), ("b", "1")]));
+fn range_with_end_not_after_start_is_empty() {
+    let mut overlay = overlay_on(&store_of(&[("a", "1"), ("b", "1")]));
     overlay.delete_range(range("b", Some("a"))).expect("within limits");
     overlay.delete_range(range("a", Some("a"))).expect("within limits");
     let backwards = ScanRange { keys: range("b", Some("a")), ..ScanRange::everything() };
     assert_eq!(overlay.scan(&backwards).expect("no fault"), []);
-    overlay.keep_command();
+    overlay.commit_command();
     assert!(overlay.into_changes().is_empty());
 }
 
 #[test]
-fn a_scan_ends_at_its_limits_but_gives_one_pair_at_least() {
+fn scan_stops_at_limits_but_returns_at_least_one_pair() {
     let store = store_of(&[("a", "1"), ("b", "22"), ("c", "3")]);
-    let mut overlay = over(&store);
+    let mut overlay = overlay_on(&store);
     let scan = |overlay: &Overlay, limit, bytes_max| {
         let range = ScanRange { limit, bytes_max, ..ScanRange::everything() };
         overlay.scan(&range).expect("no fault").len()
@@ -139,15 +139,15 @@ fn a_scan_ends_at_its_limits_but_gives_one_pair_at_least() {
     assert_eq!(scan(&overlay, usize::MAX, u64::MAX), 4);
 }
 
-fn limit_of(result: &Result<(), StoreError>) -> Option<(&'static str, u64, u64)> {
+fn exceeded_limit(result: &Result<(), StoreError>) -> Option<(&'static str, u64, u64)> {
     match result {
-        Err(StoreError::Limit { what, bytes, max }) => Some((what, *bytes, *max)),
+        Err(StoreError::Limit { item, bytes, max }) => Some((item, *bytes, *max)),
         _ => None,
     }
 }
 
 #[test]
-fn what_passes_a_limit_is_refused() {
+fn operations_over_limits_are_refused() {
     let limits = GroupLimits {
         key_bytes_max: 4,
         value_bytes_max: 8,
@@ -155,24 +155,24 @@ fn what_passes_a_limit_is_refused() {
         ..GroupLimits::default()
     };
     let mut overlay = Overlay::new(store_of(&[]).view().expect("no fault"), &limits);
-    assert_eq!(limit_of(&overlay.put(key("12345"), key(""))), Some(("a key", 5, 4)));
-    assert_eq!(limit_of(&overlay.put(key("1234"), key("123456789"))), Some(("a value", 9, 8)));
-    assert_eq!(limit_of(&overlay.delete(key("12345"))), Some(("a key", 5, 4)));
-    assert_eq!(limit_of(&overlay.delete_range(range("", Some("12345")))), Some(("a key", 5, 4)));
+    assert_eq!(exceeded_limit(&overlay.put(key("12345"), key(""))), Some(("a key", 5, 4)));
+    assert_eq!(exceeded_limit(&overlay.put(key("1234"), key("123456789"))), Some(("a value", 9, 8)));
+    assert_eq!(exceeded_limit(&overlay.delete(key("12345"))), Some(("a key", 5, 4)));
+    assert_eq!(exceeded_limit(&overlay.delete_range(range("", Some("12345")))), Some(("a key", 5, 4)));
     assert!(overlay.get(b"12345").is_err());
     let scan = ScanRange { keys: range("12345", None), ..ScanRange::everything() };
     assert!(overlay.scan(&scan).is_err());
     // 4 + 8 + 4 + 4 bytes is exactly the limit for one command.
-    assert_eq!(limit_of(&overlay.put(key("1234"), key("12345678"))), None);
-    assert_eq!(limit_of(&overlay.delete_range(range("1234", Some("5678")))), None);
+    assert_eq!(exceeded_limit(&overlay.put(key("1234"), key("12345678"))), None);
+    assert_eq!(exceeded_limit(&overlay.delete_range(range("1234", Some("5678")))), None);
     let full = Some(("the command's write set", 21, 20));
-    assert_eq!(limit_of(&overlay.delete(key("1"))), full);
+    assert_eq!(exceeded_limit(&overlay.delete(key("1"))), full);
     // The next command gets the full limit again, after both a commit and a rollback.
-    overlay.keep_command();
-    assert_eq!(limit_of(&overlay.put(key("1234"), key("12345678"))), None);
-    assert_eq!(limit_of(&overlay.put(key("1234"), key("1234"))), None);
-    overlay.drop_command();
-    assert_eq!(limit_of(&overlay.put(key("1234"), key("12345678"))), None);
+    overlay.commit_command();
+    assert_eq!(exceeded_limit(&overlay.put(key("1234"), key("12345678"))), None);
+    assert_eq!(exceeded_limit(&overlay.put(key("1234"), key("1234"))), None);
+    overlay.roll_back_command();
+    assert_eq!(exceeded_limit(&overlay.put(key("1234"), key("12345678"))), None);
 }
 
 #[derive(Clone, Debug)]
@@ -180,9 +180,9 @@ enum Step {
     Put(u8, u8),
     Delete(u8),
     DeleteRange(u8, Option<u8>),
-    Keep,
-    Drop,
-    Commit,
+    CommitCommand,
+    RollBackCommand,
+    CommitEntry,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -191,9 +191,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         4 => (name.clone(), any::<u8>()).prop_map(|(name, value)| Step::Put(name, value)),
         2 => name.clone().prop_map(Step::Delete),
         2 => (name.clone(), proptest::option::of(name)).prop_map(|(start, end)| Step::DeleteRange(start, end)),
-        2 => Just(Step::Keep),
-        1 => Just(Step::Drop),
-        1 => Just(Step::Commit),
+        2 => Just(Step::CommitCommand),
+        1 => Just(Step::RollBackCommand),
+        1 => Just(Step::CommitEntry),
     ];
     proptest::collection::vec(step, 0..60)
 }
@@ -239,14 +239,14 @@ fn check(overlay: &Overlay, model: &Pairs, scans: &[(u8, Option<u8>, usize, u64,
 
 proptest! {
     #[test]
-    fn an_overlay_reads_as_if_every_change_were_made(
+    fn overlay_matches_model(
         steps in steps(),
         scans in proptest::collection::vec(
             (0..24_u8, proptest::option::of(0..24_u8), 0..30_usize, 0..80_u64, any::<bool>()), 8,
         ),
     ) {
         let store = MemoryStore::default();
-        let mut overlay = over(&store);
+        let mut overlay = overlay_on(&store);
         let mut model = Model::default();
         for step in steps {
             match step {
@@ -264,20 +264,20 @@ proptest! {
                     model.command.retain(|key, _| !range.contains(key));
                     overlay.delete_range(range).expect("within limits");
                 }
-                Step::Keep => {
-                    overlay.keep_command();
+                Step::CommitCommand => {
+                    overlay.commit_command();
                     model.entry = model.command.clone();
                 }
-                Step::Drop => {
-                    overlay.drop_command();
+                Step::RollBackCommand => {
+                    overlay.roll_back_command();
                     model.command = model.entry.clone();
                 }
-                Step::Commit => {
+                Step::CommitEntry => {
                     // The current command's changes are not written.
                     let (changes, known) = overlay.into_changes_and_empty_ranges();
                     commit(&store, changes);
                     prop_assert_eq!(store.pairs(), model.entry.clone());
-                    overlay = over(&store).knowing(known);
+                    overlay = overlay_on(&store).with_empty_ranges(known);
                     model.command = model.entry.clone();
                 }
             }
@@ -287,9 +287,9 @@ proptest! {
 }
 
 /// A view that counts the pairs that are read from it.
-struct Counted(Arc<dyn StoreView>, AtomicUsize);
+struct CountingView(Arc<dyn StoreView>, AtomicUsize);
 
-impl StoreView for Counted {
+impl StoreView for CountingView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
         self.0.get(key)
     }
@@ -302,11 +302,11 @@ impl StoreView for Counted {
 }
 
 #[test]
-fn what_is_removed_is_walked_over_once() {
+fn repeated_scans_skip_deleted_keys() {
     let pairs = (0..5_000_u32).map(|number| (Bytes::copy_from_slice(&number.to_be_bytes()), Some(key("1"))));
     let store = MemoryStore::default();
     commit(&store, StoreChanges { keys: pairs.collect(), ..StoreChanges::default() });
-    let view = Arc::new(Counted(store.view().expect("no fault"), 0.into()));
+    let view = Arc::new(CountingView(store.view().expect("no fault"), 0.into()));
     let mut overlay = Overlay::new(view.clone(), &GroupLimits::default());
     for number in 0..4_999_u32 {
         overlay.delete(Bytes::copy_from_slice(&number.to_be_bytes())).expect("within limits");

@@ -31,7 +31,7 @@ pub use call::{
 pub use events::{CONSUMERS_MAX, ConsumerStatus, EventStream, RetainedEvent};
 pub(crate) use events::{EntryId, OpenPage};
 pub use fault::HostFault;
-pub use full::{Full, StoreGrowth};
+pub use full::{QuotaFull, StoreGrowth};
 pub use group::GroupInfo;
 pub use history::History;
 pub use idempotency::IdempotencyKeys;

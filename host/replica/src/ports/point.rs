@@ -1,7 +1,7 @@
 //! The applied point, which is a replica's replicated metadata at one log index, and its stored encoding.
 
 use super::{
-    ActivationRecord, ActivePlugin, Full, GroupLimits, HostFault, PendingTimers, Poison, Sessions, Tables,
+    ActivationRecord, ActivePlugin, QuotaFull, GroupLimits, HostFault, PendingTimers, Poison, Sessions, Tables,
 };
 use prost::Message;
 use quorate_proto::{
@@ -53,7 +53,7 @@ pub struct AppliedPoint {
     pub poison: Poison,
     /// Set while the group is full because its tenant has reached a quota. It limits the state's further
     /// growth.
-    pub full: Option<Full>,
+    pub full: Option<QuotaFull>,
     /// The digest that was recorded at the last entry that requested a comparison of the replicas.
     pub attested: Option<Attested>,
     /// The sessions, retained events and idempotency keys at this point.
@@ -152,7 +152,7 @@ impl AppliedPoint {
             freeze_after: self.poison.freeze_after,
             traps_in_a_row: self.poison.traps_in_a_row,
             frozen_at: self.poison.frozen_at,
-            full: self.full.map(|full| StoredFull { bytes: full.bytes, grown: full.grown }),
+            full: self.full.map(|full| StoredFull { bytes: full.bytes, grown: full.growth_bytes }),
             attested: self
                 .attested
                 .map(|attested| StoredAttested { index: attested.index, digest: attested.digest.0.to_vec() }),
@@ -212,7 +212,7 @@ impl AppliedPoint {
                 traps_in_a_row: stored.traps_in_a_row,
                 frozen_at: stored.frozen_at,
             },
-            full: stored.full.map(|full| Full { bytes: full.bytes, grown: full.grown }),
+            full: stored.full.map(|full| QuotaFull { bytes: full.bytes, growth_bytes: full.grown }),
         })
     }
 }
@@ -384,7 +384,7 @@ mod tests {
                 failure: Some("it trapped".into()),
             })),
             poison: Poison { freeze_after: 3, traps_in_a_row: 4, frozen_at: Some(5) },
-            full: Some(Full { bytes: 9, grown: -1 }),
+            full: Some(QuotaFull { bytes: 9, growth_bytes: -1 }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
             tables: Sessions::none_of(8).into(),
             range: Some(Arc::default()),

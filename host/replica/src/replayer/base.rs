@@ -97,7 +97,7 @@ pub(super) fn open(
         (None, _) if index <= AppliedPoint::FIRST => Ok(()),
         (None, _) => return Err(ReplayFault::invalid(index, "the base has no state")),
     };
-    loaded.map_err(ReplicaFault::while_doing("loading the base"))?;
+    loaded.map_err(ReplicaFault::context("loading the base"))?;
     Ok(Replica::open(ReplicaStart {
         group: identity.group.clone(),
         limits: identity.settings_at(&header.point).limits.clone(),
@@ -108,7 +108,7 @@ pub(super) fn open(
         plugins: ports.plugins.clone(),
         state: ports.state.clone(),
         snapshots: ports.snapshots.clone(),
-        history: Arc::new(AfterBase { base: index, history: ports.history.clone() }),
+        history: Arc::new(HistoryAfterBase { base: index, history: ports.history.clone() }),
         log_sink,
         initial: header.point.clone(),
         checkpoints: CheckpointPolicy::default(),
@@ -117,12 +117,12 @@ pub(super) fn open(
 
 /// Presents the log as starting at the base. Otherwise, a replica would discard a base that fails to load,
 /// and start with an empty state.
-struct AfterBase {
+struct HistoryAfterBase {
     base: u64,
     history: Arc<dyn History>,
 }
 
-impl History for AfterBase {
+impl History for HistoryAfterBase {
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault> {
         self.history.entries(first, last, bytes_max)
     }

@@ -28,7 +28,7 @@ impl Replayer {
     /// # Errors
     /// Returns [`ReplayFault::Migration`] if an upgrade to this plugin would fail.
     pub fn switch_plugin(&mut self, plugin: PluginDigest) -> Result<(), ReplayFault> {
-        self.observer.rest();
+        self.observer.drop_instances();
         self.replica.wake()?;
         match self.replica.activate_in_place(plugin)? {
             None => Ok(()),
@@ -84,9 +84,9 @@ impl ReplayedEntry {
             CallInput::Command(_) => u64::from(call.ordinal),
             CallInput::Timer(id) => id,
         };
-        let difference = |of: &ReplayedCall, recorded: Option<&Call>, candidate: Option<&Call>| Difference {
-            ordinal: of.ordinal,
-            input: of.input.clone(),
+        let difference = |replayed: &ReplayedCall, recorded: Option<&Call>, candidate: Option<&Call>| Difference {
+            ordinal: replayed.ordinal,
+            input: replayed.input.clone(),
             recorded: recorded.cloned(),
             candidate: candidate.cloned(),
         };

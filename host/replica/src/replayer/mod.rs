@@ -99,7 +99,7 @@ impl Replayer {
             }
             // These entries build a new instance. Dropping the old ones first keeps one copy of the state in memory.
             EntryBody::TakeOver { .. } => self.release_instances(),
-            EntryBody::Checkpoint { .. } => self.observer.rest(),
+            EntryBody::Checkpoint { .. } => self.observer.drop_instances(),
             _ => {}
         }
         let timers = self.applied().timers.clone();
@@ -120,7 +120,7 @@ impl Replayer {
         while self.applied().index < last {
             let next = self.applied().index + 1;
             let page = self.ports.history.entries(next, last, PAGE_BYTES_MAX);
-            let page = page.map_err(ReplicaFault::while_doing("reading the log"))?;
+            let page = page.map_err(ReplicaFault::context("reading the log"))?;
             if page.is_empty() {
                 return Err(execution::missing_entry_fault(next).into());
             }
@@ -164,7 +164,7 @@ impl Replayer {
     /// Frees the memory of all instances. They are rebuilt from the last checkpoint on demand.
     pub fn release_instances(&mut self) {
         self.replica.rest();
-        self.observer.rest();
+        self.observer.drop_instances();
     }
 
     /// Returns the state that an export at this index would contain. For a memory machine, that exists only
@@ -181,7 +181,7 @@ impl Replayer {
             return Ok(None);
         }
         let (_, source) =
-            self.ports.snapshots.open(index).map_err(ReplicaFault::while_doing("opening a snapshot"))?;
+            self.ports.snapshots.open(index).map_err(ReplicaFault::context("opening a snapshot"))?;
         Ok(Some(StateReader::of_snapshot(source)))
     }
 

@@ -90,7 +90,7 @@ impl<'a> PartialEntry<'a> {
             start.instance(self.point.applied.range.as_ref())?
         };
         let call = instance.query(self.position(u32::MAX), request, self.store.clone());
-        let call = call.map_err(ReplicaFault::while_doing("answering a query"))?;
+        let call = call.map_err(ReplicaFault::context("answering a query"))?;
         match call.outcome {
             _ if !is_memory => {}
             // A trap discards the instance and its state, so the calls must be executed again.
@@ -132,11 +132,11 @@ impl<'a> PartialEntry<'a> {
         // passed.
         let performed =
             task.perform(&self.point.start, &mut instance, position, overlay, &PendingTimers::default());
-        let (call, mut overlay) = performed.map_err(ReplicaFault::while_doing("repeating a command"))?;
+        let (call, mut overlay) = performed.map_err(ReplicaFault::context("repeating a command"))?;
         if matches!(call.outcome, Outcome::Reply(_)) {
-            overlay.keep_command();
+            overlay.commit_command();
         } else {
-            overlay.drop_command();
+            overlay.roll_back_command();
         }
         *self.store.lock() = overlay;
         self.instance = (!matches!(call.outcome, Outcome::Trapped(_))).then_some(instance);

@@ -9,7 +9,7 @@ use crate::{
     execution::EntryTables,
     overlay::EmptyRangeCache,
     ports::{
-        ActivationRecord, ActivePlugin, AppliedPoint, Full, Plugin, SnapshotInfo, StoreChanges, TableRows,
+        ActivationRecord, ActivePlugin, AppliedPoint, QuotaFull, Plugin, SnapshotInfo, StoreChanges, TableRows,
     },
 };
 use bytes::Bytes;
@@ -25,7 +25,7 @@ const FAILURE_BYTES_MAX: usize = 512;
 pub(super) enum StateMigration {
     /// The state version does not change. If `must_read_all` is set, the new plugin must read the entire
     /// saved state.
-    Unchanged { whole: bool },
+    Unchanged { must_read_all: bool },
     /// The new plugin migrates the state from state version `from`.
     Migrate { from: u32 },
     /// The plugin stays the same, and continues with new settings.
@@ -34,11 +34,11 @@ pub(super) enum StateMigration {
 
 /// The change that an upgrade or reconfiguration entry requests.
 #[derive(Clone, Copy)]
-enum Requested<'a> {
+enum RequestedChange<'a> {
     /// An upgrade to another plugin. If `must_read_all` is set, that plugin must read the entire saved state.
     Plugin {
         activation: Activation,
-        whole: bool,
+        must_read_all: bool,
     },
     Settings {
         number: u64,
@@ -48,14 +48,14 @@ enum Requested<'a> {
 
 /// Determines how the state is carried over to the plugin `next`, or returns the reason why that is
 /// impossible.
-fn migration(before: &dyn Plugin, next: &dyn Plugin, whole: bool) -> Result<StateMigration, String> {
+fn migration(before: &dyn Plugin, next: &dyn Plugin, must_read_all: bool) -> Result<StateMigration, String> {
     if before.kind() != next.kind() {
         let (before, next) = (before.kind(), next.kind());
         return Err(format!("it is a {next} machine, and the group has the state of a {before} machine"));
     }
     let (from, to) = (before.state_version(), next.state_version());
     if from == to {
-        Ok(StateMigration::Unchanged { whole })
+        Ok(StateMigration::Unchanged { must_read_all })
     } else if next.migrates() {
         Ok(StateMigration::Migrate { from })
     } else {
@@ -66,7 +66,7 @@ fn migration(before: &dyn Plugin, next: &dyn Plugin, whole: bool) -> Result<Stat
 }
 
 /// The result of a successful migration to a new plugin or new settings.
-struct Migrated {
+struct MigrationOutput {
     next: ReplicaStart,
     changes: StoreChanges,
     snapshot: Option<SnapshotInfo>,
@@ -74,7 +74,7 @@ struct Migrated {
 
 impl Replica {
     /// Applies a control entry. `point` is the entry's applied point, whose digest is not yet updated.
-    pub(super) fn order(
+    pub(super) fn apply_order(
         &mut self,
         entry: &CommittedEntry,
         order: &Order,
@@ -94,35 +94,35 @@ impl Replica {
         digest.add_order(&encoded);
         match order {
             Order::Activate(activation) | Order::ActivateWhole(activation) => {
-                let whole = matches!(order, Order::ActivateWhole(_));
-                self.activate(Requested::Plugin { activation: *activation, whole }, point, digest)
+                let must_read_all = matches!(order, Order::ActivateWhole(_));
+                self.activate(RequestedChange::Plugin { activation: *activation, must_read_all }, point, digest)
             }
             Order::Reconfigure { number, edit } => {
-                self.activate(Requested::Settings { number: *number, edit }, point, digest)
+                self.activate(RequestedChange::Settings { number: *number, edit }, point, digest)
             }
             Order::Range(order) => self.reshard(entry, order, point, digest),
             Order::Unfreeze => {
                 point.poison.unfreeze();
-                self.ordered(point, digest)
+                self.finish_order(point, digest)
             }
             Order::FreezeAfter { traps } => {
                 point.poison.set_threshold(entry.index, *traps);
-                self.ordered(point, digest)
+                self.finish_order(point, digest)
             }
             Order::Full { bytes } => {
                 // A memory machine may have no instance now, so its size is measured at its next call.
                 let bytes = if matches!(self.machine, Machine::Store(_)) { *bytes } else { 0 };
-                point.full.get_or_insert(Full::of(bytes));
-                self.ordered(point, digest)
+                point.full.get_or_insert(QuotaFull::new(bytes));
+                self.finish_order(point, digest)
             }
             Order::Room => {
                 point.full = None;
-                self.ordered(point, digest)
+                self.finish_order(point, digest)
             }
         }
     }
 
-    pub(super) fn ordered(
+    pub(super) fn finish_order(
         &mut self,
         mut point: AppliedPoint,
         digest: EntryDigest,
@@ -140,23 +140,23 @@ impl Replica {
             Machine::Memory(_) => Ok(()),
             Machine::Store(_) => {
                 let committed = self.start.state.commit(changes, point);
-                committed.map_err(ReplicaFault::while_doing("committing an entry"))
+                committed.map_err(ReplicaFault::context("committing an entry"))
             }
         }
     }
 
     fn activate(
         &mut self,
-        requested: Requested<'_>,
+        requested: RequestedChange<'_>,
         point: AppliedPoint,
         digest: EntryDigest,
     ) -> Result<EntryResult, ReplicaFault> {
         let (number, plugin, edit) = match requested {
-            Requested::Plugin { activation, .. } => (activation.number, activation.plugin, None),
-            Requested::Settings { number, edit } => (number, self.start.plugin_digest, Some(edit)),
+            RequestedChange::Plugin { activation, .. } => (activation.number, activation.plugin, None),
+            RequestedChange::Settings { number, edit } => (number, self.start.plugin_digest, Some(edit)),
         };
         let (index, time_ms) = (point.index, point.time_ms);
-        let with = |failure: Option<String>| {
+        let point_and_record = |failure: Option<String>| {
             let mut digest = EntryDigest::clone(&digest);
             digest.add_activation(failure.is_none());
             let record =
@@ -169,34 +169,34 @@ impl Replica {
             // the record of the last activation in the replicated state.
             let record = ActivationRecord {
                 failure: Some(format!("upgrade {} of the group was activated before", last.number)),
-                ..with(None).1.as_ref().clone()
+                ..point_and_record(None).1.as_ref().clone()
             };
-            let mut result = self.ordered(point, digest)?;
+            let mut result = self.finish_order(point, digest)?;
             result.activation = Some(Arc::new(record));
             return Ok(result);
         }
-        let (mut after, record) = with(None);
+        let (mut after, record) = point_and_record(None);
         // The new plugin or limits may fix the trap.
         after.timers.expedite_retries(time_ms);
         let mut rows = TableRows::default();
         let migration = match requested {
-            Requested::Plugin { whole, .. } => {
+            RequestedChange::Plugin { must_read_all, .. } => {
                 let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
                 after.active = Some(ActivePlugin { plugin, state_version: next.state_version() });
                 after.poison.unfreeze();
                 if matches!(self.machine, Machine::Memory(_)) {
                     // The new plugin needs a different amount of memory for the same state.
-                    after.full = after.full.map(|_| Full::of(0));
+                    after.full = after.full.map(|_| QuotaFull::new(0));
                 }
                 let outgoing = point.range.as_ref().and_then(|range| range.outgoing.as_ref());
                 if outgoing.is_some_and(|slice| slice.state_version != next.state_version()) {
                     // A migration would miss the outgoing slice, so this range could never re-adopt it.
                     Err("the state version cannot change while a slice is moving to another range".to_owned())
                 } else {
-                    migration(self.start.plugin.as_ref(), next.as_ref(), whole)
+                    migration(self.start.plugin.as_ref(), next.as_ref(), must_read_all)
                 }
             }
-            Requested::Settings { edit, .. } => {
+            RequestedChange::Settings { edit, .. } => {
                 let settings = Arc::new(edit.applied_to(self.start.settings_at(&point)));
                 let limits = &settings.limits;
                 let has_consumers =
@@ -218,7 +218,7 @@ impl Replica {
             Err(failure) => Err(failure),
         };
         match migrated {
-            Ok(Migrated { next, changes, snapshot }) => {
+            Ok(MigrationOutput { next, changes, snapshot }) => {
                 self.commit(StoreChanges { rows, ..changes }, &after)?;
                 self.start = Arc::new(next);
                 self.growth = if snapshot.is_some() { LogGrowth::default() } else { self.growth };
@@ -227,7 +227,7 @@ impl Replica {
             }
             Err(mut failure) => {
                 failure.truncate(failure.floor_char_boundary(FAILURE_BYTES_MAX));
-                let (after, record) = with(Some(failure));
+                let (after, record) = point_and_record(Some(failure));
                 self.commit(StoreChanges::default(), &after)?;
                 result.activation = Some(record);
                 self.applied = Arc::new(after);
@@ -240,14 +240,14 @@ impl Replica {
     /// keep their positions and random numbers. Returns the reason if the migration fails.
     pub(crate) fn activate_in_place(&mut self, plugin: PluginDigest) -> Result<Option<String>, ReplicaFault> {
         let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
-        let active = Some(ActivePlugin { plugin, state_version: next.state_version() });
-        let after = AppliedPoint { active, ..AppliedPoint::clone(&self.applied) };
+        let active_plugin = Some(ActivePlugin { plugin, state_version: next.state_version() });
+        let after = AppliedPoint { active: active_plugin, ..AppliedPoint::clone(&self.applied) };
         let migrated = match migration(self.start.plugin.as_ref(), next.as_ref(), true) {
             Ok(migration) => self.migrate(migration, &after)?,
             Err(failure) => Err(failure),
         };
         match migrated {
-            Ok(Migrated { next, changes, .. }) => {
+            Ok(MigrationOutput { next, changes, .. }) => {
                 self.commit(changes, &after)?;
                 (self.start, self.applied) = (Arc::new(next), Arc::new(after));
                 Ok(None)
@@ -265,7 +265,7 @@ impl Replica {
         &mut self,
         migration: StateMigration,
         after: &AppliedPoint,
-    ) -> Result<Result<Migrated, String>, ReplicaFault> {
+    ) -> Result<Result<MigrationOutput, String>, ReplicaFault> {
         let next = self.start.at(after)?;
         let migrated = match &mut self.machine {
             Machine::Store(empty_ranges) => {
@@ -278,7 +278,7 @@ impl Replica {
             }
         };
         Ok(match migrated {
-            Ok((changes, snapshot)) => Ok(Migrated { next, changes, snapshot }),
+            Ok((changes, snapshot)) => Ok(MigrationOutput { next, changes, snapshot }),
             Err(failure) => Err(failure.to_string()),
         })
     }

@@ -242,17 +242,17 @@ impl BackgroundCheckpoint {
         let (base, skipped) = (&self.base, &self.skipped);
         let instance = execution::rebuild(start, base, skipped, &self.replay_digest, self.point.index)?;
         let new_writer = start.snapshots.begin(&start.header(AppliedPoint::clone(&self.point)));
-        let writer = LentWriter::new(new_writer.map_err(ReplicaFault::while_doing("beginning a snapshot"))?);
+        let writer = LentWriter::new(new_writer.map_err(ReplicaFault::context("beginning a snapshot"))?);
         let saved = instance.save(position, writer.sink());
-        if let Err(failure) = saved.map_err(ReplicaFault::while_doing("saving a snapshot"))? {
+        if let Err(failure) = saved.map_err(ReplicaFault::context("saving a snapshot"))? {
             return Ok(Err(failure));
         }
-        let returned = writer.take_back().map_err(ReplicaFault::while_doing("saving a snapshot"))?;
+        let returned = writer.take_back().map_err(ReplicaFault::context("saving a snapshot"))?;
         let (mut writer, saved_bytes) = returned;
-        let source = writer.read_back().map_err(ReplicaFault::while_doing("reading a snapshot back"))?;
+        let source = writer.read_back().map_err(ReplicaFault::context("reading a snapshot back"))?;
         let mut instance = ApplyInstance::start(start, self.point.range.as_ref())?;
         let loaded = instance.load(position, source);
-        if let Err(failure) = loaded.map_err(ReplicaFault::while_doing("loading a snapshot"))? {
+        if let Err(failure) = loaded.map_err(ReplicaFault::context("loading a snapshot"))? {
             return Ok(Err(failure));
         }
         Ok(Ok(Successor {
@@ -283,7 +283,7 @@ impl Successor {
     ) -> Result<Result<Self, CallFailure>, ReplicaFault> {
         while self.index < last {
             let page = start.history.entries(self.index + 1, last, PAGE_BYTES_MAX);
-            let page = page.map_err(ReplicaFault::while_doing("reading the log"))?;
+            let page = page.map_err(ReplicaFault::context("reading the log"))?;
             if page.is_empty() {
                 return Err(execution::missing_entry_fault(self.index + 1));
             }
@@ -320,7 +320,7 @@ impl Successor {
             return Ok(Err(CallFailure::Refused(reason)));
         }
         let written = tail::write(self.writer.as_mut(), entry, skipped);
-        written.map_err(ReplicaFault::while_doing("writing the tail of a snapshot"))?;
+        written.map_err(ReplicaFault::context("writing the tail of a snapshot"))?;
         self.index = entry.index;
         Ok(Ok(self))
     }
@@ -332,12 +332,12 @@ impl Successor {
                 "a successor instance at entry {index} cannot take over at entry {}",
                 point.index
             ));
-            return Err(ReplicaFault::Host { doing: "finishing a snapshot", fault });
+            return Err(ReplicaFault::Host { operation: "finishing a snapshot", fault });
         }
         let mut header = start.header(point.clone());
         header.tail = Some(Box::new(tail));
         writer.set_header(&header);
-        let info = writer.finish().map_err(ReplicaFault::while_doing("finishing a snapshot"))?;
+        let info = writer.finish().map_err(ReplicaFault::context("finishing a snapshot"))?;
         Ok((instance, info))
     }
 }

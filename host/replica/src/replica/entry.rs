@@ -18,9 +18,9 @@ impl Replica {
     /// same entry later.
     pub fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         self.check_running()?;
-        let before = self.before();
+        let undo_state = self.before();
         let result = match self.apply_next(entry) {
-            Err(fault) if fault.is_no_room() => match self.undo(before, entry) {
+            Err(fault) if fault.is_out_of_capacity() => match self.undo(undo_state, entry) {
                 Ok(()) => return Err(fault),
                 Err(fault) => Err(fault),
             },
@@ -36,12 +36,12 @@ impl Replica {
         }
         assert!(entry.term >= self.applied.term, "the term of entry {expected} is that of an earlier leader");
         assert_eq!(self.start.code_at(&self.applied), self.code(), "the running code differs from the code that the log specifies");
-        let point = self.point_of(entry)?;
+        let point = self.next_point(entry)?;
         self.growth.add(entry);
         let mut digest = EntryDigest::new(self.applied.digest, entry.index);
         match &entry.body {
             EntryBody::Order { order, .. } => {
-                let result = self.order(entry, order, point, digest)?;
+                let result = self.apply_order(entry, order, point, digest)?;
                 if let Machine::Memory(machine) = &mut self.machine {
                     machine.entry_applied(&self.start, entry)?;
                 }
@@ -57,7 +57,7 @@ impl Replica {
     }
 
     /// Returns the applied point of the next entry, before the entry is executed and its digest is computed.
-    fn point_of(&self, entry: &CommittedEntry) -> Result<AppliedPoint, ReplicaFault> {
+    fn next_point(&self, entry: &CommittedEntry) -> Result<AppliedPoint, ReplicaFault> {
         let mut point = AppliedPoint {
             index: entry.index,
             term: entry.term,
@@ -69,7 +69,7 @@ impl Replica {
                 point.attested = Some(Attested { index: entry.index, digest: self.applied.digest });
             }
             EntryBody::VerifyDigest { index, digest, agreed, .. } => {
-                self.check_verdict(*index, StateDigest(*digest), *agreed)?;
+                self.verify_digest(*index, StateDigest(*digest), *agreed)?;
             }
             EntryBody::Configuration(changed) => point.configuration = changed.clone(),
             _ => {}
@@ -79,7 +79,7 @@ impl Replica {
 
     /// Compares the digest that this replica recorded at `index` with the majority's `digest`, and fails if
     /// they differ.
-    fn check_verdict(&self, index: u64, digest: StateDigest, agreed: u64) -> Result<(), ReplicaFault> {
+    fn verify_digest(&self, index: u64, digest: StateDigest, agreed: u64) -> Result<(), ReplicaFault> {
         match self.applied.attested {
             Some(attested) if attested.index == index && attested.digest != digest => {
                 Err(ReplicaFault::Outvoted { agreed, index })
@@ -108,8 +108,8 @@ impl Replica {
             }
         };
         let execution = start.plugin.execution();
-        for (place, command) in (0..).zip(&commands) {
-            digest.add_call(place, command, execution);
+        for (ordinal, command) in (0..).zip(&commands) {
+            digest.add_call(ordinal, command, execution);
         }
         digest.add_changes(&changes);
         changes.rows = tables.finish(&mut point.tables, &start.limits);
@@ -128,13 +128,13 @@ impl Replica {
         };
         self.commit(changes, &point)?;
         self.timer_traps.record(&entry.body, &self.applied.timers, &commands);
-        self.count(&entry.body, commands.len());
+        self.update_counters(&entry.body, commands.len());
         self.applied = Arc::new(point);
         Ok(EntryResult { index: entry.index, commands, checkpoint, ..EntryResult::default() })
     }
 
     /// Updates the counters that determine when the next digest comparison and the next checkpoint are due.
-    fn count(&mut self, body: &EntryBody, calls: usize) {
+    fn update_counters(&mut self, body: &EntryBody, calls: usize) {
         match body {
             EntryBody::ComputeDigest { .. } => self.unattested_entries = 0,
             EntryBody::Commands { .. } => self.unattested_entries += 1,

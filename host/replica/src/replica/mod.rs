@@ -82,13 +82,13 @@ impl Replica {
         let start = Arc::new(start);
         let begins_behind = start.begins_behind()?;
         if applied.index < begins_behind {
-            return Err(ReplicaFault::StateBehindLog { applied: applied.index, begins_behind });
+            return Err(ReplicaFault::StateBehindLog { applied: applied.index, compacted_index: begins_behind });
         }
-        let newest = start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
+        let newest = start.snapshots.newest().map_err(ReplicaFault::context("listing the snapshots"))?;
         let from = newest.map_or(start.initial.index, |newest| newest.header.point.index);
         let recorded_size = match machine {
             Machine::Store(_) => {
-                start.state.recorded_size().map_err(ReplicaFault::while_doing("reading the state's size"))?
+                start.state.recorded_size().map_err(ReplicaFault::context("reading the state's size"))?
             }
             Machine::Memory(_) => None,
         };
@@ -185,7 +185,7 @@ impl Replica {
     /// if any.
     pub fn lacks_for_snapshot(&self, index: u64) -> Result<Option<CodeId>, ReplicaFault> {
         let opened = self.start.snapshots.open_state(index);
-        let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
+        let (header, _) = opened.map_err(ReplicaFault::context("opening a snapshot"))?;
         Ok(self.lacks(self.start.code_at(&header.point)))
     }
 
@@ -235,7 +235,7 @@ impl Replica {
         Ok(match &self.machine {
             Machine::Store(_) => {
                 let view = self.view.at(&applied, || self.start.state.view());
-                let view = view.map_err(ReplicaFault::while_doing("taking a view of the state"))?;
+                let view = view.map_err(ReplicaFault::context("taking a view of the state"))?;
                 ReadPoint { start: self.start.clone(), applied, view, memory: None }
             }
             Machine::Memory(machine) => {

@@ -8,7 +8,7 @@ use crate::{
     execution::{ApplyInstance, EntryTables, LogCalls},
     overlay::EmptyRangeCache,
     ports::{
-        AppliedPoint, Full, GroupLimits, HostFault, Outcome, PendingTimers, ScanRange, StoreChanges,
+        AppliedPoint, QuotaFull, GroupLimits, HostFault, Outcome, PendingTimers, ScanRange, StoreChanges,
         StoreView,
     },
     range::{RangeChange, RangeEntry, SliceCall, SliceMachine, SliceOutput, state_in_entry},
@@ -45,7 +45,7 @@ impl Replica {
                 epoch: point.configuration.epoch,
                 ..RangeState::new(Partitioning::Ordered, Bounds::all())
             },
-            (None, _) => return self.ordered(point, digest),
+            (None, _) => return self.finish_order(point, digest),
         };
         let start = &*self.start;
         let mut tables = EntryTables::begin(start.group.id, &start.limits, &mut point);
@@ -78,7 +78,7 @@ impl Replica {
             && previous.is_none_or(|previous| previous.generation != range.generation)
         {
             // Adopted state needs memory, which must not use up the reserve of a full group.
-            point.full = point.full.map(|_| Full::of(0));
+            point.full = point.full.map(|_| QuotaFull::new(0));
             let in_entry = state_in_entry(entry).map(|_| SliceCall::Adopt { state: Bytes::new() });
             let call = call.map(|(call, reply)| (in_entry.unwrap_or(call), reply));
             let change = RangeChange { range: range.clone(), time_ms: point.time_ms, call };
@@ -153,7 +153,7 @@ impl OrderMachine<'_> {
     fn finish(self) -> (Option<(SliceCall, Bytes)>, StoreChanges) {
         match (self.last_call, self.kept_reply, self.machine) {
             (Some((call, mut overlay)), Some(reply), _) => {
-                overlay.keep_command();
+                overlay.commit_command();
                 return (Some((call, reply)), overlay.into_changes());
             }
             (Some(_), None, Machine::Memory(machine)) => machine.release_instance(),
@@ -177,7 +177,7 @@ impl SliceMachine for OrderMachine<'_> {
                 let view = start
                     .state
                     .view_of_writer()
-                    .map_err(ReplicaFault::while_doing("taking a view of the state"))?;
+                    .map_err(ReplicaFault::context("taking a view of the state"))?;
                 fresh = ApplyInstance::start(start, None)?;
                 (&mut fresh, Overlay::for_migration(Arc::new(UncachedView(view)), &self.limits))
             }
@@ -187,7 +187,7 @@ impl SliceMachine for OrderMachine<'_> {
         };
         instance.set_range(&Arc::new(range.clone()));
         let performed = call.perform(start, self.limits.timers_max, instance, position, store, timers);
-        let (output, store) = performed.map_err(ReplicaFault::while_doing("moving a slice"))?;
+        let (output, store) = performed.map_err(ReplicaFault::context("moving a slice"))?;
         if !output.call.logs.is_empty() {
             start.log_sink.write(position.index, &output.call.logs);
         }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 impl Replica {
     /// Returns the newest snapshot that this replica has on disk.
     pub fn newest_snapshot(&self) -> Result<Option<SnapshotInfo>, ReplicaFault> {
-        self.start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))
+        self.start.snapshots.newest().map_err(ReplicaFault::context("listing the snapshots"))
     }
 
     /// Captures a store machine's current state as a snapshot, which the caller can write on any thread.
@@ -42,7 +42,7 @@ impl Replica {
             return Ok(None);
         }
         let view =
-            self.start.state.view().map_err(ReplicaFault::while_doing("taking a view of the state"))?;
+            self.start.state.view().map_err(ReplicaFault::context("taking a view of the state"))?;
         let header = self.start.header(AppliedPoint::clone(&self.applied));
         Ok(Some(StoreSnapshot { header, view, snapshots: self.start.snapshots.clone() }))
     }
@@ -58,7 +58,7 @@ impl Replica {
             return Ok(());
         }
         match self.install_next(index) {
-            Err(fault) if fault.is_no_room() => {
+            Err(fault) if fault.is_out_of_capacity() => {
                 // The current instance is obsolete, and releasing it frees capacity for the new one.
                 self.rest();
                 Err(fault)
@@ -96,7 +96,7 @@ impl Replica {
         match self.machine {
             Machine::Store(_) => {
                 let view = self.start.state.view();
-                let view = view.map_err(ReplicaFault::while_doing("taking a view of the state"))?;
+                let view = view.map_err(ReplicaFault::context("taking a view of the state"))?;
                 StoreSnapshot { header, view, snapshots: self.start.snapshots.clone() }.write().map(Some)
             }
             Machine::Memory(machine) => machine.write_diagnostic_snapshot(&self.start, &header),

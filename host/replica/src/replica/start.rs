@@ -42,7 +42,7 @@ pub struct ReplicaStart {
 
 impl ReplicaStart {
     pub(crate) fn begins_behind(&self) -> Result<u64, ReplicaFault> {
-        self.history.begins_behind().map_err(ReplicaFault::while_doing("finding the start of the log"))
+        self.history.begins_behind().map_err(ReplicaFault::context("finding the start of the log"))
     }
 
     pub(crate) fn header(&self, point: AppliedPoint) -> SnapshotHeader {
@@ -61,7 +61,7 @@ impl ReplicaStart {
         range: Option<&Arc<RangeState>>,
     ) -> Result<Box<dyn Instance>, ReplicaFault> {
         let instance = self.plugin.start(&self.group, &self.limits);
-        let mut instance = instance.map_err(ReplicaFault::while_doing("starting an instance"))?;
+        let mut instance = instance.map_err(ReplicaFault::context("starting an instance"))?;
         if let Some(range) = range {
             instance.set_range(range);
         }
@@ -100,7 +100,7 @@ impl ReplicaStart {
     /// Returns a copy with the plugin and limits of the snapshot at `index`.
     pub(crate) fn for_snapshot(&self, index: u64) -> Result<Self, ReplicaFault> {
         let opened = self.snapshots.open_state(index);
-        let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
+        let (header, _) = opened.map_err(ReplicaFault::context("opening a snapshot"))?;
         // The plugin in the header is not checked here. `open_snapshot` refuses a snapshot that belongs to
         // the wrong plugin.
         self.at(&header.point)

@@ -6,7 +6,7 @@ use crate::{
     CommittedEntry, Overlay, ReplicaFault,
     execution::{ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Task, refuse_events},
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, Call, CallFailure, Full, Outcome, PendingTimers, StoreChanges},
+    ports::{AppliedPoint, Call, CallFailure, QuotaFull, Outcome, PendingTimers, StoreChanges},
     snapshot_source::open_snapshot,
     store_snapshot::load_pairs,
 };
@@ -16,14 +16,14 @@ use std::{mem, sync::Arc};
 /// Opens the state on disk, or creates it from the newest snapshot or as an empty state. Returns the plugin
 /// that the state belongs to, and its applied point.
 pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint), ReplicaFault> {
-    let applied = start.state.applied().map_err(ReplicaFault::while_doing("reading the applied point"))?;
-    let newest = start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
+    let applied = start.state.applied().map_err(ReplicaFault::context("reading the applied point"))?;
+    let newest = start.snapshots.newest().map_err(ReplicaFault::context("listing the snapshots"))?;
     let newest = newest.map(|newest| newest.header.point.index);
     // Checked first, because an outdated state may name a plugin that no node has any more.
     let recoverable_index = applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
     let compacted_index = start.begins_behind()?;
     if recoverable_index < compacted_index {
-        return Err(ReplicaFault::StateBehindLog { applied: recoverable_index, begins_behind: compacted_index });
+        return Err(ReplicaFault::StateBehindLog { applied: recoverable_index, compacted_index });
     }
     match (applied, newest) {
         // Use the store only if it is at least as recent as the newest snapshot. It may have lost commits
@@ -35,7 +35,7 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
         (_, None) => {
             let start = start.at(&start.initial)?;
             let begin = || start.state.begin_load()?.finish(&start.initial);
-            begin().map_err(ReplicaFault::while_doing("starting an empty state"))?;
+            begin().map_err(ReplicaFault::context("starting an empty state"))?;
             let applied = start.initial.clone();
             Ok((start, applied))
         }
@@ -56,7 +56,7 @@ pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<(ReplicaStart, Ap
         load_pairs(&mut source, loader.as_mut())?;
         loader.finish(&point)
     };
-    load().map_err(ReplicaFault::while_doing("loading a snapshot into the state store"))?;
+    load().map_err(ReplicaFault::context("loading a snapshot into the state store"))?;
     Ok((start, point))
 }
 
@@ -100,7 +100,7 @@ struct StoreEntry<'a> {
     /// entry ends with a fault.
     empty_ranges: &'a mut EmptyRangeCache,
     /// Restricts growth if the group's tenant has reached its storage quota.
-    full: Option<Full>,
+    full: Option<QuotaFull>,
     range: Option<Arc<RangeState>>,
 }
 
@@ -109,8 +109,8 @@ impl StoreEntry<'_> {
     /// storage quota.
     fn enforce_quota(&mut self, task: &Task, call: Call, overlay: &Overlay) -> Result<Call, ReplicaFault> {
         let (Some(full), Outcome::Reply(_)) = (&mut self.full, &call.outcome) else { return Ok(call) };
-        let growth = overlay.command_growth().map_err(ReplicaFault::while_doing("measuring a command"))?;
-        if full.takes(&growth, matches!(task, Task::Timer(_))) {
+        let growth = overlay.command_growth().map_err(ReplicaFault::context("measuring a command"))?;
+        if full.admit(&growth, matches!(task, Task::Timer(_))) {
             return Ok(call);
         }
         let Call { fuel, logs, .. } = call;
@@ -128,8 +128,8 @@ impl StoreEntry<'_> {
             Some(overlay) => overlay,
             None => {
                 let view = start.state.view_of_writer();
-                let view = view.map_err(ReplicaFault::while_doing("taking a view of the state"))?;
-                Overlay::new(view, &start.limits).knowing(mem::take(self.empty_ranges))
+                let view = view.map_err(ReplicaFault::context("taking a view of the state"))?;
+                Overlay::new(view, &start.limits).with_empty_ranges(mem::take(self.empty_ranges))
             }
         };
         let instance = match &mut self.instance {
@@ -137,7 +137,7 @@ impl StoreEntry<'_> {
             None => self.instance.insert(ApplyInstance::start(start, self.range.as_ref())?),
         };
         let performed = task.perform(start, instance, position, overlay, timers);
-        performed.map_err(ReplicaFault::while_doing("applying a command"))
+        performed.map_err(ReplicaFault::context("applying a command"))
     }
 }
 
@@ -155,9 +155,9 @@ impl EntryMachine for StoreEntry<'_> {
             let call = refuse_events(call, may_emit, &self.start.limits);
             let call = self.enforce_quota(task, call, &overlay)?;
             let changed_bytes = if matches!(call.outcome, Outcome::Reply(_)) {
-                overlay.keep_command()
+                overlay.commit_command()
             } else {
-                overlay.drop_command();
+                overlay.roll_back_command();
                 0
             };
             self.overlay = Some(overlay);
@@ -199,13 +199,13 @@ pub(super) fn migrate(
         return Ok(Err(CallFailure::Trapped(trap.clone())));
     }
     let StateMigration::Migrate { from } = migration else { return Ok(Ok(StoreChanges::default())) };
-    let view = next.state.view().map_err(ReplicaFault::while_doing("taking a view of the state"))?;
+    let view = next.state.view().map_err(ReplicaFault::context("taking a view of the state"))?;
     let overlay = Overlay::for_migration(view, &next.limits);
     let migrated =
         ApplyInstance::start(next, point.range.as_ref())?.migrate_store(point.position(), from, overlay);
-    let (migrated, mut overlay) = migrated.map_err(ReplicaFault::while_doing("migrating the state"))?;
+    let (migrated, mut overlay) = migrated.map_err(ReplicaFault::context("migrating the state"))?;
     Ok(migrated.map(|()| {
-        overlay.keep_command();
+        overlay.commit_command();
         overlay.into_changes()
     }))
 }

@@ -27,9 +27,9 @@ impl StateSync {
 
     /// Makes the state durable, and then deletes the snapshots that existed when the sync began. Blocks.
     pub fn run(self) -> Result<(), ReplicaFault> {
-        self.state.sync().map_err(ReplicaFault::while_doing("syncing the state"))?;
+        self.state.sync().map_err(ReplicaFault::context("syncing the state"))?;
         let deleted = self.snapshots.discard_through(self.redundant_index);
-        deleted.map_err(ReplicaFault::while_doing("deleting redundant snapshots"))
+        deleted.map_err(ReplicaFault::context("deleting redundant snapshots"))
     }
 }
 
@@ -91,7 +91,7 @@ impl Replica {
         self.start
             .state
             .record_size(size)
-            .map_err(ReplicaFault::while_doing("recording the state's size"))?;
+            .map_err(ReplicaFault::context("recording the state's size"))?;
         self.recorded_size = Some(size);
         Ok(true)
     }

@@ -115,7 +115,7 @@ impl ShadowRun {
         let (mut bytes, mut fuel) = (0_u64, 0_u64);
         while report.through < self.last {
             let page = self.start.history.entries(report.through + 1, self.last, PAGE_BYTES_MAX);
-            for entry in page.map_err(ReplicaFault::while_doing("reading the log"))? {
+            for entry in page.map_err(ReplicaFault::context("reading the log"))? {
                 bytes = bytes.saturating_add(u64::try_from(entry.body.encode().len()).unwrap_or(u64::MAX));
                 report.stopped = match () {
                     () if report.entries >= limits.entries_max => Some("the entry limit was reached"),
@@ -145,7 +145,7 @@ impl ShadowRun {
         disk.plugins.add(self.start.plugin_digest, self.start.plugin.clone());
         disk.plugins.add(self.next_digest, self.next.clone());
         if let Some(base) = &self.base {
-            disk.history.cut_through(base.header.point.index);
+            disk.history.compact_through(base.header.point.index);
         }
         let snapshots = ShadowSnapshots {
             group: self.start.snapshots.clone(),
@@ -162,7 +162,7 @@ impl ShadowRun {
         let copy = InMemoryReplica::open_on(start, disk)?;
         if self.base.as_ref().is_some_and(|base| copy.index() != base.header.point.index) {
             let fault = HostFault::because("the newest snapshot failed to load");
-            return Err(ReplicaFault::Host { doing: "copying a group", fault });
+            return Err(ReplicaFault::Host { operation: "copying a group", fault });
         }
         Ok(copy)
     }

@@ -45,7 +45,7 @@ impl StoreSnapshot {
         let (index, table_bytes) = (self.header.point.index, self.header.point.tables.encode().len() as u64);
         let mut bytes = table_bytes;
         let mut stream = self.into_stream();
-        while stream.advance().map_err(ReplicaFault::while_doing("measuring the state"))? {
+        while stream.advance().map_err(ReplicaFault::context("measuring the state"))? {
             bytes += stream.piece().len() as u64;
             progress(bytes);
         }
@@ -70,7 +70,7 @@ impl StoreSnapshot {
             }
             writer.finish()
         };
-        write().map_err(ReplicaFault::while_doing("writing a snapshot of the store"))
+        write().map_err(ReplicaFault::context("writing a snapshot of the store"))
     }
 }
 

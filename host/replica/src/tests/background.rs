@@ -30,7 +30,7 @@ fn take_over(host: &mut Host, checkpoint: u64) -> Option<CheckpointResult> {
 
 /// Returns the snapshot index of a successful checkpoint, and panics otherwise.
 #[track_caller]
-fn taken(result: Option<CheckpointResult>) -> u64 {
+fn snapshot_index(result: Option<CheckpointResult>) -> u64 {
     match result {
         Some(CheckpointResult::Taken(info)) => info.header.point.index,
         other => panic!("{other:?}"),
@@ -38,7 +38,7 @@ fn taken(result: Option<CheckpointResult>) -> u64 {
 }
 
 #[test]
-fn commands_go_on_while_a_checkpoint_is_prepared() {
+fn commands_continue_while_checkpoint_is_prepared() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     let checkpoint = begin(&mut host);
@@ -51,10 +51,10 @@ fn commands_go_on_while_a_checkpoint_is_prepared() {
     assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, true)));
     host.apply(&["add a 1000"]);
     assert_eq!(host.disk.snapshots.indexes(), [0; 0], "the snapshot is invisible until the takeover entry");
-    let index = taken(take_over(&mut host, checkpoint));
+    let index = snapshot_index(take_over(&mut host, checkpoint));
     assert_eq!((index, host.disk.snapshots.indexes()), (host.replica.applied().index, vec![index]));
     assert_eq!(host.replica.checkpoint_under_way(), None);
-    host.disk.history.cut_through(index);
+    host.disk.history.compact_through(index);
     assert_eq!(host.get("a"), "1111");
     assert_eq!(text(&host.apply_one("add a 1")), "1112");
     let before = host.replica.applied().clone();
@@ -64,7 +64,7 @@ fn commands_go_on_while_a_checkpoint_is_prepared() {
 }
 
 #[test]
-fn until_it_is_taken_over_a_restart_goes_back_to_the_checkpoint_before() {
+fn restart_before_takeover_uses_previous_checkpoint() {
     let mut host = host();
     host.apply(&["add a 1"]);
     let CheckpointResult::Taken(first) = host.checkpoint() else { panic!("the checkpoint failed") };
@@ -81,13 +81,13 @@ fn until_it_is_taken_over_a_restart_goes_back_to_the_checkpoint_before() {
 /// Applies `before`, starts a background checkpoint, applies the entries in `between`, takes over, and
 /// applies `last`. Checks that the results, including fuel, are the same whether or not the successor is
 /// prepared in time, and whether or not the replica restarts after the takeover.
-fn last_call(before: &[&str], between: &[&[&str]], last: &str) -> (Option<CheckpointResult>, Call) {
+fn call_after_takeover(before: &[&str], between: &[&[&str]], last: &str) -> (Option<CheckpointResult>, Call) {
     let run = |prepares: bool, restarts: bool| {
         let mut host = host();
         host.apply(before);
         let checkpoint = begin(&mut host);
-        for (place, commands) in between.iter().enumerate() {
-            if prepares && place == between.len() / 2 {
+        for (position, commands) in between.iter().enumerate() {
+            if prepares && position == between.len() / 2 {
                 let prepared = prepare(&mut host);
                 host.replica.checkpoint_prepared(prepared).expect("no fault");
             }
@@ -99,45 +99,45 @@ fn last_call(before: &[&str], between: &[&[&str]], last: &str) -> (Option<Checkp
         }
         (result, host.apply_one(last), host.replica.applied().clone())
     };
-    let law = run(true, false);
+    let expected = run(true, false);
     for (prepares, restarts) in [(false, false), (true, true), (false, true)] {
-        assert_eq!(run(prepares, restarts), law, "prepares: {prepares}, restarts: {restarts}");
+        assert_eq!(run(prepares, restarts), expected, "prepares: {prepares}, restarts: {restarts}");
     }
-    (law.0, law.1)
+    (expected.0, expected.1)
 }
 
 #[test]
-fn commands_that_trapped_behind_the_checkpoint_are_left_out() {
-    let (result, call) = last_call(
+fn successor_skips_commands_that_trapped() {
+    let (result, call) = call_after_takeover(
         &["add a 1", "trap"],
         &[&["add a 1", "trap", "add a 1"], &["trap"], &["add a 1"]],
         "add a 0",
     );
-    taken(result);
+    snapshot_index(result);
     assert_eq!(text(&call), "4");
 }
 
 #[test]
-fn the_successor_has_the_memory_of_one_that_was_loaded() {
-    let most = format!("take {}", MEMORY_BYTES - 10);
-    let (result, call) = last_call(&[&most], &[&["add a 1"]], "take 100");
-    taken(result);
+fn successor_has_the_heap_of_a_freshly_loaded_instance() {
+    let take_most_memory = format!("take {}", MEMORY_BYTES - 10);
+    let (result, call) = call_after_takeover(&[&take_most_memory], &[&["add a 1"]], "take 100");
+    snapshot_index(result);
     assert_eq!(trap_kind(&call), None, "memory allocated before the checkpoint is free again");
-    let (_, call) = last_call(&["add a 1"], &[&[&most]], "take 100");
+    let (_, call) = call_after_takeover(&["add a 1"], &[&[&take_most_memory]], "take 100");
     assert_eq!(trap_kind(&call), Some(TrapKind::OutOfMemory), "memory allocated after the checkpoint is still in use");
 }
 
 #[test]
-fn a_plugin_that_cannot_save_or_load_goes_on_from_where_it_was() {
-    for breaks in ["break-save", "break-load"] {
-        let (result, call) = last_call(&["add a 1", breaks], &[&["add a 1"], &["mend"]], "add a 1");
-        assert!(matches!(result, Some(CheckpointResult::Failed(_))), "{breaks}: {result:?}");
+fn failed_save_or_load_keeps_the_apply_instance() {
+    for break_command in ["break-save", "break-load"] {
+        let (result, call) = call_after_takeover(&["add a 1", break_command], &[&["add a 1"], &["mend"]], "add a 1");
+        assert!(matches!(result, Some(CheckpointResult::Failed(_))), "{break_command}: {result:?}");
         assert_eq!(text(&call), "3");
     }
 }
 
 #[test]
-fn a_successor_on_which_a_command_traps_does_not_take_over() {
+fn successor_that_traps_does_not_take_over() {
     // Search for a command that fits the fuel budget on the apply instance, but not on an instance that was
     // loaded at the checkpoint.
     let refused = (1..20).find_map(|count| {
@@ -151,7 +151,7 @@ fn a_successor_on_which_a_command_traps_does_not_take_over() {
         });
         // Take the most expensive command that fits.
         let burns = fits.by_ref().last()?;
-        match last_call(&before, &[&[&burns]], "add b 1") {
+        match call_after_takeover(&before, &[&[&burns]], "add b 1") {
             (Some(CheckpointResult::Failed(failure)), call) => Some((failure.to_string(), text(&call))),
             _ => None,
         }
@@ -162,12 +162,12 @@ fn a_successor_on_which_a_command_traps_does_not_take_over() {
 }
 
 #[test]
-fn one_checkpoint_is_under_way_at_a_time_and_one_that_waits_makes_it_needless() {
+fn background_checkpoint_is_unique_and_superseded_by_in_place_one() {
     let mut host = host();
     let checkpoint = begin(&mut host);
-    let again = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
-    assert_eq!(again.checkpoint, Some(CheckpointResult::UnderWay { checkpoint }));
-    assert_eq!(take_over(&mut host, again.index), None, "the second checkpoint never started");
+    let second = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
+    assert_eq!(second.checkpoint, Some(CheckpointResult::UnderWay { checkpoint }));
+    assert_eq!(take_over(&mut host, second.index), None, "the second checkpoint never started");
     let prepared = prepare(&mut host);
     let CheckpointResult::Taken(inline) = host.checkpoint() else { panic!("the checkpoint failed") };
     host.replica.checkpoint_prepared(prepared).expect("a stale result is dropped without a fault");
@@ -176,7 +176,7 @@ fn one_checkpoint_is_under_way_at_a_time_and_one_that_waits_makes_it_needless() 
 }
 
 #[test]
-fn a_store_machine_has_no_use_for_it() {
+fn store_machine_ignores_background_checkpoints() {
     let mut host = Host::new(MachineKind::Store);
     let result = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
     assert_eq!(result.checkpoint, None);
@@ -185,49 +185,49 @@ fn a_store_machine_has_no_use_for_it() {
 }
 
 #[test]
-fn a_snapshot_whose_tail_is_damaged_is_refused() {
+fn snapshot_with_damaged_tail_is_refused() {
     let mut host = host();
     host.apply(&["add a 1"]);
     let checkpoint = begin(&mut host);
     host.apply(&["add a 1", "trap"]);
-    let index = taken(take_over(&mut host, checkpoint));
-    let whole = host.disk.snapshots.content(index).expect("just taken");
+    let index = snapshot_index(take_over(&mut host, checkpoint));
+    let intact = host.disk.snapshots.content(index).expect("just taken");
     let info = host.disk.snapshots.newest().expect("no fault").expect("just taken");
     let saved = usize::try_from(info.header.tail.expect("a tail").saved_bytes).expect("small");
-    assert!(whole.len() > saved, "the tail contains the entry after the checkpoint");
-    let mut long = whole.to_vec();
+    assert!(intact.len() > saved, "the tail contains the entry after the checkpoint");
+    let mut long = intact.to_vec();
     long.push(0);
-    let mut large = whole.to_vec();
+    let mut large = intact.to_vec();
     large[saved..saved + 4].copy_from_slice(&u32::MAX.to_le_bytes());
-    for content in [whole.slice(..whole.len() - 1), whole.slice(..saved + 2), long.into(), large.into()] {
+    for content in [intact.slice(..intact.len() - 1), intact.slice(..saved + 2), long.into(), large.into()] {
         host.disk.snapshots.replace_content(index, content);
         let refused = host.reopen().expect_err("the tail is damaged").to_string();
         assert!(refused.contains("tail"), "{refused}");
     }
-    host.disk.snapshots.replace_content(index, whole);
+    host.disk.snapshots.replace_content(index, intact);
     host.reopen().expect("the snapshot is intact again");
 }
 
 /// Simulates receiving a peer's snapshot, which removes all entries that the replica has applied from its
 /// log. Returns the snapshot's index.
-fn log_begins_with_snapshot(host: &mut Host) -> u64 {
+fn receive_peer_snapshot(host: &mut Host) -> u64 {
     let mut peer = Host::with_history(MachineKind::Memory, host.disk.history.clone());
     peer.catch_up().expect("no fault");
     let CheckpointResult::Taken(info) = peer.checkpoint() else { panic!("the checkpoint failed") };
     let index = info.header.point.index;
     host.disk.snapshots.receive_newest(&peer.disk.snapshots).expect("the peer has a snapshot");
-    host.disk.history.cut_through(index);
+    host.disk.history.compact_through(index);
     index
 }
 
 #[test]
-fn a_checkpoint_is_dropped_whose_entries_a_snapshot_has_taken_the_place_of() {
+fn checkpoint_superseded_by_received_snapshot_is_dropped() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     begin(&mut host);
     let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     host.apply(&["add a 10"]);
-    let index = log_begins_with_snapshot(&mut host);
+    let index = receive_peer_snapshot(&mut host);
     let prepared = work.run().expect("a superseded checkpoint is not a fault");
     host.replica.checkpoint_prepared(prepared).expect("no fault");
     assert_eq!(host.replica.checkpoint_under_way(), None);
@@ -237,13 +237,13 @@ fn a_checkpoint_is_dropped_whose_entries_a_snapshot_has_taken_the_place_of() {
 }
 
 #[test]
-fn a_successor_is_dropped_that_can_follow_no_more() {
+fn successor_that_cannot_catch_up_is_dropped() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     begin(&mut host);
     let prepared = prepare(&mut host);
     host.apply(&["add a 10"]);
-    let index = log_begins_with_snapshot(&mut host);
+    let index = receive_peer_snapshot(&mut host);
     host.replica.checkpoint_prepared(prepared).expect("a superseded successor is not a fault");
     assert_eq!(host.replica.checkpoint_under_way(), None);
     host.replica.install_snapshot(index).expect("no fault");
@@ -251,13 +251,13 @@ fn a_successor_is_dropped_that_can_follow_no_more() {
 }
 
 #[test]
-fn a_log_that_lacks_what_it_should_hold_is_a_fault() {
+fn missing_log_entry_fails_the_checkpoint() {
     let mut host = host();
     host.apply(&["add a 1"]);
     let CheckpointResult::Taken(_) = host.checkpoint() else { panic!("the checkpoint failed") };
     begin(&mut host);
     let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     // The entry is lost rather than compacted.
-    host.disk.history.lose(host.replica.applied().index);
+    host.disk.history.lose_entry(host.replica.applied().index);
     assert!(work.run().is_err());
 }

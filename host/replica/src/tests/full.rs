@@ -7,7 +7,7 @@ use crate::{
 };
 use quorate_types::MachineKind;
 
-fn order(host: &mut Host, order: Order) {
+fn apply_order(host: &mut Host, order: Order) {
     host.append(EntryBody::Order { time_ms: 7, order });
 }
 
@@ -16,57 +16,57 @@ fn is_full(call: &Call) -> bool {
 }
 
 #[test]
-fn a_full_group_takes_what_leaves_it_no_fuller_until_there_is_room() {
+fn full_group_refuses_growth_until_space_is_freed() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1", "add b 1", "add c 1"]);
-    order(&mut host, Order::Full { bytes: 100 });
+    apply_order(&mut host, Order::Full { bytes: 100 });
     let calls = host.apply(&["add d 1", "add a 1", "remove b", "add d 1", "add c 99"]);
     assert!(is_full(&calls[0]) && is_full(&calls[3]), "{calls:?}");
     assert!(calls[0].fuel > 0 && calls[0].events.is_empty());
     assert_eq!((text(&calls[1]), text(&calls[4])), ("2".to_owned(), "100".to_owned()));
     assert_eq!([host.get("b"), host.get("d")], ["0", "0"]);
     let before = host.replica.applied().clone();
-    assert_eq!(before.full.expect("the group is full").grown, 0, "two bytes were removed and two were added");
+    assert_eq!(before.full.expect("the group is full").growth_bytes, 0, "two bytes were removed and two were added");
     host.restart();
     assert_eq!(*host.replica.applied(), before);
     assert!(is_full(&host.apply_one("add d 1")));
 
     assert!(!is_full(&host.apply_one("clear")), "clearing the whole state is allowed");
-    assert!(host.replica.applied().full.expect("the group is full").grown < 0);
-    order(&mut host, Order::Room);
+    assert!(host.replica.applied().full.expect("the group is full").growth_bytes < 0);
+    apply_order(&mut host, Order::Room);
     assert_eq!(text(&host.apply_one("add d 1")), "1");
 }
 
 #[test]
-fn how_the_commands_of_a_full_group_are_packed_does_not_matter() {
+fn full_group_outcomes_do_not_depend_on_batching() {
     let commands = ["add b 1", "remove a", "add b 1", "add a 1", "add a 1"];
-    let (mut one, mut many) = (Host::new(MachineKind::Store), Host::new(MachineKind::Store));
-    for host in [&mut one, &mut many] {
+    let (mut batched, mut unbatched) = (Host::new(MachineKind::Store), Host::new(MachineKind::Store));
+    for host in [&mut batched, &mut unbatched] {
         host.apply(&["add a 1"]);
-        order(host, Order::Full { bytes: 0 });
+        apply_order(host, Order::Full { bytes: 0 });
     }
     let outcomes = |calls: Vec<Call>| calls.into_iter().map(|call| call.outcome).collect::<Vec<_>>();
-    let together = outcomes(one.apply(&commands));
-    let apart = commands.iter().flat_map(|command| outcomes(many.apply(&[command]))).collect::<Vec<_>>();
+    let together = outcomes(batched.apply(&commands));
+    let apart = commands.iter().flat_map(|command| outcomes(unbatched.apply(&[command]))).collect::<Vec<_>>();
     assert_eq!(together, apart);
-    assert_eq!(one.replica.applied().full, many.replica.applied().full);
+    assert_eq!(batched.replica.applied().full, unbatched.replica.applied().full);
 }
 
 #[test]
 fn timers_fire_in_a_full_group() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["timer 20 50"]);
-    order(&mut host, Order::Full { bytes: 0 });
+    apply_order(&mut host, Order::Full { bytes: 0 });
     assert_eq!(host.fire(1_000).len(), 1);
     assert_eq!(host.get("fired-20"), "1");
-    assert!(host.replica.applied().full.expect("the group is full").grown > 0);
+    assert!(host.replica.applied().full.expect("the group is full").growth_bytes > 0);
 }
 
 #[test]
 fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1", "add b 1"]);
-    order(&mut host, Order::Full { bytes: 100 });
+    apply_order(&mut host, Order::Full { bytes: 100 });
     let calls = host.apply(&["add c 1", "add a 1", "remove b", "add d 1", "add e 1"]);
     assert_eq!(calls.iter().map(is_full).collect::<Vec<_>>(), [true, false, false, false, true]);
     // Restart first from the log, and then from a checkpoint.
@@ -78,18 +78,18 @@ fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
         assert_eq!(["a", "b", "c", "d", "e"].map(|name| host.get(name)), ["2", "0", "0", "1", "0"]);
         host.checkpoint();
     }
-    order(&mut host, Order::Room);
+    apply_order(&mut host, Order::Room);
     assert_eq!(text(&host.apply_one("add c 1")), "1");
 }
 
 #[test]
 fn timers_of_a_full_memory_machine_wait_once_the_reserve_is_used() {
     let mut host = Host::new(MachineKind::Memory);
-    order(&mut host, Order::Full { bytes: 0 });
+    apply_order(&mut host, Order::Full { bytes: 0 });
     for round in 1..=17 {
         host.apply_one(&format!("timer {} 50", round * 10));
         assert_eq!(host.fire(round * 1_000).len(), usize::from(round <= 16), "each timer adds 64 KiB");
     }
-    order(&mut host, Order::Room);
+    apply_order(&mut host, Order::Room);
     assert_eq!(host.fire(20_000).len(), 1);
 }

@@ -18,7 +18,7 @@ fn is_taken(result: &CheckpointResult) -> bool {
 }
 
 #[test]
-fn the_apply_instance_lives_from_checkpoint_to_checkpoint() {
+fn apply_instance_lives_until_the_next_checkpoint() {
     let mut host = host();
     let half = format!("take {}", MEMORY_BYTES / 2 + 1);
     assert_eq!(trap_kind(&host.apply_one(&half)), None);
@@ -28,7 +28,7 @@ fn the_apply_instance_lives_from_checkpoint_to_checkpoint() {
 }
 
 #[test]
-fn a_checkpoint_saves_the_state_and_goes_on_from_it() {
+fn checkpoint_saves_the_state_and_continues_from_it() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     let CheckpointResult::Taken(info) = host.checkpoint() else { panic!("the checkpoint failed") };
@@ -38,11 +38,11 @@ fn a_checkpoint_saves_the_state_and_goes_on_from_it() {
 }
 
 #[test]
-fn a_trap_rebuilds_from_the_checkpoint_and_the_entries_since() {
+fn trap_rebuilds_from_checkpoint_and_later_entries() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.checkpoint();
-    host.disk.history.cut_through(host.replica.applied().index);
+    host.disk.history.compact_through(host.replica.applied().index);
     host.apply(&["add a 10"]);
     host.append(EntryBody::Empty);
     let calls = host.apply(&["add a 100", "trap", "trap", "add a 1000"]);
@@ -52,18 +52,18 @@ fn a_trap_rebuilds_from_the_checkpoint_and_the_entries_since() {
 }
 
 #[test]
-fn a_rebuilt_instance_burns_what_the_first_one_would_have() {
+fn rebuilt_instance_uses_the_same_fuel() {
     let mut trapping = host();
     trapping.apply(&["add a 1", "add b 1"]);
-    let with = trapping.apply(&["add a 1", "trap", "add a 1"]);
+    let with_trap = trapping.apply(&["add a 1", "trap", "add a 1"]);
     let mut other = host();
     other.apply(&["add a 1", "add b 1"]);
-    let without = other.apply(&["add a 1", "add a 1"]);
-    assert_eq!([&with[0], &with[2]], [&without[0], &without[1]]);
+    let without_trap = other.apply(&["add a 1", "add a 1"]);
+    assert_eq!([&with_trap[0], &with_trap[2]], [&without_trap[0], &without_trap[1]]);
 }
 
 #[test]
-fn a_command_that_ran_out_on_the_apply_instance_is_not_tried_again() {
+fn out_of_memory_on_apply_instance_is_not_retried() {
     let mut host = host();
     host.apply_one("take 1");
     let call = host.apply_one(&format!("take {MEMORY_BYTES}"));
@@ -72,7 +72,7 @@ fn a_command_that_ran_out_on_the_apply_instance_is_not_tried_again() {
 }
 
 #[test]
-fn a_restart_from_nothing_comes_to_the_same() {
+fn restart_without_checkpoint_reproduces_results() {
     let mut host = host();
     let first: Vec<_> = [
         entry_of(&["add a 1", "trap"]),
@@ -88,11 +88,11 @@ fn a_restart_from_nothing_comes_to_the_same() {
 }
 
 #[test]
-fn a_restart_from_a_checkpoint_comes_to_the_same() {
+fn restart_from_checkpoint_reproduces_results() {
     let mut host = host();
     host.apply(&["add a 1", "take 600", "add b 1"]);
     host.checkpoint();
-    host.disk.history.cut_through(host.replica.applied().index);
+    host.disk.history.compact_through(host.replica.applied().index);
     let later =
         [host.append(entry_of(&["take 600", "add a 1"])), host.append(entry_of(&["take 600", "add a 1"]))];
     assert_eq!(trap_kind(&later[1].commands[0]), Some(TrapKind::OutOfMemory));
@@ -102,7 +102,7 @@ fn a_restart_from_a_checkpoint_comes_to_the_same() {
 }
 
 #[test]
-fn a_checkpoint_whose_save_traps_leaves_the_machine_on_the_one_before() {
+fn trap_during_save_keeps_the_previous_checkpoint() {
     let mut host = host();
     host.apply(&["add a 1"]);
     assert!(is_taken(&host.checkpoint()));
@@ -133,7 +133,7 @@ fn a_checkpoint_that_does_not_load_is_discarded() {
 }
 
 #[test]
-fn a_snapshot_left_by_a_crash_in_a_failing_checkpoint_is_discarded_at_opening() {
+fn open_discards_unloadable_snapshot_left_by_crash() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.checkpoint();
@@ -156,7 +156,7 @@ fn write_snapshot(start: &ReplicaStart, point: crate::ports::AppliedPoint, conte
 }
 
 #[test]
-fn failed_and_taken_checkpoints_differ_in_the_digest() {
+fn digest_reflects_whether_checkpoint_succeeded() {
     let digest = |commands: &[&str]| {
         let mut host = host();
         host.apply(commands);
@@ -165,13 +165,13 @@ fn failed_and_taken_checkpoints_differ_in_the_digest() {
         (before, host.replica.applied().digest)
     };
     // Both replies are empty, so the digests are equal before the checkpoint.
-    let (mended, broken) = (digest(&["mend"]), digest(&["break-save"]));
-    assert_eq!(mended.0, broken.0);
-    assert_ne!(mended.1, broken.1);
+    let (working, broken) = (digest(&["mend"]), digest(&["break-save"]));
+    assert_eq!(working.0, broken.0);
+    assert_ne!(working.1, broken.1);
 }
 
 #[test]
-fn entries_that_come_out_otherwise_when_applied_again_stop_the_replica() {
+fn divergent_rebuild_stops_the_replica() {
     let mut host = host();
     host.apply(&["add a 1"]);
     // Rebuilding from a different log than the one that was applied simulates a nondeterministic plugin.
@@ -187,10 +187,10 @@ fn entries_that_come_out_otherwise_when_applied_again_stop_the_replica() {
 }
 
 #[test]
-fn a_log_that_lacks_entries_stops_the_replica_that_needs_them() {
+fn missing_log_entry_stops_a_rebuild() {
     let mut host = host();
     host.apply(&["add a 1"]);
-    host.disk.history.cut_through(2);
+    host.disk.history.compact_through(2);
     assert_eq!(trap_kind(&host.apply_one("trap")), Some(TrapKind::Instruction), "the rebuild is deferred until the next command");
     let next = host.disk.history.push(1, entry_of(&["add a 1"]));
     let fault = host.replica.apply(&next).expect_err("entry 2 is missing");
@@ -198,7 +198,7 @@ fn a_log_that_lacks_entries_stops_the_replica_that_needs_them() {
 }
 
 #[test]
-fn checkpoints_are_due_by_entries_commands_bytes_and_repeated_commands() {
+fn each_policy_threshold_makes_a_checkpoint_due() {
     let never = CheckpointPolicy {
         entries_max: u64::MAX,
         commands_max: u64::MAX,
@@ -236,7 +236,7 @@ fn checkpoints_are_due_by_entries_commands_bytes_and_repeated_commands() {
 }
 
 #[test]
-fn when_time_has_passed_fewer_entries_are_enough_and_none_never_are() {
+fn timed_checkpoint_needs_a_minimum_of_new_entries() {
     for (min, entries) in [(0, 1), (1, 1), (3, 3)] {
         let host = host();
         let policy = CheckpointPolicy { timed_entries_min: min, ..CheckpointPolicy::default() };

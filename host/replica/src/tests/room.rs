@@ -127,7 +127,7 @@ fn an_entry_that_finds_no_room_is_applied_later_as_if_it_came_then() {
                 let entry = host.disk.history.push(1, body);
                 let result = match host.replica.apply(&entry) {
                     Err(fault) => {
-                        assert!(fault.is_no_room(), "{fault}");
+                        assert!(fault.is_out_of_capacity(), "{fault}");
                         assert_eq!(host.replica.applied().index, entry.index - 1);
                         refusals += 1;
                         host.replica.apply(&entry).expect("the retry has capacity")
@@ -156,7 +156,7 @@ fn a_snapshot_that_finds_no_room_is_installed_later() {
     host.disk.snapshots.receive_newest(&other.disk.snapshots);
     let index = other.replica.applied().index;
     let fault = host.replica.install_snapshot(index).expect_err("the node has no capacity");
-    assert!(fault.is_no_room(), "{fault}");
+    assert!(fault.is_out_of_capacity(), "{fault}");
     host.replica.install_snapshot(index).expect("the retry has capacity");
     assert_eq!(host.replica.applied(), other.replica.applied());
 }

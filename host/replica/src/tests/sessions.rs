@@ -17,7 +17,7 @@ fn plain(command: &str) -> Command {
     Command::new(command.as_bytes().to_vec())
 }
 
-fn once(session: SessionId, sequence: u64, command: &str) -> Command {
+fn ticketed(session: SessionId, sequence: u64, command: &str) -> Command {
     let ticket = Ticket { session, sequence, answered_below: 0 };
     Command::ticketed(Bytes::copy_from_slice(command.as_bytes()), Some(ticket))
 }
@@ -43,7 +43,7 @@ fn open(host: &mut Host) -> SessionId {
 }
 
 /// Counts the commands that were deduplicated.
-fn repeats(result: &EntryResult) -> usize {
+fn duplicate_count(result: &EntryResult) -> usize {
     result.commands.iter().filter(|call| call.repeats.is_some()).count()
 }
 
@@ -55,19 +55,19 @@ fn refusal(call: &Call) -> Option<SessionRefusal> {
 }
 
 #[test]
-fn a_command_that_is_sent_again_is_not_applied_again() {
+fn retried_command_is_not_applied_again() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let session = open(&mut host);
-        let first = apply(&mut host, &[plain("add a 1"), once(session, 1, "add a 2")]);
+        let first = apply(&mut host, &[plain("add a 1"), ticketed(session, 1, "add a 2")]);
         assert_eq!(text(&first.commands[1]), "3");
         assert_eq!(first.commands[1].repeats, None);
-        let again = apply(&mut host, &[once(session, 1, "add a 2"), plain("add a 10")]);
-        assert_eq!((text(&again.commands[0]), text(&again.commands[1])), ("3".into(), "13".into()));
+        let retried = apply(&mut host, &[ticketed(session, 1, "add a 2"), plain("add a 10")]);
+        assert_eq!((text(&retried.commands[0]), text(&retried.commands[1])), ("3".into(), "13".into()));
         let at = |index, ordinal| Some(Position { index, ordinal, time_ms: 100 });
-        assert_eq!([again.commands[0].repeats, again.commands[1].repeats], [at(first.index, 1), None]);
+        assert_eq!([retried.commands[0].repeats, retried.commands[1].repeats], [at(first.index, 1), None]);
         // Duplicates within one entry are detected too.
-        let twice = apply(&mut host, &[once(session, 2, "add a 100"), once(session, 2, "add a 100")]);
+        let twice = apply(&mut host, &[ticketed(session, 2, "add a 100"), ticketed(session, 2, "add a 100")]);
         assert_eq!((text(&twice.commands[0]), text(&twice.commands[1])), ("113".into(), "113".into()));
         assert_eq!(twice.commands[1].repeats, at(twice.index, 0));
         assert_eq!(host.get("a"), "113");
@@ -75,32 +75,32 @@ fn a_command_that_is_sent_again_is_not_applied_again() {
 }
 
 #[test]
-fn a_repeated_command_is_told_from_those_that_were_refused_before_it() {
+fn duplicate_is_recognized_after_refused_commands() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
-        let first = apply(&mut host, &[once(session, 1, "add a 1"), plain("trap")]);
-        let again = apply(&mut host, &[plain("add a 1"), plain("add a 1"), once(session, 1, "add a 1")]);
-        let repeats: Vec<_> = again.commands.iter().map(|call| call.repeats).collect();
+        let first = apply(&mut host, &[ticketed(session, 1, "add a 1"), plain("trap")]);
+        let retried = apply(&mut host, &[plain("add a 1"), plain("add a 1"), ticketed(session, 1, "add a 1")]);
+        let repeats: Vec<_> = retried.commands.iter().map(|call| call.repeats).collect();
         assert_eq!(repeats, [None, None, Some(Position { index: first.index, ordinal: 0, time_ms: 100 })]);
     }
 }
 
 #[test]
-fn rejections_and_traps_are_repeated_as_well() {
+fn rejections_and_traps_are_deduplicated() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let session = open(&mut host);
-        let commands = [once(session, 1, "reject"), once(session, 2, "trap"), once(session, 3, "add a 1")];
+        let commands = [ticketed(session, 1, "reject"), ticketed(session, 2, "trap"), ticketed(session, 3, "add a 1")];
         let first = apply(&mut host, &commands);
-        let again = apply(&mut host, &commands);
+        let retried = apply(&mut host, &commands);
         assert!(matches!(first.commands[0].outcome, Outcome::Rejection(_)));
-        assert_eq!(again.commands[0].outcome, first.commands[0].outcome);
-        assert_eq!(trap_kind(&again.commands[1]), Some(TrapKind::Instruction));
-        assert_eq!(again.commands[1].fuel, 0, "the plugin was not called");
+        assert_eq!(retried.commands[0].outcome, first.commands[0].outcome);
+        assert_eq!(trap_kind(&retried.commands[1]), Some(TrapKind::Instruction));
+        assert_eq!(retried.commands[1].fuel, 0, "the plugin was not called");
         assert_eq!(host.replica.applied().poison.traps_in_a_row, 0, "a trap is counted once");
-        assert_eq!(repeats(&again), 3);
+        assert_eq!(duplicate_count(&retried), 3);
         assert_eq!(host.get("a"), "1");
     }
 }
@@ -108,54 +108,54 @@ fn rejections_and_traps_are_repeated_as_well() {
 /// Returns commands that cover every session operation, some of them twice.
 fn commands(session: SessionId) -> Vec<Command> {
     vec![
-        once(session, 1, "add a 1"),
-        once(session, 3, "add a 2"),
-        once(session, 1, "add a 1"),
+        ticketed(session, 1, "add a 1"),
+        ticketed(session, 3, "add a 2"),
+        ticketed(session, 1, "add a 1"),
         plain("add a 4"),
-        once(session, 2, "trap"),
+        ticketed(session, 2, "trap"),
         Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 },
-        once(session, 3, "add a 2"),
-        once(session, 2, "trap"),
-        once(SessionId { term: 9, number: 9 }, 1, "add a 8"),
+        ticketed(session, 3, "add a 2"),
+        ticketed(session, 2, "trap"),
+        ticketed(SessionId { term: 9, number: 9 }, 1, "add a 8"),
         Command::KeepSession { session, answered_below: 2 },
-        once(session, 4, "reject"),
-        once(session, 1, "add a 1"),
+        ticketed(session, 4, "reject"),
+        ticketed(session, 1, "add a 1"),
         plain("add a 16"),
-        once(session, 4, "reject"),
+        ticketed(session, 4, "reject"),
         Command::CloseSession { session },
-        once(session, 4, "reject"),
-        once(session, 5, "add a 32"),
+        ticketed(session, 4, "reject"),
+        ticketed(session, 5, "add a 32"),
     ]
 }
 
 #[test]
-fn how_entries_are_packed_does_not_matter() {
+fn session_outcomes_do_not_depend_on_batching() {
     for kind in BOTH {
-        let (mut together, mut apart) = (Host::new(kind), Host::new(kind));
-        let session = open(&mut together);
-        assert_eq!(open(&mut apart), session);
-        let all = apply(&mut together, &commands(session)).commands;
+        let (mut batched, mut unbatched) = (Host::new(kind), Host::new(kind));
+        let session = open(&mut batched);
+        assert_eq!(open(&mut unbatched), session);
+        let all = apply(&mut batched, &commands(session)).commands;
         let each: Vec<Call> = commands(session)
             .into_iter()
-            .flat_map(|command| apply(&mut apart, &[command]).commands)
+            .flat_map(|command| apply(&mut unbatched, &[command]).commands)
             .collect();
         assert_eq!(outcomes(&all), outcomes(&each));
-        assert_eq!(together.get("a"), "23");
-        assert_eq!(apart.get("a"), "23");
-        let sessions = [&together, &apart].map(|host| host.replica.applied().tables.sessions.clone());
+        assert_eq!(batched.get("a"), "23");
+        assert_eq!(unbatched.get("a"), "23");
+        let sessions = [&batched, &unbatched].map(|host| host.replica.applied().tables.sessions.clone());
         assert_eq!(sessions[0], sessions[1]);
     }
 }
 
 #[test]
-fn a_replica_that_begins_again_at_any_place_has_the_same_sessions() {
+fn sessions_survive_a_restart_after_any_entry() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let session = open(&mut host);
-        for (place, command) in commands(session).into_iter().enumerate() {
+        for (position, command) in commands(session).into_iter().enumerate() {
             apply(&mut host, &[command]);
             let applied = host.replica.applied().clone();
-            match (kind, place % 4) {
+            match (kind, position % 4) {
                 (MachineKind::Memory, 1) => {
                     host.checkpoint();
                 }
@@ -165,7 +165,7 @@ fn a_replica_that_begins_again_at_any_place_has_the_same_sessions() {
             }
             let before = host.replica.applied().clone();
             host.restart();
-            assert_eq!(*host.replica.applied(), before, "after command {place}");
+            assert_eq!(*host.replica.applied(), before, "after command {position}");
             assert_eq!(host.replica.applied().tables.sessions, applied.tables.sessions);
         }
         assert_eq!(host.get("a"), "23");
@@ -173,11 +173,11 @@ fn a_replica_that_begins_again_at_any_place_has_the_same_sessions() {
 }
 
 #[test]
-fn snapshots_hold_the_sessions() {
+fn snapshots_include_sessions() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let session = open(&mut host);
-        apply(&mut host, &[once(session, 1, "add a 1"), once(session, 2, "trap")]);
+        apply(&mut host, &[ticketed(session, 1, "add a 1"), ticketed(session, 2, "trap")]);
         let index = match kind {
             MachineKind::Store => {
                 let snapshot = host.replica.snapshot().expect("no fault").expect("there are new entries");
@@ -188,48 +188,48 @@ fn snapshots_hold_the_sessions() {
                 other => panic!("{other:?}"),
             },
         };
-        let mut newcomer = Host::with_history(kind, host.disk.history.clone());
-        newcomer.disk.snapshots.receive_newest(&host.disk.snapshots);
-        newcomer.replica.install_snapshot(index).expect("no fault");
-        assert_eq!(newcomer.replica.applied(), host.replica.applied());
-        newcomer.restart();
-        let again = apply(&mut newcomer, &[once(session, 1, "add a 1"), once(session, 2, "trap")]);
-        assert_eq!((text(&again.commands[0]), repeats(&again)), ("1".into(), 2));
-        assert_eq!(newcomer.get("a"), "1");
+        let mut new_replica = Host::with_history(kind, host.disk.history.clone());
+        new_replica.disk.snapshots.receive_newest(&host.disk.snapshots);
+        new_replica.replica.install_snapshot(index).expect("no fault");
+        assert_eq!(new_replica.replica.applied(), host.replica.applied());
+        new_replica.restart();
+        let retried = apply(&mut new_replica, &[ticketed(session, 1, "add a 1"), ticketed(session, 2, "trap")]);
+        assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 2));
+        assert_eq!(new_replica.get("a"), "1");
     }
 }
 
 #[test]
-fn a_checkpoint_in_the_background_holds_the_sessions_of_where_it_is_taken_over() {
+fn background_checkpoint_includes_sessions_as_of_takeover() {
     let mut host = Host::new(MachineKind::Memory);
     let session = open(&mut host);
-    apply(&mut host, &[once(session, 1, "add a 1")]);
+    apply(&mut host, &[ticketed(session, 1, "add a 1")]);
     let checkpoint = host.append(EntryBody::BackgroundCheckpoint { time_ms: 101 }).index;
     let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
-    apply(&mut host, &[once(session, 1, "add a 1"), once(session, 2, "add a 2")]);
+    apply(&mut host, &[ticketed(session, 1, "add a 1"), ticketed(session, 2, "add a 2")]);
     let prepared = work.run().expect("no fault");
     host.replica.checkpoint_prepared(prepared).expect("no fault");
-    apply(&mut host, &[once(session, 2, "add a 2"), once(session, 3, "add a 4")]);
+    apply(&mut host, &[ticketed(session, 2, "add a 2"), ticketed(session, 3, "add a 4")]);
     let taken = host.append(EntryBody::TakeOver { time_ms: 102, checkpoint });
     assert!(matches!(taken.checkpoint, Some(CheckpointResult::Taken(_))), "{taken:?}");
-    host.disk.history.cut_through(taken.index);
+    host.disk.history.compact_through(taken.index);
     let applied = host.replica.applied().clone();
     host.restart();
     assert_eq!(*host.replica.applied(), applied);
-    let again = apply(&mut host, &[once(session, 3, "add a 4"), once(session, 2, "add a 2")]);
-    assert_eq!((text(&again.commands[0]), repeats(&again)), ("7".into(), 2));
+    let retried = apply(&mut host, &[ticketed(session, 3, "add a 4"), ticketed(session, 2, "add a 2")]);
+    assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("7".into(), 2));
     assert_eq!(host.get("a"), "7");
 }
 
 #[test]
-fn another_plugin_has_the_same_sessions() {
+fn sessions_survive_an_upgrade() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let (same, next) = (PluginDigest::of(b"same"), PluginDigest::of(b"next"));
         host.disk.plugins.add(same, Arc::new(NativePlugin::new(kind)));
         host.disk.plugins.add(next, Arc::new(NativePlugin::with_state_version(kind, 1)));
         let session = open(&mut host);
-        apply(&mut host, &[once(session, 1, "add a 1")]);
+        apply(&mut host, &[ticketed(session, 1, "add a 1")]);
         for (number, plugin) in [(1, same), (2, next)] {
             let order = Order::Activate(Activation { number, plugin });
             let before = host.replica.applied().tables.sessions.clone();
@@ -237,69 +237,69 @@ fn another_plugin_has_the_same_sessions() {
             assert_eq!(result.activation.expect("an upgrade entry has an activation record").failure, None);
             assert_eq!(host.replica.applied().tables.sessions, before);
             host.restart();
-            let again = apply(&mut host, &[once(session, 1, "add a 1")]);
-            assert_eq!((text(&again.commands[0]), repeats(&again)), ("1".into(), 1));
+            let retried = apply(&mut host, &[ticketed(session, 1, "add a 1")]);
+            assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 1));
         }
     }
 }
 
 #[test]
-fn a_session_ends_by_the_time_of_the_log() {
+fn session_expires_by_log_time() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let session = open(&mut host);
-        host.append(entry(100 + TIMEOUT_MS, &[once(session, 1, "add a 1")]));
+        host.append(entry(100 + TIMEOUT_MS, &[ticketed(session, 1, "add a 1")]));
         assert_eq!(host.get("a"), "1", "the session has not expired yet");
         // Any entry with a later timestamp expires the session.
         host.append(EntryBody::commands(101 + 2 * TIMEOUT_MS, [plain("add a 2")]));
         assert!(host.replica.applied().tables.sessions.is_empty());
         host.restart();
-        let late = host.append(entry(101 + 2 * TIMEOUT_MS, &[once(session, 2, "add a 4")]));
-        assert_eq!(refusal(&late.commands[0]), Some(SessionRefusal::Unknown { session }));
+        let expired = host.append(entry(101 + 2 * TIMEOUT_MS, &[ticketed(session, 2, "add a 4")]));
+        assert_eq!(refusal(&expired.commands[0]), Some(SessionRefusal::Unknown { session }));
         assert_eq!(host.get("a"), "3");
     }
 }
 
 #[test]
-fn a_command_that_was_not_run_may_be_sent_again() {
+fn command_refused_while_frozen_can_be_retried() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
-        let first = apply(&mut host, &[once(session, 1, "trap"), once(session, 2, "add a 1")]);
+        let first = apply(&mut host, &[ticketed(session, 1, "trap"), ticketed(session, 2, "add a 1")]);
         assert_eq!(first.commands[1].outcome, Outcome::Frozen);
-        let again = apply(&mut host, &[once(session, 1, "trap")]);
-        assert_eq!(trap_kind(&again.commands[0]), Some(TrapKind::Instruction), "a frozen group still returns cached outcomes");
+        let retried = apply(&mut host, &[ticketed(session, 1, "trap")]);
+        assert_eq!(trap_kind(&retried.commands[0]), Some(TrapKind::Instruction), "a frozen group still returns cached outcomes");
         host.append(EntryBody::Order { time_ms: 7, order: Order::Unfreeze });
-        let again = apply(&mut host, &[once(session, 2, "add a 1")]);
-        assert_eq!((text(&again.commands[0]), repeats(&again)), ("1".into(), 0));
+        let retried = apply(&mut host, &[ticketed(session, 2, "add a 1")]);
+        assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 0));
     }
 }
 
 #[test]
-fn what_sessions_did_is_in_the_digest() {
+fn session_operations_change_the_digest() {
     for kind in BOTH {
         let digest = |command: Command| {
             let mut host = Host::new(kind);
             let session = open(&mut host);
-            apply(&mut host, &[once(session, 1, "add a 1"), command]);
+            apply(&mut host, &[ticketed(session, 1, "add a 1"), command]);
             host.replica.applied().digest
         };
         let session = SessionId { term: 1, number: 1 };
-        let keep = |answered_below| Command::KeepSession { session, answered_below };
+        let keep_alive = |answered_below| Command::KeepSession { session, answered_below };
         let all = [
-            digest(once(session, 2, "add a 1")),
-            digest(once(session, 3, "add a 1")),
+            digest(ticketed(session, 2, "add a 1")),
+            digest(ticketed(session, 3, "add a 1")),
             digest(plain("add a 1")),
-            digest(once(session, 1, "add a 1")),
-            digest(keep(0)),
-            digest(keep(2)),
+            digest(ticketed(session, 1, "add a 1")),
+            digest(keep_alive(0)),
+            digest(keep_alive(2)),
             digest(Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 }),
             digest(Command::OpenSession { timeout_ms: TIMEOUT_MS + 1, scope: 0 }),
             digest(Command::CloseSession { session }),
         ];
-        for (place, one) in all.iter().enumerate() {
-            assert!(!all[..place].contains(one), "case {place} has the same digest as an earlier case");
+        for (position, case_digest) in all.iter().enumerate() {
+            assert!(!all[..position].contains(case_digest), "case {position} has the same digest as an earlier case");
         }
     }
 }

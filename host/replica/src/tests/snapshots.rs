@@ -29,10 +29,10 @@ fn a_state_that_ends_before_its_log_begins_is_refused() {
         for _ in 0..5 {
             host.apply(&["add a 1"]);
         }
-        host.disk.history.cut_through(4);
+        host.disk.history.compact_through(4);
         let disk = MemoryDisk { history: host.disk.history.clone(), ..MemoryDisk::default() };
         let fault = Host::on(kind, disk).err().expect("entries 2 to 4 are in neither the state nor the log");
-        assert!(matches!(fault, ReplicaFault::StateBehindLog { applied: 1, begins_behind: 4 }), "{fault}");
+        assert!(matches!(fault, ReplicaFault::StateBehindLog { applied: 1, compacted_index: 4 }), "{fault}");
     }
 }
 
@@ -78,7 +78,7 @@ fn an_installed_snapshot_replaces_everything_and_goes_on_like_the_sender() {
         assert_eq!(receiver.replica.applied(), sender.replica.applied(), "{kind}");
         assert_eq!((receiver.get("stale"), receiver.get("a")), ("0".into(), "1".into()), "{kind}");
         let entry = sender.disk.history.push(1, entry_of(&["take 600", "trap", "add a 1"]));
-        receiver.disk.history.cut_through(index);
+        receiver.disk.history.compact_through(index);
         receiver.disk.history.insert(entry.clone());
         let sent = sender.replica.apply(&entry).expect("no fault");
         assert_eq!(receiver.replica.apply(&entry).expect("no fault"), sent, "{kind}");
@@ -106,7 +106,7 @@ fn a_state_that_lost_more_than_the_log_holds_is_loaded_from_the_snapshot() {
     host.disk.state.flush();
     host.apply(&["add a 1", "add b 1"]);
     let index = take(&mut host);
-    host.disk.history.cut_through(index);
+    host.disk.history.compact_through(index);
     host.apply(&["add a 1"]);
     let applied = host.replica.applied().clone();
     host.disk.state.crash();
@@ -175,14 +175,14 @@ fn a_snapshot_of_another_plugin_or_kind_is_refused() {
         let mut other = Host::new(other_kind);
         other.disk.snapshots.receive_newest(&host.disk.snapshots);
         let fault = other.replica.install_snapshot(index).expect_err("the snapshot belongs to a different kind of machine");
-        assert!(matches!(fault, ReplicaFault::SnapshotOfOther { .. }), "{fault}");
+        assert!(matches!(fault, ReplicaFault::SnapshotMismatch { .. }), "{fault}");
 
         let mut start = host.start.clone();
         start.plugin_digest = PluginDigest::of(b"another plugin");
         start.initial_plugin = start.plugin_digest;
         start.state = Arc::new(MemoryStore::default());
         let fault = crate::Replica::open(start).err().expect("the snapshot belongs to a different plugin");
-        assert!(matches!(fault, ReplicaFault::SnapshotOfOther { .. }), "{fault}");
+        assert!(matches!(fault, ReplicaFault::SnapshotMismatch { .. }), "{fault}");
     }
 }
 

@@ -242,7 +242,7 @@ fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: Backg
         let prepared =
             catch_unwind(AssertUnwindSafe(|| on_plugin_stack(|| work.run()))).unwrap_or_else(|panic| {
                 let fault = HostFault::because(panic_message(panic.as_ref()));
-                Err(ReplicaFault::Host { doing: "preparing a checkpoint", fault })
+                Err(ReplicaFault::Host { operation: "preparing a checkpoint", fault })
             });
         if let Some(shared) = shared.upgrade() {
             shared.send_to_apply(ApplyWork::from(ApplyInput::CheckpointPrepared { index, prepared }));

@@ -235,6 +235,6 @@ impl Worker for ObserveWorker {
     fn on_panic(&mut self, message: String) {
         tracing::error!(group = %self.shared.info.name, message, "observer panicked; restarting it");
         let fault = HostFault::because(message);
-        self.request_replacement(ReplicaFault::Host { doing: "observing", fault });
+        self.request_replacement(ReplicaFault::Host { operation: "observing", fault });
     }
 }

@@ -38,7 +38,7 @@ impl From<OpenError> for ReplicaOpenError {
     fn from(error: OpenError) -> Self {
         match error {
             OpenError::Storage(error) => {
-                ReplicaFault::Host { doing: "reading the replica from disk", fault: error.into() }.into()
+                ReplicaFault::Host { operation: "reading the replica from disk", fault: error.into() }.into()
             }
             OpenError::Replica(error) => error,
         }

@@ -298,7 +298,7 @@ fn losing_state_and_snapshot_fails_to_open() {
         .expect("removed");
     let error = disk.recover().err().expect("entries up to 8 are lost");
     let OpenError::Replica(ReplicaOpenError::Permanent(fault)) = error else { panic!("{error}") };
-    assert!(matches!(fault, ReplicaFault::StateBehindLog { begins_behind: 8, .. }), "{fault}");
+    assert!(matches!(fault, ReplicaFault::StateBehindLog { compacted_index: 8, .. }), "{fault}");
 }
 
 #[test]

@@ -42,7 +42,7 @@ impl FuzzedReplica {
     pub(super) fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         let result = self.memory.apply(entry)?;
         if let Some(CheckpointResult::Taken(_)) = &result.checkpoint {
-            self.memory.disk.history.cut_through(entry.index);
+            self.memory.disk.history.compact_through(entry.index);
         }
         Ok(result)
     }
@@ -51,7 +51,7 @@ impl FuzzedReplica {
     /// one.
     pub(super) fn take_snapshot(&mut self) -> Result<bool, ReplicaFault> {
         let Some(info) = self.memory.write_snapshot()? else { return Ok(false) };
-        self.memory.disk.history.cut_through(info.header.point.index);
+        self.memory.disk.history.compact_through(info.header.point.index);
         Ok(true)
     }
 }

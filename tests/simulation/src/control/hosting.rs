@@ -73,7 +73,7 @@ impl Simulation {
                     HostWork::Create => ControlInput::Created { group, result: Err(why.to_owned()) },
                     HostWork::Open(_) => {
                         let fault = HostFault::because(why);
-                        let fault = ReplicaFault::Host { doing: "opening it", fault };
+                        let fault = ReplicaFault::Host { operation: "opening it", fault };
                         ControlInput::Opened { group, result: Err(ReplicaOpenError::Transient(fault)) }
                     }
                 },

@@ -104,7 +104,7 @@ impl Host {
                 }
                 ApplyEffect::NotifyRaft(GroupInput::SnapshotTaken(point)) => {
                     self.compacted = point.index;
-                    self.disk.history.cut_through(point.index);
+                    self.disk.history.compact_through(point.index);
                 }
                 ApplyEffect::SnapshotTaken { .. } => self.answers += 1,
                 _ => {}

@@ -175,7 +175,7 @@ fn save_with_header(
     header: &SnapshotHeader,
 ) -> Result<SaveResult, ReplicaFault> {
     match save_unfinished(start, instance, header)? {
-        Ok(writer) => writer.finish().map(Ok).map_err(ReplicaFault::while_doing("finishing a snapshot")),
+        Ok(writer) => writer.finish().map(Ok).map_err(ReplicaFault::context("finishing a snapshot")),
         Err(failure) => Ok(Err(failure)),
     }
 }
@@ -188,11 +188,11 @@ pub(super) fn save_unfinished(
     header: &SnapshotHeader,
 ) -> Result<Result<Box<dyn SnapshotWriter>, CallFailure>, ReplicaFault> {
     let new_writer = start.snapshots.begin(header);
-    let writer = LentWriter::new(new_writer.map_err(ReplicaFault::while_doing("beginning a snapshot"))?);
+    let writer = LentWriter::new(new_writer.map_err(ReplicaFault::context("beginning a snapshot"))?);
     let saved = instance.save(header.point.position(), writer.sink());
-    if let Err(failure) = saved.map_err(ReplicaFault::while_doing("saving a snapshot"))? {
+    if let Err(failure) = saved.map_err(ReplicaFault::context("saving a snapshot"))? {
         return Ok(Err(failure));
     }
-    let (writer, _) = writer.take_back().map_err(ReplicaFault::while_doing("saving a snapshot"))?;
+    let (writer, _) = writer.take_back().map_err(ReplicaFault::context("saving a snapshot"))?;
     Ok(Ok(writer))
 }

@@ -30,8 +30,8 @@ impl MemoryMachine {
     ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
         let mut instance = self.take_instance(start, point, growth)?;
         let migrated = match migration {
-            StateMigration::Unchanged { whole: true } => self.transfer_full_state(next, instance, point)?,
-            StateMigration::Unchanged { whole: false } => {
+            StateMigration::Unchanged { must_read_all: true } => self.transfer_full_state(next, instance, point)?,
+            StateMigration::Unchanged { must_read_all: false } => {
                 let saved = save(next, instance, point)?;
                 self.load_if_saved(saved, next, point)?
             }
@@ -85,20 +85,20 @@ impl MemoryMachine {
             Ok(writer) => writer,
             Err(failure) => return Ok(Err(failure)),
         };
-        let source = writer.read_back().map_err(ReplicaFault::while_doing("reading a snapshot back"))?;
+        let source = writer.read_back().map_err(ReplicaFault::context("reading a snapshot back"))?;
         let reader = LentReader::new(source, u64::MAX);
         let mut instance = ApplyInstance::start(next, point.range.as_ref())?;
         let loaded =
-            instance.load(point.position(), reader.source()).map_err(ReplicaFault::while_doing(operation))?;
+            instance.load(point.position(), reader.source()).map_err(ReplicaFault::context(operation))?;
         if let Err(failure) = loaded {
             return Ok(Err(failure));
         }
-        if !reader.was_read().map_err(ReplicaFault::while_doing(operation))? {
+        if !reader.was_read().map_err(ReplicaFault::context(operation))? {
             let reason = "it did not read the state to its end, and what it leaves would be lost: read what the version before \
                        writes, or give the state another version and migrate it";
             return Ok(Err(CallFailure::Refused(reason.to_owned())));
         }
-        let info = writer.finish().map_err(ReplicaFault::while_doing("finishing a snapshot"))?;
+        let info = writer.finish().map_err(ReplicaFault::context("finishing a snapshot"))?;
         *self = Self::new(ReplayBase::from_snapshot(point), instance);
         Ok(Ok(info))
     }
@@ -120,7 +120,7 @@ fn save_migrated(
     let (_, source) = open_state(start, point.index)?;
     let mut instance = ApplyInstance::start(next, point.range.as_ref())?;
     let migrated = instance.migrate_memory(point.position(), from, source);
-    match migrated.map_err(ReplicaFault::while_doing("migrating the state"))? {
+    match migrated.map_err(ReplicaFault::context("migrating the state"))? {
         Ok(()) => save(next, instance, point),
         Err(failure) => Ok(Err(failure)),
     }

@@ -14,7 +14,7 @@ use crate::{
         self, ApplyInstance, ReplayBase, EntryExecutor, EntryMachine, EntryTables, EntryTasks, LogCalls, Replay,
         SkippedCalls, Task,
     },
-    ports::{AppliedPoint, Call, CallFailure, Full, Outcome, PendingTimers},
+    ports::{AppliedPoint, Call, CallFailure, QuotaFull, Outcome, PendingTimers},
     range::RangeChange,
 };
 use quorate_types::Position;
@@ -63,7 +63,7 @@ impl MemoryMachine {
     pub(super) fn open(start: &ReplicaStart) -> Result<OpenedMachine, ReplicaFault> {
         loop {
             let newest = start.snapshots.newest();
-            let newest = newest.map_err(ReplicaFault::while_doing("listing the snapshots"))?;
+            let newest = newest.map_err(ReplicaFault::context("listing the snapshots"))?;
             let Some(newest) = newest else { break };
             let index = newest.header.point.index;
             let Some(running) = start.running_snapshot(&newest.header)? else {
@@ -222,7 +222,7 @@ struct MemoryEntry<'a> {
     growth: &'a mut LogGrowth,
     /// An empty overlay that is reused across calls. A memory machine never accesses it.
     store: Option<Overlay>,
-    full: Option<Full>,
+    full: Option<QuotaFull>,
 }
 
 impl EntryMachine for MemoryEntry<'_> {
@@ -237,12 +237,12 @@ impl EntryMachine for MemoryEntry<'_> {
         let store = self.store.take().unwrap_or_else(Overlay::empty);
         let bytes_before = instance.memory_bytes();
         let performed = task.perform(self.start, instance, position, store, timers);
-        let (call, store) = performed.map_err(ReplicaFault::while_doing("applying a command"))?;
+        let (call, store) = performed.map_err(ReplicaFault::context("applying a command"))?;
         self.store = Some(store);
         let mut call = execution::refuse_events(call, may_emit, &self.start.limits);
         if let Some(full) = &mut self.full
             && !matches!(call.outcome, Outcome::Trapped(_) | Outcome::Retention(_))
-            && !full.takes_memory(bytes_before, instance.memory_bytes(), matches!(task, Task::Timer(_)))
+            && !full.admit_memory(bytes_before, instance.memory_bytes(), matches!(task, Task::Timer(_)))
         {
             call = Call { fuel: call.fuel, logs: call.logs, ..Call::of(Outcome::Full) };
         }
@@ -269,5 +269,5 @@ impl EntryMachine for MemoryEntry<'_> {
 }
 
 fn discard(start: &ReplicaStart, index: u64) -> Result<(), ReplicaFault> {
-    start.snapshots.discard(index).map_err(ReplicaFault::while_doing("discarding a snapshot"))
+    start.snapshots.discard(index).map_err(ReplicaFault::context("discarding a snapshot"))
 }

@@ -21,7 +21,7 @@ fn at_most_one_range_serves_a_key_at_each_step() {
 }
 
 #[test]
-fn a_command_needs_a_key_once_the_bounds_are_narrow() {
+fn command_needs_routing_key_once_bounds_are_narrowed() {
     let (mut source, mut target) = Range::pair(MachineKind::Store);
     assert_eq!(text(source.apply(Command::new("add"))), "1");
     source.split(&mut target, "m");
@@ -30,7 +30,7 @@ fn a_command_needs_a_key_once_the_bounds_are_narrow() {
 }
 
 #[test]
-fn late_and_repeated_orders_do_nothing() {
+fn stale_and_duplicate_range_orders_are_ignored() {
     for kind in KINDS {
         let (mut source, mut target) = Range::pair(kind);
         let release = RangeOrder::Release(source.next_release("", 1));
@@ -44,15 +44,15 @@ fn late_and_repeated_orders_do_nothing() {
         source.release("m");
         source.order(RangeOrder::Settle { slice: part.slice.id, verdict: Verdict::Adopted });
         source.settle(source.deliver(&mut target).unwrap());
-        let late = RangeOrder::Release(source.next_release("", 1));
+        let stale = RangeOrder::Release(source.next_release("", 1));
         source.order(RangeOrder::Close { resharding: 1 });
-        source.order(late);
+        source.order(stale);
         assert_eq!([source.get("a"), target.get("m"), target.get("z")], ["1", "1", "2"]);
     }
 }
 
 #[test]
-fn a_ticket_keeps_its_answer_wherever_the_key_goes() {
+fn retried_ticket_keeps_its_outcome_after_key_moves() {
     let session_at = |range: &mut Range| {
         let opened = range.apply(Command::OpenSession { timeout_ms: 60_000, scope: 0 });
         let Outcome::Session(SessionAnswer::Opened(opened)) = opened else { panic!("{opened:?}") };
@@ -76,7 +76,7 @@ fn a_ticket_keeps_its_answer_wherever_the_key_goes() {
 }
 
 #[test]
-fn idempotency_records_follow_their_routes_slice_by_slice() {
+fn idempotency_records_move_with_their_routing_keys() {
     for partitioning in [Partitioning::Ordered, Partitioning::Hashed] {
         let [mut source, mut target] =
             [(SOURCE, Bounds::all()), (TARGET, Bounds::empty())].map(|(id, bounds)| {
@@ -109,7 +109,7 @@ fn idempotency_records_follow_their_routes_slice_by_slice() {
 }
 
 #[test]
-fn a_retry_with_a_key_finds_the_first_attempt_without_one() {
+fn retry_with_routing_key_finds_unrouted_first_attempt() {
     let (mut source, mut target) = Range::pair(MachineKind::Store);
     let command = Command::keyed("add", "once".parse().unwrap());
     source.apply(command.clone());
@@ -158,21 +158,21 @@ fn a_new_range_has_the_consumers_before_its_first_event() {
 }
 
 #[test]
-fn a_query_never_reads_a_state_with_other_bounds_than_it_checked() {
+fn query_checks_bounds_of_the_state_it_reads() {
     for kind in KINDS {
         let (mut source, _) = Range::pair(kind);
         let before = source.0.replica.read_point().unwrap();
         source.release("m");
         let after = source.0.replica.read_point().unwrap();
-        let mut ask = |point, route| {
+        let mut query = |point, route| {
             source.0.observer.query_sharing(point, &Bytes::new(), None, route).map(|call| text(call.outcome))
         };
-        assert_ne!(ask(&before, None).unwrap(), ask(&after, None).unwrap());
+        assert_ne!(query(&before, None).unwrap(), query(&after, None).unwrap());
         let moved = route("z");
-        match ask(&before, Some(&moved)) {
+        match query(&before, Some(&moved)) {
             Ok(count) => assert_eq!(count, "1"),
             Err(fault) => {
-                assert!(kind == MachineKind::Memory && matches!(fault, ReplicaFault::Behind { .. }));
+                assert!(kind == MachineKind::Memory && matches!(fault, ReplicaFault::StaleReadPoint { .. }));
             }
         }
     }
