@@ -236,7 +236,7 @@ fn migrate(
     lines: &mut Vec<LogLine>,
 ) -> Result<Call, HostFault> {
     if !subject.plugin.migrates() {
-        return Ok(Call::of(Outcome::Rejection("the plugin does not export `upgrade`".into())));
+        return Ok(Call::from_outcome(Outcome::Rejection("the plugin does not export `upgrade`".into())));
     }
     let mut instance = subject.plugin.start(&group(), &subject.limits)?;
     let at = Position { index: 1, ordinal: 0, time_ms: TIME_MS };
@@ -291,9 +291,9 @@ fn answered(
 ) -> Result<Call, HostFault> {
     match (taken_over, query) {
         (Ok(()), Some(request)) => ask(request),
-        (Ok(()), None) => Ok(Call::of(Outcome::Reply(Bytes::new()))),
-        (Err(CallFailure::Refused(why)), _) => Ok(Call::of(Outcome::Rejection(why.into()))),
-        (Err(CallFailure::Trapped(trap)), _) => Ok(Call::of(Outcome::Trapped(trap))),
+        (Ok(()), None) => Ok(Call::from_outcome(Outcome::Reply(Bytes::new()))),
+        (Err(CallFailure::Refused(why)), _) => Ok(Call::from_outcome(Outcome::Rejection(why.into()))),
+        (Err(CallFailure::Trapped(trap)), _) => Ok(Call::from_outcome(Outcome::Trapped(trap))),
     }
 }
 

@@ -111,7 +111,7 @@ impl Instance for CatalogInstance {
             }
             Err(error) => Outcome::Rejection(error.encode()),
         };
-        Ok((Call::of(outcome), store))
+        Ok((Call::from_outcome(outcome), store))
     }
 
     fn query(
@@ -121,7 +121,7 @@ impl Instance for CatalogInstance {
         _store: Arc<dyn StoreView>,
     ) -> Result<Call, HostFault> {
         let cause = "the catalog takes no queries: list nodes, plugins and groups instead".into();
-        Ok(Call::of(Outcome::Rejection(CatalogError::Malformed { cause }.encode())))
+        Ok(Call::from_outcome(Outcome::Rejection(CatalogError::Malformed { cause }.encode())))
     }
 
     fn save(

@@ -225,7 +225,7 @@ impl Plugin for CompiledPlugin {
         self.inner.checked.has_resharding
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.inner.instance_pool.has_room_to_stay(self.kind())
     }
 

@@ -96,7 +96,7 @@ impl From<ReplicaFault> for ReplicaOpenError {
 impl ReplicaSpec {
     /// Checks that the node has instance capacity for the replica. Call it before reading anything from disk.
     pub fn check_capacity(&self) -> Result<(), ReplicaOpenError> {
-        let has_capacity = self.plugin.kind() == MachineKind::Store || self.plugin.has_room();
+        let has_capacity = self.plugin.kind() == MachineKind::Store || self.plugin.has_capacity();
         if has_capacity { Ok(()) } else { Err(ReplicaOpenError::NoCapacity) }
     }
 }

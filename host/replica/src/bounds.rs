@@ -13,7 +13,7 @@ pub(crate) fn oversized_trap(command: &Bytes, limits: &GroupLimits, budget: u64)
     let max = limits.command_bytes_max;
     (bytes > max).then(|| {
         let outcome = limit_exceeded(format!("the command is {bytes} bytes, but the group's limit is {max}"));
-        Call { fuel: budget, ..Call::of(outcome) }
+        Call { fuel: budget, ..Call::from_outcome(outcome) }
     })
 }
 
@@ -140,7 +140,7 @@ mod tests {
     }
 
     fn reply(bytes: &'static [u8]) -> Call {
-        Call { fuel: 7, ..Call::of(Outcome::Reply(Bytes::from_static(bytes))) }
+        Call { fuel: 7, ..Call::from_outcome(Outcome::Reply(Bytes::from_static(bytes))) }
     }
 
     fn kind(call: &Call) -> Option<TrapKind> {
@@ -164,7 +164,7 @@ mod tests {
     fn oversized_response_traps_and_costs_whole_budget() {
         let call = enforce(reply(b"large"), &limits(), BUDGET);
         assert_eq!((kind(&call), call.fuel), (Some(TrapKind::LimitExceeded), BUDGET));
-        let rejection = Call::of(Outcome::Rejection(Bytes::from_static(b"large")));
+        let rejection = Call::from_outcome(Outcome::Rejection(Bytes::from_static(b"large")));
         assert_eq!(kind(&enforce(rejection, &limits(), BUDGET)), Some(TrapKind::LimitExceeded));
     }
 

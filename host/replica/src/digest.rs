@@ -219,7 +219,7 @@ mod tests {
     fn digest_of(calls: &[Outcome], changes: &StoreChanges) -> StateDigest {
         let mut digest = EntryDigest::new(StateDigest::default(), 2);
         for (ordinal, outcome) in (0..).zip(calls) {
-            digest.add_call(ordinal, &Call::of(outcome.clone()), ExecutionVersion::V1);
+            digest.add_call(ordinal, &Call::from_outcome(outcome.clone()), ExecutionVersion::V1);
         }
         digest.add_changes(changes);
         digest.finish()

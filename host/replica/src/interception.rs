@@ -77,8 +77,8 @@ impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
         self.plugin.reshards()
     }
 
-    fn has_room(&self) -> bool {
-        self.plugin.has_room()
+    fn has_capacity(&self) -> bool {
+        self.plugin.has_capacity()
     }
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {

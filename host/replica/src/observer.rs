@@ -116,7 +116,7 @@ impl Observer {
     /// instance may still be used, but should then be dropped with [`Observer::drop_instances`].
     #[must_use]
     pub fn lacks_capacity_for(&self, at: &ReadPoint) -> bool {
-        at.memory.is_some() && self.retained.is_none() && !at.start.plugin.has_room()
+        at.memory.is_some() && self.retained.is_none() && !at.start.plugin.has_capacity()
     }
 
     /// Answers a query from the state at `at`, or from a later state if a memory machine's observer is
@@ -155,7 +155,7 @@ impl Observer {
             self.start = start.clone();
         }
         if let Some(refusal) = RangeGate::refuse_query(&at.applied, route) {
-            return Ok(Call::of(Outcome::Range(refusal)));
+            return Ok(Call::from_outcome(Outcome::Range(refusal)));
         }
         // An instance that is ahead of the point may have released the key.
         if self.retained.as_ref().is_some_and(|retained| retained.generation > at.generation()) {

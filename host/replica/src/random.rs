@@ -19,7 +19,7 @@ impl Random {
     }
 
     /// Like `below`, for lengths and indexes.
-    pub fn length(&mut self, bound: usize) -> usize {
+    pub fn below_usize(&mut self, bound: usize) -> usize {
         usize::try_from(self.below(u64::try_from(bound).unwrap_or(u64::MAX))).unwrap_or_default()
     }
 }

@@ -164,11 +164,11 @@ fn read_pairs(state: &mut Overlay, source: &mut dyn Read) -> Result<(), HostFaul
 }
 
 fn reply(bytes: Bytes, events: Vec<Event>) -> Call {
-    Call { events, ..Call::of(Outcome::Reply(bytes)) }
+    Call { events, ..Call::from_outcome(Outcome::Reply(bytes)) }
 }
 
 fn rejection() -> Call {
-    Call::of(Outcome::Rejection("not today".into()))
+    Call::from_outcome(Outcome::Rejection("not today".into()))
 }
 
 impl Counters {

@@ -255,13 +255,13 @@ impl<'a> Running<'a> {
         Ok(match ended {
             Ok(reply) => {
                 let (events, timers) = (self.events, self.timers);
-                Call { fuel, events, timers, logs, ..Call::of(Outcome::Reply(reply)) }
+                Call { fuel, events, timers, logs, ..Call::from_outcome(Outcome::Reply(reply)) }
             }
             Err(End::Rejected(why)) => {
-                Call { fuel, logs, timers: self.timers, ..Call::of(Outcome::Rejection(why.into())) }
+                Call { fuel, logs, timers: self.timers, ..Call::from_outcome(Outcome::Rejection(why.into())) }
             }
             Err(End::Trapped(trap)) => {
-                Call { fuel: self.budget, logs, timers: self.timers, ..Call::of(Outcome::Trapped(trap)) }
+                Call { fuel: self.budget, logs, timers: self.timers, ..Call::from_outcome(Outcome::Trapped(trap)) }
             }
             Err(End::Fault(fault)) => return Err(fault),
         })

@@ -219,11 +219,11 @@ impl Comparison {
             return Ok(());
         }
         self.align()?;
-        let request = self.requests.get(self.random.length(self.requests.len()));
+        let request = self.requests.get(self.random.below_usize(self.requests.len()));
         let key = request.and_then(|request| request.key.clone()).unwrap_or_default();
         let position = self.reference.range().partitioning.position(&key);
         let floor = if self.random.below(2) == 0 { position } else { Bytes::new() };
-        let bytes = SLICE_BYTES[self.random.length(SLICE_BYTES.len())];
+        let bytes = SLICE_BYTES[self.random.below_usize(SLICE_BYTES.len())];
         let (source, count) = (self.sharded.owner(&key), self.sharded.ranges().len());
         match self.random.below(5) {
             0 | 1 if source + 1 < count => self.sharded.shift(source, &floor, bytes),

@@ -28,11 +28,11 @@ impl Instance for Count {
     fn apply(&mut self, at: Position, _: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         self.0 += 1;
         let reply = format!("{} at {}", self.0, at.index);
-        Ok((Call::of(Outcome::Reply(reply.into())), store))
+        Ok((Call::from_outcome(Outcome::Reply(reply.into())), store))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        Ok(Call::of(Outcome::Reply(Bytes::new())))
+        Ok(Call::from_outcome(Outcome::Reply(Bytes::new())))
     }
 
     fn save(&mut self, _: Position, _: Box<dyn Write + Send>) -> Result<Result<(), CallFailure>, HostFault> {

@@ -166,7 +166,7 @@ impl WasmInstance {
             Outcome::Trapped(trap) => Outcome::Trapped(with_words(trap, &logs)),
             other => other,
         };
-        let call = Call { fuel, logs, ..Call::of(outcome) };
+        let call = Call { fuel, logs, ..Call::from_outcome(outcome) };
         if matches!(call.outcome, Outcome::Reply(_)) {
             Call { events, event_key, timers, ..call }
         } else {

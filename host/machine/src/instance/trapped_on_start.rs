@@ -25,7 +25,7 @@ impl TrappedOnStart {
     }
 
     fn call(&self) -> Call {
-        Call::of(Outcome::Trapped(self.trap.clone()))
+        Call::from_outcome(Outcome::Trapped(self.trap.clone()))
     }
 }
 

@@ -58,8 +58,8 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
     let memory = engine.compile(&Guest::memory().bytes()).expect("compiles");
     let store = engine.compile(&Guest::store().bytes()).expect("compiles");
     let mut held: Vec<_> = (0..14).map(|_| start(memory.as_ref()).expect("the pool has capacity")).collect();
-    assert!(!memory.has_room(), "the remaining slots are reserved for short-lived instances");
-    assert!(store.has_room());
+    assert!(!memory.has_capacity(), "the remaining slots are reserved for short-lived instances");
+    assert!(store.has_capacity());
     // A short-lived instance, such as a replacement or one for a single query.
     let short = start(memory.as_ref()).expect("the pool has capacity");
     held.push(start(store.as_ref()).expect("the pool has capacity"));
@@ -69,7 +69,7 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
         fault.to_string().contains("16 instances are running (15 for memory machines), and the limit is 16"),
         "{fault}"
     );
-    assert!(!store.has_room());
+    assert!(!store.has_capacity());
     drop(short);
     engine.compile(&Guest::memory().apply("(call $ok_u64 (i64.const 1))").bytes()).expect("compiles");
 }

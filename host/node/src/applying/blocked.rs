@@ -96,7 +96,7 @@ impl BlockedState {
         if self.reason != Some(BlockedOn::InstanceCapacity) {
             return;
         }
-        if replica.plugin().has_room() {
+        if replica.plugin().has_capacity() {
             self.unblock(BlockedOn::InstanceCapacity, effects);
         } else {
             self.schedule_capacity_poll(effects);

@@ -70,12 +70,12 @@ struct ProbeInstance {
 impl Instance for ProbeInstance {
     fn apply(&mut self, at: Position, _: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let number = (self.reply_fn)(&self.shared, &mut self.local_state, at);
-        Ok((Call::of(Outcome::Reply(number.to_string().into())), store))
+        Ok((Call::from_outcome(Outcome::Reply(number.to_string().into())), store))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
         self.shared.fetch_add(1, Ordering::Relaxed);
-        Ok(Call::of(Outcome::Reply(Bytes::new())))
+        Ok(Call::from_outcome(Outcome::Reply(Bytes::new())))
     }
 
     fn save(
@@ -179,11 +179,11 @@ struct MigrationProbeInstance {
 
 impl Instance for MigrationProbeInstance {
     fn apply(&mut self, _: Position, command: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        Ok((Call::of(Outcome::Reply(command.clone())), store))
+        Ok((Call::from_outcome(Outcome::Reply(command.clone())), store))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        Ok(Call::of(Outcome::Reply(Bytes::new())))
+        Ok(Call::from_outcome(Outcome::Reply(Bytes::new())))
     }
 
     fn save(&mut self, _: Position, _: Box<dyn Write + Send>) -> Result<Result<(), CallFailure>, HostFault> {

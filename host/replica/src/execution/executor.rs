@@ -64,7 +64,7 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
     /// reached.
     fn refusal(&self) -> Option<Call> {
         if self.poison.is_frozen() {
-            Some(Call::of(Outcome::Frozen))
+            Some(Call::from_outcome(Outcome::Frozen))
         } else {
             self.output.is_full().then(|| self.output.refusal())
         }
@@ -86,7 +86,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             matches!(task, Task::Timer(_)) && (self.machine.holds_timers() || self.entry_tables.holds_timers());
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
-            None if is_timer_held => Call::of(Outcome::Full),
+            None if is_timer_held => Call::from_outcome(Outcome::Full),
             None => return Admission::Call,
         };
         self.machine.skip_from(position);
@@ -120,7 +120,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             "a call's ordinal must equal the index of its result"
         );
         task.finish(self.start, timers, position.time_ms, matches!(call.outcome, Outcome::Trapped(_)));
-        timers.change(&call.timers, position.time_ms, &self.start.limits);
+        timers.apply_changes(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
         self.poison.record_outcome(position.index, &call.outcome);
         self.entry_tables.record(self.tables, self.start, task, position, &call);

@@ -49,7 +49,7 @@ impl EntryOutput {
              command was not run, and can be retried",
             self.bytes, self.max
         );
-        Call::of(Outcome::Trapped(Trap { kind: TrapKind::EntryFull, message }))
+        Call::from_outcome(Outcome::Trapped(Trap { kind: TrapKind::EntryFull, message }))
     }
 }
 
@@ -70,11 +70,11 @@ mod tests {
         let call = Call {
             events: vec![Event { topic: "ab".into(), payload: Bytes::from_static(b"cde") }],
             logs: vec![LogLine { level: LogLevel::Info, message: "fghi".into() }],
-            ..Call::of(Outcome::Rejection(Bytes::from_static(b"jkl")))
+            ..Call::from_outcome(Outcome::Rejection(Bytes::from_static(b"jkl")))
         };
         output.add(&call, 7);
         assert!(!output.is_full(), "5 and 4 and 3 and 7");
-        output.add(&Call::of(Outcome::Reply(Bytes::from_static(b"m"))), 0);
+        output.add(&Call::from_outcome(Outcome::Reply(Bytes::from_static(b"m"))), 0);
         assert!(output.is_full());
         let Outcome::Trapped(trap) = output.refusal().outcome else { panic!("not a trap") };
         assert!(trap.message.contains("returned 20 bytes"), "{trap}");

@@ -143,7 +143,7 @@ impl Replay<'_> {
             if output.call.outcome != Outcome::Reply(reply.clone()) {
                 return Ok(Err(UnexpectedTrap));
             }
-            self.timers.change(&output.call.timers, position.time_ms, &self.start.limits);
+            self.timers.apply_changes(&output.call.timers, position.time_ms, &self.start.limits);
             (self.on_call)(position, &output.call);
         }
         self.instance.set_range(&change.range);
@@ -185,7 +185,7 @@ impl Execution for EntryReplay<'_> {
             return Ok(());
         }
         task.finish(self.start, timers, position.time_ms, false);
-        timers.change(&call.timers, position.time_ms, &self.start.limits);
+        timers.apply_changes(&call.timers, position.time_ms, &self.start.limits);
         (self.on_call)(position, &call);
         Ok(())
     }

@@ -2,8 +2,8 @@
 
 use super::Task;
 use crate::ports::{
-    AppliedPoint, Call, EntryId, EventStream, GroupLimits, Kept, OpenPage, Outcome, RetentionAnswer,
-    RetentionRefusal, SessionAnswer, SessionRefusal, TableRows, Tables, Turn,
+    AppliedPoint, Call, EntryId, EventStream, GroupLimits, CachedReply, OpenPage, Outcome, RetentionAnswer,
+    RetentionRefusal, SessionAnswer, SessionRefusal, TableRows, Tables, SessionDecision,
 };
 use crate::{ReplicaStart, range::RangeGate};
 use bytes::Bytes;
@@ -73,33 +73,33 @@ impl EntryTables {
     ) -> Option<Call> {
         let gate = &self.gate;
         let out_of_range =
-            |routing| gate.refuse_command(routing).map(|refusal| Call::of(Outcome::Range(refusal)));
-        let repeat = |cached: Kept| Call { repeats: Some(cached.position), ..Call::of(cached.outcome(gate)) };
-        let refuse = |refusal| Call::of(Outcome::Session(SessionAnswer::Refused(refusal)));
+            |routing| gate.refuse_command(routing).map(|refusal| Call::from_outcome(Outcome::Range(refusal)));
+        let repeat = |cached: CachedReply| Call { duplicate_of: Some(cached.position), ..Call::from_outcome(cached.outcome(gate)) };
+        let refuse = |refusal| Call::from_outcome(Outcome::Session(SessionAnswer::Refused(refusal)));
         let time_ms = self.entry.time_ms;
         match task {
             Task::Timer(_) => None,
             Task::Command(.., routing) => out_of_range(routing),
-            Task::Host(command) => self.manage(tables, limits, command).map(Call::of),
+            Task::Host(command) => self.manage(tables, limits, command).map(Call::from_outcome),
             // The session is checked before the bounds: a command that was applied before its key left must
             // not be forwarded to the next owner.
             Task::SessionCommand(ticket, command, caller, routing) => {
                 match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
-                    Turn::Apply => out_of_range(routing).inspect(|refused| {
-                        if let Some(cached) = Kept::of(position, fingerprint(command), &refused.outcome) {
-                            tables.sessions.answered(ticket, cached, &mut self.rows);
+                    SessionDecision::Apply => out_of_range(routing).inspect(|refused| {
+                        if let Some(cached) = CachedReply::from_outcome(position, fingerprint(command), &refused.outcome) {
+                            tables.sessions.cache_reply(ticket, cached, &mut self.rows);
                         }
                     }),
-                    Turn::Repeat(cached) if cached.is_visible_to(*caller) => Some(repeat(cached)),
-                    Turn::Repeat(_) => Some(refuse(SessionRefusal::OtherCommand)),
-                    Turn::Refused(refusal) => Some(refuse(refusal)),
+                    SessionDecision::Duplicate(cached) if cached.is_visible_to(*caller) => Some(repeat(cached)),
+                    SessionDecision::Duplicate(_) => Some(refuse(SessionRefusal::OtherCommand)),
+                    SessionDecision::Refused(refusal) => Some(refuse(refusal)),
                 }
             }
             // The bounds are checked first here, because an idempotency record moves with its routing key.
             Task::Keyed(command) => out_of_range(&command.routing).or_else(|| {
                 match tables.keys.begin(command, gate.partitioning(), time_ms, limits, &mut self.rows) {
                     Ok(cached) => cached.map(repeat),
-                    Err(refusal) => Some(Call::of(refusal.into())),
+                    Err(refusal) => Some(Call::from_outcome(refusal.into())),
                 }
             }),
         }
@@ -113,7 +113,7 @@ impl EntryTables {
                 Outcome::Session(tables.sessions.open((term, time_ms), *timeout_ms, limits, rows))
             }
             Command::KeepSession { session, answered_below } => {
-                Outcome::Session(tables.sessions.keep(*session, *answered_below, time_ms, rows))
+                Outcome::Session(tables.sessions.keep_alive(*session, *answered_below, time_ms, rows))
             }
             Command::CloseSession { session } => Outcome::Session(tables.sessions.close(*session, rows)),
             Command::Consumer(command) => Outcome::Retention(self.change_consumer(tables, limits, command)),
@@ -154,13 +154,13 @@ impl EntryTables {
         let owner = task.caller().filter(|_| start.plugin.imports_caller());
         match task {
             Task::SessionCommand(ticket, command, ..) => {
-                if let Some(cached) = Kept::of(position, fingerprint(command), &call.outcome) {
-                    tables.sessions.answered(ticket, cached.owned_by(owner), &mut self.rows);
+                if let Some(cached) = CachedReply::from_outcome(position, fingerprint(command), &call.outcome) {
+                    tables.sessions.cache_reply(ticket, cached.owned_by(owner), &mut self.rows);
                 }
             }
             Task::Keyed(command) => {
                 // A command that the host refused does not use up its key.
-                if let Some(cached) = Kept::of(position, 0, &call.outcome) {
+                if let Some(cached) = CachedReply::from_outcome(position, 0, &call.outcome) {
                     tables.keys.record(
                         command,
                         self.gate.partitioning(),
@@ -199,7 +199,7 @@ pub(crate) fn refuse_events(call: Call, may_emit: bool, limits: &GroupLimits) ->
         return call;
     }
     let refusal = RetentionRefusal::StreamFull { bytes_max: limits.event_retention_bytes_max };
-    Call { fuel: call.fuel, logs: call.logs, ..Call::of(refusal.into()) }
+    Call { fuel: call.fuel, logs: call.logs, ..Call::from_outcome(refusal.into()) }
 }
 
 /// Detects a client that mistakenly gives two commands the same sequence number.

@@ -156,7 +156,7 @@ impl<'a> Task<'a> {
             }
             Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, id, store)?,
             // The timer was set by the group's previous plugin.
-            Self::Timer(_) => (Call::of(Outcome::Trapped(no_timers_trap())), store),
+            Self::Timer(_) => (Call::from_outcome(Outcome::Trapped(no_timers_trap())), store),
         };
         Ok((check_call(start, call, timers, &start.limits, start.limits.fuel_per_command)?, store))
     }

@@ -73,7 +73,7 @@ impl LogCalls for EndlessInstance {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         let trap = Trap { kind: TrapKind::Watchdog, message: "ten seconds".into() };
-        Ok((Call::of(Outcome::Trapped(trap)), store))
+        Ok((Call::from_outcome(Outcome::Trapped(trap)), store))
     }
 
     fn fired(&mut self, at: Position, _: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {

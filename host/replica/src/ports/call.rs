@@ -21,15 +21,15 @@ pub struct Call {
     pub logs: Vec<LogLine>,
     /// For a duplicate command that got its cached outcome without a call into the plugin: the position at
     /// which it was first applied.
-    pub repeats: Option<Position>,
+    pub duplicate_of: Option<Position>,
 }
 
 impl Call {
     /// Creates a result with this outcome, no fuel consumption and no side effects.
     #[must_use]
-    pub fn of(outcome: Outcome) -> Self {
+    pub fn from_outcome(outcome: Outcome) -> Self {
         let (events, timers, logs) = (Vec::new(), TimerChanges::new(), Vec::new());
-        Self { outcome, fuel: 0, events, event_key: None, timers, logs, repeats: None }
+        Self { outcome, fuel: 0, events, event_key: None, timers, logs, duplicate_of: None }
     }
 }
 
@@ -110,7 +110,7 @@ impl TrapKind {
     }
 
     /// Returns the kind with this code, or `None` if the code is unknown.
-    pub(crate) fn of_code(code: u8) -> Option<Self> {
+    pub(crate) fn from_code(code: u8) -> Option<Self> {
         let all = [
             Self::OutOfFuel,
             Self::OutOfMemory,

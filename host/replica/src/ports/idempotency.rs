@@ -1,7 +1,7 @@
 //! Idempotency keys: the first outcome of each keyed command, until it expires.
 
 use super::{
-    GroupLimits, HostFault, Kept, RetentionRefusal, TableRows,
+    GroupLimits, HostFault, CachedReply, RetentionRefusal, TableRows,
     tables::{RowKind, damaged},
 };
 use bytes::Bytes;
@@ -38,7 +38,7 @@ struct Record {
     /// Fixed at the first use, so that lowering the group's retention does not affect retries in flight.
     expires_ms: u64,
     command_sha256: Vec<u8>,
-    cached: Kept,
+    cached: CachedReply,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -138,7 +138,7 @@ impl IdempotencyKeys {
         time_ms: u64,
         limits: &GroupLimits,
         rows: &mut TableRows,
-    ) -> Result<Option<Kept>, RetentionRefusal> {
+    ) -> Result<Option<CachedReply>, RetentionRefusal> {
         let key = row_key(command, partitioning);
         let live = |key: &Bytes| self.records.get(key).filter(|record| time_ms <= record.expires_ms);
         let repeat = |record: &Record| {
@@ -172,7 +172,7 @@ impl IdempotencyKeys {
         &mut self,
         command: &KeyedCommand,
         partitioning: Partitioning,
-        cached: Kept,
+        cached: CachedReply,
         limits: &GroupLimits,
         rows: &mut TableRows,
     ) {
@@ -254,7 +254,7 @@ impl IdempotencyKeys {
         if self.records.contains_key(&key) || command_sha256.len() != SHA256.output_len() {
             return Err(damaged("an idempotency key is duplicated or malformed"));
         }
-        self.insert(key, Record { expires_ms, command_sha256, cached: Kept::decode(&kept)? });
+        self.insert(key, Record { expires_ms, command_sha256, cached: CachedReply::decode(&kept)? });
         Ok(())
     }
 }

@@ -42,7 +42,7 @@ pub use poison::Poison;
 pub use quorate_types::{COMMAND_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
 pub(crate) use range::MovedRows;
 pub use retention::{RetentionAnswer, RetentionRefusal};
-pub(crate) use sessions::{Kept, Turn};
+pub(crate) use sessions::{CachedReply, SessionDecision};
 pub use sessions::{OpenedSession, SESSION_TIMEOUT_MS_MIN, SessionAnswer, SessionRefusal, Sessions};
 pub use slices::SliceData;
 pub use snapshots::{SnapshotHeader, SnapshotInfo, SnapshotTail, SnapshotWriter, Snapshots};

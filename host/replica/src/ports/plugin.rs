@@ -53,7 +53,7 @@ pub trait Plugin: Send + Sync {
     /// Returns whether the node has capacity for one more long-lived instance. [`Plugin::start`] may exceed
     /// that limit, for short-lived instances and replacements. Callers that can wait, or do not need the
     /// instance yet, should check this first.
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         true
     }
 

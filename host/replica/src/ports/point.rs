@@ -196,7 +196,7 @@ impl AppliedPoint {
             digest,
             configuration,
             attested: attested.transpose()?,
-            tables: Sessions::none_of(stored.sessions_opened).into(),
+            tables: Sessions::empty(stored.sessions_opened).into(),
             timers: timers.with_traps(stored.timers.iter().map(|timer| (timer.id, timer.traps))),
             active,
             settings: stored
@@ -386,7 +386,7 @@ mod tests {
             poison: Poison { freeze_after: 3, traps_in_a_row: 4, frozen_at: Some(5) },
             full: Some(QuotaFull { bytes: 9, growth_bytes: -1 }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
-            tables: Sessions::none_of(8).into(),
+            tables: Sessions::empty(8).into(),
             range: Some(Arc::default()),
         }
     }

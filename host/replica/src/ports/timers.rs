@@ -113,7 +113,7 @@ impl PendingTimers {
 
     /// Applies the timer changes of a call that replied at `time_ms`. No timer becomes due sooner than
     /// `timer_delay_ms_min` later.
-    pub(crate) fn change(&mut self, changes: &TimerChanges, time_ms: u64, limits: &GroupLimits) {
+    pub(crate) fn apply_changes(&mut self, changes: &TimerChanges, time_ms: u64, limits: &GroupLimits) {
         if changes.is_empty() {
             return;
         }
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_are_due_fire_by_time_and_then_by_number() {
+    fn due_timers_fire_by_time_then_id() {
         let pending = timers(&[(1, 30), (2, 10), (3, 30), (4, 31), (0, 30)]);
         assert_eq!((pending.len(), pending.next_ms()), (5, Some(10)));
         assert_eq!(pending.due(30), [2, 0, 1, 3]);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_fires_once_and_not_before_its_time() {
+    fn timer_fires_once_and_never_early() {
         let mut pending = timers(&[(1, 30)]);
         assert!(!pending.fire(1, 29));
         assert!(pending.fire(1, 30));
@@ -167,25 +167,25 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_set_anew_is_due_at_the_new_time_alone() {
+    fn rescheduling_replaces_the_due_time() {
         let mut pending = timers(&[(1, 30)]);
-        pending.change(&[(1, Some(50))].into(), 20, &limits());
+        pending.apply_changes(&[(1, Some(50))].into(), 20, &limits());
         assert!(!pending.fire(1, 49));
-        pending.change(&[(1, None), (2, None)].into(), 20, &limits());
+        pending.apply_changes(&[(1, None), (2, None)].into(), 20, &limits());
         assert!(pending.is_empty());
     }
 
     #[test]
-    fn a_timer_is_due_no_sooner_than_the_limit_allows() {
+    fn due_time_respects_the_minimum_delay() {
         let mut pending = timers(&[]);
-        pending.change(&[(1, Some(0)), (2, Some(109)), (3, Some(111))].into(), 100, &limits());
+        pending.apply_changes(&[(1, Some(0)), (2, Some(109)), (3, Some(111))].into(), 100, &limits());
         assert_eq!(pending.iter().collect::<Vec<_>>(), [(1, 110), (2, 110), (3, 111)]);
-        pending.change(&[(1, Some(0))].into(), u64::MAX - 1, &limits());
+        pending.apply_changes(&[(1, Some(0))].into(), u64::MAX - 1, &limits());
         assert!(!pending.fire(1, u64::MAX - 1), "the due time saturates instead of overflowing");
     }
 
     #[test]
-    fn the_count_after_changes_is_the_count_once_they_are_made() {
+    fn count_after_matches_the_applied_changes() {
         for changes in [
             vec![(1, Some(5)), (2, Some(6))],
             vec![(1, None), (2, None)],
@@ -195,7 +195,7 @@ mod tests {
             let changes: TimerChanges = changes.into_iter().collect();
             let mut pending = timers(&[(1, 30), (9, 40)]);
             let expected = pending.count_after(&changes);
-            pending.change(&changes, 0, &limits());
+            pending.apply_changes(&changes, 0, &limits());
             assert_eq!(pending.iter().count(), expected, "{changes:?}");
         }
     }

@@ -32,9 +32,9 @@ impl KeySample {
     /// Samples the routing key of one random request in `batch`, so that the cost does not grow with the
     /// batch size.
     pub fn note<T>(&mut self, batch: &[T], route: impl FnOnce(&T) -> Option<&Route>) {
-        let Some(route) = batch.get(self.random.length(batch.len())).and_then(route) else { return };
+        let Some(route) = batch.get(self.random.below_usize(batch.len())).and_then(route) else { return };
         let is_full = self.keys.len() == KEYS_MAX;
-        let earlier = if is_full { self.random.length(KEYS_MAX) } else { self.keys.len() / 2 };
+        let earlier = if is_full { self.random.below_usize(KEYS_MAX) } else { self.keys.len() / 2 };
         let has_risen = self.keys.get(earlier).is_some_and(|earlier| route.key > *earlier);
         self.rises = self.rises << 1 | u64::from(has_risen);
         if is_full {

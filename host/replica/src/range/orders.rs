@@ -33,7 +33,7 @@ pub(crate) trait SliceMachine {
 
 /// The result of a step that calls the plugin. The inner error is a plugin failure, which is the same on all
 /// replicas. The outer error is a fault of this host.
-type Attempt<T> = Result<Result<T, ReshardingFailure>, ReplicaFault>;
+type PluginResult<T> = Result<Result<T, ReshardingFailure>, ReplicaFault>;
 
 /// Applies one `RangeOrder` to a range.
 pub(crate) struct RangeEntry<'a> {
@@ -73,7 +73,7 @@ impl RangeEntry<'_> {
             return Ok(());
         }
         let call = SliceCall::Release { floor: floor.clone(), bytes: release.bytes };
-        let released = self.attempt(call, self.range.bounds.clone(), |output, range| {
+        let released = self.try_call(call, self.range.bounds.clone(), |output, range| {
             // Check the size first, because an oversized key can also make the plugin exceed its other
             // limits.
             let border = output.border(range, &floor);
@@ -117,8 +117,8 @@ impl RangeEntry<'_> {
         if slice.target != self.start.group.id || self.range.verdict_on(slice).is_some() {
             return Ok(());
         }
-        if let Some(reason) = self.objection(slice) {
-            self.decide(slice.id, Verdict::Refused(reason));
+        if let Some(reason) = self.refusal_reason(slice) {
+            self.record_verdict(slice.id, Verdict::Refused(reason));
             return Ok(());
         }
         if *offset != self.range.received_bytes(slice.id) {
@@ -135,16 +135,16 @@ impl RangeEntry<'_> {
         }
         let above = if self.range.bounds.is_empty() { &slice.bounds } else { &self.range.bounds };
         let widened = Bounds { start: slice.bounds.start.clone(), end: above.end.clone() };
-        let taken = self.take_in(slice, self.point.tables.incoming.joined_with(data), widened)?;
-        self.decide(
+        let absorbed = self.absorb_slice(slice, self.point.tables.incoming.joined_with(data), widened)?;
+        self.record_verdict(
             slice.id,
-            taken.map_or_else(|failure| Verdict::Refused(failure.to_string()), |()| Verdict::Adopted),
+            absorbed.map_or_else(|failure| Verdict::Refused(failure.to_string()), |()| Verdict::Adopted),
         );
         Ok(())
     }
 
     /// Returns the reason to refuse a slice without calling the plugin, if there is one.
-    fn objection(&self, slice: &Slice) -> Option<String> {
+    fn refusal_reason(&self, slice: &Slice) -> Option<String> {
         let (range, version) = (&*self.range, self.start.plugin.state_version());
         let is_adjacent = range.bounds.is_empty() || slice.bounds.end.as_ref() == Some(&range.bounds.start);
         if self.point.is_fenced() {
@@ -163,7 +163,7 @@ impl RangeEntry<'_> {
         }
     }
 
-    fn decide(&mut self, slice: SliceId, verdict: Verdict) {
+    fn record_verdict(&mut self, slice: SliceId, verdict: Verdict) {
         self.drop_incoming();
         self.range.last_verdict = Some((slice, verdict));
     }
@@ -180,7 +180,7 @@ impl RangeEntry<'_> {
                 let widened =
                     Bounds { start: self.range.bounds.start.clone(), end: slice.bounds.end.clone() };
                 let data = self.point.tables.outgoing.joined_with(&Bytes::new());
-                if let Err(failure) = self.take_in(&slice, data, widened)? {
+                if let Err(failure) = self.absorb_slice(&slice, data, widened)? {
                     self.fail(plugin_failure(format!("neither range can adopt a slice: {failure}")));
                     return Ok(());
                 }
@@ -196,14 +196,14 @@ impl RangeEntry<'_> {
     }
 
     /// Adds a slice's data to the plugin and to the tables, and widens the bounds.
-    fn take_in(&mut self, slice: &Slice, mut data: Bytes, widened: Bounds) -> Attempt<()> {
+    fn absorb_slice(&mut self, slice: &Slice, mut data: Bytes, widened: Bounds) -> PluginResult<()> {
         let state_bytes = usize::try_from(slice.state_bytes).unwrap_or(usize::MAX);
-        let is_whole = data.len() as u64 == slice.bytes && state_bytes <= data.len();
-        let Some(Ok(moved)) = is_whole.then(|| MovedRows::decode(data.split_off(state_bytes))) else {
+        let is_complete = data.len() as u64 == slice.bytes && state_bytes <= data.len();
+        let Some(Ok(moved)) = is_complete.then(|| MovedRows::decode(data.split_off(state_bytes))) else {
             return Ok(Err(plugin_failure("the slice is damaged".to_owned())));
         };
         let adopted = self
-            .attempt(SliceCall::Adopt { state: data }, widened.clone(), |output, _| output.check_adopted())?;
+            .try_call(SliceCall::Adopt { state: data }, widened.clone(), |output, _| output.check_adopted())?;
         Ok(adopted.map(|_| {
             let is_new = self.range.bounds.is_empty() && self.range.outgoing.is_none();
             moved.adopt(&mut self.point.tables, is_new, self.rows);
@@ -240,7 +240,7 @@ impl RangeEntry<'_> {
     fn discard_above(&mut self, floor: &Bytes) -> Result<(), ReplicaFault> {
         let call = SliceCall::Release { floor: floor.clone(), bytes: DISCARDED_BYTES };
         let border = match self
-            .attempt(call, self.range.bounds.clone(), |output, range| output.border(range, floor))?
+            .try_call(call, self.range.bounds.clone(), |output, range| output.border(range, floor))?
         {
             Ok((border, _)) => border,
             Err(failure) => {
@@ -255,20 +255,20 @@ impl RangeEntry<'_> {
 
     /// Calls the plugin with `bounds` as its range, and keeps the changes if `check` passes. Returns the
     /// result of `check` and the released state.
-    fn attempt<T>(
+    fn try_call<T>(
         &mut self,
         call: SliceCall,
         bounds: Bounds,
         check: impl FnOnce(&SliceOutput, &RangeState) -> Result<T, ReshardingFailure>,
-    ) -> Attempt<(T, Vec<u8>)> {
+    ) -> PluginResult<(T, Vec<u8>)> {
         if !self.start.plugin.reshards() {
             return Ok(Err(plugin_failure("the plugin does not export `resharding`".to_owned())));
         }
-        let seen = RangeState::new(self.range.partitioning, bounds);
-        let output = self.machine.call(call, &seen, &self.point.timers)?;
+        let plugin_range = RangeState::new(self.range.partitioning, bounds);
+        let output = self.machine.call(call, &plugin_range, &self.point.timers)?;
         Ok(check(&output, self.range).map(|checked| {
             self.machine.keep(&output);
-            self.point.timers.change(&output.call.timers, self.point.time_ms, &self.start.limits);
+            self.point.timers.apply_changes(&output.call.timers, self.point.time_ms, &self.start.limits);
             (checked, output.state)
         }))
     }

@@ -106,7 +106,7 @@ impl<'a> PartialEntry<'a> {
             CallInput::Command(command) => command.bytes().map(|_| Task::from_command(command)),
             CallInput::Timer(id) => Some(Task::Timer(*id)),
         };
-        let Some(task) = task.filter(|_| recorded.call.repeats.is_none()) else { return Ok(()) };
+        let Some(task) = task.filter(|_| recorded.call.duplicate_of.is_none()) else { return Ok(()) };
         let is_store = self.point.memory.is_none();
         match recorded.call.outcome {
             Outcome::Reply(_) | Outcome::Rejection(_) => {

@@ -206,7 +206,7 @@ impl Replica {
             | EntryBody::Configuration(_)
             | EntryBody::Withheld { .. } => false,
         };
-        asks_the_machine && self.sleeps() && !self.start.plugin.has_room()
+        asks_the_machine && self.sleeps() && !self.start.plugin.has_capacity()
     }
 
     /// Whether this is a memory machine that currently has no instance. The instance is rebuilt on demand.

@@ -114,7 +114,7 @@ impl StoreEntry<'_> {
             return Ok(call);
         }
         let Call { fuel, logs, .. } = call;
-        Ok(Call { fuel, logs, ..Call::of(Outcome::Full) })
+        Ok(Call { fuel, logs, ..Call::from_outcome(Outcome::Full) })
     }
 
     fn perform(

@@ -78,5 +78,5 @@ fn a_cached_outcome_is_returned_only_to_its_caller() {
 fn a_command_without_a_caller_can_be_retried_with_one() {
     let (mut host, command) = (Host::new(MachineKind::Store), Command::keyed(COUNT, "key".parse().unwrap()));
     host.apply_at(5, command.clone());
-    assert!(host.apply_at(5, command.with_caller(writer("ada"))).repeats.is_some());
+    assert!(host.apply_at(5, command.with_caller(writer("ada"))).duplicate_of.is_some());
 }

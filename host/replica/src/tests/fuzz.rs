@@ -28,8 +28,8 @@ fn command(random: &mut Random) -> Bytes {
         6 | 7 => format!("take {}", random.below(MEMORY_BYTES / 2)),
         8 => format!("reply {}", random.below(130)),
         9 => format!("emit topic {}", random.below(130)),
-        10 => format!("add {} 1", "n".repeat(random.length(70))),
-        11 => ["break-save", "break-load", "mend", "mend"][random.length(4)].into(),
+        10 => format!("add {} 1", "n".repeat(random.below_usize(70))),
+        11 => ["break-save", "break-load", "mend", "mend"][random.below_usize(4)].into(),
         12 => "time".into(),
         13..=15 => format!("timer {} {}", random.below(12), random.below(300)),
         16 => format!("cancel {}", random.below(12)),
@@ -42,11 +42,11 @@ fn query(random: &mut Random) -> Bytes {
     match random.below(8) {
         0 => "trap".into(),
         1 => format!("burn {}", FUEL - 100).into(),
-        _ => harmless(random),
+        _ => harmless_query(random),
     }
 }
 
-fn harmless(random: &mut Random) -> Bytes {
+fn harmless_query(random: &mut Random) -> Bytes {
     match random.below(6) {
         0 => format!("take {}", random.below(MEMORY_BYTES)).into(),
         1 => "sum".into(),
@@ -64,7 +64,7 @@ fn fuzz(kind: MachineKind) -> Fuzz {
         entries: ENTRIES,
         command,
         query,
-        harmless,
+        harmless_query,
         questions: names.iter().map(|name| format!("get {name}").into()).collect(),
     }
 }
@@ -83,17 +83,17 @@ fn store_replicas_with_different_histories_agree() {
 }
 
 #[test]
-fn a_query_on_the_apply_instance_would_be_noticed() {
+fn query_on_the_apply_instance_is_detected() {
     for kind in BOTH {
         for seed in 0..SEEDS {
-            let noticed = fuzz(kind).run_with_queries_on_the_apply_instance(seed);
-            assert!(noticed.is_err(), "{kind} machine, seed {seed}");
+            let result = fuzz(kind).run_with_queries_on_the_apply_instance(seed);
+            assert!(result.is_err(), "{kind} machine, seed {seed}");
         }
     }
 }
 
 #[test]
-fn memory_replicas_with_different_histories_agree_and_meet_every_case() {
+fn memory_replicas_agree_and_cover_every_outcome() {
     let mut seen = BTreeMap::new();
     for report in reports(MachineKind::Memory) {
         for result in report.results.values() {
@@ -102,8 +102,8 @@ fn memory_replicas_with_different_histories_agree_and_meet_every_case() {
                     *seen.entry("checkpoint taken".to_owned()).or_insert(0) += 1;
                 }
                 Some(CheckpointResult::Failed(failure)) => {
-                    let what = if failure.to_string().contains("trapped") { "save" } else { "load" };
-                    *seen.entry(format!("{what} failed")).or_insert(0) += 1;
+                    let label = if failure.to_string().contains("trapped") { "save" } else { "load" };
+                    *seen.entry(format!("{label} failed")).or_insert(0) += 1;
                 }
                 Some(CheckpointResult::UnderWay { .. }) => {
                     *seen.entry("checkpoint under way".to_owned()).or_insert(0) += 1;
@@ -111,11 +111,11 @@ fn memory_replicas_with_different_histories_agree_and_meet_every_case() {
                 None => {}
             }
             for call in &result.commands {
-                let what = match trap_kind(call) {
+                let label = match trap_kind(call) {
                     Some(kind) => kind.to_string(),
                     None => "answered".to_owned(),
                 };
-                *seen.entry(what).or_insert(0) += 1;
+                *seen.entry(label).or_insert(0) += 1;
             }
         }
     }

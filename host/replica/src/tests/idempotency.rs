@@ -15,17 +15,17 @@ fn keyed(key: &str, command: &'static str) -> Command {
 }
 
 #[test]
-fn a_repeat_gets_the_first_outcome_of_any_kind() {
+fn retry_returns_the_first_outcome_of_any_kind() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         let commands = [keyed("1", "add a 1"), keyed("2", "reject"), keyed("3", "trap")];
         let first = host.append(EntryBody::commands(5, commands.clone()));
         host.restart();
-        let again = host.append(EntryBody::commands(6, commands)).commands;
-        assert!(again.iter().all(|call| call.repeats.map(|position| position.index) == Some(first.index)));
-        assert_eq!(text(&again[0]), "1");
-        assert_eq!(again[1].outcome, first.commands[1].outcome);
-        assert_eq!(trap_kind(&again[2]), trap_kind(&first.commands[2]));
+        let retried = host.append(EntryBody::commands(6, commands)).commands;
+        assert!(retried.iter().all(|call| call.duplicate_of.map(|position| position.index) == Some(first.index)));
+        assert_eq!(text(&retried[0]), "1");
+        assert_eq!(retried[1].outcome, first.commands[1].outcome);
+        assert_eq!(trap_kind(&retried[2]), trap_kind(&first.commands[2]));
         assert_eq!(host.apply_at(7, keyed("1", "add a 2")).outcome, RetentionRefusal::KeyReused.into());
         // The trap rebuilds a memory machine, which must skip the repeated and the refused command.
         assert_eq!(text(&host.apply(&["trap", "add a 0"])[1]), "1");
@@ -54,7 +54,7 @@ fn a_full_table_refuses_new_keys_until_old_ones_expire() {
 }
 
 #[test]
-fn each_routing_key_has_its_own_keys() {
+fn idempotency_keys_are_scoped_to_the_routing_key() {
     let mut host = Host::new(MachineKind::Store);
     for (routing_key, key, sum) in [("", "ab", "1"), ("a", "b", "2"), ("a", "ab", "3"), ("a", "b", "2")] {
         let command = KeyedCommand {

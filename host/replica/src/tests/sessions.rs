@@ -44,7 +44,7 @@ fn open(host: &mut Host) -> SessionId {
 
 /// Counts the commands that were deduplicated.
 fn duplicate_count(result: &EntryResult) -> usize {
-    result.commands.iter().filter(|call| call.repeats.is_some()).count()
+    result.commands.iter().filter(|call| call.duplicate_of.is_some()).count()
 }
 
 fn refusal(call: &Call) -> Option<SessionRefusal> {
@@ -61,15 +61,15 @@ fn retried_command_is_not_applied_again() {
         let session = open(&mut host);
         let first = apply(&mut host, &[plain("add a 1"), ticketed(session, 1, "add a 2")]);
         assert_eq!(text(&first.commands[1]), "3");
-        assert_eq!(first.commands[1].repeats, None);
+        assert_eq!(first.commands[1].duplicate_of, None);
         let retried = apply(&mut host, &[ticketed(session, 1, "add a 2"), plain("add a 10")]);
         assert_eq!((text(&retried.commands[0]), text(&retried.commands[1])), ("3".into(), "13".into()));
         let at = |index, ordinal| Some(Position { index, ordinal, time_ms: 100 });
-        assert_eq!([retried.commands[0].repeats, retried.commands[1].repeats], [at(first.index, 1), None]);
+        assert_eq!([retried.commands[0].duplicate_of, retried.commands[1].duplicate_of], [at(first.index, 1), None]);
         // Duplicates within one entry are detected too.
         let twice = apply(&mut host, &[ticketed(session, 2, "add a 100"), ticketed(session, 2, "add a 100")]);
         assert_eq!((text(&twice.commands[0]), text(&twice.commands[1])), ("113".into(), "113".into()));
-        assert_eq!(twice.commands[1].repeats, at(twice.index, 0));
+        assert_eq!(twice.commands[1].duplicate_of, at(twice.index, 0));
         assert_eq!(host.get("a"), "113");
     }
 }
@@ -82,7 +82,7 @@ fn duplicate_is_recognized_after_refused_commands() {
         host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
         let first = apply(&mut host, &[ticketed(session, 1, "add a 1"), plain("trap")]);
         let retried = apply(&mut host, &[plain("add a 1"), plain("add a 1"), ticketed(session, 1, "add a 1")]);
-        let repeats: Vec<_> = retried.commands.iter().map(|call| call.repeats).collect();
+        let repeats: Vec<_> = retried.commands.iter().map(|call| call.duplicate_of).collect();
         assert_eq!(repeats, [None, None, Some(Position { index: first.index, ordinal: 0, time_ms: 100 })]);
     }
 }

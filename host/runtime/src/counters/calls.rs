@@ -55,7 +55,7 @@ impl CallTally {
     /// session or a range.
     pub(crate) fn from_calls<'a>(calls: impl IntoIterator<Item = &'a Call>) -> Self {
         let mut tally = Self::default();
-        for call in calls.into_iter().filter(|call| call.repeats.is_none()) {
+        for call in calls.into_iter().filter(|call| call.duplicate_of.is_none()) {
             match &call.outcome {
                 Outcome::Reply(_) => tally.replies += 1,
                 Outcome::Rejection(_) => tally.rejections += 1,
@@ -179,8 +179,8 @@ mod tests {
 
     #[test]
     fn calls_that_did_not_run_are_not_counted() {
-        let call = |outcome| Call { fuel: 5, ..Call::of(outcome) };
-        let duplicate = Call { repeats: Some(Default::default()), ..call(Outcome::Reply(Bytes::new())) };
+        let call = |outcome| Call { fuel: 5, ..Call::from_outcome(outcome) };
+        let duplicate = Call { duplicate_of: Some(Default::default()), ..call(Outcome::Reply(Bytes::new())) };
         let trap = Trap { kind: TrapKind::Instruction, message: String::new() };
         let calls = [
             call(Outcome::Reply(Bytes::new())),

@@ -41,7 +41,7 @@ impl Plugin for Native {
 }
 
 fn replied(reply: Vec<u8>) -> Call {
-    Call::of(Outcome::Reply(reply.into()))
+    Call::from_outcome(Outcome::Reply(reply.into()))
 }
 
 struct NativeMemory(Tally);

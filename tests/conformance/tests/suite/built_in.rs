@@ -53,7 +53,7 @@ const KV: Requests = Requests {
 };
 
 fn say(lines: &[&str], random: &mut Random) -> Bytes {
-    let line = lines[random.length(lines.len())];
+    let line = lines[random.below_usize(lines.len())];
     let fill = |character| match character {
         'K' => format!("k{}", random.below(5)),
         'N' => random.below(9).to_string(),

@@ -44,7 +44,7 @@ fn count(random: &mut Random) -> Bytes {
         2 => "where".into(),
         3 => "draw".into(),
         4 => format!("note-leader {}", random.below(90)).into(),
-        5 => "x".repeat(random.length(3_000)).into(),
+        5 => "x".repeat(random.below_usize(3_000)).into(),
         6 => "dance".into(),
         7 => format!("subtract {}", random.below(5)).into(),
         _ => format!("add {}", random.below(100)).into(),
@@ -54,7 +54,7 @@ fn count(random: &mut Random) -> Bytes {
 fn ask_balance(random: &mut Random) -> Bytes {
     match random.below(6) {
         0 => "leaders".into(),
-        1 => "y".repeat(random.length(10_000)).into(),
+        1 => "y".repeat(random.below_usize(10_000)).into(),
         2 => "add 1".into(),
         _ => "get".into(),
     }
@@ -65,11 +65,11 @@ fn change(random: &mut Random) -> Bytes {
     match random.below(16) {
         0 => format!("delete k{key}").into(),
         1 => format!("create k{key} {}", random.below(9)).into(),
-        2 => format!("swap k{key} {}", "s".repeat(random.length(2_000))).into(),
+        2 => format!("swap k{key} {}", "s".repeat(random.below_usize(2_000))).into(),
         3 => format!("delete-range k{key} k{}", key + 2).into(),
         4 | 5 => format!("expire k{key} {}", 1_000 + random.below(4_000)).into(),
         6 => "dance".into(),
-        7 => format!("put {} 1", "n".repeat(random.length(1_100))).into(),
+        7 => format!("put {} 1", "n".repeat(random.below_usize(1_100))).into(),
         8 => format!("cas k{key} 1 2").into(),
         _ => format!("put k{key} {}", random.below(9)).into(),
     }
@@ -78,7 +78,7 @@ fn change(random: &mut Random) -> Bytes {
 fn look_up(random: &mut Random) -> Bytes {
     match random.below(4) {
         0 => "scan k".into(),
-        1 => format!("nonsense {}", "z".repeat(random.length(5_000))).into(),
+        1 => format!("nonsense {}", "z".repeat(random.below_usize(5_000))).into(),
         _ => format!("get k{}", random.below(6)).into(),
     }
 }
@@ -94,12 +94,12 @@ fn misbehave(random: &mut Random) -> Bytes {
         _ => format!("allocate {}", random.below(2_500_000)),
     };
     match random.below(12) {
-        0 => format!("on-save {}", ["log 1", "log 1", "reject no", "trap", "spin"][random.length(5)]).into(),
+        0 => format!("on-save {}", ["log 1", "log 1", "reject no", "trap", "spin"][random.below_usize(5)]).into(),
         1 => format!("on-timer {fault}").into(),
         2 | 3 => format!("set-timer {} {}", random.below(4), random.below(200)).into(),
         4 => format!("cancel-timer {}", random.below(4)).into(),
-        5 => format!("set {}", "t".repeat(random.length(6_000))).into(),
-        6 => format!("note {}", "n".repeat(random.length(300))).into(),
+        5 => format!("set {}", "t".repeat(random.below_usize(6_000))).into(),
+        6 => format!("note {}", "n".repeat(random.below_usize(300))).into(),
         7 => format!("on-leader-start {fault}").into(),
         8 => "random".into(),
         _ => format!("set-and text{} {fault}", random.below(9)).into(),
@@ -125,14 +125,14 @@ fn peek(random: &mut Random) -> Bytes {
 }
 
 fn write_cell(random: &mut Random) -> Bytes {
-    let mark = ["!", "-", "+", "+", "+", "+"][random.length(6)];
+    let mark = ["!", "-", "+", "+", "+", "+"][random.below_usize(6)];
     // Some values exceed the value size limit or the memory limit.
-    let most = [9_000, 60_000][random.length(2)];
-    format!("{mark}{} {}", random.below(9), "v".repeat(random.length(most))).into()
+    let most = [9_000, 60_000][random.below_usize(2)];
+    format!("{mark}{} {}", random.below(9), "v".repeat(random.below_usize(most))).into()
 }
 
 fn read_cell(random: &mut Random) -> Bytes {
-    "q".repeat(random.length(4_000)).into()
+    "q".repeat(random.below_usize(4_000)).into()
 }
 
 fn texts(questions: &[&'static str]) -> Vec<Bytes> {

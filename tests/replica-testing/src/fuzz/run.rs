@@ -46,7 +46,7 @@ impl<'a> Run<'a> {
             if steps > STEPS_PER_ENTRY_MAX * self.fuzz.entries {
                 return Err("the replicas make no progress".into());
             }
-            let who = self.random.length(self.replicas.len());
+            let who = self.random.below_usize(self.replicas.len());
             let done = self.step(who, misplace)?;
             *self.actions.entry(done).or_default() += 1;
         }
@@ -138,7 +138,7 @@ impl<'a> Run<'a> {
     }
 
     fn install_snapshot(&mut self, who: usize) -> Result<&'static str, String> {
-        let from = self.random.length(self.replicas.len());
+        let from = self.random.below_usize(self.replicas.len());
         let theirs = self.replicas.get(from).map(|replica| replica.memory.disk.snapshots.clone());
         let (Some(theirs), Some(replica)) = (theirs, self.replicas.get_mut(who)) else {
             return Ok("nothing");

@@ -45,7 +45,7 @@ impl KeyModel {
         let first = self.0.get(&command.key);
         let is_correct = match first {
             Some(first) if first.command == command.bytes => {
-                call.repeats == Some(first.position)
+                call.duplicate_of == Some(first.position)
                     && is_same_outcome(&first.outcome, &call.outcome)
                     && call.events.is_empty()
             }
@@ -54,7 +54,7 @@ impl KeyModel {
                 matches!(refusal, Some(RetentionRefusal::KeysFull { .. }))
             }
             None => {
-                call.repeats.is_none() && matches!(refusal, None | Some(RetentionRefusal::StreamFull { .. }))
+                call.duplicate_of.is_none() && matches!(refusal, None | Some(RetentionRefusal::StreamFull { .. }))
             }
         };
         if !is_correct {

@@ -39,7 +39,7 @@ impl SessionModel {
             Command::Apply { ticket: None, .. } => Ok(false),
             // The retention model checks these commands.
             Command::ApplyKeyed(_) | Command::Consumer(_) => {
-                Ok(call.repeats.is_some() || matches!(call.outcome, Outcome::Retention(_)))
+                Ok(call.duplicate_of.is_some() || matches!(call.outcome, Outcome::Retention(_)))
             }
             Command::OpenSession { timeout_ms, .. } => self.opened(*timeout_ms, time_ms, call).map(|()| true),
             Command::CloseSession { session } => {

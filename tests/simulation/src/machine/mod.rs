@@ -118,12 +118,12 @@ impl Plugin for HeldPlugin {
         self.counters.is_some()
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         !self.is_full.load(Ordering::Relaxed)
     }
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
-        if !self.has_room() {
+        if !self.has_capacity() {
             return Err(HostFault::no_room("the instance limit is reached"));
         }
         if self.fails.load(Ordering::Relaxed) {

@@ -7,7 +7,7 @@ mod session;
 mod tests;
 
 pub use answer::{OpenedSession, SessionAnswer, SessionRefusal};
-pub(crate) use session::Kept;
+pub(crate) use session::CachedReply;
 
 use super::{GroupLimits, TableRows};
 use quorate_proto::entry::Ticket;
@@ -18,9 +18,9 @@ use std::{collections::BTreeMap, sync::Arc};
 /// The shortest allowed session timeout.
 pub const SESSION_TIMEOUT_MS_MIN: u64 = 1_000;
 /// The number of copy-on-write partitions of the table. An entry copies only the partitions that it changes.
-const PARTS: u64 = 64;
+const PARTITIONS: u64 = 64;
 
-type Part = BTreeMap<SessionId, Arc<Session>>;
+type Partition = BTreeMap<SessionId, Arc<Session>>;
 
 /// A group's sessions, with the cached replies that their clients may still request.
 ///
@@ -36,18 +36,18 @@ pub struct Sessions {
 
 #[derive(Clone, Debug)]
 struct Table {
-    parts: Vec<Arc<Part>>,
-    sessions: u64,
+    partitions: Vec<Arc<Partition>>,
+    session_count: u64,
     /// The total size of the cached replies of all sessions.
     reply_bytes: u64,
     /// A lower bound on the earliest expiry time of any session. It is recomputed only during expiry, so
     /// replicas may differ in it.
-    none_ends_before_ms: u64,
+    earliest_expiry_ms: u64,
 }
 
 impl PartialEq for Table {
     fn eq(&self, other: &Self) -> bool {
-        self.parts == other.parts
+        self.partitions == other.partitions
     }
 }
 
@@ -55,58 +55,58 @@ impl Eq for Table {}
 
 impl Default for Table {
     fn default() -> Self {
-        let parts = (0..PARTS).map(|_| Arc::default()).collect();
-        Self { parts, sessions: 0, reply_bytes: 0, none_ends_before_ms: u64::MAX }
+        let partitions = (0..PARTITIONS).map(|_| Arc::default()).collect();
+        Self { partitions, session_count: 0, reply_bytes: 0, earliest_expiry_ms: u64::MAX }
     }
 }
 
 /// How to handle a command in a session.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum SessionDecision {
     /// The command is new: call the plugin, and cache the outcome.
     Apply,
     /// The command is a duplicate: return this cached outcome.
-    Repeat(Kept),
+    Duplicate(CachedReply),
     /// The command is refused, and has no effect.
     Refused(SessionRefusal),
 }
 
-fn place(session: SessionId) -> usize {
-    usize::try_from(session.number % PARTS).unwrap_or(0)
+fn partition_index(session: SessionId) -> usize {
+    usize::try_from(session.number % PARTITIONS).unwrap_or(0)
 }
 
 impl Table {
     fn get(&self, id: SessionId) -> Option<&Arc<Session>> {
-        self.parts.get(place(id))?.get(&id)
+        self.partitions.get(partition_index(id))?.get(&id)
     }
 
-    fn part(&mut self, id: SessionId) -> Option<&mut Part> {
-        self.parts.get_mut(place(id)).map(Arc::make_mut)
+    fn partition_mut(&mut self, id: SessionId) -> Option<&mut Partition> {
+        self.partitions.get_mut(partition_index(id)).map(Arc::make_mut)
     }
 
     fn all(&self) -> impl Iterator<Item = (SessionId, &Session)> {
-        self.parts.iter().flat_map(|part| part.iter().map(|(id, session)| (*id, session.as_ref())))
+        self.partitions.iter().flat_map(|partition| partition.iter().map(|(id, session)| (*id, session.as_ref())))
     }
 
     fn insert(&mut self, id: SessionId, session: Session) {
-        self.none_ends_before_ms = self.none_ends_before_ms.min(session.ends_ms());
+        self.earliest_expiry_ms = self.earliest_expiry_ms.min(session.expires_at_ms());
         self.reply_bytes = self.reply_bytes.saturating_add(session.reply_bytes);
-        self.sessions += 1;
-        if let Some(part) = self.part(id) {
-            part.insert(id, Arc::new(session));
+        self.session_count += 1;
+        if let Some(partition) = self.partition_mut(id) {
+            partition.insert(id, Arc::new(session));
         }
     }
 
     fn remove(&mut self, id: SessionId) -> Option<Arc<Session>> {
-        let session = self.part(id)?.remove(&id)?;
-        self.sessions -= 1;
+        let session = self.partition_mut(id)?.remove(&id)?;
+        self.session_count -= 1;
         self.reply_bytes = self.reply_bytes.saturating_sub(session.reply_bytes);
         Some(session)
     }
 
     /// Modifies a session, and keeps the total size of the cached replies up to date.
-    fn change<T>(&mut self, id: SessionId, change: impl FnOnce(&mut Session) -> T) -> Option<T> {
-        let session = Arc::make_mut(self.part(id)?.get_mut(&id)?);
+    fn update<T>(&mut self, id: SessionId, change: impl FnOnce(&mut Session) -> T) -> Option<T> {
+        let session = Arc::make_mut(self.partition_mut(id)?.get_mut(&id)?);
         let before = session.reply_bytes;
         let value = change(session);
         let after = session.reply_bytes;
@@ -119,7 +119,7 @@ impl Sessions {
     /// Returns the number of open sessions.
     #[must_use]
     pub fn len(&self) -> u64 {
-        self.table.as_ref().map_or(0, |table| table.sessions)
+        self.table.as_ref().map_or(0, |table| table.session_count)
     }
 
     /// Returns whether no session is open.
@@ -145,18 +145,18 @@ impl Sessions {
     #[must_use]
     pub fn unexpired(&self, time_ms: u64) -> u64 {
         let all = self.table.iter().flat_map(|table| table.all());
-        all.filter(|(_, session)| time_ms < session.ends_ms()).count() as u64
+        all.filter(|(_, session)| time_ms < session.expires_at_ms()).count() as u64
     }
 
     /// Creates an empty table for a group that has opened `opened` sessions so far.
-    pub(crate) fn none_of(opened: u64) -> Self {
+    pub(crate) fn empty(opened: u64) -> Self {
         Self { opened, table: None }
     }
 
     /// Returns only the part that an encoded applied point contains: the counter, without the sessions.
     #[must_use]
     pub fn without_rows(&self) -> Self {
-        Self::none_of(self.opened)
+        Self::empty(self.opened)
     }
 
     fn get(&self, id: SessionId) -> Option<&Arc<Session>> {
@@ -169,27 +169,27 @@ impl Sessions {
 
     /// Removes the sessions that have expired at `time_ms`.
     pub(crate) fn expire(&mut self, time_ms: u64, rows: &mut TableRows) {
-        if self.table.as_ref().is_none_or(|table| time_ms < table.none_ends_before_ms) {
+        if self.table.as_ref().is_none_or(|table| time_ms < table.earliest_expiry_ms) {
             return;
         }
-        let over = |(id, session): (SessionId, &Session)| (session.ends_ms() <= time_ms).then_some(id);
-        let over: Vec<SessionId> = self.table().all().filter_map(over).collect();
-        for id in over {
-            self.end(id, rows);
+        let expired = |(id, session): (SessionId, &Session)| (session.expires_at_ms() <= time_ms).then_some(id);
+        let expired: Vec<SessionId> = self.table().all().filter_map(expired).collect();
+        for id in expired {
+            self.remove_session(id, rows);
         }
         if self.table.is_some() {
             let table = self.table();
-            table.none_ends_before_ms =
-                table.all().map(|(_, session)| session.ends_ms()).min().unwrap_or(u64::MAX);
+            table.earliest_expiry_ms =
+                table.all().map(|(_, session)| session.expires_at_ms()).min().unwrap_or(u64::MAX);
         }
     }
 
-    fn end(&mut self, id: SessionId, rows: &mut TableRows) {
+    fn remove_session(&mut self, id: SessionId, rows: &mut TableRows) {
         if self.get(id).is_none() {
             return;
         }
         if let Some(session) = self.table().remove(id) {
-            rows.removed(id, &session);
+            rows.remove_session(id, &session);
         }
         if self.is_empty() {
             self.table = None;
@@ -214,7 +214,7 @@ impl Sessions {
         self.opened += 1;
         let id = SessionId { term, number: self.opened };
         let session = Session::new(timeout_ms, time_ms);
-        rows.changed(id, &session);
+        rows.put_session(id, &session);
         self.table().insert(id, session);
         SessionAnswer::Opened(OpenedSession {
             session: id,
@@ -224,7 +224,7 @@ impl Sessions {
     }
 
     /// Handles a keep-alive: renews the session, and drops the replies that the client has acknowledged.
-    pub(crate) fn keep(
+    pub(crate) fn keep_alive(
         &mut self,
         session: SessionId,
         answered_below: u64,
@@ -240,7 +240,7 @@ impl Sessions {
 
     /// Closes a session. Closing an unknown session succeeds too.
     pub(crate) fn close(&mut self, session: SessionId, rows: &mut TableRows) -> SessionAnswer {
-        self.end(session, rows);
+        self.remove_session(session, rows);
         SessionAnswer::Closed
     }
 
@@ -249,12 +249,12 @@ impl Sessions {
         if self.get(id).is_none() {
             return false;
         }
-        let touched = self.table().change(id, |session| {
+        let touched = self.table().update(id, |session| {
             session.touch(time_ms);
-            for sequence in session.answered(answered_below) {
-                rows.forgotten(id, sequence);
+            for sequence in session.acknowledge(answered_below) {
+                rows.remove_reply(id, sequence);
             }
-            rows.changed(id, session);
+            rows.put_session(id, session);
         });
         touched.is_some()
     }
@@ -268,47 +268,47 @@ impl Sessions {
         time_ms: u64,
         limits: &GroupLimits,
         rows: &mut TableRows,
-    ) -> Turn {
+    ) -> SessionDecision {
         let Ticket { session: id, sequence, answered_below } = *ticket;
         // A client cannot have received the reply to the command that it is sending, so cap its
         // acknowledgment.
         if !self.touch(id, answered_below.min(sequence), time_ms, rows) {
-            return Turn::Refused(SessionRefusal::Unknown { session: id });
+            return SessionDecision::Refused(SessionRefusal::Unknown { session: id });
         }
         let group_bytes = self.reply_bytes();
         let Some(session) = self.get(id) else {
-            return Turn::Refused(SessionRefusal::Unknown { session: id });
+            return SessionDecision::Refused(SessionRefusal::Unknown { session: id });
         };
         let answered_below = session.answered_below;
-        if let Some(kept) = session.replies.get(&sequence) {
-            return if kept.fingerprint == fingerprint {
-                Turn::Repeat(kept.clone())
+        if let Some(cached) = session.replies.get(&sequence) {
+            return if cached.fingerprint == fingerprint {
+                SessionDecision::Duplicate(cached.clone())
             } else {
-                Turn::Refused(SessionRefusal::OtherCommand)
+                SessionDecision::Refused(SessionRefusal::OtherCommand)
             };
         }
         if sequence < answered_below {
-            return Turn::Refused(SessionRefusal::Answered { answered_below });
+            return SessionDecision::Refused(SessionRefusal::Answered { answered_below });
         }
         let max = limits.session_commands_max;
         if sequence - answered_below >= max {
-            return Turn::Refused(SessionRefusal::TooFarAhead { answered_below, max });
+            return SessionDecision::Refused(SessionRefusal::TooFarAhead { answered_below, max });
         }
         let bounds = [
             (session.reply_bytes, limits.session_reply_bytes_max),
             (group_bytes, limits.sessions_reply_bytes_max),
         ];
         match bounds.into_iter().find(|(bytes, max)| bytes >= max) {
-            Some((bytes, max)) => Turn::Refused(SessionRefusal::RepliesFull { bytes, max }),
-            None => Turn::Apply,
+            Some((bytes, max)) => SessionDecision::Refused(SessionRefusal::RepliesFull { bytes, max }),
+            None => SessionDecision::Apply,
         }
     }
 
     /// Caches the outcome of a session's command after the plugin has run it.
-    pub(crate) fn answered(&mut self, ticket: &Ticket, kept: Kept, rows: &mut TableRows) {
+    pub(crate) fn cache_reply(&mut self, ticket: &Ticket, cached: CachedReply, rows: &mut TableRows) {
         let Ticket { session: id, sequence, .. } = *ticket;
-        rows.kept(id, sequence, &kept);
-        let is_first = self.table().change(id, |session| session.keep(sequence, kept));
+        rows.put_reply(id, sequence, &cached);
+        let is_first = self.table().update(id, |session| session.cache_reply(sequence, cached));
         assert_ne!(is_first, Some(false), "command {sequence} of session {id} was applied twice");
     }
 }

@@ -3,8 +3,8 @@
 //! A key is the session's term and number, followed by the sequence number for a reply. All are big-endian `u64`.
 
 use super::{
-    Kept, Sessions,
-    session::{KeptOutcome, Session},
+    CachedReply, Sessions,
+    session::{CachedOutcome, Session},
 };
 use crate::ports::{HostFault, TableRows, TrapKind, tables::damaged};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -68,18 +68,18 @@ fn reply_key(id: SessionId, sequence: u64) -> Bytes {
 }
 
 fn session_value(session: &Session) -> Bytes {
-    let Session { timeout_ms, used_ms, answered_below, .. } = *session;
-    SessionRow { timeout_ms, used_ms, answered_below }.encode_to_vec().into()
+    let Session { timeout_ms, last_used_ms, answered_below, .. } = *session;
+    SessionRow { timeout_ms, used_ms: last_used_ms, answered_below }.encode_to_vec().into()
 }
 
-impl Kept {
+impl CachedReply {
     pub(crate) fn encode(&self) -> Bytes {
         let Position { index, ordinal, time_ms } = self.position;
         let outcome = match &self.outcome {
-            KeptOutcome::Reply(bytes) => OutcomeRow::Reply(bytes.clone()),
-            KeptOutcome::Rejection(bytes) => OutcomeRow::Rejection(bytes.clone()),
-            KeptOutcome::Trapped(kind) => OutcomeRow::Trapped(kind.code().into()),
-            KeptOutcome::WrongRange => OutcomeRow::WrongRange(()),
+            CachedOutcome::Reply(bytes) => OutcomeRow::Reply(bytes.clone()),
+            CachedOutcome::Rejection(bytes) => OutcomeRow::Rejection(bytes.clone()),
+            CachedOutcome::Trapped(kind) => OutcomeRow::Trapped(kind.code().into()),
+            CachedOutcome::WrongRange => OutcomeRow::WrongRange(()),
         };
         let row = ReplyRow {
             index,
@@ -94,14 +94,14 @@ impl Kept {
 
     pub(crate) fn decode(value: &[u8]) -> Result<Self, HostFault> {
         let ReplyRow { index, ordinal, time_ms, fingerprint, outcome, owner } =
-            ReplyRow::decode(value).map_err(undecoded)?;
+            ReplyRow::decode(value).map_err(decode_fault)?;
         let outcome = match outcome.ok_or_else(|| damaged("a stored reply has no outcome"))? {
-            OutcomeRow::Reply(bytes) => KeptOutcome::Reply(bytes),
-            OutcomeRow::Rejection(bytes) => KeptOutcome::Rejection(bytes),
-            OutcomeRow::WrongRange(()) => KeptOutcome::WrongRange,
+            OutcomeRow::Reply(bytes) => CachedOutcome::Reply(bytes),
+            OutcomeRow::Rejection(bytes) => CachedOutcome::Rejection(bytes),
+            OutcomeRow::WrongRange(()) => CachedOutcome::WrongRange,
             OutcomeRow::Trapped(code) => {
-                let kind = u8::try_from(code).ok().and_then(TrapKind::of_code);
-                KeptOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)
+                let kind = u8::try_from(code).ok().and_then(TrapKind::from_code);
+                CachedOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)
             }
         };
         Ok(Self { position: Position { index, ordinal, time_ms }, fingerprint, outcome, owner })
@@ -114,48 +114,48 @@ impl TableRows {
         key.len() == REPLY_KEY_BYTES
     }
 
-    pub(super) fn changed(&mut self, id: SessionId, session: &Session) {
+    pub(super) fn put_session(&mut self, id: SessionId, session: &Session) {
         self.0.insert(session_key(id).freeze(), Some(session_value(session)));
     }
 
-    pub(super) fn removed(&mut self, id: SessionId, session: &Session) {
+    pub(super) fn remove_session(&mut self, id: SessionId, session: &Session) {
         self.0.insert(session_key(id).freeze(), None);
         for sequence in session.replies.keys() {
-            self.forgotten(id, *sequence);
+            self.remove_reply(id, *sequence);
         }
     }
 
-    pub(super) fn kept(&mut self, id: SessionId, sequence: u64, kept: &Kept) {
-        self.0.insert(reply_key(id, sequence), Some(kept.encode()));
+    pub(super) fn put_reply(&mut self, id: SessionId, sequence: u64, cached: &CachedReply) {
+        self.0.insert(reply_key(id, sequence), Some(cached.encode()));
     }
 
-    pub(super) fn forgotten(&mut self, id: SessionId, sequence: u64) {
+    pub(super) fn remove_reply(&mut self, id: SessionId, sequence: u64) {
         self.0.insert(reply_key(id, sequence), None);
     }
 }
 
-fn undecoded(error: prost::DecodeError) -> HostFault {
+fn decode_fault(error: prost::DecodeError) -> HostFault {
     HostFault::damage("decoding a session or a stored reply, which is damaged", error)
 }
 
 enum Row {
     Session(SessionId, Session),
-    Reply(SessionId, u64, Kept),
+    Reply(SessionId, u64, CachedReply),
 }
 
-fn read(mut key: &[u8], value: &[u8]) -> Result<Row, HostFault> {
+fn decode_row(mut key: &[u8], value: &[u8]) -> Result<Row, HostFault> {
     if ![SESSION_KEY_BYTES, REPLY_KEY_BYTES].contains(&key.len()) {
         return Err(damaged("a key belongs to neither a session nor a reply"));
     }
-    let of_session = key.len() == SESSION_KEY_BYTES;
+    let is_session_key = key.len() == SESSION_KEY_BYTES;
     let id = SessionId { term: key.get_u64(), number: key.get_u64() };
-    if of_session {
+    if is_session_key {
         let SessionRow { timeout_ms, used_ms, answered_below } =
-            SessionRow::decode(value).map_err(undecoded)?;
+            SessionRow::decode(value).map_err(decode_fault)?;
         let session = Session { answered_below, ..Session::new(timeout_ms, used_ms) };
         return Ok(Row::Session(id, session));
     }
-    Ok(Row::Reply(id, key.get_u64(), Kept::decode(value)?))
+    Ok(Row::Reply(id, key.get_u64(), CachedReply::decode(value)?))
 }
 
 impl Sessions {
@@ -166,7 +166,7 @@ impl Sessions {
         for (id, session) in self.table.iter().flat_map(|table| table.all()) {
             rows.push((session_key(id).freeze(), session_value(session)));
             let replies = session.replies.iter();
-            rows.extend(replies.map(|(sequence, kept)| (reply_key(id, *sequence), kept.encode())));
+            rows.extend(replies.map(|(sequence, cached)| (reply_key(id, *sequence), cached.encode())));
         }
         rows.sort_unstable();
         rows
@@ -174,12 +174,12 @@ impl Sessions {
 
     /// Adds a stored row. A session must precede its replies.
     pub(crate) fn load_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), HostFault> {
-        match read(key, value)? {
+        match decode_row(key, value)? {
             Row::Session(id, session) if self.get(id).is_none() => self.table().insert(id, session),
             Row::Session(..) => return Err(damaged("duplicate session")),
-            Row::Reply(id, sequence, kept) => {
-                let of = self.get(id).is_some();
-                let added = of.then(|| self.table().change(id, |session| session.keep(sequence, kept)));
+            Row::Reply(id, sequence, cached) => {
+                let has_session = self.get(id).is_some();
+                let added = has_session.then(|| self.table().update(id, |session| session.cache_reply(sequence, cached)));
                 if !added.flatten().ok_or_else(|| damaged("a stored reply has no session"))? {
                     return Err(damaged("duplicate reply"));
                 }

@@ -9,36 +9,36 @@ use quorate_types::{Caller, Position, RangeRefusal};
 use std::collections::BTreeMap;
 
 /// The bytes that a cached reply is charged in addition to its content.
-const KEPT_FRAME_BYTES: u64 = 64;
+const REPLY_OVERHEAD_BYTES: u64 = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Session {
     pub(super) timeout_ms: u64,
     /// The log time of the session's last use.
-    pub(super) used_ms: u64,
+    pub(super) last_used_ms: u64,
     /// The client has acknowledged the replies of all commands below this sequence number. It is at least 1,
     /// the first sequence number.
     pub(super) answered_below: u64,
     /// The cached replies, keyed by sequence number.
-    pub(super) replies: BTreeMap<u64, Kept>,
+    pub(super) replies: BTreeMap<u64, CachedReply>,
     pub(super) reply_bytes: u64,
 }
 
 /// A command's outcome, cached so that a retry gets the same result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Kept {
+pub(crate) struct CachedReply {
     /// The position at which the command was applied.
     pub(crate) position: Position,
     /// A checksum of the command's bytes, which detects a reused sequence number.
     pub(crate) fingerprint: u32,
-    pub(crate) outcome: KeptOutcome,
+    pub(crate) outcome: CachedOutcome,
     /// The tenant and name of the only caller that may receive the outcome again.
     pub(crate) owner: Option<String>,
 }
 
 /// The cached form of an outcome. A trap's message is omitted, because it may differ between replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum KeptOutcome {
+pub(crate) enum CachedOutcome {
     Reply(Bytes),
     Rejection(Bytes),
     Trapped(TrapKind),
@@ -47,53 +47,53 @@ pub(crate) enum KeptOutcome {
 }
 
 impl Session {
-    pub(super) fn new(timeout_ms: u64, used_ms: u64) -> Self {
-        Self { timeout_ms, used_ms, answered_below: 1, replies: BTreeMap::new(), reply_bytes: 0 }
+    pub(super) fn new(timeout_ms: u64, last_used_ms: u64) -> Self {
+        Self { timeout_ms, last_used_ms, answered_below: 1, replies: BTreeMap::new(), reply_bytes: 0 }
     }
 
     /// Returns the log time at which the session expires, unless it is used before then.
-    pub(super) fn ends_ms(&self) -> u64 {
-        self.used_ms.saturating_add(self.timeout_ms).saturating_add(1)
+    pub(super) fn expires_at_ms(&self) -> u64 {
+        self.last_used_ms.saturating_add(self.timeout_ms).saturating_add(1)
     }
 
     pub(super) fn touch(&mut self, time_ms: u64) {
-        self.used_ms = self.used_ms.max(time_ms);
+        self.last_used_ms = self.last_used_ms.max(time_ms);
     }
 
     /// Records that the client has received all replies with a sequence number less than `below`, and drops
     /// them. Returns the dropped sequence numbers.
-    pub(super) fn answered(&mut self, below: u64) -> Vec<u64> {
+    pub(super) fn acknowledge(&mut self, below: u64) -> Vec<u64> {
         self.answered_below = self.answered_below.max(below);
         let rest = self.replies.split_off(&self.answered_below);
-        let forgotten = std::mem::replace(&mut self.replies, rest);
-        let bytes = forgotten.values().map(Kept::bytes).sum();
+        let acknowledged = std::mem::replace(&mut self.replies, rest);
+        let bytes = acknowledged.values().map(CachedReply::bytes).sum();
         self.reply_bytes = self.reply_bytes.saturating_sub(bytes);
-        forgotten.into_keys().collect()
+        acknowledged.into_keys().collect()
     }
 
     /// Caches a reply. Returns false if the sequence number already had one.
-    pub(super) fn keep(&mut self, sequence: u64, kept: Kept) -> bool {
-        self.reply_bytes = self.reply_bytes.saturating_add(kept.bytes());
-        self.replies.insert(sequence, kept).is_none()
+    pub(super) fn cache_reply(&mut self, sequence: u64, cached: CachedReply) -> bool {
+        self.reply_bytes = self.reply_bytes.saturating_add(cached.bytes());
+        self.replies.insert(sequence, cached).is_none()
     }
 }
 
-impl Kept {
+impl CachedReply {
     /// Returns the cached form of an outcome, or `None` if it is not cached because the command had no effect
     /// and may be retried.
-    pub(crate) fn of(position: Position, fingerprint: u32, outcome: &Outcome) -> Option<Self> {
+    pub(crate) fn from_outcome(position: Position, fingerprint: u32, outcome: &Outcome) -> Option<Self> {
         let outcome = match outcome {
             // Copy the bytes, because the plugin's reply may be a slice of a larger buffer.
-            Outcome::Reply(bytes) => KeptOutcome::Reply(Bytes::copy_from_slice(bytes)),
-            Outcome::Rejection(bytes) => KeptOutcome::Rejection(Bytes::copy_from_slice(bytes)),
-            Outcome::Range(RangeRefusal::WrongRange(_)) => KeptOutcome::WrongRange,
+            Outcome::Reply(bytes) => CachedOutcome::Reply(Bytes::copy_from_slice(bytes)),
+            Outcome::Rejection(bytes) => CachedOutcome::Rejection(Bytes::copy_from_slice(bytes)),
+            Outcome::Range(RangeRefusal::WrongRange(_)) => CachedOutcome::WrongRange,
             Outcome::Trapped(Trap { kind: TrapKind::EntryFull, .. })
             | Outcome::Range(_)
             | Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)
             | Outcome::Retention(_) => return None,
-            Outcome::Trapped(trap) => KeptOutcome::Trapped(trap.kind),
+            Outcome::Trapped(trap) => CachedOutcome::Trapped(trap.kind),
         };
         Some(Self { position, fingerprint, outcome, owner: None })
     }
@@ -109,10 +109,10 @@ impl Kept {
 
     pub(crate) fn outcome(self, gate: &RangeGate) -> Outcome {
         match self.outcome {
-            KeptOutcome::WrongRange => Outcome::Range(gate.wrong_range()),
-            KeptOutcome::Reply(bytes) => Outcome::Reply(bytes),
-            KeptOutcome::Rejection(bytes) => Outcome::Rejection(bytes),
-            KeptOutcome::Trapped(kind) => {
+            CachedOutcome::WrongRange => Outcome::Range(gate.wrong_range()),
+            CachedOutcome::Reply(bytes) => Outcome::Reply(bytes),
+            CachedOutcome::Rejection(bytes) => Outcome::Rejection(bytes),
+            CachedOutcome::Trapped(kind) => {
                 let message = "the command trapped on an earlier attempt; the original message is not stored"
                     .to_owned();
                 Outcome::Trapped(Trap { kind, message })
@@ -122,10 +122,10 @@ impl Kept {
 
     pub(crate) fn bytes(&self) -> u64 {
         let bytes = match &self.outcome {
-            KeptOutcome::Reply(bytes) | KeptOutcome::Rejection(bytes) => bytes.len(),
-            KeptOutcome::Trapped(_) | KeptOutcome::WrongRange => 0,
+            CachedOutcome::Reply(bytes) | CachedOutcome::Rejection(bytes) => bytes.len(),
+            CachedOutcome::Trapped(_) | CachedOutcome::WrongRange => 0,
         };
         let bytes = bytes + self.owner.as_ref().map_or(0, String::len);
-        u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(KEPT_FRAME_BYTES)
+        u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(REPLY_OVERHEAD_BYTES)
     }
 }

@@ -244,7 +244,7 @@ impl EntryMachine for MemoryEntry<'_> {
             && !matches!(call.outcome, Outcome::Trapped(_) | Outcome::Retention(_))
             && !full.admit_memory(bytes_before, instance.memory_bytes(), matches!(task, Task::Timer(_)))
         {
-            call = Call { fuel: call.fuel, logs: call.logs, ..Call::of(Outcome::Full) };
+            call = Call { fuel: call.fuel, logs: call.logs, ..Call::from_outcome(Outcome::Full) };
         }
         if matches!(call.outcome, Outcome::Trapped(_) | Outcome::Full | Outcome::Retention(_)) {
             self.machine.instance = None;

@@ -44,13 +44,13 @@ fn a_merge_in_small_parts_survives_a_disturbance_after_every_entry() {
                     // The first part is sometimes repeated.
                     let offset = target.state().received_bytes(id) * random.below(4).min(1);
                     let mut part = source.point().outgoing_part(offset).unwrap();
-                    part.data.truncate(1 + random.length(40));
+                    part.data.truncate(1 + random.below_usize(40));
                     target.order(RangeOrder::Adopt(part));
                 }
             }
             for range in [&mut source, &mut target] {
                 range.disturb(&mut random);
-                let (key, count) = &mut counts[random.length(5)];
+                let (key, count) = &mut counts[random.below_usize(5)];
                 if range.state().bounds.contains(key.as_bytes()) {
                     assert_eq!(range.get(key), count.to_string(), "seed {seed}");
                     *count += 1;

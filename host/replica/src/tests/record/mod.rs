@@ -19,8 +19,8 @@ use sha2::{Digest, Sha256};
 use std::{fmt::Write, sync::Arc};
 
 /// The number of random logs. Each has `RANDOM_LOG_ENTRIES` entries.
-const DRAWN_LOGS: u64 = 64;
-const DRAWN_ENTRIES: u64 = 48;
+const RANDOM_LOGS: u64 = 64;
+const RANDOM_LOG_ENTRIES: u64 = 48;
 
 fn tight_limits() -> GroupLimits {
     GroupLimits {
@@ -36,15 +36,15 @@ fn tight_limits() -> GroupLimits {
 /// A replica whose plugins record every call that they receive.
 struct Recorder {
     host: Host,
-    notes: Notes,
+    calls: Notes,
 }
 
 impl Recorder {
     fn new(kind: MachineKind) -> Self {
-        let (mut host, notes) = (Host::new(kind), Notes::default());
+        let (mut host, calls) = (Host::new(kind), Notes::default());
         let plugin = |state_version| -> Arc<dyn Plugin> {
             let plugin = Arc::new(NativePlugin::with_state_version(kind, state_version));
-            Arc::new(InterceptedPlugin { plugin, interceptor: notes.clone() })
+            Arc::new(InterceptedPlugin { plugin, interceptor: calls.clone() })
         };
         for (digest, state_version) in plugins().into_iter().zip([0, 0, 1]) {
             host.disk.plugins.add(digest, plugin(state_version));
@@ -52,13 +52,13 @@ impl Recorder {
         host.start.plugin = plugin(0);
         set_initial_limits(&mut host.start, tight_limits());
         host.reopen().expect("an empty disk opens");
-        Self { host, notes }
+        Self { host, calls }
     }
 
     /// Applies the next entry, and returns its formatted result.
     fn append(&mut self, body: EntryBody) -> String {
         let result = self.host.append(body);
-        self.written(&result)
+        self.format_result(&result)
     }
 
     /// Crashes and reopens the replica, and returns the index and formatted result of each entry that it
@@ -66,21 +66,21 @@ impl Recorder {
     fn restart(&mut self) -> Vec<(u64, String)> {
         self.host.disk.state.crash();
         self.host.reopen().expect("the replica reopens");
-        let mut again = Vec::new();
+        let mut reapplied = Vec::new();
         while let Some(entry) = self.host.disk.history.entry(self.host.replica.applied().index + 1) {
             let result = self.host.replica.apply(&entry).expect("no fault");
-            again.push((entry.index, self.written(&result)));
+            reapplied.push((entry.index, self.format_result(&result)));
         }
-        again
+        reapplied
     }
 
-    fn written(&self, result: &EntryResult) -> String {
+    fn format_result(&self, result: &EntryResult) -> String {
         let applied = self.host.replica.applied();
         let mut text = format!("entry {} {}\n", result.index, applied.digest);
-        for (place, call) in result.commands.iter().enumerate() {
-            writeln!(text, "  {place} {}", call_text(call)).expect("writing to a String cannot fail");
+        for (ordinal, call) in result.commands.iter().enumerate() {
+            writeln!(text, "  {ordinal} {}", call_text(call)).expect("writing to a String cannot fail");
         }
-        for first in result.commands.iter().filter_map(|call| call.repeats) {
+        for first in result.commands.iter().filter_map(|call| call.duplicate_of) {
             writeln!(text, "  repeats {}/{}/{}", first.index, first.ordinal, first.time_ms)
                 .expect("writing to a String cannot fail");
         }
@@ -137,34 +137,34 @@ fn point_text(applied: &AppliedPoint) -> String {
 /// Applies a log, and returns each entry's formatted result, including every call into an instance.
 fn record(kind: MachineKind, log: &[EntryBody]) -> Vec<String> {
     let mut recorder = Recorder::new(kind);
-    recorder.notes.take();
+    recorder.calls.take();
     log.iter()
         .map(|body| {
-            let came = recorder.append(body.clone());
-            format!("{came}  asked {}\n", recorder.notes.take().join(" "))
+            let result_text = recorder.append(body.clone());
+            format!("{result_text}  asked {}\n", recorder.calls.take().join(" "))
         })
         .collect()
 }
 
 /// For each prefix of the log, lists the calls that a memory machine's instance receives when it is rebuilt
 /// after that prefix.
-fn replays(log: &[EntryBody]) -> String {
+fn record_rebuilds(log: &[EntryBody]) -> String {
     let replay = |entries: usize| {
         let mut recorder = Recorder::new(MachineKind::Memory);
         for body in &log[..entries] {
             recorder.append(body.clone());
         }
         recorder.host.replica.rest();
-        recorder.notes.take();
+        recorder.calls.take();
         recorder.append(EntryBody::commands(1_000_000, [Command::new("add z 1")]));
-        let notes = recorder.notes.take().join(" ");
-        format!("behind {entries}: {notes}\n")
+        let calls = recorder.calls.take().join(" ");
+        format!("behind {entries}: {calls}\n")
     };
     (1..=log.len()).map(replay).collect()
 }
 
 #[test]
-fn a_log_comes_to_what_it_always_has() {
+fn fixed_log_matches_golden_files() {
     let expected = [include_str!("memory.txt"), include_str!("store.txt")];
     for (kind, expected) in BOTH.into_iter().zip(expected) {
         assert_eq!(record(kind, &log::fixed()).concat(), expected, "{kind}");
@@ -172,40 +172,40 @@ fn a_log_comes_to_what_it_always_has() {
 }
 
 #[test]
-fn an_instance_that_is_made_again_is_asked_what_it_always_was() {
-    assert_eq!(replays(&log::fixed()), include_str!("replays.txt"));
+fn rebuild_calls_match_golden_file() {
+    assert_eq!(record_rebuilds(&log::fixed()), include_str!("replays.txt"));
 }
 
 #[test]
-fn logs_of_all_kinds_come_to_what_they_always_have() {
+fn random_logs_match_golden_file() {
     let mut text = String::new();
-    for seed in 0..DRAWN_LOGS {
-        let log = log::drawn(seed, DRAWN_ENTRIES);
+    for seed in 0..RANDOM_LOGS {
+        let log = log::drawn(seed, RANDOM_LOG_ENTRIES);
         let [memory, store] = BOTH.map(|kind| short_hash([record(kind, &log).concat().as_bytes()]));
         writeln!(text, "{seed} {memory} {store}").expect("writing to a String cannot fail");
     }
     assert_eq!(text, include_str!("drawn.txt"));
 }
 
-fn without_notes(record: &[String]) -> Vec<String> {
-    record.iter().map(|came| came.split_inclusive("  asked ").next().unwrap_or_default().to_owned()).collect()
+fn without_calls(record: &[String]) -> Vec<String> {
+    record.iter().map(|result_text| result_text.split_inclusive("  asked ").next().unwrap_or_default().to_owned()).collect()
 }
 
 #[test]
-fn a_replica_that_restarts_or_sleeps_behind_any_entry_comes_to_the_same() {
+fn restart_or_hibernation_after_any_entry_gives_same_results() {
     for kind in BOTH {
         let log = log::fixed();
-        let expected = without_notes(&record(kind, &log));
-        for place in 1..log.len() {
+        let expected = without_calls(&record(kind, &log));
+        for restart_position in 1..log.len() {
             let mut recorder = Recorder::new(kind);
-            for (at, body) in log.iter().enumerate() {
-                check(&expected, at, &recorder.append(body.clone()), &format!("{kind}, restart after {place}"));
-                if at == place {
-                    for (index, again) in recorder.restart() {
-                        let at = usize::try_from(index - 2).expect("small");
-                        check(&expected, at, &again, &format!("{kind}, again behind {place}"));
+            for (position, body) in log.iter().enumerate() {
+                check(&expected, position, &recorder.append(body.clone()), &format!("{kind}, restart after {restart_position}"));
+                if position == restart_position {
+                    for (index, reapplied) in recorder.restart() {
+                        let position = usize::try_from(index - 2).expect("small");
+                        check(&expected, position, &reapplied, &format!("{kind}, again behind {restart_position}"));
                     }
-                } else if at > place && (at + place).is_multiple_of(3) {
+                } else if position > restart_position && (position + restart_position).is_multiple_of(3) {
                     recorder.host.replica.rest();
                 }
             }
@@ -214,19 +214,19 @@ fn a_replica_that_restarts_or_sleeps_behind_any_entry_comes_to_the_same() {
 }
 
 #[test]
-fn a_replica_that_restarts_and_sleeps_by_chance_comes_to_the_same() {
-    for (kind, seed) in BOTH.into_iter().flat_map(|kind| (0..DRAWN_LOGS).map(move |seed| (kind, seed))) {
-        let log = log::drawn(seed, DRAWN_ENTRIES);
-        let expected = without_notes(&record(kind, &log));
+fn random_restarts_and_hibernation_give_same_results() {
+    for (kind, seed) in BOTH.into_iter().flat_map(|kind| (0..RANDOM_LOGS).map(move |seed| (kind, seed))) {
+        let log = log::drawn(seed, RANDOM_LOG_ENTRIES);
+        let expected = without_calls(&record(kind, &log));
         let mut random = Random::new(seed);
         let mut recorder = Recorder::new(kind);
-        for (at, body) in log.iter().enumerate() {
-            check(&expected, at, &recorder.append(body.clone()), &format!("{kind}, seed {seed}"));
+        for (position, body) in log.iter().enumerate() {
+            check(&expected, position, &recorder.append(body.clone()), &format!("{kind}, seed {seed}"));
             match random.below(8) {
                 0 => {
-                    for (index, again) in recorder.restart() {
-                        let at = usize::try_from(index - 2).expect("small");
-                        check(&expected, at, &again, &format!("{kind}, seed {seed}, reapplied"));
+                    for (index, reapplied) in recorder.restart() {
+                        let position = usize::try_from(index - 2).expect("small");
+                        check(&expected, position, &reapplied, &format!("{kind}, seed {seed}, reapplied"));
                     }
                 }
                 1 => recorder.host.replica.rest(),
@@ -238,6 +238,6 @@ fn a_replica_that_restarts_and_sleeps_by_chance_comes_to_the_same() {
 }
 
 #[track_caller]
-fn check(expected: &[String], at: usize, came: &str, when: &str) {
-    assert_eq!(format!("{came}  asked "), expected[at], "{when}");
+fn check(expected: &[String], position: usize, result_text: &str, context: &str) {
+    assert_eq!(format!("{result_text}  asked "), expected[position], "{context}");
 }

@@ -248,7 +248,7 @@ impl From<&Call> for Effects {
         Self {
             outcome: (&call.outcome).into(),
             fuel: call.fuel,
-            repeated: call.repeats.is_some(),
+            repeated: call.duplicate_of.is_some(),
             events: events.collect(),
             timers: call.timers.iter().map(|(&id, &at_ms)| TimerReport { id, at_ms }).collect(),
             logs: call.logs.iter().map(LogReport::from).collect(),

@@ -81,7 +81,7 @@ impl Instance for Machine {
         mut store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         (self.0)(&mut store, position.index);
-        Ok((Call::of(Outcome::Reply(Bytes::new())), store))
+        Ok((Call::from_outcome(Outcome::Reply(Bytes::new())), store))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
