@@ -16,7 +16,7 @@ impl From<ReplayFault> for BackupError {
             | ReplayFault::Replica(ReplicaFault::Gap { .. } | ReplicaFault::SnapshotMismatch { .. }) => {
                 error(errors::ARCHIVE_CORRUPT)
             }
-            ReplayFault::Replica(ReplicaFault::Host { fault, .. }) if fault.is_damage() => {
+            ReplayFault::Replica(ReplicaFault::Host { fault, .. }) if fault.is_corruption() => {
                 error(errors::ARCHIVE_CORRUPT)
             }
             ReplayFault::Replica(fault) if fault.is_disk_full() => scratch_failed(fault),

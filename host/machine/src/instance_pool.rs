@@ -212,14 +212,14 @@ impl InstancePool {
     fn full(&self, taken: &Taken, kind: MachineKind) -> HostFault {
         if !self.has_memory(0) {
             let (bytes, max) = (memory_bytes(), self.memory_bytes_max);
-            return HostFault::no_room(format!(
+            return HostFault::out_of_capacity(format!(
                 "this node has no memory for another {kind} machine instance: running instances use {bytes} \
                 bytes, and the limit is {max}; raise plugin_memory_bytes_max or move groups to other nodes"
             ));
         }
         let Taken { all, memory_machines, .. } = taken;
         let max = self.instances_max;
-        HostFault::no_room(format!(
+        HostFault::out_of_capacity(format!(
             "this node cannot start another {kind} machine instance: {all} instances are running \
             ({memory_machines} for memory machines), and the limit is {max}; raise plugin_instances_max or move \
             groups to other nodes"

@@ -155,7 +155,7 @@ impl ResourceLimiter for MemoryLimiter {
             return Ok(());
         }
         self.fault =
-            Some(HostFault::because(format!("growing a plugin's memory within its limits: {error:#}")));
+            Some(HostFault::from_message(format!("growing a plugin's memory within its limits: {error:#}")));
         Err(error)
     }
 

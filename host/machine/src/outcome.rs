@@ -60,7 +60,7 @@ pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> R
         None => {}
     }
     if let Some(error) = error.downcast_ref::<OutOfMemory>() {
-        return Err(HostFault::because(format!("running a plugin: {error}")));
+        return Err(HostFault::from_message(format!("running a plugin: {error}")));
     }
     let trap = |kind, message: String| Ok(Trap { kind, message });
     match error.downcast_ref::<wasmtime::Trap>() {
@@ -77,7 +77,7 @@ pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> R
         }
         Some(wasmtime::Trap::Interrupt) => match watchdog {
             Watchdog::IsTrap => trap(TrapKind::Watchdog, "the call exceeded this node's time limit".into()),
-            Watchdog::IsFault => Err(HostFault::because(
+            Watchdog::IsFault => Err(HostFault::from_message(
                 "the watchdog interrupted a plugin call that still had fuel: this node is too slow or overloaded",
             )),
         },

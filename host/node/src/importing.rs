@@ -128,7 +128,7 @@ pub fn open_failure(phase: &Phase, failure: ReplicaOpenError) -> ReplicaOpenErro
         }
         ReplicaOpenError::PluginRefused(reason) => ReplicaOpenError::Permanent(ReplicaFault::Host {
             operation: "compiling the plugin",
-            fault: HostFault::because(reason),
+            fault: HostFault::from_message(reason),
         }),
         failure => failure,
     }

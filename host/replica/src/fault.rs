@@ -101,7 +101,7 @@ impl ReplicaFault {
     /// instances have been dropped.
     #[must_use]
     pub fn is_out_of_capacity(&self) -> bool {
-        matches!(self, Self::Host { fault, .. } if fault.is_no_room())
+        matches!(self, Self::Host { fault, .. } if fault.is_out_of_capacity())
     }
 
     /// Returns whether the node's disk is full, which blocks every replica on it.
@@ -116,7 +116,7 @@ impl ReplicaFault {
     pub fn is_permanent(&self) -> bool {
         match self {
             Self::Diverged { .. } | Self::Outvoted { .. } | Self::StateBehindLog { .. } => true,
-            Self::Host { fault, .. } => fault.is_damage(),
+            Self::Host { fault, .. } => fault.is_corruption(),
             Self::Gap { .. }
             | Self::Snapshot { .. }
             | Self::SnapshotMismatch { .. }

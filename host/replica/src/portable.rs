@@ -63,18 +63,18 @@ pub fn encode_header(header: &SnapshotHeader) -> [Bytes; 2] {
 /// If the bytes are not a valid header.
 pub fn decode_header(bytes: Bytes) -> Result<SnapshotHeader, HostFault> {
     const DECODING: &str = "decoding a snapshot header";
-    let message = PortableHeader::decode(bytes).map_err(|error| HostFault::damage(DECODING, error))?;
+    let message = PortableHeader::decode(bytes).map_err(|error| HostFault::corruption(DECODING, error))?;
     let mut point = AppliedPoint::decode(&message.point)?;
     point.tables.decode(message.tables)?;
     let saved = message.saved_point.as_deref().map(AppliedPoint::decode).transpose()?;
     if saved.as_ref().is_some_and(|saved| message.is_store || saved.index >= point.index) {
-        return Err(HostFault::because("a snapshot header describes an impossible tail"));
+        return Err(HostFault::from_message("a snapshot header describes an impossible tail"));
     }
     Ok(SnapshotHeader {
         point,
         kind: if message.is_store { MachineKind::Store } else { MachineKind::Memory },
         plugin: PluginDigest::try_from(&message.plugin[..])
-            .map_err(|error| HostFault::damage(DECODING, error))?,
+            .map_err(|error| HostFault::corruption(DECODING, error))?,
         state_version: message.state_version,
         tail: saved.map(|saved| Box::new(SnapshotTail { saved, saved_bytes: message.saved_bytes })),
     })

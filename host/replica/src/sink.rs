@@ -29,7 +29,7 @@ impl LentWriter {
     /// Returns the writer and the number of bytes written. Later writes to the sink fail.
     pub(crate) fn take_back(self) -> Result<(Box<dyn SnapshotWriter>, u64), HostFault> {
         let counted = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let counted = counted.ok_or_else(|| HostFault::because("a snapshot was finished twice"))?;
+        let counted = counted.ok_or_else(|| HostFault::from_message("a snapshot was finished twice"))?;
         Ok((counted.writer, counted.bytes))
     }
 }
@@ -98,7 +98,7 @@ impl LentReader {
 
     fn take(self) -> Result<Lent, HostFault> {
         let lent = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        lent.ok_or_else(|| HostFault::because("a snapshot source was reclaimed twice"))
+        lent.ok_or_else(|| HostFault::from_message("a snapshot source was reclaimed twice"))
     }
 }
 

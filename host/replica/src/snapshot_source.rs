@@ -27,7 +27,7 @@ fn check_header(
     if header.point.index != index {
         let found = header.point.index;
         let fault =
-            HostFault::because(format!("the snapshot at entry {index} has index {found} in its header"));
+            HostFault::from_message(format!("the snapshot at entry {index} has index {found} in its header"));
         return Err(ReplicaFault::Host { operation: "opening a snapshot", fault });
     }
     let expected = start.header(header.point.clone());

@@ -178,5 +178,5 @@ fn read_fault(error: io::Error) -> HostFault {
 }
 
 fn damaged(cause: &str) -> HostFault {
-    HostFault::because(format!("the tail of a snapshot is damaged: {cause}"))
+    HostFault::from_message(format!("the tail of a snapshot is damaged: {cause}"))
 }

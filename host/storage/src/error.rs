@@ -335,7 +335,7 @@ impl From<StorageError> for HostFault {
     fn from(error: StorageError) -> Self {
         const CONTEXT: &str = "the replica's storage failed";
         if error.is_corruption() {
-            Self::damage(CONTEXT, error)
+            Self::corruption(CONTEXT, error)
         } else if error.is_disk_full() {
             Self::disk_full(CONTEXT, error)
         } else {

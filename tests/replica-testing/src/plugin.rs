@@ -216,7 +216,7 @@ fn number(text: Option<&Bytes>) -> Result<i64, End> {
     std::str::from_utf8(text)
         .ok()
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| End::Fault(HostFault::because("the store contains a value that the plugin never wrote")))
+        .ok_or_else(|| End::Fault(HostFault::from_message("the store contains a value that the plugin never wrote")))
 }
 
 /// The fuel and the side effects of a call in progress.
@@ -365,7 +365,7 @@ impl NativeInstance {
     /// Fails if the instance has trapped, because a real engine never reenters such an instance.
     fn enter(&self) -> Result<(), HostFault> {
         if self.is_dead {
-            return Err(HostFault::because("an instance was called after it trapped"));
+            return Err(HostFault::from_message("an instance was called after it trapped"));
         }
         Ok(())
     }
@@ -389,7 +389,7 @@ impl NativeInstance {
         }
         let pairs = store.scan(&quorate_replica::ports::ScanRange::everything())?;
         let pairs = pairs.into_iter().map(|(key, value)| {
-            let value = number(Some(&value)).map_err(|_| HostFault::because("the store holds no number"))?;
+            let value = number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
             Ok((String::from_utf8_lossy(&key).into_owned(), value))
         });
         pairs.collect()
@@ -520,9 +520,9 @@ impl Instance for NativeInstance {
         let mut numbers = BTreeMap::new();
         let pairs = store
             .scan(&quorate_replica::ports::ScanRange::everything())
-            .map_err(|error| HostFault::because(format!("the store cannot be scanned: {error}")))?;
+            .map_err(|error| HostFault::from_message(format!("the store cannot be scanned: {error}")))?;
         for (key, value) in pairs {
-            let value = number(Some(&value)).map_err(|_| HostFault::because("the store holds no number"))?;
+            let value = number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
             numbers.insert(String::from_utf8_lossy(&key).into_owned(), value);
         }
         let migrated = migrate(&mut numbers, from);

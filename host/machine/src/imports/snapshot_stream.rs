@@ -38,7 +38,7 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     }
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(chunk.len()))?;
     let Some(mut sink) = context.data_mut().sink.take() else {
-        return Err(context.data_mut().fault(HostFault::because("no snapshot is open for writing")));
+        return Err(context.data_mut().fault(HostFault::from_message("no snapshot is open for writing")));
     };
     // Write directly from the plugin's memory. The sink is moved out of the state meanwhile, because the
     // memory borrows the context.
@@ -54,7 +54,7 @@ fn read(mut context: Context<'_>, limit: u32) -> Result<(Vec<u8>,)> {
     let limit = u64::from(limit.min(CHUNK_BYTES_MAX));
     fuel::charge(&mut context, fuel::CALL)?;
     let Some(source) = context.data_mut().source.as_mut() else {
-        return Err(context.data_mut().fault(HostFault::because("no snapshot is open for reading")));
+        return Err(context.data_mut().fault(HostFault::from_message("no snapshot is open for reading")));
     };
     // Fill the chunk even if the source returns short reads. The chunk size determines what the plugin
     // allocates, so it must be the same on every replica.

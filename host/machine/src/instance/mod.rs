@@ -82,7 +82,7 @@ impl WasmInstance {
     {
         let Sandbox { instance, store, .. } = &mut *self.sandbox;
         let found = instance.get_typed_func::<P, R>(store, function);
-        found.map_err(|error| HostFault::because(format!("calling a plugin: {error:#}")))
+        found.map_err(|error| HostFault::from_message(format!("calling a plugin: {error:#}")))
     }
 
     /// Looks up and calls an exported function. A trap or a fault poisons the instance.
@@ -113,9 +113,9 @@ impl WasmInstance {
         R: ComponentNamedList + Lift + 'static,
     {
         if mem::replace(&mut self.sandbox.spent, true) {
-            return Err(HostFault::because("a plugin instance was called again after a trap or a fault"));
+            return Err(HostFault::from_message("a plugin instance was called again after a trap or a fault"));
         }
-        let calling = |error: wasmtime::Error| HostFault::because(format!("calling a plugin: {error:#}"));
+        let calling = |error: wasmtime::Error| HostFault::from_message(format!("calling a plugin: {error:#}"));
         self.sandbox.store.data_mut().begin(terms.phase, terms.position);
         self.sandbox.store.set_epoch_deadline(terms.ticks);
         self.sandbox.store.set_fuel(terms.fuel).map_err(calling)?;
@@ -207,7 +207,7 @@ impl WasmInstance {
         terms: &Terms,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = function.ok_or_else(|| {
-            HostFault::because("a store machine was asked for a snapshot, which only memory machines export")
+            HostFault::from_message("a store machine was asked for a snapshot, which only memory machines export")
         })?;
         Ok(match self.call::<_, (Result<(), String>,)>(&function, (), terms)? {
             Ok(((Ok(()),), _)) => Ok(()),
@@ -246,14 +246,14 @@ fn run<T>(
 fn check_limits(plugin: &Inner, limits: &GroupLimits) -> Result<(), HostFault> {
     let config = &plugin.config;
     if limits.memory_bytes_max > config.memory_reservation_bytes {
-        return Err(HostFault::because(format!(
+        return Err(HostFault::from_message(format!(
             "the group allows {} bytes of memory, but this node has address space for only {}: raise the process \
             limit (`ulimit -v unlimited`)",
             limits.memory_bytes_max, config.memory_reservation_bytes
         )));
     }
     if limits.table_elements_max > u64::from(config.table_elements_max) {
-        return Err(HostFault::because(format!(
+        return Err(HostFault::from_message(format!(
             "the group allows {} table elements, but this node's engine supports only {}: raise table_elements_max",
             limits.table_elements_max, config.table_elements_max
         )));
@@ -430,7 +430,7 @@ impl WasmInstance {
     /// Takes back the store overlay that was lent to the instance for a call.
     fn take_overlay(&mut self) -> Result<Overlay, HostFault> {
         let store = self.sandbox.store.data_mut().store.take();
-        store.ok_or_else(|| HostFault::because("the command's store overlay is missing"))
+        store.ok_or_else(|| HostFault::from_message("the command's store overlay is missing"))
     }
 
     /// Gives a query or callback read access to the store. The overlay stays empty, because writes trap in

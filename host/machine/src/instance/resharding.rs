@@ -55,7 +55,7 @@ impl WasmInstance {
         reply: impl FnOnce(T) -> Bytes,
     ) -> Result<Call, HostFault> {
         let function = function
-            .ok_or_else(|| HostFault::because("a plugin without `resharding` cannot move a slice"))?;
+            .ok_or_else(|| HostFault::from_message("a plugin without `resharding` cannot move a slice"))?;
         let terms = Terms {
             phase,
             position,

@@ -46,7 +46,7 @@ impl Sandbox {
         store.limiter(|state| &mut state.memory);
         store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
         store.set_epoch_deadline(plugin.config.apply_ticks_max);
-        let starting = |error: wasmtime::Error| HostFault::because(format!("starting a plugin: {error:#}"));
+        let starting = |error: wasmtime::Error| HostFault::from_message(format!("starting a plugin: {error:#}"));
         store.set_fuel(fuel::START).map_err(starting)?;
         match run(plugin.execution, &mut store, |store| plugin.pre.instantiate(store)) {
             Ok(instance) => {
@@ -108,13 +108,13 @@ impl Sandbox {
     pub(super) fn verify(&mut self, plugin: &Inner, rewinder: &Rewinder) -> Result<(), HostFault> {
         let state = self.store.data();
         let Some(Ok(mut fresh)) = Self::create(plugin, state.owner(), &state.limits, &Arc::default())? else {
-            return Err(HostFault::because("cannot start an instance to verify a rewound one"));
+            return Err(HostFault::from_message("cannot start an instance to verify a rewound one"));
         };
         let verified = stack::call(plugin.execution, || {
             let dump = |sandbox: &mut Self| rewinder.accessors.dump(&mut sandbox.store, &sandbox.instance);
             ensure!(dump(self)? == dump(&mut fresh)?, "it differs from a new one");
             self.baseline.iter().try_for_each(|baseline| baseline.forget_reads(&mut self.store))
         });
-        verified.map_err(|error| HostFault::because(format!("verifying a rewound instance: {error:#}")))
+        verified.map_err(|error| HostFault::from_message(format!("verifying a rewound instance: {error:#}")))
     }
 }

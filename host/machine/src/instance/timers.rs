@@ -21,7 +21,7 @@ impl WasmInstance {
     ) -> Result<(Call, Overlay), HostFault> {
         let function = self.plugin.exports.fired;
         let function =
-            function.ok_or_else(|| HostFault::because("a timer fired for a plugin that has no timers"))?;
+            function.ok_or_else(|| HostFault::from_message("a timer fired for a plugin that has no timers"))?;
         let terms = self.apply_terms(position);
         self.sandbox.store.data_mut().store = Some(store);
         let parameters = (position.index, position.ordinal, position.time_ms, id);

@@ -62,7 +62,7 @@ impl WasmInstance {
         let exports = self.plugin.exports.upgrade.as_ref();
         exports
             .map(|exports| exports.migrate)
-            .ok_or_else(|| HostFault::because("a plugin without `upgrade` was asked to migrate a state"))
+            .ok_or_else(|| HostFault::from_message("a plugin without `upgrade` was asked to migrate a state"))
     }
 
     fn migrate(

@@ -64,7 +64,7 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
     let short = start(memory.as_ref()).expect("the pool has capacity");
     held.push(start(store.as_ref()).expect("the pool has capacity"));
     let fault = start(memory.as_ref()).err().expect("the pool is completely full");
-    assert!(fault.is_no_room(), "{fault}");
+    assert!(fault.is_out_of_capacity(), "{fault}");
     assert!(
         fault.to_string().contains("16 instances are running (15 for memory machines), and the limit is 16"),
         "{fault}"
@@ -119,7 +119,7 @@ fn without_memory_for_another_instance_none_is_made() {
     let make = |pool: &Arc<InstancePool>| pool.make(MachineKind::Store, || Ok(Some(())));
     let none = pool(0);
     let fault = make(&none).err().expect("the memory limit is zero");
-    assert!(fault.is_no_room() && fault.to_string().contains("raise plugin_memory_bytes_max"), "{fault}");
+    assert!(fault.is_out_of_capacity() && fault.to_string().contains("raise plugin_memory_bytes_max"), "{fault}");
     assert!(!none.has_room_to_stay(MachineKind::Memory));
     assert!(make(&pool(u64::MAX - 1)).is_ok());
 }

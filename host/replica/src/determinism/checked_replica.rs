@@ -40,7 +40,7 @@ impl CheckedReplica {
         log_sink: Arc<dyn LogSink>,
     ) -> Result<Self, DeterminismFailure> {
         let name = GROUP_NAME.parse().map_err(|error: NameError| {
-            ReplicaFault::context("naming a group")(HostFault::because(error.to_string()))
+            ReplicaFault::context("naming a group")(HostFault::from_message(error.to_string()))
         });
         let name = name.map_err(DeterminismFailure::Host)?;
         let disk = MemoryDisk { plugins: subject.plugins.clone(), ..MemoryDisk::default() };

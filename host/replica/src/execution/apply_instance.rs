@@ -190,7 +190,7 @@ impl ApplyInstance {
     fn advance_to(&mut self, position: Position) -> Result<(), HostFault> {
         let sort_key = |position: Position| (position.index, position.ordinal);
         if sort_key(position) <= sort_key(self.last_position) {
-            return Err(HostFault::because(format!(
+            return Err(HostFault::from_message(format!(
                 "cannot apply {position:?} on an instance that is at {:?}",
                 self.last_position
             )));

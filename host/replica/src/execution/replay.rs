@@ -219,6 +219,6 @@ pub(crate) fn rebuild(
 }
 
 pub(crate) fn missing_entry_fault(index: u64) -> ReplicaFault {
-    let fault = HostFault::because(format!("applied entry {index} is missing from the log"));
+    let fault = HostFault::from_message(format!("applied entry {index} is missing from the log"));
     ReplicaFault::Host { operation: "reading the log", fault }
 }

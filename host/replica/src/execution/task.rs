@@ -150,7 +150,7 @@ impl<'a> Task<'a> {
                 instance.apply(position, command, self.caller(), store)?
             }
             Self::Host(_) => {
-                return Err(HostFault::because(
+                return Err(HostFault::from_message(
                     "a session or consumer operation cannot be passed to a plugin",
                 ));
             }
@@ -173,7 +173,7 @@ pub(crate) fn check_call(
 ) -> Result<Call, HostFault> {
     if let Outcome::Trapped(Trap { kind: TrapKind::Watchdog, message }) = &call.outcome {
         // Whether the watchdog fires depends on the node, so it must never become a command's outcome.
-        return Err(HostFault::because(format!("the watchdog interrupted a command: {message}")));
+        return Err(HostFault::from_message(format!("the watchdog interrupted a command: {message}")));
     }
     if matches!(call.outcome, Outcome::Reply(_)) && !call.timers.is_empty() {
         let trap = if start.plugin.has_timers() {

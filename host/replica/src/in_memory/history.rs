@@ -77,12 +77,12 @@ impl History for MemoryHistory {
             found.push(entry.clone());
         }
         if found.first().is_none_or(|entry| entry.index != first) {
-            return Err(HostFault::because(format!("entry {first} is missing from the log")));
+            return Err(HostFault::from_message(format!("entry {first} is missing from the log")));
         }
         Ok(found)
     }
 
-    fn begins_behind(&self) -> Result<u64, HostFault> {
+    fn compacted_index(&self) -> Result<u64, HostFault> {
         Ok(self.log().compacted_index)
     }
 }

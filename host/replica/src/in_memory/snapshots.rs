@@ -65,7 +65,7 @@ impl Snapshots for MemorySnapshots {
         let stored = self.stored();
         let (info, content) = stored
             .get(&index)
-            .ok_or_else(|| HostFault::because(format!("there is no snapshot at entry {index}")))?;
+            .ok_or_else(|| HostFault::from_message(format!("there is no snapshot at entry {index}")))?;
         Ok((info.header.clone(), Box::new(Cursor::new(content.clone()))))
     }
 

@@ -129,7 +129,7 @@ impl StateLoader for Loader {
     fn put(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), HostFault> {
         for (key, value) in pairs {
             if self.pairs.last_key_value().is_some_and(|(last, _)| *last >= key) {
-                return Err(HostFault::because("keys must be loaded in ascending order"));
+                return Err(HostFault::from_message("keys must be loaded in ascending order"));
             }
             self.pairs.insert(key, value);
         }

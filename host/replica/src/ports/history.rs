@@ -14,5 +14,5 @@ pub trait History: Send + Sync {
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault>;
 
     /// Returns the index up to which the log has been compacted. An older state cannot catch up from the log.
-    fn begins_behind(&self) -> Result<u64, HostFault>;
+    fn compacted_index(&self) -> Result<u64, HostFault>;
 }

@@ -107,7 +107,7 @@ pub trait Instance: Send {
     /// plugin without timers.
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let _ = (position, store);
-        Err(HostFault::because(format!("timer {id} fired for a plugin that has no timers")))
+        Err(HostFault::from_message(format!("timer {id} fired for a plugin that has no timers")))
     }
 
     /// Removes about `bytes` of state at the highest positions, not below `floor`, and writes it to `sink`, which is
@@ -123,7 +123,7 @@ pub trait Instance: Send {
         _sink: Box<dyn Write + Send>,
         _store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        Err(HostFault::because("a plugin without `resharding` cannot release a slice"))
+        Err(HostFault::from_message("a plugin without `resharding` cannot release a slice"))
     }
 
     /// Adds the state that [`Instance::release`] wrote, under the same rules. The reply is empty, and the range's
@@ -134,7 +134,7 @@ pub trait Instance: Send {
         _source: Box<dyn Read + Send>,
         _store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        Err(HostFault::because("a plugin without `resharding` cannot adopt a slice"))
+        Err(HostFault::from_message("a plugin without `resharding` cannot adopt a slice"))
     }
 
     /// Answers a query, as of the applied position `at`. A memory machine answers from its memory and ignores

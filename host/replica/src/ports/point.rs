@@ -44,7 +44,7 @@ pub struct AppliedPoint {
     /// The timers that are pending at this point.
     pub timers: PendingTimers,
     /// The plugin that the group runs at this point, or `None` if it still runs its initial plugin.
-    pub active: Option<ActivePlugin>,
+    pub active_plugin: Option<ActivePlugin>,
     /// The settings for the entries after this point, or `None` if the group still has its initial settings.
     pub settings: Option<Arc<GroupSettings>>,
     /// The outcome of the latest plugin upgrade or reconfiguration.
@@ -89,7 +89,7 @@ impl AppliedPoint {
             digest,
             configuration,
             timers: PendingTimers::default(),
-            active: None,
+            active_plugin: None,
             settings: None,
             activation: None,
             poison: Poison::default(),
@@ -103,7 +103,7 @@ impl AppliedPoint {
     /// Returns the plugin that the group runs at this point, given its initial plugin.
     #[must_use]
     pub fn plugin(&self, initial_plugin: PluginDigest) -> PluginDigest {
-        self.active.map_or(initial_plugin, |active| active.plugin)
+        self.active_plugin.map_or(initial_plugin, |active| active.plugin)
     }
 
     /// Returns the point of a replica that joins an existing group. Such a replica has no state, not even the
@@ -144,7 +144,7 @@ impl AppliedPoint {
                 .iter()
                 .map(|(id, at_ms)| StoredTimer { id, at_ms, traps: self.timers.traps(id) })
                 .collect(),
-            active: self.active.map(|active| StoredActive {
+            active: self.active_plugin.map(|active| StoredActive {
                 plugin: active.plugin.as_bytes().to_vec(),
                 state_version: active.state_version,
             }),
@@ -166,9 +166,9 @@ impl AppliedPoint {
     /// Decodes the result of [`AppliedPoint::encode`]. The tables are empty.
     pub fn decode(bytes: &[u8]) -> Result<Self, HostFault> {
         let stored = StoredPoint::decode(bytes)
-            .map_err(|error| HostFault::damage("decoding an applied point, which is damaged", error))?;
+            .map_err(|error| HostFault::corruption("decoding an applied point, which is damaged", error))?;
         if stored.format != FORMAT {
-            return Err(HostFault::because(format!(
+            return Err(HostFault::from_message(format!(
                 "an applied point has format {}, and this version of Quorate reads format {FORMAT}: run the \
                 version that wrote it",
                 stored.format
@@ -179,8 +179,8 @@ impl AppliedPoint {
             Ok::<_, HostFault>(Attested { index: attested.index, digest: read_digest(attested.digest)? })
         });
         let configuration = Configuration::try_from(stored.configuration.unwrap_or_default())
-            .map_err(|error| HostFault::damage("decoding the members in an applied point", error))?;
-        let active = match stored.active {
+            .map_err(|error| HostFault::corruption("decoding the members in an applied point", error))?;
+        let active_plugin = match stored.active {
             Some(active) => Some(ActivePlugin {
                 plugin: plugin_digest(&active.plugin)?,
                 state_version: active.state_version,
@@ -198,7 +198,7 @@ impl AppliedPoint {
             attested: attested.transpose()?,
             tables: Sessions::empty(stored.sessions_opened).into(),
             timers: timers.with_traps(stored.timers.iter().map(|timer| (timer.id, timer.traps))),
-            active,
+            active_plugin,
             settings: stored
                 .settings
                 .map(TryInto::try_into)
@@ -218,14 +218,14 @@ impl AppliedPoint {
 }
 
 fn unreadable_settings(error: SettingsError) -> HostFault {
-    HostFault::damage("decoding the settings in an applied point", error)
+    HostFault::corruption("decoding the settings in an applied point", error)
 }
 
 fn read_digest(bytes: Vec<u8>) -> Result<StateDigest, HostFault> {
     let digest = bytes.try_into();
     digest
         .map(StateDigest)
-        .map_err(|_| HostFault::because("an applied point is damaged: its digest is not 32 bytes long"))
+        .map_err(|_| HostFault::from_message("an applied point is damaged: its digest is not 32 bytes long"))
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -327,7 +327,7 @@ impl TryFrom<StoredActivation> for ActivationRecord {
 
 fn plugin_digest(bytes: &[u8]) -> Result<PluginDigest, HostFault> {
     PluginDigest::try_from(bytes)
-        .map_err(|error| HostFault::damage("decoding the plugin in an applied point", error))
+        .map_err(|error| HostFault::corruption("decoding the plugin in an applied point", error))
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -368,7 +368,7 @@ mod tests {
             },
             timers: PendingTimers::from_iter([(0, 1_700_000_000_500), (u64::MAX, u64::MAX)])
                 .with_traps([(0, 3)].into_iter()),
-            active: Some(ActivePlugin { plugin: PluginDigest::of(b"second"), state_version: 2 }),
+            active_plugin: Some(ActivePlugin { plugin: PluginDigest::of(b"second"), state_version: 2 }),
             settings: Some(Arc::new(GroupSettings {
                 execution: ExecutionVersion::V2,
                 ..GroupSettings::default()
@@ -392,14 +392,14 @@ mod tests {
     }
 
     #[test]
-    fn an_applied_point_reads_back_as_it_was_written() {
+    fn applied_point_round_trips() {
         assert_eq!(AppliedPoint::decode(&point().encode()).expect("just encoded"), point());
         let first = AppliedPoint::initial(point().configuration);
         assert_eq!(AppliedPoint::decode(&first.encode()).expect("just encoded"), first);
     }
 
     #[test]
-    fn damaged_bytes_and_other_formats_are_refused() {
+    fn corrupt_bytes_and_unknown_formats_are_refused() {
         let bytes = point().encode();
         assert!(AppliedPoint::decode(&bytes[..bytes.len() - 1]).is_err());
         assert!(AppliedPoint::decode(&[]).is_err(), "format 0 is invalid");

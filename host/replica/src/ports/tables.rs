@@ -71,7 +71,7 @@ impl RowKind {
 }
 
 pub(super) fn damaged(cause: impl std::fmt::Display) -> HostFault {
-    HostFault::because(format!("a group's sessions, events or idempotency keys are damaged: {cause}"))
+    HostFault::from_message(format!("a group's sessions, events or idempotency keys are damaged: {cause}"))
 }
 
 impl FromIterator<(Bytes, Option<Bytes>)> for TableRows {
@@ -131,8 +131,8 @@ impl Tables {
     /// Whether a log entry with this timestamp would remove expired events or keys.
     #[must_use]
     pub fn has_expired(&self, time_ms: u64, limits: &GroupLimits) -> bool {
-        let of_events = self.events.as_ref().and_then(|events| events.next_expiry_ms(limits));
-        of_events.into_iter().chain(self.keys.next_expiry_ms()).any(|expiry_ms| expiry_ms < time_ms)
+        let events_expiry_ms = self.events.as_ref().and_then(|events| events.next_expiry_ms(limits));
+        events_expiry_ms.into_iter().chain(self.keys.next_expiry_ms()).any(|expiry_ms| expiry_ms < time_ms)
     }
 
     /// Returns a copy without the rows. This is the part that is encoded with an applied point.
@@ -238,13 +238,13 @@ impl Tables {
         let mut tables = Self::default();
         tables.decode_checked(bytes, |tables| {
             if !tables.sessions.is_empty() {
-                return Err(HostFault::because("sessions cannot be imported"));
+                return Err(HostFault::from_message("sessions cannot be imported"));
             }
             if !tables.outgoing.is_empty() || !tables.incoming.is_empty() {
-                return Err(HostFault::because("a slice in flight cannot be imported"));
+                return Err(HostFault::from_message("a slice in flight cannot be imported"));
             }
             if tables.retained_bytes() > IMPORTED_BYTES_MAX {
-                return Err(HostFault::because(format!(
+                return Err(HostFault::from_message(format!(
                     "the events and keys exceed {IMPORTED_BYTES_MAX} bytes"
                 )));
             }
@@ -252,7 +252,7 @@ impl Tables {
         })?;
         if let Some(events) = &mut tables.events {
             if limits.event_retention_ms == 0 {
-                return Err(HostFault::because(
+                return Err(HostFault::from_message(
                     "the state has retained events, but `event_retention_ms` is 0",
                 ));
             }

@@ -82,8 +82,8 @@ impl SliceCall {
                 (instance.release(position, floor, bytes, Box::new(sink.clone()), store)?, false)
             }
             Self::Adopt { state } => {
-                let lent = LentReader::new(Box::new(Cursor::new(state.clone())), u64::MAX);
-                (instance.adopt(position, lent.source(), store)?, !lent.was_read()?)
+                let reader = LentReader::new(Box::new(Cursor::new(state.clone())), u64::MAX);
+                (instance.adopt(position, reader.source(), store)?, !reader.was_read()?)
             }
         };
         // The reply is the range's new boundary or an error message, so the limit for replies to clients does
@@ -118,8 +118,8 @@ impl SliceOutput {
         } else {
             "not below the end of the range"
         };
-        let shown = border[..border.len().min(FAILURE_BYTES_MAX)].escape_ascii();
-        Err(plugin_failure(format!("`release` returned a border that is {problem}: \"{shown}\"")))
+        let escaped = border[..border.len().min(FAILURE_BYTES_MAX)].escape_ascii();
+        Err(plugin_failure(format!("`release` returned a border that is {problem}: \"{escaped}\"")))
     }
 
     /// Fails if the state that was released from `key` onward is too large to move.

@@ -127,7 +127,7 @@ impl History for HistoryAfterBase {
         self.history.entries(first, last, bytes_max)
     }
 
-    fn begins_behind(&self) -> Result<u64, HostFault> {
+    fn compacted_index(&self) -> Result<u64, HostFault> {
         Ok(self.base)
     }
 }
@@ -181,5 +181,5 @@ fn read_field(source: &mut impl Read) -> Result<Bytes, HostFault> {
 }
 
 fn malformed(cause: &str) -> HostFault {
-    HostFault::damage("the state is malformed", cause)
+    HostFault::corruption("the state is malformed", cause)
 }

@@ -182,7 +182,7 @@ impl Replica {
         let migration = match requested {
             RequestedChange::Plugin { must_read_all, .. } => {
                 let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
-                after.active = Some(ActivePlugin { plugin, state_version: next.state_version() });
+                after.active_plugin = Some(ActivePlugin { plugin, state_version: next.state_version() });
                 after.poison.unfreeze();
                 if matches!(self.machine, Machine::Memory(_)) {
                     // The new plugin needs a different amount of memory for the same state.
@@ -241,7 +241,7 @@ impl Replica {
     pub(crate) fn activate_in_place(&mut self, plugin: PluginDigest) -> Result<Option<String>, ReplicaFault> {
         let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
         let active_plugin = Some(ActivePlugin { plugin, state_version: next.state_version() });
-        let after = AppliedPoint { active: active_plugin, ..AppliedPoint::clone(&self.applied) };
+        let after = AppliedPoint { active_plugin, ..AppliedPoint::clone(&self.applied) };
         let migrated = match migration(self.start.plugin.as_ref(), next.as_ref(), true) {
             Ok(migration) => self.migrate(migration, &after)?,
             Err(failure) => Err(failure),

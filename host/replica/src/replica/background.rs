@@ -328,7 +328,7 @@ impl Successor {
     fn promote(self, start: &ReplicaStart, point: &AppliedPoint) -> Result<PromotedSuccessor, ReplicaFault> {
         let Self { instance, index, mut writer, tail, .. } = self;
         if index + 1 != point.index {
-            let fault = HostFault::because(format!(
+            let fault = HostFault::from_message(format!(
                 "a successor instance at entry {index} cannot take over at entry {}",
                 point.index
             ));

@@ -42,7 +42,7 @@ pub struct ReplicaStart {
 
 impl ReplicaStart {
     pub(crate) fn begins_behind(&self) -> Result<u64, ReplicaFault> {
-        self.history.begins_behind().map_err(ReplicaFault::context("finding the start of the log"))
+        self.history.compacted_index().map_err(ReplicaFault::context("finding the start of the log"))
     }
 
     pub(crate) fn header(&self, point: AppliedPoint) -> SnapshotHeader {

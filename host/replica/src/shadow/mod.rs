@@ -161,7 +161,7 @@ impl ShadowRun {
         };
         let copy = InMemoryReplica::open_on(start, disk)?;
         if self.base.as_ref().is_some_and(|base| copy.index() != base.header.point.index) {
-            let fault = HostFault::because("the newest snapshot failed to load");
+            let fault = HostFault::from_message("the newest snapshot failed to load");
             return Err(ReplicaFault::Host { operation: "copying a group", fault });
         }
         Ok(copy)

@@ -97,7 +97,7 @@ fn length(bytes: usize) -> Result<u32, HostFault> {
     u32::try_from(bytes)
         .ok()
         .filter(|bytes| *bytes <= BLOCK_BYTES_MAX)
-        .ok_or_else(|| HostFault::because(format!("a snapshot cannot hold a block of {bytes} bytes")))
+        .ok_or_else(|| HostFault::from_message(format!("a snapshot cannot hold a block of {bytes} bytes")))
 }
 
 /// A position between two blocks of a stream, with the decoder state that is needed to resume there.
@@ -155,7 +155,7 @@ pub(super) fn check_magic(magic: [u8; MAGIC_BYTES]) -> Result<(), HostFault> {
         return Err(damaged("invalid header"));
     }
     if magic != MAGIC {
-        return Err(HostFault::because(format!(
+        return Err(HostFault::from_message(format!(
             "the store snapshot has format {}, but this version of Quorate reads format {}: run the version that \
             wrote it",
             magic[7], MAGIC[7]
@@ -333,5 +333,5 @@ fn part(block: &mut Bytes) -> Result<Bytes, HostFault> {
 }
 
 fn damaged(how: &str) -> HostFault {
-    HostFault::because(format!("the store snapshot is damaged: {how}"))
+    HostFault::from_message(format!("the store snapshot is damaged: {how}"))
 }

@@ -112,7 +112,7 @@ impl PairFramer {
     /// If the last pair is incomplete.
     pub fn finish(mut self) -> Result<Vec<Bytes>, HostFault> {
         if self.validated < self.buffer.len() {
-            return Err(HostFault::because("the state ends within a key or a value"));
+            return Err(HostFault::from_message("the state ends within a key or a value"));
         }
         let mut pieces = Vec::new();
         self.close_block(&mut pieces)?;
@@ -126,7 +126,7 @@ impl PairFramer {
         {
             let key = &self.buffer[key];
             if self.last_key.as_deref().is_some_and(|last| last >= key) {
-                return Err(HostFault::because("the keys of the state are not in ascending order"));
+                return Err(HostFault::from_message("the keys of the state are not in ascending order"));
             }
             key.clone_into(self.last_key.get_or_insert_default());
             self.validated = value.end;
@@ -141,7 +141,7 @@ impl PairFramer {
         let Some((length, rest)) = self.buffer[offset..].split_first_chunk() else { return Ok(None) };
         let (start, bytes) = (offset + length.len(), u32::from_le_bytes(*length));
         if u64::from(bytes) > bytes_max {
-            return Err(HostFault::because(format!(
+            return Err(HostFault::from_message(format!(
                 "a {part} has {bytes} bytes, but {part}_bytes_max is {bytes_max}"
             )));
         }

@@ -20,12 +20,12 @@ use std::sync::Arc;
 type Pairs = Vec<(Bytes, Bytes)>;
 
 fn pairs(count: usize, value_bytes: usize) -> Pairs {
-    (0..count).map(|place| (format!("key-{place:06}").into(), vec![b'v'; value_bytes].into())).collect()
+    (0..count).map(|position| (format!("key-{position:06}").into(), vec![b'v'; value_bytes].into())).collect()
 }
 
-fn written(blocks: &[Pairs]) -> Vec<u8> {
-    let (mut encoder, begin) = Encoder::begin();
-    let mut content = begin.to_vec();
+fn encode(blocks: &[Pairs]) -> Vec<u8> {
+    let (mut encoder, magic) = Encoder::begin();
+    let mut content = magic.to_vec();
     for block in blocks {
         let mut next = Block::with_capacity(0);
         block.iter().for_each(|(key, value)| next.add(key, value));
@@ -47,7 +47,7 @@ fn stream(view: Arc<dyn StoreView>) -> StoreStream {
 }
 
 /// Reads a whole stream, at most `bytes_max` bytes at a time.
-fn streamed(stream: &mut StoreStream, bytes_max: usize) -> Result<Vec<u8>, HostFault> {
+fn read_stream(stream: &mut StoreStream, bytes_max: usize) -> Result<Vec<u8>, HostFault> {
     let mut content = Vec::new();
     loop {
         let part = stream.read_at(content.len() as u64, bytes_max)?;
@@ -59,23 +59,23 @@ fn streamed(stream: &mut StoreStream, bytes_max: usize) -> Result<Vec<u8>, HostF
 }
 
 /// Decodes a stream that arrives in chunks of `chunk_bytes` bytes.
-fn decoded(content: &[u8], piece_bytes: usize) -> Result<Pairs, HostFault> {
+fn decode_in_chunks(content: &[u8], chunk_bytes: usize) -> Result<Pairs, HostFault> {
     let mut decoder = StreamDecoder::default();
     let mut pairs = Vec::new();
-    for piece in content.chunks(piece_bytes) {
-        decoder.push(Bytes::copy_from_slice(piece));
+    for chunk in content.chunks(chunk_bytes) {
+        decoder.push(Bytes::copy_from_slice(chunk));
         while let Some(block) = decoder.next_block()? {
             pairs.extend(block);
         }
     }
     assert_eq!(decoder.received(), content.len() as u64);
-    if decoder.has_ended() { Ok(pairs) } else { Err(HostFault::because("the stream is incomplete")) }
+    if decoder.has_ended() { Ok(pairs) } else { Err(HostFault::from_message("the stream is incomplete")) }
 }
 
 /// Creates a store with many small pairs, followed by three that are each larger than one scan.
 fn store() -> (MemoryStore, Pairs) {
     let store = MemoryStore::default();
-    let large = (0..3).map(|place| (format!("large-{place}").into(), Bytes::from(vec![1; 1200 << 10])));
+    let large = (0..3).map(|position| (format!("large-{position}").into(), Bytes::from(vec![1; 1200 << 10])));
     let all: Pairs = pairs(10_000, 1).into_iter().chain(large).collect();
     let keys = all.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
     let point = AppliedPoint::initial(Configuration::default());
@@ -93,36 +93,36 @@ fn read(mut content: &[u8]) -> Result<Pairs, HostFault> {
 }
 
 #[test]
-fn pairs_read_back_as_they_were_written() {
+fn pairs_round_trip() {
     for blocks in
         [vec![], vec![pairs(1, 0)], vec![pairs(10, 100)[..4].to_vec(), pairs(10, 100)[4..].to_vec()]]
     {
         let expected: Pairs = blocks.concat();
-        assert_eq!(read(&written(&blocks)).expect("just written"), expected);
+        assert_eq!(read(&encode(&blocks)).expect("just written"), expected);
     }
 }
 
 #[test]
-fn the_empty_key_and_empty_values_are_kept() {
+fn empty_key_and_empty_values_round_trip() {
     let block = vec![(Bytes::new(), Bytes::new()), (Bytes::from_static(b"\0"), Bytes::new())];
-    assert_eq!(read(&written(std::slice::from_ref(&block))).expect("just written"), block);
+    assert_eq!(read(&encode(std::slice::from_ref(&block))).expect("just written"), block);
 }
 
 #[test]
-fn every_flipped_bit_is_noticed() {
-    let content = written(&[pairs(3, 5), pairs(6, 5)[3..].to_vec()]);
-    for place in 0..content.len() {
+fn every_flipped_bit_is_detected() {
+    let content = encode(&[pairs(3, 5), pairs(6, 5)[3..].to_vec()]);
+    for position in 0..content.len() {
         for bit in 0..8 {
             let mut damaged = content.clone();
-            damaged[place] ^= 1 << bit;
-            assert!(read(&damaged).is_err(), "bit {bit} of byte {place}");
+            damaged[position] ^= 1 << bit;
+            assert!(read(&damaged).is_err(), "bit {bit} of byte {position}");
         }
     }
 }
 
 #[test]
-fn a_stream_cut_anywhere_is_noticed() {
-    let content = written(&[pairs(3, 5)]);
+fn truncation_and_trailing_data_are_detected() {
+    let content = encode(&[pairs(3, 5)]);
     for end in 0..content.len() {
         assert!(read(&content[..end]).is_err(), "{end} bytes of {}", content.len());
     }
@@ -131,19 +131,19 @@ fn a_stream_cut_anywhere_is_noticed() {
 }
 
 #[test]
-fn a_missing_block_and_keys_out_of_order_are_noticed() {
+fn missing_block_and_unordered_keys_are_detected() {
     let (first, second) = (pairs(3, 5), pairs(6, 5)[3..].to_vec());
-    let whole = written(&[first.clone(), second.clone()]);
-    let block = written(std::slice::from_ref(&first)).len() - written(&[]).len();
+    let whole = encode(&[first.clone(), second.clone()]);
+    let block = encode(std::slice::from_ref(&first)).len() - encode(&[]).len();
     let without_first = [&whole[..8], &whole[8 + block..]].concat();
     assert!(read(&without_first).expect_err("a block is missing").to_string().contains("missing"));
-    let error = read(&written(&[second, first])).expect_err("the blocks are swapped");
+    let error = read(&encode(&[second, first])).expect_err("the blocks are swapped");
     assert!(error.to_string().contains("ascend"), "{error}");
 }
 
 #[test]
-fn another_format_is_told_from_damage() {
-    let mut content = written(&[]);
+fn unknown_format_is_distinguished_from_damage() {
+    let mut content = encode(&[]);
     content[7] = 2;
     let error = read(&content).expect_err("the format is too new");
     assert!(error.to_string().contains("format 2"), "{error}");
@@ -151,17 +151,17 @@ fn another_format_is_told_from_damage() {
 }
 
 #[test]
-fn a_length_that_lies_is_not_believed() {
-    let mut content = written(&[pairs(1, 1)]);
+fn oversized_block_length_is_refused() {
+    let mut content = encode(&[pairs(1, 1)]);
     content[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = read(&content).expect_err("the block claims to be 4 GiB long");
     assert!(error.to_string().contains("exceeds the maximum size"), "{error}");
 }
 
 #[test]
-fn a_view_of_any_size_is_written_in_pages_and_loaded_in_chunks() {
-    struct Counting(Vec<usize>, usize);
-    impl StateLoader for &mut Counting {
+fn large_view_is_written_and_loaded_in_blocks() {
+    struct CountingLoader(Vec<usize>, usize);
+    impl StateLoader for &mut CountingLoader {
         fn put(&mut self, pairs: Pairs) -> Result<(), HostFault> {
             self.0.push(pairs.len());
             self.1 += pairs.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
@@ -172,8 +172,8 @@ fn a_view_of_any_size_is_written_in_pages_and_loaded_in_chunks() {
         }
     }
     let (store, all) = store();
-    let content = streamed(&mut stream(store.view().expect("no fault")), usize::MAX).expect("no fault");
-    let mut counting = Counting(Vec::new(), 0);
+    let content = read_stream(&mut stream(store.view().expect("no fault")), usize::MAX).expect("no fault");
+    let mut counting = CountingLoader(Vec::new(), 0);
     load_pairs(&mut content.as_slice(), &mut &mut counting).expect("just written");
     assert_eq!(counting.0.iter().sum::<usize>(), all.len());
     assert_eq!(counting.0[..2], [4_096, 4_096]);
@@ -182,25 +182,25 @@ fn a_view_of_any_size_is_written_in_pages_and_loaded_in_chunks() {
 }
 
 #[test]
-fn a_fault_of_the_view_ends_the_writing() {
-    struct Broken;
-    impl StoreView for Broken {
+fn view_fault_aborts_the_stream() {
+    struct FailingView;
+    impl StoreView for FailingView {
         fn get(&self, _key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-            Err(HostFault::because("broken"))
+            Err(HostFault::from_message("broken"))
         }
         fn scan(&self, range: &ScanRange) -> Result<Pairs, HostFault> {
-            if range.keys == KeyRange::all() { Ok(pairs(1, 1)) } else { Err(HostFault::because("broken")) }
+            if range.keys == KeyRange::all() { Ok(pairs(1, 1)) } else { Err(HostFault::from_message("broken")) }
         }
     }
-    assert!(streamed(&mut stream(Arc::new(Broken)), usize::MAX).is_err());
+    assert!(read_stream(&mut stream(Arc::new(FailingView)), usize::MAX).is_err());
 }
 
 #[test]
-fn a_stream_is_the_same_from_any_place_on() {
+fn stream_is_identical_from_any_offset() {
     let (store, _) = store();
     let mut stream = stream(store.view().expect("no fault"));
-    let whole = streamed(&mut stream, usize::MAX).expect("no fault");
-    assert_eq!(streamed(&mut stream, 100_000).expect("no fault"), whole);
+    let whole = read_stream(&mut stream, usize::MAX).expect("no fault");
+    assert_eq!(read_stream(&mut stream, 100_000).expect("no fault"), whole);
     for offset in [0, 1, 7, 8, 9, 70_000, 2_000_000, 300, whole.len() - 1, 20] {
         let part = stream.read_at(offset as u64, 1_000).expect("no fault");
         assert!(!part.is_empty() && whole[offset..].starts_with(&part), "{offset}");
@@ -210,11 +210,11 @@ fn a_stream_is_the_same_from_any_place_on() {
 }
 
 #[test]
-fn pieces_of_any_size_are_taken_in() {
-    let content = written(&[pairs(3, 5), pairs(2_000, 1)[3..].to_vec()]);
-    for piece_bytes in [1, 7, 8, 9, 100, content.len()] {
+fn decoder_accepts_any_chunk_size() {
+    let content = encode(&[pairs(3, 5), pairs(2_000, 1)[3..].to_vec()]);
+    for chunk_bytes in [1, 7, 8, 9, 100, content.len()] {
         assert_eq!(
-            decoded(&content, piece_bytes).expect("just written"),
+            decode_in_chunks(&content, chunk_bytes).expect("just written"),
             pairs(2_000, 1)[..3]
                 .iter()
                 .map(|(key, _)| (key.clone(), Bytes::from(vec![b'v'; 5])))
@@ -225,32 +225,32 @@ fn pieces_of_any_size_are_taken_in() {
 }
 
 #[test]
-fn pieces_that_are_damaged_are_noticed() {
-    let content = written(&[pairs(3, 5), pairs(6, 5)[3..].to_vec()]);
-    for place in 0..content.len() {
+fn decoder_detects_damaged_and_truncated_streams() {
+    let content = encode(&[pairs(3, 5), pairs(6, 5)[3..].to_vec()]);
+    for position in 0..content.len() {
         let mut damaged = content.clone();
-        damaged[place] ^= 1;
-        assert!(decoded(&damaged, 11).is_err(), "byte {place}");
-        assert!(decoded(&content[..place], 11).is_err(), "{place} bytes");
+        damaged[position] ^= 1;
+        assert!(decode_in_chunks(&damaged, 11).is_err(), "byte {position}");
+        assert!(decode_in_chunks(&content[..position], 11).is_err(), "{position} bytes");
     }
     let longer = [&content[..], b"x"].concat();
-    assert!(decoded(&longer, 1_000).expect_err("one byte too many").to_string().contains("trailing data"));
+    assert!(decode_in_chunks(&longer, 1_000).expect_err("one byte too many").to_string().contains("trailing data"));
 }
 
 #[test]
-fn what_was_read_up_to_a_mark_is_not_read_again() {
+fn decoder_resumes_from_a_saved_position() {
     let blocks = [pairs(3, 5), pairs(6, 5)[3..].to_vec(), pairs(9, 5)[6..].to_vec()];
-    let content = Bytes::from(written(&blocks));
+    let content = Bytes::from(encode(&blocks));
     let mut first = StreamDecoder::default();
     first.push(content.slice(..content.len() / 2));
     let mut read: Pairs = Vec::new();
     while let Some(block) = first.next_block().expect("just written") {
         read.extend(block);
     }
-    let mark: StreamMark = first.mark().clone();
-    assert!(mark.pairs > 0 && mark.offset < first.received());
-    let offset = usize::try_from(mark.offset).expect("short");
-    let mut second = StreamDecoder::new(mark.clone());
+    let position: StreamMark = first.mark().clone();
+    assert!(position.pairs > 0 && position.offset < first.received());
+    let offset = usize::try_from(position.offset).expect("short");
+    let mut second = StreamDecoder::new(position.clone());
     second.push(content.slice(offset..));
     while let Some(block) = second.next_block().expect("just written") {
         read.extend(block);
@@ -258,7 +258,7 @@ fn what_was_read_up_to_a_mark_is_not_read_again() {
     assert!(second.has_ended());
     assert_eq!(read, blocks.concat());
     // Resuming with a position that does not match the offset must fail.
-    let mut wrong = StreamDecoder::new(StreamMark { pairs: mark.pairs + 1, ..mark });
+    let mut wrong = StreamDecoder::new(StreamMark { pairs: position.pairs + 1, ..position });
     wrong.push(content.slice(offset..));
     assert!(std::iter::repeat_with(|| wrong.next_block()).take(9).any(|read| read.is_err()));
 }

@@ -79,7 +79,7 @@ fn the_next_plugin_goes_on_with_the_state() {
         assert_eq!(result.checkpoint.is_some(), kind == MachineKind::Memory, "an upgrade of a memory machine is also a checkpoint");
         assert_eq!(host.replica.plugin_digest(), digest(0));
         let applied = host.replica.applied();
-        assert_eq!(applied.active, Some(ActivePlugin { plugin: digest(0), state_version: 0 }));
+        assert_eq!(applied.active_plugin, Some(ActivePlugin { plugin: digest(0), state_version: 0 }));
         assert_eq!(text(&host.apply_one("add a 1")), "2", "nothing is migrated");
         assert_eq!(host.get("a"), "2", "the observer uses the new plugin's state");
         is_the_same_everywhere(&mut host);
@@ -150,7 +150,7 @@ fn where_the_next_plugin_fails_the_one_before_goes_on() {
             let failure = record(&result).failure.clone().expect("the upgrade fails");
             assert!(failure.contains(why), "{failure}");
             assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"));
-            assert_eq!(host.replica.applied().active, None);
+            assert_eq!(host.replica.applied().active_plugin, None);
             assert_eq!(text(&host.apply_one("add a 1")), "2", "{command}");
             assert_eq!(host.get("migrated-from"), "0");
             host.apply(&["mend", "remove break-migrate", "remove refuse-migrate"]);
@@ -264,7 +264,7 @@ impl Plugin for GoesDown {
     }
 
     fn start(&self, _group: &GroupInfo, _limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
-        Err(HostFault::because("simulated crash"))
+        Err(HostFault::from_message("simulated crash"))
     }
 }
 

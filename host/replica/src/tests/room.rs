@@ -50,7 +50,7 @@ impl Plugin for Cramped {
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         let asked = self.room.asked.fetch_add(1, Ordering::Relaxed) + 1;
         if asked == self.room.refused.load(Ordering::Relaxed) {
-            return Err(HostFault::no_room("the instance limit is reached"));
+            return Err(HostFault::out_of_capacity("the instance limit is reached"));
         }
         self.plugin.start(group, limits)
     }

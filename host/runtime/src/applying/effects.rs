@@ -241,7 +241,7 @@ fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: Backg
     drop(spawn_blocking_on(runtime, move || {
         let prepared =
             catch_unwind(AssertUnwindSafe(|| on_plugin_stack(|| work.run()))).unwrap_or_else(|panic| {
-                let fault = HostFault::because(panic_message(panic.as_ref()));
+                let fault = HostFault::from_message(panic_message(panic.as_ref()));
                 Err(ReplicaFault::Host { operation: "preparing a checkpoint", fault })
             });
         if let Some(shared) = shared.upgrade() {

@@ -234,7 +234,7 @@ impl Worker for ObserveWorker {
 
     fn on_panic(&mut self, message: String) {
         tracing::error!(group = %self.shared.info.name, message, "observer panicked; restarting it");
-        let fault = HostFault::because(message);
+        let fault = HostFault::from_message(message);
         self.request_replacement(ReplicaFault::Host { operation: "observing", fault });
     }
 }

@@ -179,7 +179,7 @@ fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<ExportBase, Req
             Ok(ExportBase { header, state: Some(state), bytes_estimate: snapshot.bytes, end })
         }
         // An upgrade always saves a snapshot, so the state version is that of the initial plugin.
-        None if applied.active.is_none() => {
+        None if applied.active_plugin.is_none() => {
             let point = AppliedPoint {
                 range: record.initial_range(),
                 poison: Poison::freezing_after(record.freeze_after_traps),

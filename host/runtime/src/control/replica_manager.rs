@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 const CONCURRENT_OPENS_MAX: usize = 2;
 
 fn host_fault(operation: &'static str, why: &dyn Display) -> ReplicaOpenError {
-    ReplicaOpenError::Transient(ReplicaFault::Host { operation, fault: HostFault::because(why.to_string()) })
+    ReplicaOpenError::Transient(ReplicaFault::Host { operation, fault: HostFault::from_message(why.to_string()) })
 }
 
 /// Flattens the result of a blocking task that opened a replica.

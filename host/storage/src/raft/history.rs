@@ -44,7 +44,7 @@ impl History for GroupHistory {
         let group = self.group;
         let committed = self.committed_through.load(Ordering::Acquire);
         if last > committed {
-            return Err(HostFault::because(format!(
+            return Err(HostFault::from_message(format!(
                 "entry {last} of group {group} was requested, but the known commit index is {committed}"
             )));
         }
@@ -52,13 +52,13 @@ impl History for GroupHistory {
         let entries = self.store.entries(group, first, last, bytes_max)?;
         let decoded = entries.into_iter().map(|entry| {
             CommittedEntry::try_from(&entry).map_err(|error| {
-                HostFault::damage(format!("reading entry {} of group {group}", entry.index), error)
+                HostFault::corruption(format!("reading entry {} of group {group}", entry.index), error)
             })
         });
         decoded.collect()
     }
 
-    fn begins_behind(&self) -> Result<u64, HostFault> {
+    fn compacted_index(&self) -> Result<u64, HostFault> {
         Ok(self.store.log_bounds(self.group)?.0.index)
     }
 }

@@ -112,7 +112,7 @@ impl Sink {
         // Unlike a transfer between nodes, an import cannot resume, because the client may send different
         // bytes the second time.
         if tables.received_bytes() != Some(0) {
-            return Err(HostFault::because("an earlier upload was interrupted; begin the import again"));
+            return Err(HostFault::from_message("an earlier upload was interrupted; begin the import again"));
         }
         // The events and idempotency keys precede the pairs.
         tables.write(0, &rows)?;

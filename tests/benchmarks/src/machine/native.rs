@@ -113,11 +113,11 @@ impl Instance for NativeStore {
     }
 
     fn save(&mut self, _: Position, _: Box<dyn Write + Send>) -> Result<Result<(), CallFailure>, HostFault> {
-        Err(HostFault::because("a store machine saves nothing"))
+        Err(HostFault::from_message("a store machine saves nothing"))
     }
 
     fn load(&mut self, _: Position, _: Box<dyn Read + Send>) -> Result<Result<(), CallFailure>, HostFault> {
-        Err(HostFault::because("a store machine loads nothing"))
+        Err(HostFault::from_message("a store machine loads nothing"))
     }
 
     fn lifecycle(

@@ -72,7 +72,7 @@ impl Simulation {
                 match work {
                     HostWork::Create => ControlInput::Created { group, result: Err(why.to_owned()) },
                     HostWork::Open(_) => {
-                        let fault = HostFault::because(why);
+                        let fault = HostFault::from_message(why);
                         let fault = ReplicaFault::Host { operation: "opening it", fault };
                         ControlInput::Opened { group, result: Err(ReplicaOpenError::Transient(fault)) }
                     }

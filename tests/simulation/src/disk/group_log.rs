@@ -183,18 +183,18 @@ impl History for LogHistory {
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault> {
         let committed = self.committed.load(Ordering::Relaxed);
         if last > committed {
-            return Err(HostFault::because(format!("entry {last} is asked for, {committed} is committed")));
+            return Err(HostFault::from_message(format!("entry {last} is asked for, {committed} is committed")));
         }
         let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
         let entries = lock(&self.log).read(first, last, bytes_max);
         let decoded = entries.into_iter().map(|entry| {
             CommittedEntry::try_from(&entry)
-                .map_err(|error| HostFault::because(format!("entry {}: {error}", entry.index)))
+                .map_err(|error| HostFault::from_message(format!("entry {}: {error}", entry.index)))
         });
         decoded.collect()
     }
 
-    fn begins_behind(&self) -> Result<u64, HostFault> {
+    fn compacted_index(&self) -> Result<u64, HostFault> {
         Ok(lock(&self.log).truncated.index)
     }
 }

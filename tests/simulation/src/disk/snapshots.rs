@@ -156,7 +156,7 @@ impl Snapshots for SnapshotIndex {
         self.adopt(index);
         let snapshot = self.get(index);
         let snapshot =
-            snapshot.ok_or_else(|| HostFault::because(format!("there is no snapshot at entry {index}")))?;
+            snapshot.ok_or_else(|| HostFault::from_message(format!("there is no snapshot at entry {index}")))?;
         Ok((snapshot.info.header, Box::new(Cursor::new(snapshot.content))))
     }
 

@@ -183,7 +183,7 @@ impl StateStore for State {
 
     fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
         if self.has_failed() {
-            return Err(HostFault::because("the disk fails"));
+            return Err(HostFault::from_message("the disk fails"));
         }
         if self.bug == Some(Bug::ApplyTwice) {
             let mut points = lock(&self.points);

@@ -124,10 +124,10 @@ impl Plugin for HeldPlugin {
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         if !self.has_capacity() {
-            return Err(HostFault::no_room("the instance limit is reached"));
+            return Err(HostFault::out_of_capacity("the instance limit is reached"));
         }
         if self.fails.load(Ordering::Relaxed) {
-            return Err(HostFault::because("the engine starts no instance"));
+            return Err(HostFault::from_message("the engine starts no instance"));
         }
         if let Some(counters) = &self.counters {
             return counters.start(group, limits);
@@ -215,7 +215,7 @@ impl Instance for HeldInstance {
         from: u32,
         mut store: Overlay,
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
-        let fault = |error| HostFault::because(format!("the store: {error}"));
+        let fault = |error| HostFault::from_message(format!("the store: {error}"));
         let read = |store: &Overlay, name: &str| store.get(name.as_bytes()).map_err(fault);
         for name in BREAKS {
             if read(&store, name)?.is_some() {

@@ -119,11 +119,11 @@ pub(crate) struct BrokenView;
 
 impl StoreView for BrokenView {
     fn get(&self, _key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-        Err(HostFault::because("the disk is gone"))
+        Err(HostFault::from_message("the disk is gone"))
     }
 
     fn scan(&self, _range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
-        Err(HostFault::because("the disk is gone"))
+        Err(HostFault::from_message("the disk is gone"))
     }
 }
 

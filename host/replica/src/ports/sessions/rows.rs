@@ -135,7 +135,7 @@ impl TableRows {
 }
 
 fn decode_fault(error: prost::DecodeError) -> HostFault {
-    HostFault::damage("decoding a session or a stored reply, which is damaged", error)
+    HostFault::corruption("decoding a session or a stored reply, which is damaged", error)
 }
 
 enum Row {

@@ -280,7 +280,7 @@ fn damaged_table_is_detected_on_read() {
     flip(&table, 1_000_000);
     let to = Node::open(&disk);
     let fault = HostFault::from(read_snapshot(&to.store, 40).unwrap_err());
-    assert!(fault.is_damage(), "{fault}");
+    assert!(fault.is_corruption(), "{fault}");
     drop(to);
     std::fs::remove_file(table).unwrap();
     let to = Node::open(&disk);
