@@ -61,7 +61,7 @@ pub async fn state_at(
     if base.header.point.index == index
         && !returns_outgoing
         && base.stored.description.has_state
-        && let Some(summary) = StateSummary::of_base(&base.identity, &base.header)
+        && let Some(summary) = StateSummary::from_base(&base.identity, &base.header)
     {
         let source = Source::Archive(Box::new(base.stored.read_state()));
         return Ok(ImportableState::new(&base, summary, None, source));
@@ -83,7 +83,7 @@ fn replay_state(
     let mut replay = Replay::start(context, base, index)?;
     replay.run_to_confirmed(index)?;
     if returns_outgoing {
-        replay.machine.replayer.return_outgoing()?;
+        replay.machine.replayer.readopt_outgoing_slice()?;
     }
     let settings =
         limits::overridden(base.identity.settings_at(replay.machine.replayer.applied()), overrides)?;
@@ -114,7 +114,7 @@ impl ImportableState {
                 Source::Replayed(state) => {
                     let state = state.clone();
                     let read =
-                        move || state.reader.lock().unwrap_or_else(PoisonError::into_inner).next_piece();
+                        move || state.reader.lock().unwrap_or_else(PoisonError::into_inner).next_chunk();
                     spawn_blocking(read).await?.map_err(scratch_failed)?
                 }
             };

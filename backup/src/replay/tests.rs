@@ -51,12 +51,12 @@ fn describe(group: &InMemoryReplica) -> v1::ExportDescription {
 }
 
 fn pairs(group: &InMemoryReplica) -> Vec<u8> {
-    let mut reader = PairReader::new(group.replica.state_now().unwrap().unwrap().into_stream());
+    let mut reader = PairReader::new(group.replica.current_state().unwrap().unwrap().into_stream());
     std::iter::from_fn(|| reader.next_piece().unwrap()).flatten().collect()
 }
 
 async fn write_base(archive: &Archive, group: &InMemoryReplica, state: &[u8]) {
-    let header = encode_header(group.replica.state_now().unwrap().unwrap().header()).concat();
+    let header = encode_header(group.replica.current_state().unwrap().unwrap().header()).concat();
     let mut writer = archive.begin_base(describe(group), group.index(), false).await.unwrap();
     writer.write_header(&header).await.unwrap();
     writer.write_state(state).await.unwrap();

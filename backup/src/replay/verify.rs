@@ -80,7 +80,7 @@ fn reproduces(context: &ReplayContext, replay: &Replay<'_>, base: &DecodedBase) 
     let task = context.progress.task(label, Unit::Bytes, Some(base.stored.name.state_bytes));
     let replayed = hash(|| {
         context.check_cancelled()?;
-        state.next_piece().map_err(scratch_failed)
+        state.next_chunk().map_err(scratch_failed)
     })?;
     let mut pieces = base.stored.read_state();
     let archived =

@@ -65,7 +65,7 @@ impl EntryDigest {
     }
 
     pub(crate) fn add_changes(&mut self, changes: &StoreChanges) {
-        for range in &changes.removed {
+        for range in &changes.removed_ranges {
             add_bytes(&mut self.0, tag::REMOVED_RANGE, &range.start);
             self.0.update(&[u8::from(range.end.is_some())]);
             add_bytes(&mut self.0, tag::REMOVED_RANGE, range.end.as_deref().unwrap_or_default());
@@ -235,7 +235,7 @@ mod tests {
         let no_changes = StoreChanges::default();
         let set = |value| StoreChanges { keys: [(text(b"k"), value)].into(), ..no_changes.clone() };
         let removed =
-            |end| StoreChanges { removed: vec![KeyRange { start: text(b"k"), end }], ..no_changes.clone() };
+            |end| StoreChanges { removed_ranges: vec![KeyRange { start: text(b"k"), end }], ..no_changes.clone() };
         let all = [
             digest_of(&[], &no_changes),
             digest_of(&[Outcome::Reply(text(b"a"))], &no_changes),

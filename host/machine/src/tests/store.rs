@@ -65,12 +65,12 @@ fn delete_range_removes_what_is_in_it() {
     let (call, changes) = run(&guest, MapView::of(FRUIT), b"x");
     assert_eq!(reply(call).as_ref(), 2_u64.to_le_bytes(), "apple and damson are left");
     assert_eq!(
-        (changes.removed[0].start.as_ref(), changes.removed[0].end.as_deref()),
+        (changes.removed_ranges[0].start.as_ref(), changes.removed_ranges[0].end.as_deref()),
         (&b"b"[..], Some(&b"d"[..]))
     );
     let (call, changes) = run(&guest, MapView::of(FRUIT), b"");
     assert_eq!(reply(call).as_ref(), 1_u64.to_le_bytes(), "without an end bound, all later keys are deleted");
-    assert_eq!(changes.removed[0].end, None);
+    assert_eq!(changes.removed_ranges[0].end, None);
 }
 
 /// A plugin that scans the whole store with the limit and direction in the request, and replies with the

@@ -38,10 +38,10 @@ impl fmt::Display for BlockedOn {
 impl BlockedOn {
     /// Returns the reason why the replica cannot apply this entry yet, if any.
     pub(super) fn for_entry(replica: &Replica, checkpoints: &Checkpoints, body: &EntryBody) -> Option<Self> {
-        if let Some(plugin) = replica.lacks_for(body) {
+        if let Some(plugin) = replica.missing_code_for(body) {
             return Some(Self::Plugin(plugin));
         }
-        if replica.lacks_room_for(body) {
+        if replica.lacks_capacity_for(body) {
             return Some(Self::InstanceCapacity);
         }
         match body {

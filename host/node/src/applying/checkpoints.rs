@@ -69,7 +69,7 @@ impl Checkpoints {
 
 /// On the leader, proposes the switch to the checkpoint's new instance if that is ready.
 pub(super) fn propose_takeover<W>(replica: &Replica, is_leader: bool, effects: &mut Effects<W>) {
-    if let (true, Some((checkpoint, true))) = (is_leader, replica.checkpoint_under_way()) {
+    if let (true, Some((checkpoint, true))) = (is_leader, replica.checkpoint_in_progress()) {
         let body = EntryBody::TakeOver { time_ms: 0, checkpoint };
         effects.push(ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body)));
     }

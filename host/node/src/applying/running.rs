@@ -173,7 +173,7 @@ impl<W> RunningReplica<W> {
     fn release_instances(&mut self, effects: &mut Effects<W>) {
         // The catalog is exempt: the node reads its instance directly, and it is not recreated on demand.
         if !self.location.group.is_catalog() {
-            self.replica.rest();
+            self.replica.release_instance();
             effects.push(ApplyEffect::ReleaseObservers);
         }
     }
@@ -199,7 +199,7 @@ impl<W> RunningReplica<W> {
             Ok(prepared) => self.replica.checkpoint_prepared(prepared)?,
             // The replica prepares the checkpoint inline, at the takeover entry.
             Err(_) if lacks_capacity => return Ok(()),
-            Err(fault) if self.replica.checkpoint_under_way().is_some() => return Err(fault.into()),
+            Err(fault) if self.replica.checkpoint_in_progress().is_some() => return Err(fault.into()),
             // Another snapshot has superseded this checkpoint.
             Err(_) => return Ok(()),
         }

@@ -156,7 +156,7 @@ impl<W> Snapshots<W> {
     ) -> Result<(), ReplicaFault> {
         if is_memory(replica) {
             // Only one checkpoint may be in progress at a time.
-            if is_leader && replica.checkpoint_under_way().is_none() {
+            if is_leader && replica.checkpoint_in_progress().is_none() {
                 effects.push(ApplyEffect::NotifyRaft(checkpoint_proposal(self.mode)));
             }
             return Ok(());
@@ -293,7 +293,7 @@ impl<W> Snapshots<W> {
 
 /// Answers a request for the current state of a store machine.
 pub(super) fn serve_state<W>(waiter: W, replica: &Replica, effects: &mut Effects<W>) -> Result<(), ReplicaFault> {
-    effects.push(match replica.state_now()? {
+    effects.push(match replica.current_state()? {
         Some(state) => ApplyEffect::State { waiter, state },
         None => ApplyEffect::Refused { waiter, reason: ReplicaRefusal::Closed },
     });

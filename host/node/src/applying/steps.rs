@@ -163,7 +163,7 @@ impl<W> RunningReplica<W> {
 
     /// Replaces the state with a snapshot received from another node.
     fn restore(&mut self, point: LogPoint, effects: &mut Effects<W>) -> Result<(), StopReason> {
-        if let Some(missing_plugin) = self.replica.lacks_for_snapshot(point.index)? {
+        if let Some(missing_plugin) = self.replica.missing_code_for_snapshot(point.index)? {
             self.blocked.block(BlockedOn::Plugin(missing_plugin), effects);
             return Ok(());
         }

@@ -119,7 +119,7 @@ impl InMemoryReplica {
 
     /// Drops every instance that can be rebuilt, as a hibernating group does.
     pub fn drop_instances(&mut self) {
-        self.replica.rest();
+        self.replica.release_instance();
         self.observer.drop_instances();
     }
 

@@ -78,7 +78,7 @@ impl StateStore for MemoryStore {
     fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
         let mut current = self.current();
         let pairs = Arc::make_mut(&mut current.pairs);
-        for range in &changes.removed {
+        for range in &changes.removed_ranges {
             pairs.retain(|key, _| !range.contains(key));
         }
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);

@@ -209,7 +209,7 @@ impl Overlay {
     #[must_use]
     pub fn into_changes(self) -> StoreChanges {
         let Layer { keys, removed } = self.0.entry;
-        StoreChanges { removed: removed.into_ranges().collect(), keys, ..StoreChanges::default() }
+        StoreChanges { removed_ranges: removed.into_ranges().collect(), keys, ..StoreChanges::default() }
     }
 
     /// Returns the changes of the committed commands, and the ranges that are known to be empty once those

@@ -84,7 +84,7 @@ fn range_delete_hides_earlier_keys_but_not_later_writes() {
     assert_eq!(keys(&overlay, true), ["d", "c", "a"]);
     overlay.commit_command();
     let changes = overlay.into_changes();
-    assert_eq!(changes.removed, [range("b", Some("d"))]);
+    assert_eq!(changes.removed_ranges, [range("b", Some("d"))]);
     assert_eq!(changes.keys, [(key("c"), Some(key("2")))].into());
     commit(&store, changes);
     assert_eq!(store.pairs().into_keys().collect::<Vec<_>>(), ["a", "c", "d"]);
@@ -101,7 +101,7 @@ fn adjacent_ranges_are_merged() {
     overlay.commit_command();
     overlay.delete_range(range("y", None)).expect("within limits");
     overlay.commit_command();
-    assert_eq!(overlay.into_changes().removed, [range("a", Some("d")), range("x", None)]);
+    assert_eq!(overlay.into_changes().removed_ranges, [range("a", Some("d")), range("x", None)]);
 }
 
 #[test]

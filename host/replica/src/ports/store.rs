@@ -65,7 +65,7 @@ pub trait StoreView: Send + Sync {
 
     /// Like `scan`, for data that is read only once, as when writing a snapshot. Implementations need not
     /// cache the pairs, and can pass them to `visit` without copying.
-    fn visit_once(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
+    fn visit_uncached(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
         self.scan(range)?.iter().for_each(|(key, value)| visit(key, value));
         Ok(())
     }
@@ -89,7 +89,7 @@ impl StoreView for EmptyView {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreChanges {
     /// The key ranges to delete. They are sorted and non-empty, and neither overlap nor touch.
-    pub removed: Vec<KeyRange>,
+    pub removed_ranges: Vec<KeyRange>,
     /// The keys to set, or to delete (`None`), even if they are within a deleted range. Keys and values may
     /// share a large buffer with the rest of their entry, so copy them before retaining them.
     pub keys: BTreeMap<Bytes, Option<Bytes>>,
@@ -100,7 +100,7 @@ pub struct StoreChanges {
 impl StoreChanges {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.removed.is_empty() && self.keys.is_empty() && self.rows.is_empty()
+        self.removed_ranges.is_empty() && self.keys.is_empty() && self.rows.is_empty()
     }
 }
 
@@ -127,7 +127,7 @@ pub trait StateStore: Send + Sync {
 
     /// Returns a view for the store's single writer, which must not commit while it uses the view. Such a
     /// view need not pin a point in time, and so costs almost nothing.
-    fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
+    fn writer_view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         self.view()
     }
 
@@ -157,7 +157,7 @@ pub trait StateStore: Send + Sync {
     /// Durably replaces the state with the one that was prepared while the snapshot at `point` was received
     /// from a peer. This is equivalent to loading that snapshot, but avoids reading it. Returns `false`, and
     /// changes nothing, if no such state was prepared.
-    fn take_in(&self, _point: &AppliedPoint) -> Result<bool, HostFault> {
+    fn ingest_prepared(&self, _point: &AppliedPoint) -> Result<bool, HostFault> {
         Ok(false)
     }
 

@@ -31,7 +31,7 @@ impl Default for KeySample {
 impl KeySample {
     /// Samples the routing key of one random request in `batch`, so that the cost does not grow with the
     /// batch size.
-    pub fn note<T>(&mut self, batch: &[T], route: impl FnOnce(&T) -> Option<&Route>) {
+    pub fn record<T>(&mut self, batch: &[T], route: impl FnOnce(&T) -> Option<&Route>) {
         let Some(route) = batch.get(self.random.below_usize(batch.len())).and_then(route) else { return };
         let is_full = self.keys.len() == KEYS_MAX;
         let earlier = if is_full { self.random.below_usize(KEYS_MAX) } else { self.keys.len() / 2 };
@@ -72,7 +72,7 @@ mod tests {
 
     fn median(keys: impl Iterator<Item = u8>) -> Option<u8> {
         let mut sample = KeySample::default();
-        keys.for_each(|key| sample.note(&[Route::to(vec![key])], |route| Some(route)));
+        keys.for_each(|key| sample.record(&[Route::to(vec![key])], |route| Some(route)));
         sample.median(&RangeState::default()).map(|position| position[0])
     }
 
@@ -84,10 +84,10 @@ mod tests {
     }
 
     #[test]
-    fn keys_ascend_despite_a_few_late_ones_but_not_if_they_are_scattered_or_hashed() {
+    fn mostly_ascending_keys_are_detected_unless_hashed() {
         let is_ascending = |key: fn(u8) -> u8, partitioning| {
             let mut sample = KeySample::default();
-            (0..200).for_each(|step| sample.note(&[Route::to(vec![key(step)])], |route| Some(route)));
+            (0..200).for_each(|step| sample.record(&[Route::to(vec![key(step)])], |route| Some(route)));
             sample.is_ascending(&RangeState { partitioning, ..RangeState::default() })
         };
         assert!(is_ascending(|step| if step % 10 == 9 { step - 3 } else { step }, Partitioning::Ordered));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn one_hot_key_or_a_few_requests_give_no_border() {
+    fn hot_key_or_small_sample_gives_no_split_point() {
         assert_eq!(median((0..10).chain([5; 100])), None);
         assert_eq!(median(0..10), None);
     }

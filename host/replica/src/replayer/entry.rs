@@ -87,7 +87,7 @@ impl ReplayedEntry {
             EntryBody::Commands { commands, .. } => {
                 commands.iter().cloned().map(CallInput::Command).collect()
             }
-            EntryBody::Timers { time_ms } => fired(timers.due(*time_ms), &result.commands),
+            EntryBody::Timers { time_ms } => fired_timers(timers.due(*time_ms), &result.commands),
             _ => Vec::new(),
         };
         let calls = (0..).zip(inputs).zip(result.commands);
@@ -98,7 +98,7 @@ impl ReplayedEntry {
 
 /// Returns the timer that caused each call. A due timer does not fire if an earlier call of the same entry
 /// set or canceled it.
-fn fired(due: Vec<u64>, calls: &[Call]) -> Vec<CallInput> {
+fn fired_timers(due: Vec<u64>, calls: &[Call]) -> Vec<CallInput> {
     let (mut due, mut changed) = (due.into_iter(), BTreeSet::new());
     let next = |call: &Call| {
         let id = due.find(|id| !changed.contains(id))?;

@@ -37,7 +37,7 @@ pub struct Replayer {
     ports: ReplayPorts,
     logs: MemoryLog,
     /// The last index at which the digest was verified against the recorded digest.
-    verified: u64,
+    verified_index: u64,
     /// The index and digest of the last recorded entry. Set once the replayer has applied a synthetic entry
     /// after it.
     last_recorded: Option<(u64, StateDigest)>,
@@ -59,8 +59,8 @@ impl Replayer {
         let replica = base::open(identity, header, state, &ports, Arc::new(logs.clone()))?;
         // Drop the log lines from loading the base, because they belong to no entry.
         drop(logs.take());
-        let (observer, verified) = (replica.observer(), header.point.index);
-        Ok(Self { replica, observer, identity: identity.clone(), ports, logs, verified, last_recorded: None })
+        let (observer, verified_index) = (replica.observer(), header.point.index);
+        Ok(Self { replica, observer, identity: identity.clone(), ports, logs, verified_index, last_recorded: None })
     }
 
     /// Returns the position and the host's replicated state after the last applied entry.
@@ -79,7 +79,7 @@ impl Replayer {
     /// any.
     #[must_use]
     pub fn missing_code(&self, body: &EntryBody) -> Option<CodeId> {
-        self.replica.lacks_for(body)
+        self.replica.missing_code_for(body)
     }
 
     /// Applies the next entry.
@@ -105,7 +105,7 @@ impl Replayer {
         let timers = self.applied().timers.clone();
         let result = self.replica.apply(&entry).map_err(|fault| match fault {
             ReplicaFault::Outvoted { index, .. } => {
-                ReplayFault::Diverged { verified: self.verified.min(index), index }
+                ReplayFault::Diverged { verified: self.verified_index.min(index), index }
             }
             fault => fault.into(),
         })?;
@@ -138,9 +138,9 @@ impl Replayer {
     pub fn check_digest(&mut self, recorded: StateDigest) -> Result<(), ReplayFault> {
         let index = self.applied().index;
         if self.applied().digest != recorded {
-            return Err(ReplayFault::Diverged { verified: self.verified, index });
+            return Err(ReplayFault::Diverged { verified: self.verified_index, index });
         }
-        self.verified = index;
+        self.verified_index = index;
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl Replayer {
 
     /// Frees the memory of all instances. They are rebuilt from the last checkpoint on demand.
     pub fn release_instances(&mut self) {
-        self.replica.rest();
+        self.replica.release_instance();
         self.observer.drop_instances();
     }
 
@@ -173,8 +173,8 @@ impl Replayer {
     /// # Errors
     /// Fails if a port fails.
     pub fn exported_state(&self) -> Result<Option<StateReader>, ReplayFault> {
-        if let Some(snapshot) = self.replica.state_now()? {
-            return Ok(Some(StateReader::of_store(snapshot.into_stream())));
+        if let Some(snapshot) = self.replica.current_state()? {
+            return Ok(Some(StateReader::from_store(snapshot.into_stream())));
         }
         let index = self.applied().index;
         if self.replica.newest_snapshot()?.is_none_or(|newest| newest.header.point.index != index) {
@@ -182,7 +182,7 @@ impl Replayer {
         }
         let (_, source) =
             self.ports.snapshots.open(index).map_err(ReplicaFault::context("opening a snapshot"))?;
-        Ok(Some(StateReader::of_snapshot(source)))
+        Ok(Some(StateReader::from_snapshot(source)))
     }
 
     /// Makes a range re-adopt its outgoing slice, if it has one. Only [`Self::into_state`] or
@@ -191,7 +191,7 @@ impl Replayer {
     ///
     /// # Errors
     /// Fails if the plugin cannot adopt the slice, or if a port fails.
-    pub fn return_outgoing(&mut self) -> Result<(), ReplayFault> {
+    pub fn readopt_outgoing_slice(&mut self) -> Result<(), ReplayFault> {
         let &AppliedPoint { index, term, time_ms, digest, .. } = self.applied();
         let Some(part) = self.applied().outgoing_part(0) else { return Ok(()) };
         let verdict = Verdict::Refused("it is restored to an earlier state".to_owned());

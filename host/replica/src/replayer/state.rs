@@ -11,7 +11,7 @@ use quorate_types::{GroupSettings, MachineKind, PluginDigest, RangeState};
 use std::{io::Read, sync::Arc};
 
 /// The size of the chunks in which a snapshot is read.
-const PIECE_BYTES: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Everything that an import needs besides the state's bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct StateSummary {
 impl StateSummary {
     /// Summarizes a base that can be imported without a replay. Returns `None` if it has a tail.
     #[must_use]
-    pub fn of_base(identity: &ReplayIdentity, header: &SnapshotHeader) -> Option<Self> {
+    pub fn from_base(identity: &ReplayIdentity, header: &SnapshotHeader) -> Option<Self> {
         header.tail.is_none().then(|| Self::new(identity, &header.point, header.kind, header.state_version))
     }
 
@@ -84,11 +84,11 @@ enum Source {
 }
 
 impl StateReader {
-    pub(super) fn of_store(stream: StoreStream) -> Self {
+    pub(super) fn from_store(stream: StoreStream) -> Self {
         Self(Source::Store(Box::new(PairReader::new(stream))))
     }
 
-    pub(super) fn of_snapshot(source: Box<dyn Read + Send>) -> Self {
+    pub(super) fn from_snapshot(source: Box<dyn Read + Send>) -> Self {
         Self(Source::Snapshot(source))
     }
 
@@ -96,13 +96,13 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the scratch space cannot be read.
-    pub fn next_piece(&mut self) -> Result<Option<Bytes>, HostFault> {
+    pub fn next_chunk(&mut self) -> Result<Option<Bytes>, HostFault> {
         match &mut self.0 {
             Source::Store(pairs) => pairs.next_piece(),
             Source::Snapshot(source) => {
-                let mut piece = Vec::new();
-                source.by_ref().take(PIECE_BYTES).read_to_end(&mut piece)?;
-                Ok((!piece.is_empty()).then(|| piece.into()))
+                let mut chunk = Vec::new();
+                source.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk)?;
+                Ok((!chunk.is_empty()).then(|| chunk.into()))
             }
         }
     }

@@ -34,7 +34,7 @@ fn reply(text: &'static str) -> Outcome {
 }
 
 fn read_all(mut reader: StateReader) -> Vec<u8> {
-    std::iter::from_fn(|| reader.next_piece().unwrap()).flatten().collect()
+    std::iter::from_fn(|| reader.next_chunk().unwrap()).flatten().collect()
 }
 
 /// The original group, whose log the tests replay.
@@ -78,7 +78,7 @@ impl Source {
 }
 
 /// Returns a log with many kinds of entry, at indexes 2 to 12.
-fn eventful_log() -> Vec<EntryBody> {
+fn mixed_log() -> Vec<EntryBody> {
     let edit = SettingsEdit::new(None, [("timers_max", 7)]).unwrap();
     vec![
         commands(&["add x 1", "timer 10 1000"]),
@@ -96,11 +96,11 @@ fn eventful_log() -> Vec<EntryBody> {
 }
 
 #[test]
-fn the_state_at_every_index_is_importable_and_equals_the_original() {
+fn replayed_state_is_importable_and_matches_at_every_index() {
     let query = Bytes::from("get x");
     for kind in KINDS {
         let mut source = Source::new(kind, []);
-        for body in eventful_log() {
+        for body in mixed_log() {
             let index = source.0.append(body).unwrap().index;
             let point = source.0.replica.applied().clone();
             let (summary, state) = source.replay_to(index).into_state().unwrap();
@@ -122,9 +122,9 @@ fn the_state_at_every_index_is_importable_and_equals_the_original() {
 
 #[test]
 fn a_base_with_a_tail_is_replayed_but_never_imported() {
-    let source = Source::new(MachineKind::Memory, eventful_log());
+    let source = Source::new(MachineKind::Memory, mixed_log());
     let (header, mut state) = source.0.disk.snapshots.open(5).unwrap();
-    assert_eq!(StateSummary::of_base(&source.identity(), &header), None);
+    assert_eq!(StateSummary::from_base(&source.identity(), &header), None);
     let reproduced = read_all(source.replay_to(5).exported_state().unwrap().unwrap());
     assert_eq!(source.0.disk.snapshots.content(5).unwrap(), reproduced);
 
@@ -161,12 +161,12 @@ fn malformed_bases_and_entries_are_errors() {
 }
 
 #[test]
-fn a_state_that_cannot_be_saved_or_loaded_is_never_replaced_by_another() {
+fn save_or_load_failure_does_not_fall_back_to_another_state() {
     let source = Source::new(MachineKind::Memory, [commands(&["break-load"])]);
     assert!(matches!(source.replay_to(2).into_state(), Err(ReplayFault::Save { index: 2, .. })));
 
     let Replayer { replica, ports, .. } = source.replay_to(2);
-    replica.write_evidence().unwrap();
+    replica.write_diagnostic_snapshot().unwrap();
     let (header, mut unloadable) = ports.snapshots.open(2).unwrap();
     let opened = source.open(&header, Some(&mut unloadable));
     assert!(matches!(opened, Err(ReplayFault::Replica(ReplicaFault::Snapshot { index: 2, .. }))));
@@ -196,7 +196,7 @@ fn a_candidate_keeps_the_indexes_and_replaces_recorded_upgrades() {
 }
 
 #[test]
-fn the_consumers_of_a_candidate_with_other_events_still_advance() {
+fn consumers_advance_when_candidate_emits_different_events() {
     let consumer = |change| {
         let command = Command::Consumer(ConsumerCommand { name: "billing".parse().unwrap(), change });
         EntryBody::Commands { time_ms: TIME_MS, commands: vec![command] }

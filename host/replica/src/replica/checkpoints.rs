@@ -11,7 +11,7 @@ impl Replica {
     /// not arrived by the `TakeOver` entry, the replica does the work itself.
     pub fn background_checkpoint(&mut self) -> Option<BackgroundCheckpoint> {
         let start = self.start.clone();
-        self.pending()?.dispatch(&start)
+        self.pending_checkpoint()?.dispatch(&start)
     }
 
     /// Accepts the result of a `BackgroundCheckpoint`. The result is dropped if that checkpoint is no longer
@@ -19,7 +19,7 @@ impl Replica {
     pub fn checkpoint_prepared(&mut self, prepared: PreparedCheckpoint) -> Result<(), ReplicaFault> {
         self.check_running()?;
         let start = self.start.clone();
-        let result = match self.pending().filter(|pending| pending.index() == prepared.index()) {
+        let result = match self.pending_checkpoint().filter(|pending| pending.index() == prepared.index()) {
             Some(pending) => pending.prepared(&start, prepared),
             None => Ok(Ok(())),
         };
@@ -35,14 +35,14 @@ impl Replica {
     /// Returns the index of the background checkpoint in progress, and whether its successor is ready. Once
     /// it is, the leader proposes the `TakeOver` entry.
     #[must_use]
-    pub fn checkpoint_under_way(&self) -> Option<(u64, bool)> {
+    pub fn checkpoint_in_progress(&self) -> Option<(u64, bool)> {
         let Machine::Memory(MemoryMachine { pending_checkpoint: Some(pending), .. }) = &self.machine else {
             return None;
         };
         Some((pending.index(), pending.is_prepared()))
     }
 
-    fn pending(&mut self) -> Option<&mut PendingCheckpoint> {
+    fn pending_checkpoint(&mut self) -> Option<&mut PendingCheckpoint> {
         match &mut self.machine {
             Machine::Memory(machine) => machine.pending_checkpoint.as_deref_mut(),
             Machine::Store(_) => None,
@@ -71,7 +71,7 @@ impl Replica {
         // its log.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
         let growth = LogGrowth { commands, ..self.growth };
-        self.checkpoint_under_way().is_none()
+        self.checkpoint_in_progress().is_none()
             && self.checkpoint_policy.is_due(&growth, self.applied.tables.retained_bytes(), state_bytes)
     }
 
@@ -80,6 +80,6 @@ impl Replica {
     /// [`Replica::checkpoint_due`].
     #[must_use]
     pub fn checkpoint_due_by_time(&self) -> bool {
-        self.checkpoint_under_way().is_none() && self.checkpoint_policy.is_due_by_time(&self.growth)
+        self.checkpoint_in_progress().is_none() && self.checkpoint_policy.is_due_by_time(&self.growth)
     }
 }

@@ -18,7 +18,7 @@ impl Replica {
     /// same entry later.
     pub fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         self.check_running()?;
-        let undo_state = self.before();
+        let undo_state = self.undo_state();
         let result = match self.apply_next(entry) {
             Err(fault) if fault.is_out_of_capacity() => match self.undo(undo_state, entry) {
                 Ok(()) => return Err(fault),

@@ -54,7 +54,7 @@ pub struct Replica {
     /// The number of entries that could change the machine's state since the last `ComputeDigest` entry.
     unattested_entries: u64,
     timer_traps: TimerTraps,
-    stopped: Option<String>,
+    stop_cause: Option<String>,
 }
 
 enum Machine {
@@ -80,23 +80,23 @@ impl Replica {
             }
         };
         let start = Arc::new(start);
-        let begins_behind = start.begins_behind()?;
-        if applied.index < begins_behind {
-            return Err(ReplicaFault::StateBehindLog { applied: applied.index, compacted_index: begins_behind });
+        let compacted_index = start.begins_behind()?;
+        if applied.index < compacted_index {
+            return Err(ReplicaFault::StateBehindLog { applied: applied.index, compacted_index });
         }
         let newest = start.snapshots.newest().map_err(ReplicaFault::context("listing the snapshots"))?;
-        let from = newest.map_or(start.initial.index, |newest| newest.header.point.index);
+        let baseline_index = newest.map_or(start.initial.index, |newest| newest.header.point.index);
         let recorded_size = match machine {
             Machine::Store(_) => {
                 start.state.recorded_size().map_err(ReplicaFault::context("reading the state's size"))?
             }
             Machine::Memory(_) => None,
         };
-        let from = recorded_size.map_or(from, |size| size.index.max(from));
+        let baseline_index = recorded_size.map_or(baseline_index, |size| size.index.max(baseline_index));
         let growth = LogGrowth {
-            entries: applied.index.saturating_sub(from),
-            synced_entries: begins_behind.saturating_sub(from),
-            is_resized: applied.range.as_ref().is_some_and(|range| range.resized_at > from),
+            entries: applied.index.saturating_sub(baseline_index),
+            synced_entries: compacted_index.saturating_sub(baseline_index),
+            is_resized: applied.range.as_ref().is_some_and(|range| range.resized_at > baseline_index),
             ..LogGrowth::default()
         };
         let (applied, view) = (Arc::new(applied), SharedView::default());
@@ -108,10 +108,10 @@ impl Replica {
             view,
             growth,
             recorded_size,
-            synced_index: begins_behind,
+            synced_index: compacted_index,
             unattested_entries: 0,
             timer_traps: TimerTraps::default(),
-            stopped: None,
+            stop_cause: None,
         })
     }
 
@@ -169,13 +169,13 @@ impl Replica {
     /// Returns the code that must be compiled on this node before the entry can be applied, or `None` if
     /// nothing is missing.
     #[must_use]
-    pub fn lacks_for(&self, body: &EntryBody) -> Option<CodeId> {
+    pub fn missing_code_for(&self, body: &EntryBody) -> Option<CodeId> {
         match body {
             EntryBody::Order { order: Order::Reconfigure { edit, .. }, .. } => {
-                self.lacks(CodeId { execution: edit.execution()?, ..self.code() })
+                self.missing_code(CodeId { execution: edit.execution()?, ..self.code() })
             }
             EntryBody::Order { order, .. } => {
-                self.lacks(CodeId { plugin: order.activation()?.plugin, ..self.code() })
+                self.missing_code(CodeId { plugin: order.activation()?.plugin, ..self.code() })
             }
             _ => None,
         }
@@ -183,17 +183,17 @@ impl Replica {
 
     /// Returns the code that must be compiled on this node before the snapshot at `index` can be installed,
     /// if any.
-    pub fn lacks_for_snapshot(&self, index: u64) -> Result<Option<CodeId>, ReplicaFault> {
+    pub fn missing_code_for_snapshot(&self, index: u64) -> Result<Option<CodeId>, ReplicaFault> {
         let opened = self.start.snapshots.open_state(index);
         let (header, _) = opened.map_err(ReplicaFault::context("opening a snapshot"))?;
-        Ok(self.lacks(self.start.code_at(&header.point)))
+        Ok(self.missing_code(self.start.code_at(&header.point)))
     }
 
     /// Whether the entry must wait because it needs a memory machine's released instance, and the node has no
     /// capacity to rebuild that.
     #[must_use]
-    pub fn lacks_room_for(&self, body: &EntryBody) -> bool {
-        let asks_the_machine = match body {
+    pub fn lacks_capacity_for(&self, body: &EntryBody) -> bool {
+        let needs_instance = match body {
             EntryBody::Commands { .. }
             | EntryBody::Timers { .. }
             | EntryBody::Checkpoint { .. }
@@ -206,23 +206,23 @@ impl Replica {
             | EntryBody::Configuration(_)
             | EntryBody::Withheld { .. } => false,
         };
-        asks_the_machine && self.sleeps() && !self.start.plugin.has_capacity()
+        needs_instance && self.is_instance_released() && !self.start.plugin.has_capacity()
     }
 
     /// Whether this is a memory machine that currently has no instance. The instance is rebuilt on demand.
     #[must_use]
-    pub fn sleeps(&self) -> bool {
+    pub fn is_instance_released(&self) -> bool {
         matches!(&self.machine, Machine::Memory(machine) if machine.is_instance_released())
     }
 
-    fn lacks(&self, code: CodeId) -> Option<CodeId> {
+    fn missing_code(&self, code: CodeId) -> Option<CodeId> {
         self.start.compiled(code).is_err().then_some(code)
     }
 
     /// Frees the memory of an idle group. A memory machine drops its instance, and rebuilds it on demand from
     /// its checkpoint and the later entries, as after a trap. A store machine clears its cache of empty
     /// ranges.
-    pub fn rest(&mut self) {
+    pub fn release_instance(&mut self) {
         match &mut self.machine {
             Machine::Memory(machine) => machine.release_instance(),
             Machine::Store(empty_ranges) => *empty_ranges = EmptyRangeCache::default(),
@@ -234,7 +234,7 @@ impl Replica {
         let applied = self.applied.clone();
         Ok(match &self.machine {
             Machine::Store(_) => {
-                let view = self.view.at(&applied, || self.start.state.view());
+                let view = self.view.get_or_create(&applied, || self.start.state.view());
                 let view = view.map_err(ReplicaFault::context("taking a view of the state"))?;
                 ReadPoint { start: self.start.clone(), applied, view, memory: None }
             }
@@ -266,7 +266,7 @@ impl Replica {
     }
 
     fn check_running(&self) -> Result<(), ReplicaFault> {
-        match &self.stopped {
+        match &self.stop_cause {
             Some(cause) => Err(ReplicaFault::Stopped { cause: cause.clone() }),
             None => Ok(()),
         }
@@ -274,7 +274,7 @@ impl Replica {
 
     fn stop_on_fault<T>(&mut self, result: Result<T, ReplicaFault>) -> Result<T, ReplicaFault> {
         if let Err(fault) = &result {
-            self.stopped = Some(fault.to_string());
+            self.stop_cause = Some(fault.to_string());
         }
         result
     }

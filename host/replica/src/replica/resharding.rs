@@ -127,7 +127,7 @@ impl StoreView for UncachedView {
 
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
         let mut pairs = Vec::new();
-        self.0.visit_once(range, &mut |key, value| {
+        self.0.visit_uncached(range, &mut |key, value| {
             pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
         })?;
         Ok(pairs)
@@ -176,7 +176,7 @@ impl SliceMachine for OrderMachine<'_> {
             Machine::Store(_) => {
                 let view = start
                     .state
-                    .view_of_writer()
+                    .writer_view()
                     .map_err(ReplicaFault::context("taking a view of the state"))?;
                 fresh = ApplyInstance::start(start, None)?;
                 (&mut fresh, Overlay::for_migration(Arc::new(UncachedView(view)), &self.limits))

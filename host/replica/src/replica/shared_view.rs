@@ -13,9 +13,9 @@ pub(crate) const READ_POINTS_PER_VIEW_MAX: u32 = 64;
 
 /// Caches the most recent view, for as long as a read point holds it.
 #[derive(Default)]
-pub(super) struct SharedView(Mutex<Option<Taken>>);
+pub(super) struct SharedView(Mutex<Option<CachedView>>);
 
-struct Taken {
+struct CachedView {
     /// The applied point of the view. Each applied entry allocates a new point, so pointer equality shows
     /// that the view is current.
     applied: Weak<AppliedPoint>,
@@ -26,22 +26,22 @@ struct Taken {
 impl SharedView {
     /// Returns a view of the state at `applied`, which must be the current point. Reuses the cached view if
     /// possible, and otherwise calls `create`.
-    pub(super) fn at(
+    pub(super) fn get_or_create(
         &self,
         applied: &Arc<AppliedPoint>,
-        take: impl FnOnce() -> Result<Arc<dyn StoreView>, HostFault>,
+        create: impl FnOnce() -> Result<Arc<dyn StoreView>, HostFault>,
     ) -> Result<Arc<dyn StoreView>, HostFault> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(taken) = last.as_mut()
-            && taken.read_points < READ_POINTS_PER_VIEW_MAX
-            && ptr::eq(taken.applied.as_ptr(), Arc::as_ptr(applied))
-            && let Some(view) = taken.view.upgrade()
+        if let Some(cached) = last.as_mut()
+            && cached.read_points < READ_POINTS_PER_VIEW_MAX
+            && ptr::eq(cached.applied.as_ptr(), Arc::as_ptr(applied))
+            && let Some(view) = cached.view.upgrade()
         {
-            taken.read_points += 1;
+            cached.read_points += 1;
             return Ok(view);
         }
-        let view = take()?;
-        *last = Some(Taken { applied: Arc::downgrade(applied), view: Arc::downgrade(&view), read_points: 1 });
+        let view = create()?;
+        *last = Some(CachedView { applied: Arc::downgrade(applied), view: Arc::downgrade(&view), read_points: 1 });
         Ok(view)
     }
 }

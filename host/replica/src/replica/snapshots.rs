@@ -29,14 +29,14 @@ impl Replica {
         if newest >= self.applied.index {
             return Ok(None);
         }
-        let snapshot = self.state_now()?;
+        let snapshot = self.current_state()?;
         self.growth = LogGrowth::default();
         Ok(snapshot)
     }
 
     /// Captures a store machine's current state, for example to send it to a peer, even if a snapshot of it
     /// exists. Returns `None` for a memory machine.
-    pub fn state_now(&self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
+    pub fn current_state(&self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.check_running()?;
         if self.kind() == MachineKind::Memory {
             return Ok(None);
@@ -57,17 +57,17 @@ impl Replica {
         if index <= self.applied.index {
             return Ok(());
         }
-        match self.install_next(index) {
+        match self.replace_state(index) {
             Err(fault) if fault.is_out_of_capacity() => {
                 // The current instance is obsolete, and releasing it frees capacity for the new one.
-                self.rest();
+                self.release_instance();
                 Err(fault)
             }
             result => self.stop_on_fault(result),
         }
     }
 
-    fn install_next(&mut self, index: u64) -> Result<(), ReplicaFault> {
+    fn replace_state(&mut self, index: u64) -> Result<(), ReplicaFault> {
         let (start, point) = match &mut self.machine {
             Machine::Store(empty_ranges) => {
                 *empty_ranges = EmptyRangeCache::default();
@@ -91,7 +91,7 @@ impl Replica {
 
     /// Writes the state of a replica that has stopped on a fault as a snapshot, so that the fault can be
     /// investigated. Returns `None` if a memory machine has no instance or fails to save.
-    pub fn write_evidence(self) -> Result<Option<SnapshotInfo>, ReplicaFault> {
+    pub fn write_diagnostic_snapshot(self) -> Result<Option<SnapshotInfo>, ReplicaFault> {
         let header = self.start.header(AppliedPoint::clone(&self.applied));
         match self.machine {
             Machine::Store(_) => {

@@ -49,7 +49,7 @@ pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<(ReplicaStart, Ap
     let (header, mut source) = open_snapshot(&start, index)?;
     let point = header.point;
     let mut load = || {
-        if start.state.take_in(&point)? {
+        if start.state.ingest_prepared(&point)? {
             return Ok(());
         }
         let mut loader = start.state.begin_load()?;
@@ -127,7 +127,7 @@ impl StoreEntry<'_> {
         let overlay = match self.overlay.take() {
             Some(overlay) => overlay,
             None => {
-                let view = start.state.view_of_writer();
+                let view = start.state.writer_view();
                 let view = view.map_err(ReplicaFault::context("taking a view of the state"))?;
                 Overlay::new(view, &start.limits).with_empty_ranges(mem::take(self.empty_ranges))
             }

@@ -74,7 +74,7 @@ impl Replica {
     /// Returns the state to [measure](StoreSnapshot::measure) instead of taking a snapshot that is due.
     pub fn begin_measurement(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.growth = LogGrowth::default();
-        self.state_now()
+        self.current_state()
     }
 
     /// Returns the state's size at its newest snapshot or measurement.

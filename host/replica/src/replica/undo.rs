@@ -5,7 +5,7 @@ use super::{Machine, Replica, memory};
 use crate::{CommittedEntry, ReplicaFault, checkpoint_policy::LogGrowth};
 
 /// The fields that applying an entry changes before the entry is committed.
-pub(super) struct Before {
+pub(super) struct UndoState {
     growth: LogGrowth,
     unattested_entries: u64,
     /// The undo state of a memory machine. A store machine changes nothing before it commits.
@@ -13,20 +13,20 @@ pub(super) struct Before {
 }
 
 impl Replica {
-    pub(super) fn before(&self) -> Before {
+    pub(super) fn undo_state(&self) -> UndoState {
         let memory = match &self.machine {
             Machine::Memory(machine) => Some(machine.undo_state()),
             Machine::Store(_) => None,
         };
-        Before { growth: self.growth, unattested_entries: self.unattested_entries, memory }
+        UndoState { growth: self.growth, unattested_entries: self.unattested_entries, memory }
     }
 
     /// Restores the replica to its state before `entry`.
-    pub(super) fn undo(&mut self, before: Before, entry: &CommittedEntry) -> Result<(), ReplicaFault> {
-        let Before { growth, unattested_entries, memory } = before;
+    pub(super) fn undo(&mut self, saved: UndoState, entry: &CommittedEntry) -> Result<(), ReplicaFault> {
+        let UndoState { growth, unattested_entries, memory } = saved;
         (self.growth, self.unattested_entries) = (growth, unattested_entries);
         match (&mut self.machine, memory) {
-            (Machine::Memory(machine), Some(before)) => machine.undo(&self.start, before, entry.index),
+            (Machine::Memory(machine), Some(saved)) => machine.undo(&self.start, saved, entry.index),
             _ => Ok(()),
         }
     }

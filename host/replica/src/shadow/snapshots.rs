@@ -15,7 +15,7 @@ pub(super) struct ShadowSnapshots {
 }
 
 impl ShadowSnapshots {
-    fn holder(&self, index: u64) -> &dyn Snapshots {
+    fn storage_for(&self, index: u64) -> &dyn Snapshots {
         // A migration saves the state again at the index of the base.
         let is_own = self.own.content(index).is_some();
         match &self.base {
@@ -35,11 +35,11 @@ impl Snapshots for ShadowSnapshots {
     }
 
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
-        self.holder(index).open(index)
+        self.storage_for(index).open(index)
     }
 
     fn open_state(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
-        self.holder(index).open_state(index)
+        self.storage_for(index).open_state(index)
     }
 
     fn discard_through(&self, index: u64) -> Result<(), HostFault> {

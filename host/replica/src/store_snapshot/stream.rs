@@ -100,7 +100,7 @@ impl StoreStream {
                     reverse: false,
                 };
                 let (mut block, mut last) = (Block::with_capacity(self.piece.len()), None::<Vec<u8>>);
-                self.view.visit_once(&range, &mut |key, value| {
+                self.view.visit_uncached(&range, &mut |key, value| {
                     block.add(key, value);
                     let last = last.get_or_insert_default();
                     last.clear();

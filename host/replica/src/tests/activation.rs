@@ -209,8 +209,8 @@ fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
 
         let late = Host::with_history(kind, host.disk.history.clone());
         let order = activate(1, digest(0));
-        assert_eq!(late.replica.lacks_for(&order).map(|code| code.plugin), Some(digest(0)));
-        assert_eq!(late.replica.lacks_for(&entry_of(&["add a 1"])), None);
+        assert_eq!(late.replica.missing_code_for(&order).map(|code| code.plugin), Some(digest(0)));
+        assert_eq!(late.replica.missing_code_for(&entry_of(&["add a 1"])), None);
         // The state on disk belongs to a plugin that is not compiled.
         let disk = MemoryDisk { plugins: CompiledPlugins::default(), ..host.disk.clone() };
         let fault = Host::on(kind, disk).err().expect("the upgraded plugin is missing");

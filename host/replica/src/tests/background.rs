@@ -46,14 +46,14 @@ fn commands_continue_while_checkpoint_is_prepared() {
     host.apply(&["add a 10"]);
     let prepared = work.run().expect("no fault");
     host.apply(&["add a 100"]);
-    assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, false)));
+    assert_eq!(host.replica.checkpoint_in_progress(), Some((checkpoint, false)));
     host.replica.checkpoint_prepared(prepared).expect("no fault");
-    assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, true)));
+    assert_eq!(host.replica.checkpoint_in_progress(), Some((checkpoint, true)));
     host.apply(&["add a 1000"]);
     assert_eq!(host.disk.snapshots.indexes(), [0; 0], "the snapshot is invisible until the takeover entry");
     let index = snapshot_index(take_over(&mut host, checkpoint));
     assert_eq!((index, host.disk.snapshots.indexes()), (host.replica.applied().index, vec![index]));
-    assert_eq!(host.replica.checkpoint_under_way(), None);
+    assert_eq!(host.replica.checkpoint_in_progress(), None);
     host.disk.history.compact_through(index);
     assert_eq!(host.get("a"), "1111");
     assert_eq!(text(&host.apply_one("add a 1")), "1112");
@@ -75,7 +75,7 @@ fn restart_before_takeover_uses_previous_checkpoint() {
     assert_eq!(host.replica.applied().index, first.header.point.index);
     assert_eq!(host.disk.snapshots.indexes(), [first.header.point.index]);
     host.catch_up().expect("no fault");
-    assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, false)), "the checkpoint starts again");
+    assert_eq!(host.replica.checkpoint_in_progress(), Some((checkpoint, false)), "the checkpoint starts again");
 }
 
 /// Applies `before`, starts a background checkpoint, applies the entries in `between`, takes over, and
@@ -230,7 +230,7 @@ fn checkpoint_superseded_by_received_snapshot_is_dropped() {
     let index = receive_peer_snapshot(&mut host);
     let prepared = work.run().expect("a superseded checkpoint is not a fault");
     host.replica.checkpoint_prepared(prepared).expect("no fault");
-    assert_eq!(host.replica.checkpoint_under_way(), None);
+    assert_eq!(host.replica.checkpoint_in_progress(), None);
     host.replica.install_snapshot(index).expect("no fault");
     assert_eq!(host.get("a"), "11");
     assert_eq!(text(&host.apply_one("add a 1")), "12");
@@ -245,7 +245,7 @@ fn successor_that_cannot_catch_up_is_dropped() {
     host.apply(&["add a 10"]);
     let index = receive_peer_snapshot(&mut host);
     host.replica.checkpoint_prepared(prepared).expect("a superseded successor is not a fault");
-    assert_eq!(host.replica.checkpoint_under_way(), None);
+    assert_eq!(host.replica.checkpoint_in_progress(), None);
     host.replica.install_snapshot(index).expect("no fault");
     assert_eq!(host.get("a"), "11");
 }

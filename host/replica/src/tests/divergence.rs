@@ -16,49 +16,49 @@ fn attest(host: &mut Host) -> Attested {
     Attested { index, digest }
 }
 
-fn verdict(host: &mut Host, attested: Attested, agreed: u64) -> Result<(), ReplicaFault> {
+fn verify_digest(host: &mut Host, attested: Attested, agreed: u64) -> Result<(), ReplicaFault> {
     let Attested { index, digest } = attested;
     let entry =
         host.disk.history.push(1, EntryBody::VerifyDigest { time_ms: 6, index, digest: digest.0, agreed });
     host.replica.apply(&entry).map(|_| ())
 }
 
-fn other(attested: Attested) -> Attested {
+fn with_wrong_digest(attested: Attested) -> Attested {
     Attested { digest: StateDigest([9; 32]), ..attested }
 }
 
 #[test]
-fn a_replica_that_noted_what_most_did_goes_on() {
+fn replica_with_majority_digest_continues() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let first = attest(&mut host);
-        verdict(&mut host, first, 0).expect("the digests match");
+        verify_digest(&mut host, first, 0).expect("the digests match");
         let second = attest(&mut host);
-        verdict(&mut host, other(first), 0).expect("the check is ignored, because a newer digest has been recorded");
+        verify_digest(&mut host, with_wrong_digest(first), 0).expect("the check is ignored, because a newer digest has been recorded");
         assert_ne!(first.digest, second.digest, "the digest covers all earlier entries");
         assert_eq!(text(&host.apply_one("add a 1")), "2");
     }
 }
 
 #[test]
-fn a_replica_that_noted_something_else_stops_and_says_since_when() {
+fn diverged_replica_stops_and_reports_last_agreement() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);
         host.apply(&["add a 1"]);
-        let fault = verdict(&mut host, other(attested), 2).expect_err("the replica has diverged");
+        let fault = verify_digest(&mut host, with_wrong_digest(attested), 2).expect_err("the replica has diverged");
         assert!(matches!(fault, ReplicaFault::Outvoted { agreed: 2, index } if index == attested.index));
-        let said = fault.to_string();
-        assert!(said.contains("all replicas still agreed at entry 2"), "{said}");
+        let message = fault.to_string();
+        assert!(message.contains("all replicas still agreed at entry 2"), "{message}");
         let entry = host.disk.history.push(1, EntryBody::Empty);
         assert!(matches!(host.replica.apply(&entry), Err(ReplicaFault::Stopped { .. })));
     }
 }
 
 #[test]
-fn what_was_noted_outlives_a_restart_and_is_in_snapshots() {
+fn recorded_digest_survives_restart_and_snapshot() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
@@ -69,12 +69,12 @@ fn what_was_noted_outlives_a_restart_and_is_in_snapshots() {
         }
         host.reopen().expect("the replica reopens");
         assert_eq!(host.replica.applied().attested, Some(attested));
-        verdict(&mut host, other(attested), 0).expect_err("the recorded digest survived the restart");
+        verify_digest(&mut host, with_wrong_digest(attested), 0).expect_err("the recorded digest survived the restart");
     }
 }
 
 #[test]
-fn only_what_asks_something_of_the_machine_is_worth_comparing() {
+fn only_commands_and_timers_count_as_unattested() {
     let mut host = Host::new(MachineKind::Store);
     host.append(EntryBody::Empty);
     assert_eq!(host.replica.unattested_entries(), 0);
@@ -87,15 +87,15 @@ fn only_what_asks_something_of_the_machine_is_worth_comparing() {
 }
 
 #[test]
-fn what_a_diverged_replica_holds_can_be_kept() {
+fn diverged_state_can_be_saved_for_diagnosis() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);
-        verdict(&mut host, other(attested), 0).expect_err("the replica has diverged");
+        verify_digest(&mut host, with_wrong_digest(attested), 0).expect_err("the replica has diverged");
         let snapshots = host.disk.snapshots.clone();
-        let kept = host.into_replica().write_evidence().expect("no fault").expect("the replica has a state to save");
-        assert_eq!(kept.header.point.index, attested.index, "the snapshot ends before the `VerifyDigest` entry");
-        assert_eq!(snapshots.newest().expect("no fault"), Some(kept));
+        let snapshot = host.into_replica().write_diagnostic_snapshot().expect("no fault").expect("the replica has a state to save");
+        assert_eq!(snapshot.header.point.index, attested.index, "the snapshot ends before the `VerifyDigest` entry");
+        assert_eq!(snapshots.newest().expect("no fault"), Some(snapshot));
     }
 }

@@ -107,9 +107,9 @@ fn a_replica_waits_for_the_code_of_the_new_version() {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let order = order(1, Some(ExecutionVersion::V2), &[]);
-        assert_eq!(host.replica.lacks_for(&order).map(|code| code.execution), Some(ExecutionVersion::V2));
+        assert_eq!(host.replica.missing_code_for(&order).map(|code| code.execution), Some(ExecutionVersion::V2));
         compile(&host, ExecutionVersion::V2);
-        assert_eq!(host.replica.lacks_for(&order), None);
+        assert_eq!(host.replica.missing_code_for(&order), None);
         assert_eq!(failure(&mut host, order), None);
         assert_eq!((host.replica.code().execution, host.get("a")), (ExecutionVersion::V2, "1".to_owned()));
     }

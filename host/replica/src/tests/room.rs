@@ -101,7 +101,7 @@ fn host(kind: MachineKind, refused: u64) -> (Host, Arc<Room>) {
     start.plugin = Arc::new(cramped(NativePlugin::new(kind)));
     // Start without an instance, as after hibernation.
     host.replica = Replica::open(start).expect("an empty disk opens");
-    host.replica.rest();
+    host.replica.release_instance();
     room.asked.store(0, Ordering::Relaxed);
     room.refused.store(refused, Ordering::Relaxed);
     (host, room)

@@ -174,7 +174,7 @@ impl ApplyWorker {
         if let EntryBody::Commands { commands, .. } = &applied.entry.body
             && self.applier.replica().is_some_and(|replica| replica.applied().range.is_some())
         {
-            self.shared.key_sample().note(commands, Command::route);
+            self.shared.key_sample().record(commands, Command::route);
         }
         // Only the group's leader updates the counters, so that the sum over all nodes counts each command
         // once.
@@ -256,7 +256,7 @@ fn discard_replica(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: 
     let broken = BrokenReplica { group: shared.group, replica: replica_id, reason, has_evidence: true };
     let control = handles.control.clone();
     drop(spawn_blocking_on(&handles.runtime, move || {
-        if let Err(fault) = replica.write_evidence() {
+        if let Err(fault) = replica.write_diagnostic_snapshot() {
             tracing::warn!(group = %shared.info.name, %fault, "failed to preserve the state of a discarded replica");
         }
         control.send(ControlInput::ReplicaBroken(broken));

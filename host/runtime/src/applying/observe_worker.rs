@@ -71,7 +71,7 @@ impl ObserveWorker {
         }
         let Some(driver) = &mut self.driver else { return };
         if point.applied().range.is_some() {
-            self.shared.key_sample().note(&ticket.routes, Option::as_ref);
+            self.shared.key_sample().record(&ticket.routes, Option::as_ref);
         }
         let (started, mut calls, mut unanswered) =
             (Instant::now(), Vec::with_capacity(ticket.requests.len()), None);

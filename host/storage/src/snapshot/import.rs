@@ -144,7 +144,7 @@ impl Sink {
                 self.snapshots.open(self.header.point.index)?;
                 // Only this handle knows the staged table files. If it cannot ingest them, the replica reads
                 // them when it opens.
-                self.state.take_in(&self.header.point).map(drop)
+                self.state.ingest_prepared(&self.header.point).map(drop)
             }
         }
     }

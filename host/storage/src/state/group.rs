@@ -198,7 +198,7 @@ impl StateStore for GroupState {
         Ok(Arc::new(view?))
     }
 
-    fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
+    fn writer_view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         let written = self.view_with(|_, data| View::latest(self.database().clone(), self.group(), data))?;
         Ok(Arc::new(WriterView { handle: self.handle.clone(), written }))
     }
@@ -226,7 +226,7 @@ impl StateStore for GroupState {
         Ok(size::write(&self.handle, size)?)
     }
 
-    fn take_in(&self, point: &AppliedPoint) -> Result<bool, HostFault> {
+    fn ingest_prepared(&self, point: &AppliedPoint) -> Result<bool, HostFault> {
         Ok(self.ingest_prepared(point)?)
     }
 

@@ -99,7 +99,7 @@ impl Handle {
         }
         let mut writes = self.build_batch(&buffered, current, commit_buffer::estimated_bytes(changes));
         let data = DataKeys::new(self.group, current.number);
-        for range in changes.removed.iter().filter(|range| !range.is_empty()) {
+        for range in changes.removed_ranges.iter().filter(|range| !range.is_empty()) {
             writes.delete_range(data.key(&range.start), data.end(range.end.as_deref()));
         }
         self.put_keys(&mut writes, current, commit_buffer::changed_keys(changes));
@@ -134,7 +134,7 @@ impl Handle {
             // In the order of the batch: a range deletion also covers the buffered keys.
             let values = &self.database.values;
             values.update(namespace, buffered.keys().iter());
-            if values.delete(&mut deletions, &changes.removed) {
+            if values.delete(&mut deletions, &changes.removed_ranges) {
                 values.update(namespace, commit_buffer::changed_keys(changes));
                 *cached = Some((incarnation, namespace, deletions));
             }

@@ -76,7 +76,7 @@ impl Archive {
             state => state?,
         };
         let mut bytes = Vec::new();
-        while let Some(piece) = reader.next_piece()? {
+        while let Some(piece) = reader.next_chunk()? {
             bytes.extend_from_slice(&piece);
         }
         let numbers = exported_numbers(summary.kind, &bytes).ok_or("the state is malformed")?;

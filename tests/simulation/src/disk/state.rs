@@ -170,7 +170,7 @@ impl StateStore for State {
         self.store.view()
     }
 
-    fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
+    fn writer_view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         self.store.view()
     }
 

@@ -167,7 +167,7 @@ impl Simulation {
 /// the start of its log.
 fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes>)> {
     if group.kind == MachineKind::Store {
-        let mut pairs = PairReader::new(local.replica().state_now().ok()??.into_stream());
+        let mut pairs = PairReader::new(local.replica().current_state().ok()??.into_stream());
         let mut bytes = Vec::new();
         while let Some(piece) = pairs.next_piece().ok()? {
             bytes.extend_from_slice(&piece);

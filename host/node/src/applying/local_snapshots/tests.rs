@@ -240,7 +240,7 @@ fn a_measurement_finds_the_size_of_a_snapshot_without_writing_one() {
     host.write(3).handle(ApplyInput::MeasurementDue).finish();
     assert_eq!(host.saves, 1);
     let measured = host.replica().state_size().expect("known");
-    let written = host.replica().state_now().expect("runs").expect("a store").write().expect("writes");
+    let written = host.replica().current_state().expect("runs").expect("a store").write().expect("writes");
     assert_eq!(measured, Some((&written).into()));
 }
 

@@ -10,7 +10,7 @@ use crate::{
 impl Range {
     /// Starts a background checkpoint, or finishes the one in progress.
     fn advance_checkpoint(&mut self) {
-        let body = match self.0.replica.checkpoint_under_way() {
+        let body = match self.0.replica.checkpoint_in_progress() {
             Some((checkpoint, _)) => EntryBody::TakeOver { time_ms: NOW_MS, checkpoint },
             None => EntryBody::BackgroundCheckpoint { time_ms: NOW_MS },
         };
@@ -113,10 +113,10 @@ fn replay_can_readopt_the_outgoing_slice() {
             let mut replayer =
                 Replayer::open(&identity, &header, None, ReplayPorts::in_memory(&disk)).unwrap();
             replayer.run_to(index).unwrap();
-            replayer.return_outgoing().unwrap();
+            replayer.readopt_outgoing_slice().unwrap();
             let (summary, mut state) = replayer.into_state().unwrap();
             assert!(summary.index == index && summary.range.unwrap().bounds.is_all());
-            state.next_piece().unwrap().unwrap()
+            state.next_chunk().unwrap().unwrap()
         };
         assert_eq!(state_at(whole + 1), state_at(whole));
     }

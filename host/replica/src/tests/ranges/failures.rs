@@ -14,7 +14,7 @@ impl Range {
         self.0.append(EntryBody::Configuration(configuration)).unwrap();
     }
 
-    fn refit(&self, start: &'static str, end: Option<&'static str>) -> SetBounds {
+    fn set_bounds_order(&self, start: &'static str, end: Option<&'static str>) -> SetBounds {
         let (expected_generation, epoch) = (self.state().generation, self.point().configuration.epoch);
         let bounds = Bounds { start: start.into(), end: end.map(Into::into) };
         SetBounds { expected_generation, epoch, bounds, generation: 50, closed: 0, neighbor: None }
@@ -64,7 +64,7 @@ fn a_split_does_not_empty_its_source() {
 }
 
 #[test]
-fn a_key_that_is_too_large_is_named_and_still_served() {
+fn oversized_key_is_reported_and_still_served() {
     let named = KINDS.map(|kind| (CounterPlugin::new(kind), "the first key at or above \"big\""));
     let unnamed = (flawed(MachineKind::Store, Flaw::ReleaseFails), "the range's highest keys");
     for (plugin, subject) in named.into_iter().chain([unnamed]) {
@@ -79,7 +79,7 @@ fn a_key_that_is_too_large_is_named_and_still_served() {
 }
 
 #[test]
-fn a_refused_slice_returns_whole() {
+fn refused_slice_returns_intact_to_its_source() {
     for kind in KINDS {
         let prepared = |prepare: fn(&mut Range)| {
             let mut target = Range::target(CounterPlugin::new(kind));
@@ -93,7 +93,7 @@ fn a_refused_slice_returns_whole() {
             (prepared(Range::recover), "recovered"),
             (prepared(|target| target.order(RangeOrder::Close { resharding: 1 })), "has left"),
             (
-                prepared(|target| target.order(RangeOrder::SetBounds(target.refit("a", Some("b"))))),
+                prepared(|target| target.order(RangeOrder::SetBounds(target.set_bounds_order("a", Some("b"))))),
                 "its start",
             ),
         ] {
@@ -134,19 +134,19 @@ fn a_recovered_range_serves_nothing_until_it_has_discarded_the_overlap() {
             range.submit(key, Command::keyed("pad 3000000", "once".parse().unwrap()));
         }
         range.submit("a", Command::new("arm 10"));
-        let stale = range.refit("", None);
+        let stale = range.set_bounds_order("", None);
         range.recover();
         range.release("m");
         range.order(RangeOrder::SetBounds(stale));
-        range.order(RangeOrder::SetBounds(range.refit("b", None)));
+        range.order(RangeOrder::SetBounds(range.set_bounds_order("b", None)));
         for _slice in 0..2 {
             assert_eq!([range.add("a"), range.get("a")], ["Fenced"; 2]);
             assert_eq!(range.0.append(EntryBody::Timers { time_ms: NOW_MS + 10 }).unwrap().commands, []);
-            range.order(RangeOrder::SetBounds(range.refit("", Some("m"))));
+            range.order(RangeOrder::SetBounds(range.set_bounds_order("", Some("m"))));
         }
         assert_eq!([range.get("a"), range.get("m")], ["2", "WrongRange"]);
         assert_eq!((range.state().generation, range.point().tables.keys.count()), (50, 0));
-        range.order(RangeOrder::SetBounds(range.refit("", None)));
+        range.order(RangeOrder::SetBounds(range.set_bounds_order("", None)));
         assert_eq!(["m", "x", "z"].map(|key| range.get(key)), ["0"; 3]);
     }
 }

@@ -154,7 +154,7 @@ fn record_rebuilds(log: &[EntryBody]) -> String {
         for body in &log[..entries] {
             recorder.append(body.clone());
         }
-        recorder.host.replica.rest();
+        recorder.host.replica.release_instance();
         recorder.calls.take();
         recorder.append(EntryBody::commands(1_000_000, [Command::new("add z 1")]));
         let calls = recorder.calls.take().join(" ");
@@ -206,7 +206,7 @@ fn restart_or_hibernation_after_any_entry_gives_same_results() {
                         check(&expected, position, &reapplied, &format!("{kind}, again behind {restart_position}"));
                     }
                 } else if position > restart_position && (position + restart_position).is_multiple_of(3) {
-                    recorder.host.replica.rest();
+                    recorder.host.replica.release_instance();
                 }
             }
         }
@@ -229,7 +229,7 @@ fn random_restarts_and_hibernation_give_same_results() {
                         check(&expected, position, &reapplied, &format!("{kind}, seed {seed}, reapplied"));
                     }
                 }
-                1 => recorder.host.replica.rest(),
+                1 => recorder.host.replica.release_instance(),
                 2 => recorder.host.disk.state.flush(),
                 _ => {}
             }

@@ -145,7 +145,7 @@ fn streamed_state_includes_sessions() {
                 assert_eq!(found, sent, "{values} values, {count} sessions");
                 content.read_to_end(&mut Vec::new()).unwrap();
                 if values > 1 {
-                    assert!(state.take_in(&found.point).unwrap());
+                    assert!(state.ingest_prepared(&found.point).unwrap());
                     assert_eq!(state.applied().unwrap(), Some(expected.clone()));
                 }
             }

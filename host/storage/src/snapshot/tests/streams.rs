@@ -113,16 +113,16 @@ fn streamed_state_is_ingested_and_kept_as_snapshot() {
     assert_eq!(to.pairs().len(), 1, "the state has not ingested the snapshot yet");
 
     to.store.open(40).unwrap();
-    assert!(!to.state.take_in(&point(39)).unwrap(), "the index does not match");
+    assert!(!to.state.ingest_prepared(&point(39)).unwrap(), "the index does not match");
     let info = receive(&from, &to);
     assert!(to.store.newest().unwrap().is_some());
     assert_eq!(info.bytes, to.store.newest_bytes().unwrap().unwrap());
     to.store.remove(40).unwrap();
     receive(&from, &to);
-    assert!(to.state.take_in(&point(40)).unwrap());
+    assert!(to.state.ingest_prepared(&point(40)).unwrap());
     assert!(to.pairs() == pairs(1));
     assert_eq!(to.state.applied().unwrap(), Some(point(40)));
-    assert!(!to.state.take_in(&point(40)).unwrap(), "once");
+    assert!(!to.state.ingest_prepared(&point(40)).unwrap(), "once");
 
     let content = read_snapshot(&to.store, 40).unwrap();
     let mut source = from.source(40);
@@ -149,14 +149,14 @@ fn received_state_and_snapshot_survive_a_crash() {
     to.store.open(40).unwrap();
     let before = disk.crash();
     let before = Node::open(&before);
-    assert!(to.state.take_in(&point(40)).unwrap());
+    assert!(to.state.ingest_prepared(&point(40)).unwrap());
     let after = disk.crash();
     let after = Node::open(&after);
     assert_eq!(after.state.applied().unwrap(), Some(point(40)));
     assert!(after.pairs() == pairs(1));
 
     assert_eq!(before.state.applied().unwrap(), None);
-    assert!(!before.state.take_in(&point(40)).unwrap(), "after a restart, the tables may be damaged, so they must be read instead of ingested");
+    assert!(!before.state.ingest_prepared(&point(40)).unwrap(), "after a restart, the tables may be damaged, so they must be read instead of ingested");
     before.load_snapshot(40);
     assert!(before.pairs() == pairs(1));
     assert_eq!(before.state.applied().unwrap(), Some(point(40)));
@@ -191,7 +191,7 @@ fn interrupted_stream_resumes_after_last_table() {
     assert!(send(&mut source, &mut incoming, u64::MAX / 2));
     incoming.finish().unwrap();
     to.store.open(40).unwrap();
-    assert!(to.state.take_in(&point(40)).unwrap());
+    assert!(to.state.ingest_prepared(&point(40)).unwrap());
     assert!(to.pairs() == pairs(1));
 }
 
@@ -210,7 +210,7 @@ fn transfer_of_another_state_starts_over() {
     assert!(send(&mut source, &mut incoming, u64::MAX / 2));
     assert_eq!(entry_names(&disk).len(), 1, "the earlier transfer's files are removed");
     incoming.finish().unwrap();
-    assert!(to.state.take_in(&point(41)).unwrap());
+    assert!(to.state.ingest_prepared(&point(41)).unwrap());
     assert!(to.pairs() == pairs(2));
 }
 
@@ -262,7 +262,7 @@ fn streamed_state_replaces_a_concurrent_load() {
     assert!(send(&mut source, &mut incoming, u64::MAX / 2));
     incoming.finish().unwrap();
     assert!(to.pairs() == pairs(3));
-    assert!(to.state.take_in(&point(40)).unwrap());
+    assert!(to.state.ingest_prepared(&point(40)).unwrap());
     assert!(to.pairs() == pairs(1));
     to.load(50, &pairs(3));
     assert!(to.pairs() == pairs(3));

@@ -60,7 +60,7 @@ fn load_discards_buffered_commits() {
     state.start_buffering();
     state.commit(puts(&["a"]), &point(2)).unwrap();
     state.begin_load().unwrap().finish(&point(9)).unwrap();
-    assert_eq!(state.view_of_writer().unwrap().get(b"a").unwrap(), None);
+    assert_eq!(state.writer_view().unwrap().get(b"a").unwrap(), None);
     assert_eq!((all_keys(&state), state.applied().unwrap()), (Vec::new(), Some(point(9))));
 }
 
@@ -76,7 +76,7 @@ fn buffering_does_not_affect_views() {
     for index in 2..2_000 {
         let mut changes = StoreChanges::default();
         if random.below(20) == 0 {
-            changes.removed.push(range(name(&mut random), Some("g")));
+            changes.removed_ranges.push(range(name(&mut random), Some("g")));
         }
         for _ in 0..random.below(3) {
             let value = (random.below(4) > 0).then(|| key(index.to_string()));
@@ -84,7 +84,7 @@ fn buffering_does_not_affect_views() {
         }
         state.commit(changes.clone(), &point(index)).unwrap();
         model.commit(changes, &point(index)).unwrap();
-        let (writer_view, expected) = (state.view_of_writer().unwrap(), model.view().unwrap());
+        let (writer_view, expected) = (state.writer_view().unwrap(), model.view().unwrap());
         match random.below(20) {
             0 => state.stop_buffering().unwrap(),
             1 => assert_eq!(all(&writer_view), all(&expected), "entry {index}"),

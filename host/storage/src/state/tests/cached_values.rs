@@ -25,7 +25,7 @@ fn views_stay_isolated_despite_the_shared_cache() {
             0..6 => {
                 let keys = [(name, (random.below(4) > 0).then_some(value))].into();
                 let removed_ranges = Vec::from_iter((random.below(8) == 0).then(|| range("b", Some("d"))));
-                let changes = StoreChanges { keys, removed: removed_ranges, ..StoreChanges::default() };
+                let changes = StoreChanges { keys, removed_ranges, ..StoreChanges::default() };
                 state.commit(changes.clone(), &point(index)).unwrap();
                 model.commit(changes, &point(index)).unwrap();
             }

@@ -136,7 +136,7 @@ fn random_changes_match_a_btree_map() {
             let (one, other) = (name(), name());
             let removed = KeyRange { start: one.clone().min(other.clone()), end: Some(one.max(other)) };
             model.retain(|key, _| !removed.contains(key));
-            changes.removed.push(removed);
+            changes.removed_ranges.push(removed);
         }
         for number in 0..10 {
             let name = name();

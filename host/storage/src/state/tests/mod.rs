@@ -31,7 +31,7 @@ fn range(start: &str, end: Option<&str>) -> KeyRange {
 }
 
 fn removes(ranges: &[KeyRange]) -> StoreChanges {
-    StoreChanges { removed: ranges.to_vec(), ..StoreChanges::default() }
+    StoreChanges { removed_ranges: ranges.to_vec(), ..StoreChanges::default() }
 }
 
 fn scan_keys(view: &dyn StoreView, scan: &ScanRange) -> Vec<String> {

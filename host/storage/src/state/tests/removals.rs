@@ -270,7 +270,7 @@ fn tombstones_are_compacted_only_once_they_have_slowed_down_scans() {
             db.compact_range(None::<&[u8]>, None::<&[u8]>);
         }
         flush(&state, all(None), 2);
-        let (view, mut skipped) = (state.view_of_writer().unwrap(), SkipCounter::begin());
+        let (view, mut skipped) = (state.writer_view().unwrap(), SkipCounter::begin());
         let slow_scans = (0..200).position(|_| {
             assert!(view.scan(&ScanRange { reverse, ..ScanRange::everything() }).unwrap().is_empty());
             db.wait_for_compact(&Default::default()).unwrap();
