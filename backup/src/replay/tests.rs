@@ -52,7 +52,7 @@ fn describe(group: &InMemoryReplica) -> v1::ExportDescription {
 
 fn pairs(group: &InMemoryReplica) -> Vec<u8> {
     let mut reader = PairReader::new(group.replica.current_state().unwrap().unwrap().into_stream());
-    std::iter::from_fn(|| reader.next_piece().unwrap()).flatten().collect()
+    std::iter::from_fn(|| reader.next_chunk().unwrap()).flatten().collect()
 }
 
 async fn write_base(archive: &Archive, group: &InMemoryReplica, state: &[u8]) {

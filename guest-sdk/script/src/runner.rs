@@ -198,7 +198,7 @@ fn perform(
                     _ => Ok(()),
                 }
             }
-            Some(CheckpointResult::UnderWay { .. }) => {
+            Some(CheckpointResult::InProgress { .. }) => {
                 Err("the checkpoint did not complete synchronously".into())
             }
             None => Err("a store machine has no checkpoints".into()),

@@ -61,7 +61,7 @@ pub(super) fn shadow_report(report: ShadowReport) -> v1::VerifyUpgradeResponse {
         differing: report.differing,
         differences: report.differences.into_iter().map(shadow_difference).collect(),
         activation_failure: report.activation_failure,
-        stopped: report.stopped.map(str::to_owned),
+        stopped: report.stop_reason.map(str::to_owned),
         ..v1::VerifyUpgradeResponse::default()
     }
 }

@@ -149,7 +149,7 @@ pub fn open(
         plugin_digest: spec.plugin_digest,
         initial_plugin: spec.initial_plugin,
         plugins: spec.plugins,
-        checkpoints: checkpoint_policy,
+        checkpoint_policy,
     })?;
     let (applied, applied_time_ms) = (replica.applied().index, replica.applied().time_ms);
     let mut inputs = vec![Input::Open(Box::new(RaftState { applied, applied_time_ms, ..log }))];

@@ -58,5 +58,5 @@ pub use replica::{
 
 #[cfg(any(test, fuzzing))]
 pub use store_snapshot::fuzz;
-pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamMark};
+pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamPosition};
 pub use timer_traps::{TimerTraps, TrappedTimer};

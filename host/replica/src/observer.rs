@@ -67,7 +67,7 @@ struct SharedInstance {
 
 impl SharedInstance {
     fn start(at: &ReadPoint) -> Result<Self, ReplicaFault> {
-        let instance = at.start.instance(at.applied.range.as_ref())?;
+        let instance = at.start.start_instance(at.applied.range.as_ref())?;
         Ok(Self { start: at.start.clone(), instance, query_count: 0, generation: at.generation() })
     }
 
@@ -234,7 +234,7 @@ impl Observer {
         let Some(memory) = &point.memory else {
             // There may be no capacity for a second instance.
             self.end_sharing();
-            let mut instance = self.start.instance(point.applied.range.as_ref())?;
+            let mut instance = self.start.start_instance(point.applied.range.as_ref())?;
             return call(instance.as_mut(), point.applied.position()).map(|(value, _)| value);
         };
         // The instance is put back only on success. After a trap or a fault, it must never be called again.

@@ -9,16 +9,16 @@ use std::{
 
 /// Lends a snapshot writer to an instance, which takes its sink by value, so that the host can reclaim and
 /// finish the writer afterward.
-pub(crate) struct LentWriter(Arc<Mutex<Option<Counted>>>);
+pub(crate) struct LentWriter(Arc<Mutex<Option<CountingWriter>>>);
 
-struct Counted {
+struct CountingWriter {
     writer: Box<dyn SnapshotWriter>,
     bytes: u64,
 }
 
 impl LentWriter {
     pub(crate) fn new(writer: Box<dyn SnapshotWriter>) -> Self {
-        Self(Arc::new(Mutex::new(Some(Counted { writer, bytes: 0 }))))
+        Self(Arc::new(Mutex::new(Some(CountingWriter { writer, bytes: 0 }))))
     }
 
     /// Returns the sink to pass to the instance.
@@ -27,17 +27,17 @@ impl LentWriter {
     }
 
     /// Returns the writer and the number of bytes written. Later writes to the sink fail.
-    pub(crate) fn take_back(self) -> Result<(Box<dyn SnapshotWriter>, u64), HostFault> {
+    pub(crate) fn reclaim(self) -> Result<(Box<dyn SnapshotWriter>, u64), HostFault> {
         let counted = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         let counted = counted.ok_or_else(|| HostFault::from_message("a snapshot was finished twice"))?;
         Ok((counted.writer, counted.bytes))
     }
 }
 
-struct Sink(Arc<Mutex<Option<Counted>>>);
+struct Sink(Arc<Mutex<Option<CountingWriter>>>);
 
 impl Sink {
-    fn with<T>(&self, write: impl FnOnce(&mut Counted) -> io::Result<T>) -> io::Result<T> {
+    fn with_writer<T>(&self, write: impl FnOnce(&mut CountingWriter) -> io::Result<T>) -> io::Result<T> {
         match self.0.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
             Some(counted) => write(counted),
             None => Err(io::Error::other("the snapshot is already finished")),
@@ -47,7 +47,7 @@ impl Sink {
 
 impl Write for Sink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.with(|counted| {
+        self.with_writer(|counted| {
             let written = counted.writer.write(bytes)?;
             counted.bytes = counted.bytes.saturating_add(u64::try_from(written).unwrap_or(u64::MAX));
             Ok(written)
@@ -55,7 +55,7 @@ impl Write for Sink {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.with(|counted| counted.writer.flush())
+        self.with_writer(|counted| counted.writer.flush())
     }
 }
 
@@ -63,18 +63,18 @@ impl Write for Sink {
 /// read the rest afterward.
 pub(crate) struct LentReader(SharedSource);
 
-type SharedSource = Arc<Mutex<Option<Lent>>>;
+type SharedSource = Arc<Mutex<Option<ReaderState>>>;
 
-struct Lent {
+struct ReaderState {
     source: io::Take<Box<dyn Read + Send>>,
     /// Whether the instance has signaled, with a zero-length read, that it left some of the bytes unused.
-    left: bool,
+    has_unused_bytes: bool,
 }
 
 impl LentReader {
     /// Lends the first `bytes` bytes of `source`.
     pub(crate) fn new(source: Box<dyn Read + Send>, bytes: u64) -> Self {
-        Self(Arc::new(Mutex::new(Some(Lent { source: source.take(bytes), left: false }))))
+        Self(Arc::new(Mutex::new(Some(ReaderState { source: source.take(bytes), has_unused_bytes: false }))))
     }
 
     /// Returns the source to pass to the instance.
@@ -84,21 +84,21 @@ impl LentReader {
 
     /// Skips any lent bytes that were not read, and returns a reader for the data after them. Later reads by
     /// the instance fail.
-    pub(crate) fn take_back(self) -> Result<Box<dyn Read + Send>, HostFault> {
-        let mut lent = self.take()?;
-        io::copy(&mut lent.source, &mut io::sink())?;
-        Ok(lent.source.into_inner())
+    pub(crate) fn reclaim(self) -> Result<Box<dyn Read + Send>, HostFault> {
+        let mut state = self.into_state()?;
+        io::copy(&mut state.source, &mut io::sink())?;
+        Ok(state.source.into_inner())
     }
 
     /// Returns whether the instance has consumed all lent bytes. Later reads by the instance fail.
-    pub(crate) fn was_read(self) -> Result<bool, HostFault> {
-        let mut lent = self.take()?;
-        Ok(!lent.left && io::copy(&mut lent.source.by_ref().take(1), &mut io::sink())? == 0)
+    pub(crate) fn was_fully_read(self) -> Result<bool, HostFault> {
+        let mut state = self.into_state()?;
+        Ok(!state.has_unused_bytes && io::copy(&mut state.source.by_ref().take(1), &mut io::sink())? == 0)
     }
 
-    fn take(self) -> Result<Lent, HostFault> {
-        let lent = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        lent.ok_or_else(|| HostFault::from_message("a snapshot source was reclaimed twice"))
+    fn into_state(self) -> Result<ReaderState, HostFault> {
+        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        state.ok_or_else(|| HostFault::from_message("a snapshot source was reclaimed twice"))
     }
 }
 
@@ -107,11 +107,11 @@ struct Source(SharedSource);
 impl Read for Source {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self.0.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
-            Some(lent) if buffer.is_empty() => {
-                lent.left = true;
+            Some(state) if buffer.is_empty() => {
+                state.has_unused_bytes = true;
                 Ok(0)
             }
-            Some(lent) => lent.source.read(buffer),
+            Some(state) => state.source.read(buffer),
             None => Err(io::Error::other("the snapshot source was already reclaimed")),
         }
     }
@@ -122,15 +122,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_instance_leaves_is_noticed() {
-        let read = |bytes: usize, says: bool| {
-            let lent = LentReader::new(Box::new(&b"12345678"[..]), u64::MAX);
-            let mut source = lent.source();
+    fn unread_bytes_are_detected() {
+        let read = |bytes: usize, signals_unused: bool| {
+            let reader = LentReader::new(Box::new(&b"12345678"[..]), u64::MAX);
+            let mut source = reader.source();
             source.read_exact(&mut vec![0; bytes]).expect("the source has enough bytes");
-            if says {
+            if signals_unused {
                 assert_eq!(source.read(&mut []).expect("no fault"), 0);
             }
-            lent.was_read().expect("the source was not reclaimed yet")
+            reader.was_fully_read().expect("the source was not reclaimed yet")
         };
         assert!(read(8, false));
         assert!(!read(4, false), "the instance never read the rest");

@@ -119,7 +119,7 @@ pub(crate) fn load(
     if let Err(failure) = loaded.map_err(ReplicaFault::context("loading a snapshot"))? {
         return Ok(Err(failure));
     }
-    let mut source = reader.take_back().map_err(tail_fault())?;
+    let mut source = reader.reclaim().map_err(tail_fault())?;
     let mut timers = tail.saved.timers.clone();
     for index in tail.saved.index + 1..header.point.index {
         let (entry, skipped) = read(source.as_mut(), index).map_err(tail_fault())?;

@@ -59,7 +59,7 @@ impl Group {
     /// Starts a background checkpoint, and returns its log index.
     pub(crate) fn begin_checkpoint(&mut self) -> Faulty<u64> {
         match self.apply(EntryBody::BackgroundCheckpoint { time_ms: self.time_ms() })?.checkpoint {
-            Some(CheckpointResult::UnderWay { checkpoint }) => Ok(checkpoint),
+            Some(CheckpointResult::InProgress { checkpoint }) => Ok(checkpoint),
             other => Err(format!("a checkpoint began as {other:?}")),
         }
     }

@@ -121,7 +121,7 @@ impl<W> RunningReplica<W> {
         match checkpoint {
             Some(CheckpointResult::Taken(info)) => self.snapshots.on_taken(info, effects),
             Some(CheckpointResult::Failed(failure)) => self.snapshots.on_checkpoint_failed(index, failure, effects),
-            Some(CheckpointResult::UnderWay { .. }) | None => {}
+            Some(CheckpointResult::InProgress { .. }) | None => {}
         }
         if is_digest_request {
             self.comparison.attest(&self.replica, &self.lifecycle, effects);

@@ -78,7 +78,7 @@ impl CheckedReplica {
         self.ballast.truncate(instances);
         let start = &self.memory.start;
         while self.ballast.len() < instances {
-            self.ballast.push(start.instance(None)?);
+            self.ballast.push(start.start_instance(None)?);
         }
         Ok(())
     }

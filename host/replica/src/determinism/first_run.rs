@@ -134,7 +134,7 @@ impl<'a> FirstRun<'a> {
         let results = checkpoints.filter_map(|checkpoint| match checkpoint {
             CheckpointResult::Taken(_) => Some(Ok(())),
             CheckpointResult::Failed(failure) => Some(Err(failure.to_string())),
-            CheckpointResult::UnderWay { .. } => None,
+            CheckpointResult::InProgress { .. } => None,
         });
         results.reduce(Result::or)
     }

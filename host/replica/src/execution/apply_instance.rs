@@ -110,7 +110,7 @@ pub(crate) struct ApplyInstance {
 impl ApplyInstance {
     /// Starts a fresh instance.
     pub(crate) fn start(start: &ReplicaStart, range: Option<&Arc<RangeState>>) -> Result<Self, ReplicaFault> {
-        let (instance, log_sink) = (start.instance(range)?, start.log_sink.clone());
+        let (instance, log_sink) = (start.start_instance(range)?, start.log_sink.clone());
         Ok(Self { instance, log_sink, last_position: Position::default() })
     }
 

@@ -62,7 +62,7 @@ impl MemoryDisk {
             history: self.history.clone(),
             log_sink: Arc::new(NoLogSink),
             initial: AppliedPoint::initial(Configuration::new(vec![member])),
-            checkpoints: CheckpointPolicy::default(),
+            checkpoint_policy: CheckpointPolicy::default(),
         }
     }
 }

@@ -83,7 +83,7 @@ impl SliceCall {
             }
             Self::Adopt { state } => {
                 let reader = LentReader::new(Box::new(Cursor::new(state.clone())), u64::MAX);
-                (instance.adopt(position, reader.source(), store)?, !reader.was_read()?)
+                (instance.adopt(position, reader.source(), store)?, !reader.was_fully_read()?)
             }
         };
         // The reply is the range's new boundary or an error message, so the limit for replies to clients does

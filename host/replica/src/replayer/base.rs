@@ -111,7 +111,7 @@ pub(super) fn open(
         history: Arc::new(HistoryAfterBase { base: index, history: ports.history.clone() }),
         log_sink,
         initial: header.point.clone(),
-        checkpoints: CheckpointPolicy::default(),
+        checkpoint_policy: CheckpointPolicy::default(),
     })?)
 }
 

@@ -87,7 +87,7 @@ impl<'a> PartialEntry<'a> {
         let mut instance = if is_memory {
             self.take_instance()?
         } else {
-            start.instance(self.point.applied.range.as_ref())?
+            start.start_instance(self.point.applied.range.as_ref())?
         };
         let call = instance.query(self.position(u32::MAX), request, self.store.clone());
         let call = call.map_err(ReplicaFault::context("answering a query"))?;
@@ -150,7 +150,7 @@ impl<'a> PartialEntry<'a> {
         }
         let start = &self.point.start;
         let Some(memory) = &self.point.memory else {
-            return start.instance(self.point.applied.range.as_ref());
+            return start.start_instance(self.point.applied.range.as_ref());
         };
         let mut instance = execution::load_base(start, &memory.base)?.map_err(|_| self.diverged())?;
         let mut replay = Replay {

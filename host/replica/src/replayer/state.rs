@@ -98,7 +98,7 @@ impl StateReader {
     /// Fails if the scratch space cannot be read.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, HostFault> {
         match &mut self.0 {
-            Source::Store(pairs) => pairs.next_piece(),
+            Source::Store(pairs) => pairs.next_chunk(),
             Source::Snapshot(source) => {
                 let mut chunk = Vec::new();
                 source.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk)?;

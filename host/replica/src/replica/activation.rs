@@ -181,7 +181,7 @@ impl Replica {
         let mut rows = TableRows::default();
         let migration = match requested {
             RequestedChange::Plugin { must_read_all, .. } => {
-                let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
+                let next = self.start.compiled_plugin(CodeId { plugin, ..self.code() })?;
                 after.active_plugin = Some(ActivePlugin { plugin, state_version: next.state_version() });
                 after.poison.unfreeze();
                 if matches!(self.machine, Machine::Memory(_)) {
@@ -239,7 +239,7 @@ impl Replica {
     /// Switches a freshly opened copy of a group to another plugin without consuming a log index, so that later entries
     /// keep their positions and random numbers. Returns the reason if the migration fails.
     pub(crate) fn activate_in_place(&mut self, plugin: PluginDigest) -> Result<Option<String>, ReplicaFault> {
-        let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
+        let next = self.start.compiled_plugin(CodeId { plugin, ..self.code() })?;
         let active_plugin = Some(ActivePlugin { plugin, state_version: next.state_version() });
         let after = AppliedPoint { active_plugin, ..AppliedPoint::clone(&self.applied) };
         let migrated = match migration(self.start.plugin.as_ref(), next.as_ref(), true) {
@@ -266,7 +266,7 @@ impl Replica {
         migration: StateMigration,
         after: &AppliedPoint,
     ) -> Result<Result<MigrationOutput, String>, ReplicaFault> {
-        let next = self.start.at(after)?;
+        let next = self.start.for_point(after)?;
         let migrated = match &mut self.machine {
             Machine::Store(empty_ranges) => {
                 *empty_ranges = EmptyRangeCache::default();

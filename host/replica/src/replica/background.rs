@@ -95,7 +95,7 @@ fn check_superseded(
 ) -> Result<PrepareOutcome, ReplicaFault> {
     match result {
         Ok(result) => Ok(PrepareOutcome::Done(Box::new(result))),
-        Err(fault @ ReplicaFault::Host { .. }) if start.begins_behind()? > base_index => {
+        Err(fault @ ReplicaFault::Host { .. }) if start.compacted_index()? > base_index => {
             Ok(PrepareOutcome::Superseded(fault))
         }
         Err(fault) => Err(fault),
@@ -247,7 +247,7 @@ impl BackgroundCheckpoint {
         if let Err(failure) = saved.map_err(ReplicaFault::context("saving a snapshot"))? {
             return Ok(Err(failure));
         }
-        let returned = writer.take_back().map_err(ReplicaFault::context("saving a snapshot"))?;
+        let returned = writer.reclaim().map_err(ReplicaFault::context("saving a snapshot"))?;
         let (mut writer, saved_bytes) = returned;
         let source = writer.read_back().map_err(ReplicaFault::context("reading a snapshot back"))?;
         let mut instance = ApplyInstance::start(start, self.point.range.as_ref())?;

@@ -80,7 +80,7 @@ impl Replica {
             }
         };
         let start = Arc::new(start);
-        let compacted_index = start.begins_behind()?;
+        let compacted_index = start.compacted_index()?;
         if applied.index < compacted_index {
             return Err(ReplicaFault::StateBehindLog { applied: applied.index, compacted_index });
         }
@@ -101,7 +101,7 @@ impl Replica {
         };
         let (applied, view) = (Arc::new(applied), SharedView::default());
         Ok(Self {
-            checkpoint_policy: start.checkpoints,
+            checkpoint_policy: start.checkpoint_policy,
             start,
             applied,
             machine,
@@ -216,7 +216,7 @@ impl Replica {
     }
 
     fn missing_code(&self, code: CodeId) -> Option<CodeId> {
-        self.start.compiled(code).is_err().then_some(code)
+        self.start.compiled_plugin(code).is_err().then_some(code)
     }
 
     /// Frees the memory of an idle group. A memory machine drops its instance, and rebuilds it on demand from

@@ -37,11 +37,11 @@ pub struct ReplicaStart {
     /// [`AppliedPoint::joining`].
     pub initial: AppliedPoint,
     /// Determines when checkpoints are due.
-    pub checkpoints: CheckpointPolicy,
+    pub checkpoint_policy: CheckpointPolicy,
 }
 
 impl ReplicaStart {
-    pub(crate) fn begins_behind(&self) -> Result<u64, ReplicaFault> {
+    pub(crate) fn compacted_index(&self) -> Result<u64, ReplicaFault> {
         self.history.compacted_index().map_err(ReplicaFault::context("finding the start of the log"))
     }
 
@@ -56,7 +56,7 @@ impl ReplicaStart {
     }
 
     /// Starts an instance of the plugin.
-    pub(crate) fn instance(
+    pub(crate) fn start_instance(
         &self,
         range: Option<&Arc<RangeState>>,
     ) -> Result<Box<dyn Instance>, ReplicaFault> {
@@ -84,7 +84,7 @@ impl ReplicaStart {
     }
 
     /// Returns the compiled plugin for `code`, or `PluginMissing` if this node has not compiled it yet.
-    pub(crate) fn compiled(&self, code: CodeId) -> Result<Arc<dyn Plugin>, ReplicaFault> {
+    pub(crate) fn compiled_plugin(&self, code: CodeId) -> Result<Arc<dyn Plugin>, ReplicaFault> {
         if code == self.code() {
             return Ok(self.plugin.clone());
         }
@@ -92,9 +92,9 @@ impl ReplicaStart {
     }
 
     /// Returns a copy with the plugin and limits that are in effect at `point`.
-    pub(crate) fn at(&self, point: &AppliedPoint) -> Result<Self, ReplicaFault> {
+    pub(crate) fn for_point(&self, point: &AppliedPoint) -> Result<Self, ReplicaFault> {
         let (code, limits) = (self.code_at(point), self.settings_at(point).limits.clone());
-        Ok(Self { plugin: self.compiled(code)?, plugin_digest: code.plugin, limits, ..self.clone() })
+        Ok(Self { plugin: self.compiled_plugin(code)?, plugin_digest: code.plugin, limits, ..self.clone() })
     }
 
     /// Returns a copy with the plugin and limits of the snapshot at `index`.
@@ -103,18 +103,18 @@ impl ReplicaStart {
         let (header, _) = opened.map_err(ReplicaFault::context("opening a snapshot"))?;
         // The plugin in the header is not checked here. `open_snapshot` refuses a snapshot that belongs to
         // the wrong plugin.
-        self.at(&header.point)
+        self.for_point(&header.point)
     }
 
     /// Returns a copy with the plugin and limits of a snapshot. Returns `None` if the snapshot is the
     /// intermediate result of a migration that a crash interrupted, and so does not belong to the plugin that
     /// the group runs at that point.
-    pub(crate) fn running_snapshot(&self, header: &SnapshotHeader) -> Result<Option<Self>, ReplicaFault> {
+    pub(crate) fn for_complete_snapshot(&self, header: &SnapshotHeader) -> Result<Option<Self>, ReplicaFault> {
         let point = &header.point;
-        let running = self.at(point)?;
+        let running = self.for_point(point)?;
         let is_activation = || point.activation.as_ref().is_some_and(|last| last.index == point.index);
-        let is_of_it = header.plugin == running.plugin_digest;
-        Ok((is_of_it || !is_activation()).then_some(running))
+        let plugin_matches = header.plugin == running.plugin_digest;
+        Ok((plugin_matches || !is_activation()).then_some(running))
     }
 }
 
@@ -139,7 +139,7 @@ pub struct EntryResult {
 #[allow(clippy::large_enum_variant)] // An entry has at most one, and it is consumed immediately.
 pub enum CheckpointResult {
     /// A background checkpoint is in progress. It started at this entry or an earlier one.
-    UnderWay {
+    InProgress {
         /// The index of the entry that started the checkpoint.
         checkpoint: u64,
     },

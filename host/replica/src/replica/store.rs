@@ -21,7 +21,7 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
     let newest = newest.map(|newest| newest.header.point.index);
     // Checked first, because an outdated state may name a plugin that no node has any more.
     let recoverable_index = applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
-    let compacted_index = start.begins_behind()?;
+    let compacted_index = start.compacted_index()?;
     if recoverable_index < compacted_index {
         return Err(ReplicaFault::StateBehindLog { applied: recoverable_index, compacted_index });
     }
@@ -29,11 +29,11 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
         // Use the store only if it is at least as recent as the newest snapshot. It may have lost commits
         // that were not yet durable, and the log may be compacted up to the snapshot.
         (Some(applied), newest) if newest.is_none_or(|newest| newest <= applied.index) => {
-            Ok((start.at(&applied)?, applied))
+            Ok((start.for_point(&applied)?, applied))
         }
         (_, Some(newest)) => load(start, newest),
         (_, None) => {
-            let start = start.at(&start.initial)?;
+            let start = start.for_point(&start.initial)?;
             let begin = || start.state.begin_load()?.finish(&start.initial);
             begin().map_err(ReplicaFault::context("starting an empty state"))?;
             let applied = start.initial.clone();
@@ -195,7 +195,7 @@ pub(super) fn migrate(
     // have always done that, and their replay must not change.
     let checks_start =
         migration == StateMigration::Reconfigure || !next.plugin.execution().depends_on_engine();
-    if checks_start && let Some(trap) = next.instance(None)?.start_trap() {
+    if checks_start && let Some(trap) = next.start_instance(None)?.start_trap() {
         return Ok(Err(CallFailure::Trapped(trap.clone())));
     }
     let StateMigration::Migrate { from } = migration else { return Ok(Ok(StoreChanges::default())) };

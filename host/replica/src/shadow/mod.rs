@@ -50,7 +50,7 @@ pub struct ShadowReport {
     /// The reason why the candidate plugin could not take over the state. If set, nothing was replayed.
     pub activation_failure: Option<String>,
     /// The reason why the replay stopped before the last entry, if it did.
-    pub stopped: Option<&'static str>,
+    pub stop_reason: Option<&'static str>,
 }
 
 /// A command or timer whose outcome differs between the running plugin and the candidate.
@@ -74,12 +74,12 @@ pub struct ShadowRun {
     pub start: ReplicaStart,
     /// The snapshot that the copies start from, or `None` to start from the group's initial state.
     pub base: Option<SnapshotInfo>,
-    pub next: Arc<dyn Plugin>,
-    pub next_digest: PluginDigest,
+    pub candidate: Arc<dyn Plugin>,
+    pub candidate_digest: PluginDigest,
     /// The index of the last entry to replay. The group must have applied it.
-    pub last: u64,
+    pub last_index: u64,
     /// The indexes of failed upgrades and reconfigurations. They had no effect, so the replay skips them.
-    pub idle_activations: Vec<u64>,
+    pub failed_activations: Vec<u64>,
 }
 
 /// The reason why a shadow run produced no report.
@@ -102,37 +102,37 @@ impl ShadowRun {
     pub fn run(
         self,
         limits: ShadowLimits,
-        goes_on: &mut dyn FnMut() -> bool,
+        should_continue: &mut dyn FnMut() -> bool,
     ) -> Result<ShadowReport, ShadowFailure> {
-        let mut before = self.copy()?;
-        let mut after = self.copy()?;
-        let from = before.index();
+        let mut current_copy = self.copy_group()?;
+        let mut candidate_copy = self.copy_group()?;
+        let from = current_copy.index();
         let mut report = ShadowReport { from, through: from, ..ShadowReport::default() };
-        report.activation_failure = after.replica.activate_in_place(self.next_digest)?;
+        report.activation_failure = candidate_copy.replica.activate_in_place(self.candidate_digest)?;
         if report.activation_failure.is_some() {
             return Ok(report);
         }
         let (mut bytes, mut fuel) = (0_u64, 0_u64);
-        while report.through < self.last {
-            let page = self.start.history.entries(report.through + 1, self.last, PAGE_BYTES_MAX);
+        while report.through < self.last_index {
+            let page = self.start.history.entries(report.through + 1, self.last_index, PAGE_BYTES_MAX);
             for entry in page.map_err(ReplicaFault::context("reading the log"))? {
                 bytes = bytes.saturating_add(u64::try_from(entry.body.encode().len()).unwrap_or(u64::MAX));
-                report.stopped = match () {
+                report.stop_reason = match () {
                     () if report.entries >= limits.entries_max => Some("the entry limit was reached"),
                     () if bytes > limits.bytes_max => Some("the byte limit was reached"),
                     () if fuel >= limits.fuel_max => Some("the fuel limit was reached"),
-                    () if !goes_on() => Some("the time limit was reached"),
+                    () if !should_continue() => Some("the time limit was reached"),
                     () => None,
                 };
-                if report.stopped.is_some() {
+                if report.stop_reason.is_some() {
                     return Ok(report);
                 }
-                let recorded = apply(&mut before, self.shadow_of(entry)?)?;
+                let recorded = apply(&mut current_copy, self.shadow_entry(entry)?)?;
                 let mut entry = recorded.entry.clone();
-                recorded.adapt_acknowledgements(&mut entry.body, after.replica.applied());
-                let candidate = apply(&mut after, entry)?;
-                let burnt = recorded.calls.iter().chain(&candidate.calls).map(|replayed| replayed.call.fuel);
-                fuel = burnt.fold(fuel, u64::saturating_add);
+                recorded.adapt_acknowledgements(&mut entry.body, candidate_copy.replica.applied());
+                let candidate = apply(&mut candidate_copy, entry)?;
+                let fuel_used = recorded.calls.iter().chain(&candidate.calls).map(|replayed| replayed.call.fuel);
+                fuel = fuel_used.fold(fuel, u64::saturating_add);
                 report.compare(&recorded, &candidate, limits.differences_max);
             }
         }
@@ -140,10 +140,10 @@ impl ShadowRun {
     }
 
     /// Creates an in-memory copy of the group as of `base`.
-    fn copy(&self) -> Result<InMemoryReplica, ReplicaFault> {
+    fn copy_group(&self) -> Result<InMemoryReplica, ReplicaFault> {
         let disk = MemoryDisk::default();
         disk.plugins.add(self.start.plugin_digest, self.start.plugin.clone());
-        disk.plugins.add(self.next_digest, self.next.clone());
+        disk.plugins.add(self.candidate_digest, self.candidate.clone());
         if let Some(base) = &self.base {
             disk.history.compact_through(base.header.point.index);
         }
@@ -169,23 +169,23 @@ impl ShadowRun {
 
     /// Returns the entry as the copies apply it. Checkpoints, digest checks and failed upgrades become
     /// no-ops.
-    fn shadow_of(&self, entry: CommittedEntry) -> Result<CommittedEntry, ShadowFailure> {
+    fn shadow_entry(&self, entry: CommittedEntry) -> Result<CommittedEntry, ShadowFailure> {
         let CommittedEntry { index, term, body } = entry;
-        let nothing = |time_ms| EntryBody::Commands { time_ms, commands: Vec::new() };
+        let no_op = |time_ms| EntryBody::Commands { time_ms, commands: Vec::new() };
         let body = match body {
             EntryBody::Order { time_ms, order }
                 if order.activation().is_some() || matches!(order, Order::Reconfigure { .. }) =>
             {
-                if !self.idle_activations.contains(&index) {
+                if !self.failed_activations.contains(&index) {
                     return Err(ShadowFailure::Activated { index });
                 }
-                nothing(time_ms)
+                no_op(time_ms)
             }
             EntryBody::Checkpoint { .. }
             | EntryBody::BackgroundCheckpoint { .. }
             | EntryBody::TakeOver { .. }
             | EntryBody::ComputeDigest { .. }
-            | EntryBody::VerifyDigest { .. } => nothing(body.time_ms().unwrap_or(0)),
+            | EntryBody::VerifyDigest { .. } => no_op(body.time_ms().unwrap_or(0)),
             body => body,
         };
         Ok(CommittedEntry { index, term, body })

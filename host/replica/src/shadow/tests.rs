@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 const LIMITS: ShadowLimits =
     ShadowLimits { entries_max: 1_000, bytes_max: 1 << 20, fuel_max: u64::MAX, differences_max: 2 };
-const BOTH: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];
+const KINDS: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];
 
 struct Group(InMemoryReplica);
 
@@ -44,18 +44,18 @@ impl Group {
         let run = ShadowRun {
             start: self.0.start.clone(),
             base: self.0.disk.snapshots.newest().expect("no fault"),
-            next: Arc::new(next) as Arc<dyn Plugin>,
-            next_digest: PluginDigest::of(b"next"),
-            last: self.0.index(),
-            idle_activations: Vec::new(),
+            candidate: Arc::new(next) as Arc<dyn Plugin>,
+            candidate_digest: PluginDigest::of(b"next"),
+            last_index: self.0.index(),
+            failed_activations: Vec::new(),
         };
         run.run(limits, &mut || true)
     }
 }
 
 #[test]
-fn equal_code_answers_the_same_from_the_founding_and_from_a_snapshot() {
-    for kind in BOTH {
+fn identical_plugin_matches_from_log_start_and_snapshot() {
+    for kind in KINDS {
         let mut group = Group::new(kind);
         group.apply(&["add a 1", "trap", "add a 2"]);
         group.append(EntryBody::ComputeDigest { time_ms: 6 });
@@ -73,12 +73,12 @@ fn equal_code_answers_the_same_from_the_founding_and_from_a_snapshot() {
 }
 
 #[test]
-fn commands_of_sessions_are_done_once_in_a_copy_as_well() {
-    for kind in BOTH {
+fn shadow_copies_deduplicate_session_commands() {
+    for kind in KINDS {
         let mut group = Group::new(kind);
         let session = SessionId { term: 1, number: 1 };
         let later = SessionId { number: 2, ..session };
-        let once = |session, sequence| Command::Apply {
+        let ticketed = |session, sequence| Command::Apply {
             bytes: "add a 1".into(),
             ticket: Some(Ticket { session, sequence, answered_below: 0 }),
             caller: None,
@@ -88,11 +88,11 @@ fn commands_of_sessions_are_done_once_in_a_copy_as_well() {
         let append = |group: &mut Group, commands| {
             group.append(EntryBody::Commands { time_ms: 5, commands });
         };
-        append(&mut group, vec![open(), once(session, 1)]);
+        append(&mut group, vec![open(), ticketed(session, 1)]);
         group.snapshot();
         // Use one session that is in the snapshot, and one that is opened after it.
-        append(&mut group, vec![once(session, 1), open(), once(later, 1)]);
-        append(&mut group, vec![once(later, 1), once(session, 2)]);
+        append(&mut group, vec![ticketed(session, 1), open(), ticketed(later, 1)]);
+        append(&mut group, vec![ticketed(later, 1), ticketed(session, 2)]);
         let report = group.shadow(NativePlugin::new(kind), LIMITS).expect("the shadow run succeeds");
         assert_eq!((report.commands, report.differing), (4, 0), "{report:?}");
         // The candidate's migration multiplies the state by ten. Only the retry of the command that the
@@ -106,8 +106,8 @@ fn commands_of_sessions_are_done_once_in_a_copy_as_well() {
 }
 
 #[test]
-fn the_first_differences_are_told_and_all_are_counted() {
-    for kind in BOTH {
+fn report_lists_first_differences_and_counts_all() {
+    for kind in KINDS {
         let mut group = Group::new(kind);
         group.apply(&["add a 1"]);
         group.snapshot();
@@ -126,7 +126,7 @@ fn the_first_differences_are_told_and_all_are_counted() {
 
 #[test]
 fn both_copies_see_the_indexes_of_the_real_log() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut group = Group::new(kind);
         group.apply(&["add a 1"]);
         group.snapshot();
@@ -140,8 +140,8 @@ fn both_copies_see_the_indexes_of_the_real_log() {
 }
 
 #[test]
-fn a_migration_that_fails_is_told() {
-    for kind in BOTH {
+fn failed_migration_is_reported() {
+    for kind in KINDS {
         let mut group = Group::new(kind);
         group.apply(&["add a 1", "break-migrate"]);
         group.snapshot();
@@ -153,7 +153,7 @@ fn a_migration_that_fails_is_told() {
 }
 
 #[test]
-fn what_is_too_long_is_stopped_and_another_activation_refused() {
+fn run_stops_at_limits_and_refuses_logged_upgrade() {
     let mut group = Group::new(MachineKind::Store);
     for _ in 0..3 {
         group.apply(&["add a 1"]);
@@ -165,7 +165,7 @@ fn what_is_too_long_is_stopped_and_another_activation_refused() {
         ShadowLimits { fuel_max: 1, ..LIMITS },
     ] {
         let report = group.shadow(next(), limits).expect("no failure");
-        assert!(report.stopped.is_some() && (1..3).contains(&report.entries), "{report:?}");
+        assert!(report.stop_reason.is_some() && (1..3).contains(&report.entries), "{report:?}");
     }
     let plugin = PluginDigest::of(b"native");
     let order = Order::Activate(Activation { number: 1, plugin });
@@ -175,7 +175,7 @@ fn what_is_too_long_is_stopped_and_another_activation_refused() {
 }
 
 #[test]
-fn a_version_that_only_emits_more_events_passes_in_a_group_with_a_consumer() {
+fn extra_events_are_no_difference_despite_a_consumer() {
     let consumer = |change| {
         EntryBody::commands(
             5,

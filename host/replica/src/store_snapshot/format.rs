@@ -19,7 +19,7 @@ const MAGIC: [u8; MAGIC_BYTES] = *b"quorkv\0\x01";
 const MAGIC_BYTES: usize = 8;
 /// The size of a block's header, which holds the length and the checksum of its pairs.
 pub(super) const BLOCK_HEADER_BYTES: usize = 8;
-const END_BYTES: usize = 16;
+const TRAILER_BYTES: usize = 16;
 /// The maximum length that a block may declare. It exceeds the largest pair that any group allows, but is
 /// small enough to read into memory at once.
 pub(super) const BLOCK_BYTES_MAX: u32 = 64 << 20;
@@ -41,16 +41,16 @@ impl Encoder {
         let Block { mut bytes, pairs } = block;
         let (header, content) = bytes.split_at_mut(BLOCK_HEADER_BYTES);
         let checksum = crc32c::crc32c(content);
-        let (of_length, of_checksum) = header.split_at_mut(size_of::<u32>());
-        of_length.copy_from_slice(&length(content.len())?.to_le_bytes());
-        of_checksum.copy_from_slice(&checksum.to_le_bytes());
+        let (length_field, checksum_field) = header.split_at_mut(size_of::<u32>());
+        length_field.copy_from_slice(&length(content.len())?.to_le_bytes());
+        checksum_field.copy_from_slice(&checksum.to_le_bytes());
         self.checksum = crc32c::crc32c_append(self.checksum, &checksum.to_le_bytes());
         self.pairs += pairs;
         Ok(bytes.freeze())
     }
 
     pub(super) fn end(&self) -> Bytes {
-        let mut end = BytesMut::with_capacity(END_BYTES);
+        let mut end = BytesMut::with_capacity(TRAILER_BYTES);
         end.put_u32_le(0);
         end.put_u64_le(self.pairs);
         end.put_u32_le(end_checksum(self.pairs, self.checksum));
@@ -74,7 +74,7 @@ impl Block {
 
     /// Creates a block from `pairs` encoded pairs, which follow [`BLOCK_HEADER_BYTES`] of space for the
     /// header.
-    pub(super) fn of_encoded(bytes: BytesMut, pairs: u64) -> Self {
+    pub(super) fn from_encoded(bytes: BytesMut, pairs: u64) -> Self {
         Self { bytes, pairs }
     }
 
@@ -102,7 +102,7 @@ fn length(bytes: usize) -> Result<u32, HostFault> {
 
 /// A position between two blocks of a stream, with the decoder state that is needed to resume there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StreamMark {
+pub struct StreamPosition {
     /// The number of stream bytes before this position.
     pub offset: u64,
     /// The number of pairs before this position.
@@ -112,20 +112,20 @@ pub struct StreamMark {
     pub last_key: Option<Bytes>,
 }
 
-impl StreamMark {
+impl StreamPosition {
     /// Verifies the content of the next block against `checksum`, advances past the block, and returns its
     /// pairs.
-    fn take(&mut self, block: Bytes, checksum: u32) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
+    fn decode_block(&mut self, block: Bytes, checksum: u32) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
         if crc32c::crc32c(&block) != checksum {
             return Err(damaged("block checksum mismatch"));
         }
         self.checksum = crc32c::crc32c_append(self.checksum, &checksum.to_le_bytes());
         self.offset =
             self.offset.saturating_add(u64::try_from(BLOCK_HEADER_BYTES + block.len()).unwrap_or(0));
-        self.split(block)
+        self.split_pairs(block)
     }
 
-    fn split(&mut self, mut block: Bytes) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
+    fn split_pairs(&mut self, mut block: Bytes) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
         let mut pairs: Vec<(Bytes, Bytes)> = Vec::new();
         while block.has_remaining() {
             let key = part(&mut block)?;
@@ -167,11 +167,11 @@ pub(super) fn check_magic(magic: [u8; MAGIC_BYTES]) -> Result<(), HostFault> {
 /// Decodes a stream incrementally, from chunks of any size.
 #[derive(Debug, Default)]
 pub struct StreamDecoder {
-    mark: StreamMark,
+    position: StreamPosition,
     /// The unread part of the latest chunk, if no earlier bytes were left over. This avoids a copy.
-    piece: Bytes,
+    chunk: Bytes,
     /// The unread bytes, once a block spans several chunks.
-    waiting: BytesMut,
+    buffer: BytesMut,
     has_ended: bool,
 }
 
@@ -179,20 +179,20 @@ impl StreamDecoder {
     /// Creates a decoder that resumes at the [position](Self::position) of an earlier decoder. The default
     /// position is the start of the stream.
     #[must_use]
-    pub fn new(mark: StreamMark) -> Self {
-        Self { mark, ..Self::default() }
+    pub fn new(position: StreamPosition) -> Self {
+        Self { position, ..Self::default() }
     }
 
     /// Returns the position of the first block that has not been returned yet.
     #[must_use]
-    pub fn mark(&self) -> &StreamMark {
-        &self.mark
+    pub fn position(&self) -> &StreamPosition {
+        &self.position
     }
 
     /// Returns the number of stream bytes received so far.
     #[must_use]
     pub fn received(&self) -> u64 {
-        self.mark.offset.saturating_add(u64::try_from(self.unread().len()).unwrap_or(0))
+        self.position.offset.saturating_add(u64::try_from(self.unread().len()).unwrap_or(0))
     }
 
     /// Whether the trailer has been read, and the whole stream has passed its checks.
@@ -202,13 +202,13 @@ impl StreamDecoder {
     }
 
     /// Adds the next chunk. The caller should first decode all complete blocks of the previous chunk.
-    pub fn push(&mut self, piece: Bytes) {
+    pub fn push(&mut self, chunk: Bytes) {
         if self.unread().is_empty() {
-            self.piece = piece;
+            self.chunk = chunk;
         } else {
-            let before = mem::take(&mut self.piece);
-            self.waiting.extend_from_slice(&before);
-            self.waiting.extend_from_slice(&piece);
+            let leftover = mem::take(&mut self.chunk);
+            self.buffer.extend_from_slice(&leftover);
+            self.buffer.extend_from_slice(&chunk);
         }
     }
 
@@ -224,11 +224,11 @@ impl StreamDecoder {
                 Err(damaged("unexpected trailing data"))
             };
         }
-        if self.mark.offset == 0 {
+        if self.position.offset == 0 {
             let Some(magic) = self.unread().first_chunk::<MAGIC_BYTES>() else { return Ok(None) };
             check_magic(*magic)?;
-            self.take(MAGIC_BYTES);
-            self.mark.offset = u64::try_from(MAGIC_BYTES).unwrap_or(0);
+            self.consume(MAGIC_BYTES);
+            self.position.offset = u64::try_from(MAGIC_BYTES).unwrap_or(0);
         }
         let mut header = self.unread();
         let Ok(bytes) = header.try_get_u32_le() else { return Ok(None) };
@@ -236,9 +236,9 @@ impl StreamDecoder {
             let (Ok(pairs), Ok(checksum)) = (header.try_get_u64_le(), header.try_get_u32_le()) else {
                 return Ok(None);
             };
-            self.mark.check_end(pairs, checksum)?;
-            self.take(END_BYTES);
-            self.mark.offset = self.mark.offset.saturating_add(u64::try_from(END_BYTES).unwrap_or(0));
+            self.position.check_end(pairs, checksum)?;
+            self.consume(TRAILER_BYTES);
+            self.position.offset = self.position.offset.saturating_add(u64::try_from(TRAILER_BYTES).unwrap_or(0));
             self.has_ended = true;
             return self.next_block();
         }
@@ -250,56 +250,56 @@ impl StreamDecoder {
         if header.len() < bytes {
             return Ok(None);
         }
-        let mut block = self.take(BLOCK_HEADER_BYTES + bytes);
+        let mut block = self.consume(BLOCK_HEADER_BYTES + bytes);
         block.advance(BLOCK_HEADER_BYTES);
-        self.mark.take(block, checksum).map(Some)
+        self.position.decode_block(block, checksum).map(Some)
     }
 
     fn unread(&self) -> &[u8] {
-        if self.waiting.is_empty() { &self.piece } else { &self.waiting }
+        if self.buffer.is_empty() { &self.chunk } else { &self.buffer }
     }
 
-    fn take(&mut self, bytes: usize) -> Bytes {
-        if self.waiting.is_empty() {
-            self.piece.split_to(bytes)
+    fn consume(&mut self, bytes: usize) -> Bytes {
+        if self.buffer.is_empty() {
+            self.chunk.split_to(bytes)
         } else {
-            self.waiting.split_to(bytes).freeze()
+            self.buffer.split_to(bytes).freeze()
         }
     }
 }
 
 pub(super) struct BlockReader<'a> {
     source: &'a mut dyn Read,
-    mark: StreamMark,
+    position: StreamPosition,
 }
 
 impl<'a> BlockReader<'a> {
     pub(super) fn begin(source: &'a mut dyn Read) -> Result<Self, HostFault> {
-        let mut reader = Self { source, mark: StreamMark::default() };
-        check_magic(reader.array()?)?;
+        let mut reader = Self { source, position: StreamPosition::default() };
+        check_magic(reader.read_array()?)?;
         Ok(reader)
     }
 
     /// Returns the pairs of the next block, or `None` after the last block.
-    pub(super) fn next(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, HostFault> {
-        let length = u32::from_le_bytes(self.array()?);
+    pub(super) fn next_block(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, HostFault> {
+        let length = u32::from_le_bytes(self.read_array()?);
         if length == 0 {
             return self.check_end().map(|()| None);
         }
         if length > BLOCK_BYTES_MAX {
             return Err(damaged("a block exceeds the maximum size"));
         }
-        let checksum = u32::from_le_bytes(self.array()?);
+        let checksum = u32::from_le_bytes(self.read_array()?);
         let mut block =
             vec![0; usize::try_from(length).map_err(|error| HostFault::new("reading a block", error))?];
         self.read(&mut block)?;
-        self.mark.take(block.into(), checksum).map(Some)
+        self.position.decode_block(block.into(), checksum).map(Some)
     }
 
     fn check_end(&mut self) -> Result<(), HostFault> {
-        let pairs = u64::from_le_bytes(self.array()?);
-        let checksum = u32::from_le_bytes(self.array()?);
-        self.mark.check_end(pairs, checksum)?;
+        let pairs = u64::from_le_bytes(self.read_array()?);
+        let checksum = u32::from_le_bytes(self.read_array()?);
+        self.position.check_end(pairs, checksum)?;
         // Read to the end, so that a source that checksums its whole content can report a mismatch.
         let mut rest = [0; 1];
         match self.source.read(&mut rest)? {
@@ -308,7 +308,7 @@ impl<'a> BlockReader<'a> {
         }
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], HostFault> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], HostFault> {
         let mut bytes = [0; N];
         self.read(&mut bytes)?;
         Ok(bytes)
@@ -323,15 +323,15 @@ impl<'a> BlockReader<'a> {
 }
 
 fn part(block: &mut Bytes) -> Result<Bytes, HostFault> {
-    let torn = || damaged("a pair is longer than its block");
-    let length = block.try_get_u32_le().map_err(|_| torn())?;
-    let length = usize::try_from(length).map_err(|_| torn())?;
+    let truncated = || damaged("a pair is longer than its block");
+    let length = block.try_get_u32_le().map_err(|_| truncated())?;
+    let length = usize::try_from(length).map_err(|_| truncated())?;
     if length > block.remaining() {
-        return Err(torn());
+        return Err(truncated());
     }
     Ok(block.split_to(length))
 }
 
-fn damaged(how: &str) -> HostFault {
-    HostFault::from_message(format!("the store snapshot is damaged: {how}"))
+fn damaged(cause: &str) -> HostFault {
+    HostFault::from_message(format!("the store snapshot is damaged: {cause}"))
 }

@@ -110,7 +110,7 @@ fn repair_checksums(stream: &mut [u8]) -> Option<()> {
 /// Decodes with the blocking reader that is used for files. Returns `None` if the stream is invalid.
 fn read(mut stream: &[u8], blocks: &mut Blocks) -> Option<()> {
     let mut reader = BlockReader::begin(&mut stream).ok()?;
-    while let Some(block) = reader.next().ok()? {
+    while let Some(block) = reader.next_block().ok()? {
         blocks.push(block);
     }
     Some(())
@@ -125,7 +125,7 @@ fn receive(stream: &[u8], chunk_bytes: usize, resumes: bool, blocks: &mut Blocks
         while let Some(block) = decoder.next_block().ok()? {
             blocks.push(block);
             if resumes {
-                decoder = StreamDecoder::new(decoder.mark().clone());
+                decoder = StreamDecoder::new(decoder.position().clone());
             }
         }
     }

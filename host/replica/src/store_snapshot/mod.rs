@@ -14,7 +14,7 @@ use crate::{
     ports::{HostFault, SnapshotHeader, SnapshotInfo, Snapshots, StateLoader, StateSize, StoreView},
 };
 use format::BlockReader;
-pub use format::{StreamDecoder, StreamMark};
+pub use format::{StreamDecoder, StreamPosition};
 use std::{io::Read, sync::Arc};
 pub use stream::StoreStream;
 
@@ -46,7 +46,7 @@ impl StoreSnapshot {
         let mut bytes = table_bytes;
         let mut stream = self.into_stream();
         while stream.advance().map_err(ReplicaFault::context("measuring the state"))? {
-            bytes += stream.piece().len() as u64;
+            bytes += stream.chunk().len() as u64;
             progress(bytes);
         }
         Ok(StateSize { index, bytes, table_bytes: Some(table_bytes) })
@@ -54,19 +54,19 @@ impl StoreSnapshot {
 
     /// Writes the snapshot, and makes it durable.
     pub fn write(self) -> Result<SnapshotInfo, ReplicaFault> {
-        self.write_in_pieces(|_| {})
+        self.write_with_progress(|_| {})
     }
 
     /// Like `write`, but calls `progress` with the byte count so far after each chunk of about 1 MiB.
-    pub fn write_in_pieces(self, mut written: impl FnMut(u64)) -> Result<SnapshotInfo, ReplicaFault> {
+    pub fn write_with_progress(self, mut progress: impl FnMut(u64)) -> Result<SnapshotInfo, ReplicaFault> {
         let snapshots = self.snapshots.clone();
         let write = || {
             let mut writer = snapshots.begin(&self.header)?;
             let (mut stream, mut bytes) = (self.into_stream(), 0);
             while stream.advance()? {
-                writer.write_all(stream.piece())?;
-                bytes += stream.piece().len() as u64;
-                written(bytes);
+                writer.write_all(stream.chunk())?;
+                bytes += stream.chunk().len() as u64;
+                progress(bytes);
             }
             writer.finish()
         };
@@ -77,7 +77,7 @@ impl StoreSnapshot {
 /// Passes the pairs of a snapshot to `loader`, one block at a time.
 pub(crate) fn load_pairs(source: &mut dyn Read, loader: &mut dyn StateLoader) -> Result<(), HostFault> {
     let mut blocks = BlockReader::begin(source)?;
-    while let Some(pairs) = blocks.next()? {
+    while let Some(pairs) = blocks.next_block()? {
         loader.put(pairs)?;
     }
     Ok(())

@@ -35,10 +35,10 @@ impl PairReader {
     ///
     /// # Errors
     /// Fails if the store cannot be read.
-    pub fn next_piece(&mut self) -> Result<Option<Bytes>, HostFault> {
+    pub fn next_chunk(&mut self) -> Result<Option<Bytes>, HostFault> {
         while self.0.advance()? {
             if self.0.is_at_block() {
-                return Ok(Some(self.0.piece().slice(BLOCK_HEADER_BYTES..)));
+                return Ok(Some(self.0.chunk().slice(BLOCK_HEADER_BYTES..)));
             }
         }
         Ok(None)
@@ -55,7 +55,7 @@ pub struct PairFramer {
     /// Space for a block header, the block's validated pairs, and any incomplete pair.
     buffer: BytesMut,
     /// The end of the validated pairs in `buffer`.
-    validated: usize,
+    validated_end: usize,
     pairs: u64,
     last_key: Option<Vec<u8>>,
     key_bytes_max: u64,
@@ -70,7 +70,7 @@ impl Default for PairFramer {
             encoder,
             magic: Some(magic),
             buffer: BytesMut::zeroed(BLOCK_HEADER_BYTES),
-            validated: BLOCK_HEADER_BYTES,
+            validated_end: BLOCK_HEADER_BYTES,
             pairs: 0,
             last_key: None,
             key_bytes_max: BLOCK_BYTES_MAX.into(),
@@ -82,7 +82,7 @@ impl Default for PairFramer {
 impl PairFramer {
     /// Accepts only keys and values within a group's limits.
     #[must_use]
-    pub fn within(limits: &GroupLimits) -> Self {
+    pub fn with_limits(limits: &GroupLimits) -> Self {
         Self {
             key_bytes_max: limits.key_bytes_max,
             value_bytes_max: limits.value_bytes_max,
@@ -95,15 +95,15 @@ impl PairFramer {
     /// # Errors
     /// Fails if the keys do not ascend, or if a key or a value is too large.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<Bytes>, HostFault> {
-        let mut pieces = Vec::new();
+        let mut chunks = Vec::new();
         for bytes in bytes.chunks(BLOCK_BYTES_TARGET) {
             self.buffer.extend_from_slice(bytes);
             self.validate()?;
-            if self.validated >= BLOCK_BYTES_TARGET {
-                self.close_block(&mut pieces)?;
+            if self.validated_end >= BLOCK_BYTES_TARGET {
+                self.close_block(&mut chunks)?;
             }
         }
-        Ok(pieces)
+        Ok(chunks)
     }
 
     /// Returns the rest of the stream.
@@ -111,17 +111,17 @@ impl PairFramer {
     /// # Errors
     /// If the last pair is incomplete.
     pub fn finish(mut self) -> Result<Vec<Bytes>, HostFault> {
-        if self.validated < self.buffer.len() {
+        if self.validated_end < self.buffer.len() {
             return Err(HostFault::from_message("the state ends within a key or a value"));
         }
-        let mut pieces = Vec::new();
-        self.close_block(&mut pieces)?;
-        pieces.push(self.encoder.end());
-        Ok(pieces)
+        let mut chunks = Vec::new();
+        self.close_block(&mut chunks)?;
+        chunks.push(self.encoder.end());
+        Ok(chunks)
     }
 
     fn validate(&mut self) -> Result<(), HostFault> {
-        while let Some(key) = self.part_at(self.validated, "key", self.key_bytes_max)?
+        while let Some(key) = self.part_at(self.validated_end, "key", self.key_bytes_max)?
             && let Some(value) = self.part_at(key.end, "value", self.value_bytes_max)?
         {
             let key = &self.buffer[key];
@@ -129,7 +129,7 @@ impl PairFramer {
                 return Err(HostFault::from_message("the keys of the state are not in ascending order"));
             }
             key.clone_into(self.last_key.get_or_insert_default());
-            self.validated = value.end;
+            self.validated_end = value.end;
             self.pairs += 1;
         }
         Ok(())
@@ -148,17 +148,17 @@ impl PairFramer {
         Ok((bytes as usize <= rest.len()).then(|| start..start + bytes as usize))
     }
 
-    fn close_block(&mut self, pieces: &mut Vec<Bytes>) -> Result<(), HostFault> {
-        pieces.extend(self.magic.take());
+    fn close_block(&mut self, chunks: &mut Vec<Bytes>) -> Result<(), HostFault> {
+        chunks.extend(self.magic.take());
         if self.pairs == 0 {
             return Ok(());
         }
         let mut next = BytesMut::with_capacity(2 * BLOCK_BYTES_TARGET);
         next.put_bytes(0, BLOCK_HEADER_BYTES);
-        next.extend_from_slice(&self.buffer[self.validated..]);
+        next.extend_from_slice(&self.buffer[self.validated_end..]);
         let mut block = mem::replace(&mut self.buffer, next);
-        block.truncate(mem::replace(&mut self.validated, BLOCK_HEADER_BYTES));
-        pieces.push(self.encoder.block(Block::of_encoded(block, mem::take(&mut self.pairs)))?);
+        block.truncate(mem::replace(&mut self.validated_end, BLOCK_HEADER_BYTES));
+        chunks.push(self.encoder.block(Block::from_encoded(block, mem::take(&mut self.pairs)))?);
         Ok(())
     }
 }
@@ -173,14 +173,14 @@ mod tests {
         parts.iter().flat_map(|part| [&length(part)[..], part].concat()).collect()
     }
 
-    fn framed(mut framer: PairFramer, plain: &[u8], piece_bytes: usize) -> Result<Vec<Bytes>, HostFault> {
-        let mut pieces = Vec::new();
-        for piece in plain.chunks(piece_bytes) {
-            pieces.extend(framer.push(piece)?);
+    fn framed(mut framer: PairFramer, plain: &[u8], chunk_bytes: usize) -> Result<Vec<Bytes>, HostFault> {
+        let mut chunks = Vec::new();
+        for chunk in plain.chunks(chunk_bytes) {
+            chunks.extend(framer.push(chunk)?);
         }
-        pieces.extend(framer.finish()?);
+        chunks.extend(framer.finish()?);
         let (mut decoder, mut parts) = (StreamDecoder::default(), Vec::new());
-        decoder.push(pieces.concat().into());
+        decoder.push(chunks.concat().into());
         while let Some(block) = decoder.next_block().expect("a valid stream") {
             parts.extend(block.into_iter().flat_map(|(key, value)| [key, value]));
         }
@@ -189,17 +189,17 @@ mod tests {
     }
 
     #[test]
-    fn pairs_are_framed_however_they_are_split() {
+    fn pairs_are_framed_for_any_chunk_size() {
         let large = vec![7; BLOCK_BYTES_TARGET + 1];
         let parts: [&[u8]; 8] = [b"", b"first", b"a", &large, b"b", b"", b"c", &large];
-        for piece_bytes in [3, 4_099, usize::MAX] {
-            assert!(framed(PairFramer::default(), &plain(&parts), piece_bytes).expect("valid") == parts);
+        for chunk_bytes in [3, 4_099, usize::MAX] {
+            assert!(framed(PairFramer::default(), &plain(&parts), chunk_bytes).expect("valid") == parts);
         }
         assert!(framed(PairFramer::default(), &[], 1).expect("valid").is_empty());
     }
 
     #[test]
-    fn invalid_pairs_are_refused_by_name() {
+    fn invalid_pairs_are_refused_with_the_cause() {
         let limits = GroupLimits { key_bytes_max: 2, value_bytes_max: 3, ..GroupLimits::default() };
         for (bytes, cause) in [
             (plain(&[b"a", b"1", b"a", b"2"]), "ascending"),
@@ -208,7 +208,7 @@ mod tests {
             (vec![0xff; 4], "key_bytes_max"),
             (plain(&[b"a"]), "ends within"),
         ] {
-            let error = framed(PairFramer::within(&limits), &bytes, 1).expect_err(cause).to_string();
+            let error = framed(PairFramer::with_limits(&limits), &bytes, 1).expect_err(cause).to_string();
             assert!(error.contains(cause), "{error}");
         }
     }

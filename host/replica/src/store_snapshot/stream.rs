@@ -13,7 +13,7 @@ const PAGE_PAIRS_MAX: usize = 4_096;
 /// The maximum size of one scan of the view, unless a single pair is larger.
 const PAGE_BYTES_MAX: u64 = 1 << 20;
 /// The minimum distance between seek points. Each seek point holds a key in memory.
-const MARKS_BYTES_APART: u64 = 16 << 20;
+const SEEK_POINT_INTERVAL_BYTES: u64 = 16 << 20;
 
 /// A store machine's state as a byte stream that is encoded on demand, and can be read from any offset. For a
 /// given log index, the bytes are the same on every replica.
@@ -21,33 +21,33 @@ pub struct StoreStream {
     header: SnapshotHeader,
     view: Arc<dyn StoreView>,
     /// The start of the chunk after the current one.
-    next: Mark,
+    next: SeekPoint,
     /// Earlier positions at which encoding can restart, in offset order.
-    marks: Vec<Mark>,
-    piece: Bytes,
+    seek_points: Vec<SeekPoint>,
+    chunk: Bytes,
 }
 
 /// A position between two chunks, with the state that is needed to resume encoding there.
 #[derive(Clone, Debug)]
-struct Mark {
+struct SeekPoint {
     offset: u64,
     encoder: Encoder,
-    follows: Follows,
+    next_chunk: NextChunk,
 }
 
 #[derive(Clone, Debug)]
-enum Follows {
-    Beginning,
+enum NextChunk {
+    Magic,
     PairsFrom(Bytes),
-    Nothing,
+    Finished,
 }
 
 impl StoreStream {
     /// Creates a stream of the state in `view`.
     #[must_use]
     pub fn new(header: SnapshotHeader, view: Arc<dyn StoreView>) -> Self {
-        let next = Mark { offset: 0, encoder: Encoder::default(), follows: Follows::Beginning };
-        Self { header, view, marks: vec![next.clone()], next, piece: Bytes::new() }
+        let next = SeekPoint { offset: 0, encoder: Encoder::default(), next_chunk: NextChunk::Magic };
+        Self { header, view, seek_points: vec![next.clone()], next, chunk: Bytes::new() }
     }
 
     /// Returns the header that describes the state.
@@ -61,45 +61,45 @@ impl StoreStream {
     /// # Errors
     /// Fails if the state cannot be read.
     pub fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, HostFault> {
-        if offset < self.piece_begins() {
-            let from = self.marks.partition_point(|mark| mark.offset <= offset).saturating_sub(1);
-            let Some(mark) = self.marks.get(from) else { return Ok(Bytes::new()) };
-            self.next = mark.clone();
-            self.piece = Bytes::new();
+        if offset < self.chunk_offset() {
+            let from = self.seek_points.partition_point(|seek_point| seek_point.offset <= offset).saturating_sub(1);
+            let Some(seek_point) = self.seek_points.get(from) else { return Ok(Bytes::new()) };
+            self.next = seek_point.clone();
+            self.chunk = Bytes::new();
         }
         while offset >= self.next.offset {
             if !self.advance()? {
                 return Ok(Bytes::new());
             }
         }
-        let Ok(from) = usize::try_from(offset - self.piece_begins()) else { return Ok(Bytes::new()) };
-        Ok(self.piece.slice(from..self.piece.len().min(from.saturating_add(bytes_max))))
+        let Ok(from) = usize::try_from(offset - self.chunk_offset()) else { return Ok(Bytes::new()) };
+        Ok(self.chunk.slice(from..self.chunk.len().min(from.saturating_add(bytes_max))))
     }
 
-    fn piece_begins(&self) -> u64 {
-        self.next.offset.saturating_sub(u64::try_from(self.piece.len()).unwrap_or(0))
+    fn chunk_offset(&self) -> u64 {
+        self.next.offset.saturating_sub(u64::try_from(self.chunk.len()).unwrap_or(0))
     }
 
     /// Encodes the next chunk. Returns `false` at the end of the stream.
     pub(super) fn advance(&mut self) -> Result<bool, HostFault> {
-        let Mark { offset, mut encoder, follows } = self.next.clone();
-        if self.marks.last().is_none_or(|last| offset >= last.offset.saturating_add(MARKS_BYTES_APART)) {
-            self.marks.push(self.next.clone());
+        let SeekPoint { offset, mut encoder, next_chunk } = self.next.clone();
+        if self.seek_points.last().is_none_or(|last| offset >= last.offset.saturating_add(SEEK_POINT_INTERVAL_BYTES)) {
+            self.seek_points.push(self.next.clone());
         }
-        let (piece, follows) = match follows {
-            Follows::Beginning => {
-                let (begun, magic) = Encoder::begin();
-                encoder = begun;
-                (magic, Follows::PairsFrom(Bytes::new()))
+        let (chunk, next_chunk) = match next_chunk {
+            NextChunk::Magic => {
+                let (new_encoder, magic) = Encoder::begin();
+                encoder = new_encoder;
+                (magic, NextChunk::PairsFrom(Bytes::new()))
             }
-            Follows::PairsFrom(start) => {
+            NextChunk::PairsFrom(start) => {
                 let range = ScanRange {
                     keys: KeyRange { start, end: None },
                     limit: PAGE_PAIRS_MAX,
                     bytes_max: PAGE_BYTES_MAX,
                     reverse: false,
                 };
-                let (mut block, mut last) = (Block::with_capacity(self.piece.len()), None::<Vec<u8>>);
+                let (mut block, mut last) = (Block::with_capacity(self.chunk.len()), None::<Vec<u8>>);
                 self.view.visit_uncached(&range, &mut |key, value| {
                     block.add(key, value);
                     let last = last.get_or_insert_default();
@@ -107,26 +107,26 @@ impl StoreStream {
                     last.extend_from_slice(key);
                 })?;
                 match last {
-                    Some(last) => (encoder.block(block)?, Follows::PairsFrom(successor(&last.into()))),
-                    None => (encoder.end(), Follows::Nothing),
+                    Some(last) => (encoder.block(block)?, NextChunk::PairsFrom(successor(&last.into()))),
+                    None => (encoder.end(), NextChunk::Finished),
                 }
             }
-            Follows::Nothing => return Ok(false),
+            NextChunk::Finished => return Ok(false),
         };
-        let offset = offset.saturating_add(u64::try_from(piece.len()).unwrap_or(u64::MAX));
-        self.next = Mark { offset, encoder, follows };
-        self.piece = piece;
+        let offset = offset.saturating_add(u64::try_from(chunk.len()).unwrap_or(u64::MAX));
+        self.next = SeekPoint { offset, encoder, next_chunk };
+        self.chunk = chunk;
         Ok(true)
     }
 
     /// Whether the current chunk is a block of pairs, rather than the magic number or the trailer.
     pub(super) fn is_at_block(&self) -> bool {
-        matches!(&self.next.follows, Follows::PairsFrom(key) if !key.is_empty())
+        matches!(&self.next.next_chunk, NextChunk::PairsFrom(key) if !key.is_empty())
     }
 
     /// Returns the chunk that was encoded last.
-    pub(super) fn piece(&self) -> &Bytes {
-        &self.piece
+    pub(super) fn chunk(&self) -> &Bytes {
+        &self.chunk
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests of the store snapshot format: encoding, seeking, incremental decoding and damage detection.
 
 use super::{
-    StoreStream, StreamDecoder, StreamMark,
+    StoreStream, StreamDecoder, StreamPosition,
     format::{Block, BlockReader, Encoder},
     load_pairs,
 };
@@ -86,7 +86,7 @@ fn store() -> (MemoryStore, Pairs) {
 fn read(mut content: &[u8]) -> Result<Pairs, HostFault> {
     let mut reader = BlockReader::begin(&mut content)?;
     let mut pairs = Vec::new();
-    while let Some(block) = reader.next()? {
+    while let Some(block) = reader.next_block()? {
         pairs.extend(block);
     }
     Ok(pairs)
@@ -247,7 +247,7 @@ fn decoder_resumes_from_a_saved_position() {
     while let Some(block) = first.next_block().expect("just written") {
         read.extend(block);
     }
-    let position: StreamMark = first.mark().clone();
+    let position: StreamPosition = first.position().clone();
     assert!(position.pairs > 0 && position.offset < first.received());
     let offset = usize::try_from(position.offset).expect("short");
     let mut second = StreamDecoder::new(position.clone());
@@ -258,7 +258,7 @@ fn decoder_resumes_from_a_saved_position() {
     assert!(second.has_ended());
     assert_eq!(read, blocks.concat());
     // Resuming with a position that does not match the offset must fail.
-    let mut wrong = StreamDecoder::new(StreamMark { pairs: position.pairs + 1, ..position });
+    let mut wrong = StreamDecoder::new(StreamPosition { pairs: position.pairs + 1, ..position });
     wrong.push(content.slice(offset..));
     assert!(std::iter::repeat_with(|| wrong.next_block()).take(9).any(|read| read.is_err()));
 }

@@ -38,7 +38,7 @@ fn record(result: &EntryResult) -> &ActivationRecord {
 
 /// Checks that a restart, a replay of the whole log on a new disk, and a snapshot installed on a new disk all
 /// reach the same applied point as `host`.
-pub(super) fn is_the_same_everywhere(host: &mut Host) {
+pub(super) fn assert_reproducible(host: &mut Host) {
     let applied = host.replica.applied().clone();
     let plugin = host.replica.plugin_digest();
     host.restart();
@@ -47,13 +47,13 @@ pub(super) fn is_the_same_everywhere(host: &mut Host) {
 
     let MemoryDisk { history, plugins, .. } = host.disk.clone();
     let disk = MemoryDisk { history, plugins: plugins.clone(), ..MemoryDisk::default() };
-    let mut again = Host::on(host.kind, disk).expect("an empty disk opens");
-    again.catch_up().expect("no fault");
-    assert_eq!(*again.replica.applied(), applied, "after replaying the whole log");
+    let mut replayed = Host::on(host.kind, disk).expect("an empty disk opens");
+    replayed.catch_up().expect("no fault");
+    assert_eq!(*replayed.replica.applied(), applied, "after replaying the whole log");
 
     if host.kind == MachineKind::Store {
-        let taken = host.replica.snapshot().expect("no fault").expect("something was applied");
-        taken.write().expect("no fault");
+        let snapshot = host.replica.snapshot().expect("no fault").expect("something was applied");
+        snapshot.write().expect("no fault");
     }
     let newest = host.disk.snapshots.newest().expect("no fault");
     if let Some(newest) = newest {
@@ -70,7 +70,7 @@ pub(super) fn is_the_same_everywhere(host: &mut Host) {
 }
 
 #[test]
-fn the_next_plugin_goes_on_with_the_state() {
+fn upgrade_keeps_the_state() {
     for kind in BOTH {
         let mut host = host(kind, &[0]);
         host.apply(&["add a 1", "trap"]);
@@ -82,12 +82,12 @@ fn the_next_plugin_goes_on_with_the_state() {
         assert_eq!(applied.active_plugin, Some(ActivePlugin { plugin: digest(0), state_version: 0 }));
         assert_eq!(text(&host.apply_one("add a 1")), "2", "nothing is migrated");
         assert_eq!(host.get("a"), "2", "the observer uses the new plugin's state");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
-fn a_state_of_another_version_is_migrated() {
+fn upgrade_migrates_a_different_state_version() {
     for kind in BOTH {
         let mut host = host(kind, &[2, 3]);
         host.apply(&["add a 1"]);
@@ -96,15 +96,15 @@ fn a_state_of_another_version_is_migrated() {
         host.apply(&["add a 1", "trap"]);
         assert_eq!(record(&host.append(activate(2, digest(3)))).failure, None);
         assert_eq!((host.get("a"), host.get("migrated-from")), ("110".into(), "2".into()));
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
-fn a_plugin_that_leaves_some_of_the_state_unread_does_not_get_it() {
-    let activation = |whole| {
+fn upgrade_fails_if_state_is_left_unread() {
+    let activation = |must_read_all| {
         let activation = Activation { number: 1, plugin: digest(0) };
-        let order = if whole { Order::ActivateWhole(activation) } else { Order::Activate(activation) };
+        let order = if must_read_all { Order::ActivateWhole(activation) } else { Order::Activate(activation) };
         EntryBody::Order { time_ms: 7, order }
     };
     let mut host = host(MachineKind::Memory, &[0]);
@@ -113,7 +113,7 @@ fn a_plugin_that_leaves_some_of_the_state_unread_does_not_get_it() {
     assert!(failure.contains("did not read the state to its end"), "{failure}");
     assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"));
     assert_eq!(host.get("a"), "1");
-    is_the_same_everywhere(&mut host);
+    assert_reproducible(&mut host);
 
     // Older logs contain `Activate`, which predates this check. Replaying such a log must give the original
     // result.
@@ -122,25 +122,25 @@ fn a_plugin_that_leaves_some_of_the_state_unread_does_not_get_it() {
     assert_eq!(record(&old.append(activation(false))).failure, None);
 
     // If the plugin reads the whole state, both variants give the same digest, so old and new nodes agree.
-    let digest_after = |whole| {
+    let digest_after = |must_read_all| {
         let mut host = self::host(MachineKind::Memory, &[0]);
         host.apply(&["add a 1"]);
-        assert_eq!(record(&host.append(activation(whole))).failure, None);
+        assert_eq!(record(&host.append(activation(must_read_all))).failure, None);
         host.replica.applied().digest
     };
     assert_eq!(digest_after(true), digest_after(false));
 }
 
 #[test]
-fn where_the_next_plugin_fails_the_one_before_goes_on() {
-    let breaks: [(&str, u32, &str); 4] = [
+fn failed_upgrade_keeps_the_old_plugin() {
+    let failure_cases: [(&str, u32, &str); 4] = [
         ("break-migrate", 2, "broken as asked"),
         ("refuse-migrate", 2, "refused as asked"),
         ("break-save", 0, "broken as asked"),
         ("break-load", 0, "broken as asked"),
     ];
     for kind in BOTH {
-        for (command, version, why) in breaks {
+        for (command, version, reason) in failure_cases {
             if kind == MachineKind::Store && version == 0 {
                 continue;
             }
@@ -148,19 +148,19 @@ fn where_the_next_plugin_fails_the_one_before_goes_on() {
             host.apply(&["add a 1", command]);
             let result = host.append(activate(1, digest(version)));
             let failure = record(&result).failure.clone().expect("the upgrade fails");
-            assert!(failure.contains(why), "{failure}");
+            assert!(failure.contains(reason), "{failure}");
             assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"));
             assert_eq!(host.replica.applied().active_plugin, None);
             assert_eq!(text(&host.apply_one("add a 1")), "2", "{command}");
             assert_eq!(host.get("migrated-from"), "0");
             host.apply(&["mend", "remove break-migrate", "remove refuse-migrate"]);
-            is_the_same_everywhere(&mut host);
+            assert_reproducible(&mut host);
         }
     }
 }
 
 #[test]
-fn a_plugin_that_cannot_take_the_state_over_is_not_asked() {
+fn upgrade_to_incompatible_plugin_fails() {
     for kind in BOTH {
         let mut host = host(kind, &[0, 2]);
         let other = match kind {
@@ -179,12 +179,12 @@ fn a_plugin_that_cannot_take_the_state_over_is_not_asked() {
         assert!(failure.contains("its state has version 0, the group's has version 2"), "{failure}");
         assert_eq!(host.replica.plugin_digest(), digest(2));
         assert_eq!(text(&host.apply_one("add a 1")), "2");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
-fn a_number_that_is_not_above_the_last_does_nothing() {
+fn stale_activation_number_is_ignored() {
     for kind in BOTH {
         let mut host = host(kind, &[0, 2]);
         host.append(activate(3, digest(0)));
@@ -195,7 +195,7 @@ fn a_number_that_is_not_above_the_last_does_nothing() {
             assert_eq!(host.replica.plugin_digest(), digest(0));
             assert_eq!(host.replica.applied().activation, before);
         }
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
@@ -207,23 +207,23 @@ fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
         host.append(activate(1, digest(0)));
         host.apply(&["add a 1"]);
 
-        let late = Host::with_history(kind, host.disk.history.clone());
+        let lagging = Host::with_history(kind, host.disk.history.clone());
         let order = activate(1, digest(0));
-        assert_eq!(late.replica.missing_code_for(&order).map(|code| code.plugin), Some(digest(0)));
-        assert_eq!(late.replica.missing_code_for(&entry_of(&["add a 1"])), None);
+        assert_eq!(lagging.replica.missing_code_for(&order).map(|code| code.plugin), Some(digest(0)));
+        assert_eq!(lagging.replica.missing_code_for(&entry_of(&["add a 1"])), None);
         // The state on disk belongs to a plugin that is not compiled.
         let disk = MemoryDisk { plugins: CompiledPlugins::default(), ..host.disk.clone() };
         let fault = Host::on(kind, disk).err().expect("the upgraded plugin is missing");
         assert!(matches!(fault, ReplicaFault::PluginMissing { code } if code.plugin == digest(0)));
-        let mut late = Host::on(kind, host.disk.clone()).expect("the plugin is compiled now");
-        late.catch_up().expect("no fault");
-        assert_eq!(late.replica.applied(), host.replica.applied());
+        let mut lagging = Host::on(kind, host.disk.clone()).expect("the plugin is compiled now");
+        lagging.catch_up().expect("no fault");
+        assert_eq!(lagging.replica.applied(), host.replica.applied());
     }
 }
 
 /// Simulates a crash after the old plugin has saved its state, but before the new plugin has migrated it.
 #[test]
-fn a_crash_on_the_way_from_one_plugin_to_the_next_leaves_nothing_behind() {
+fn crash_during_migration_discards_intermediate_snapshot() {
     let kind = MachineKind::Memory;
     let mut host = host(kind, &[2]);
     host.apply(&["add a 1"]);
@@ -243,18 +243,18 @@ fn a_crash_on_the_way_from_one_plugin_to_the_next_leaves_nothing_behind() {
         state_version: 0,
         tail: None,
     };
-    let mut half = crashed.disk.snapshots.begin(&header).expect("no fault");
-    std::io::Write::write_all(&mut half, b"a 1\n").expect("no fault");
-    half.finish().expect("no fault");
+    let mut intermediate = crashed.disk.snapshots.begin(&header).expect("no fault");
+    std::io::Write::write_all(&mut intermediate, b"a 1\n").expect("no fault");
+    intermediate.finish().expect("no fault");
     crashed.restart();
     assert_eq!(*crashed.replica.applied(), applied);
     assert_eq!(crashed.get("a"), "10");
 }
 
 /// A plugin that simulates a node crash as soon as an instance is started.
-struct GoesDown;
+struct CrashingPlugin;
 
-impl Plugin for GoesDown {
+impl Plugin for CrashingPlugin {
     fn kind(&self) -> MachineKind {
         MachineKind::Memory
     }
@@ -269,9 +269,9 @@ impl Plugin for GoesDown {
 }
 
 #[test]
-fn a_crash_while_the_next_plugin_reads_the_state_does_not_give_it_what_it_leaves_unread() {
+fn crash_during_upgrade_does_not_bypass_unread_state_check() {
     let mut host = host(MachineKind::Memory, &[]);
-    host.disk.plugins.add(digest(0), Arc::new(GoesDown));
+    host.disk.plugins.add(digest(0), Arc::new(CrashingPlugin));
     host.apply(&["add a 1", "half-load"]);
     let order = Order::ActivateWhole(Activation { number: 1, plugin: digest(0) });
     InMemoryReplica::append(&mut host, EntryBody::Order { time_ms: 7, order })
@@ -280,13 +280,13 @@ fn a_crash_while_the_next_plugin_reads_the_state_does_not_give_it_what_it_leaves
     host.disk.plugins.add(digest(0), Arc::new(NativePlugin::new(MachineKind::Memory)));
     host.restart();
     assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"), "the upgrade must fail, as on the other replicas");
-    is_the_same_everywhere(&mut host);
+    assert_reproducible(&mut host);
 }
 
 /// A successful upgrade abandons a background checkpoint in progress. After a failed upgrade, the checkpoint
 /// continues.
 #[test]
-fn an_activation_comes_into_the_midst_of_a_checkpoint_in_the_background() {
+fn upgrade_during_background_checkpoint() {
     for (fails, trap_between) in [(false, false), (false, true), (true, false), (true, true)] {
         let mut host = host(MachineKind::Memory, &[2]);
         host.apply(&["add a 1"]);
@@ -299,18 +299,18 @@ fn an_activation_comes_into_the_midst_of_a_checkpoint_in_the_background() {
         let result = host.append(activate(1, digest(2)));
         assert_eq!(record(&result).failure.is_some(), fails);
         host.apply(&["add b 1"]);
-        let taken = host.append(EntryBody::TakeOver { time_ms: 8, checkpoint }).checkpoint;
-        assert_eq!(taken.is_some(), fails, "{taken:?}");
+        let checkpoint_result = host.append(EntryBody::TakeOver { time_ms: 8, checkpoint }).checkpoint;
+        assert_eq!(checkpoint_result.is_some(), fails, "{checkpoint_result:?}");
         host.apply(&["add b 1", "trap", "add b 1"]);
         assert_eq!(host.get("b"), "3");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 /// An instance that is rebuilt from a snapshot with a tail must not run the commands that a frozen group
 /// refused.
 #[test]
-fn a_checkpoint_in_the_background_of_a_frozen_group_holds_what_was_done() {
+fn snapshot_tail_skips_commands_refused_while_frozen() {
     let mut host = host(MachineKind::Memory, &[0]);
     host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
     host.apply(&["add a 1", "timer 20 50"]);
@@ -324,5 +324,5 @@ fn a_checkpoint_in_the_background_of_a_frozen_group_holds_what_was_done() {
     host.append(EntryBody::Order { time_ms: 9, order: Order::Unfreeze });
     assert_eq!(text(&host.apply_one("add a 1")), "4");
     assert_eq!(host.fire(2_000).len(), 1);
-    is_the_same_everywhere(&mut host);
+    assert_reproducible(&mut host);
 }

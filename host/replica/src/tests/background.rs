@@ -14,7 +14,7 @@ fn host() -> Host {
 /// Starts a background checkpoint, and returns its index.
 fn begin(host: &mut Host) -> u64 {
     let result = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
-    assert_eq!(result.checkpoint, Some(CheckpointResult::UnderWay { checkpoint: result.index }));
+    assert_eq!(result.checkpoint, Some(CheckpointResult::InProgress { checkpoint: result.index }));
     result.index
 }
 
@@ -166,7 +166,7 @@ fn background_checkpoint_is_unique_and_superseded_by_in_place_one() {
     let mut host = host();
     let checkpoint = begin(&mut host);
     let second = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
-    assert_eq!(second.checkpoint, Some(CheckpointResult::UnderWay { checkpoint }));
+    assert_eq!(second.checkpoint, Some(CheckpointResult::InProgress { checkpoint }));
     assert_eq!(take_over(&mut host, second.index), None, "the second checkpoint never started");
     let prepared = prepare(&mut host);
     let CheckpointResult::Taken(inline) = host.checkpoint() else { panic!("the checkpoint failed") };

@@ -2,7 +2,7 @@
 //! outcomes are private to their caller.
 
 use super::{
-    activation::is_the_same_everywhere,
+    activation::assert_reproducible,
     harness::{BOTH, Host, text},
 };
 use crate::{
@@ -36,7 +36,7 @@ fn rebuilds_observers_and_restarts_see_the_original_callers() {
         assert_eq!(counts(&mut host), ["3", "1", "7"]);
         host.restart();
         assert_eq!(counts(&mut host), ["3", "1", "7"]);
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
@@ -70,7 +70,7 @@ fn a_cached_outcome_is_returned_only_to_its_caller() {
             assert_eq!(host.apply_at(5, command.with_caller(promoted)).outcome, first.outcome);
         }
         assert_eq!(counts(&mut host), ["2", "0", "0"]);
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 

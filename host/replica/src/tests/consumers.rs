@@ -1,8 +1,8 @@
 //! Tests of consumers, and of the backpressure that their unacknowledged events cause.
 
 use super::{
-    activation::is_the_same_everywhere,
-    events::{BYTES_MAX, retaining, topics},
+    activation::assert_reproducible,
+    events::{BYTES_MAX, host_with_retention, topics},
     harness::{BOTH, Host, text},
 };
 use crate::{
@@ -31,7 +31,7 @@ fn pending(host: &Host, name: &str) -> Vec<String> {
 #[test]
 fn a_consumer_only_advances_and_holds_expired_events() {
     for kind in BOTH {
-        let mut host = retaining(kind);
+        let mut host = host_with_retention(kind);
         let start = host.events().oldest();
         host.append(EntryBody::commands(
             5,
@@ -51,14 +51,14 @@ fn a_consumer_only_advances_and_holds_expired_events() {
         assert_eq!((pending(&host, "old").len(), host.events().count()), (0, 1));
         assert_eq!(change(&mut host, "new", ConsumerChange::Delete), CHANGED);
         assert_eq!(host.events().count(), 0);
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
 fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
     for kind in BOTH {
-        let mut host = retaining(kind);
+        let mut host = host_with_retention(kind);
         change(&mut host, "slow", CREATE);
         host.apply(&["timer 10 50"]);
         let full = Outcome::from(RetentionRefusal::StreamFull { bytes_max: BYTES_MAX });
@@ -78,14 +78,14 @@ fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
         host.fire(100);
         assert_eq!(pending(&host, "slow"), ["b", "fired"]);
         assert_eq!(host.get("fired-10"), "1");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
 fn invalid_changes_are_refused() {
     assert_eq!(change(&mut Host::new(MachineKind::Store), "c", CREATE), RetentionRefusal::NotRetained.into());
-    let mut host = retaining(MachineKind::Store);
+    let mut host = host_with_retention(MachineKind::Store);
     let ahead = ConsumerChange::Acknowledge(Cursor { number: 1, ..host.events().newest() });
     assert_eq!(change(&mut host, "c0", ahead), RetentionRefusal::ConsumerNotFound.into());
     for number in 0..CONSUMERS_MAX {

@@ -1,7 +1,7 @@
 //! Tests of retained events: reading, trimming, and surviving restarts and imports.
 
 use super::{
-    activation::is_the_same_everywhere,
+    activation::assert_reproducible,
     harness::{BOTH, Host},
 };
 use crate::{
@@ -13,7 +13,7 @@ use quorate_types::{Cursor, MachineKind};
 
 pub(super) const BYTES_MAX: u64 = 2_048;
 
-pub(super) fn retaining(kind: MachineKind) -> Host {
+pub(super) fn host_with_retention(kind: MachineKind) -> Host {
     Host::with_limits(kind, &[("event_retention_ms", 1_000), ("event_retention_bytes_max", BYTES_MAX)])
 }
 
@@ -24,7 +24,7 @@ pub(super) fn topics(events: &EventStream, after: Cursor) -> Vec<String> {
 #[test]
 fn only_events_of_successful_calls_are_retained() {
     for kind in BOTH {
-        let mut host = retaining(kind);
+        let mut host = host_with_retention(kind);
         host.apply(&["emit a 1", "reject", "trap", "emit b 2", "timer 10 50"]);
         host.fire(100);
         let events = host.events();
@@ -35,14 +35,14 @@ fn only_events_of_successful_calls_are_retained() {
             .collect();
         assert_eq!(found, [("a", 0, 1), ("b", 3, 2), ("fired", 0, 2)]);
         assert_eq!(topics(&events, read[0].cursor), ["b", "fired"]);
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
 fn every_cursor_and_index_gives_all_later_events_or_an_error() {
     for (seed, kind) in (0..6).zip(BOTH.into_iter().cycle()) {
-        let (mut host, mut random) = (retaining(kind), Random::new(seed));
+        let (mut host, mut random) = (host_with_retention(kind), Random::new(seed));
         let (mut emitted, mut points) = (Vec::new(), Vec::new());
         for _ in 0..30 {
             points.push((host.replica.applied().index, host.events().newest(), emitted.len()));
@@ -65,13 +65,13 @@ fn every_cursor_and_index_gives_all_later_events_or_an_error() {
             }
         }
         assert!(host.events().oldest().number > 0 && host.events().bytes() > BYTES_MAX / 2);
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
 fn events_expire_by_log_time_and_the_newest_cursor_stays_valid() {
-    let mut host = retaining(MachineKind::Store);
+    let mut host = host_with_retention(MachineKind::Store);
     host.apply_at(100, Command::new("emit a 1"));
     let cursor = host.events().newest();
     host.apply_at(1_100, Command::new("add a 1"));
@@ -86,7 +86,7 @@ fn events_expire_by_log_time_and_the_newest_cursor_stays_valid() {
 #[test]
 fn a_cursor_of_another_history_is_unknown() {
     let [lost, kept] = [100, 101].map(|time_ms| {
-        let mut host = retaining(MachineKind::Store);
+        let mut host = host_with_retention(MachineKind::Store);
         host.apply_at(time_ms, Command::new("emit a 1"));
         host.events()
     });
@@ -99,9 +99,9 @@ fn a_cursor_of_another_history_is_unknown() {
 }
 
 #[test]
-fn nothing_resumes_across_a_period_without_retention() {
+fn cursors_do_not_survive_disabling_retention() {
     for kind in BOTH {
-        let mut host = retaining(kind);
+        let mut host = host_with_retention(kind);
         let (index, cursor) = (host.replica.applied().index, host.events().newest());
         host.apply(&["emit a 1"]);
         host.set_limits(&[("event_retention_ms", 0)]);
@@ -116,7 +116,7 @@ fn nothing_resumes_across_a_period_without_retention() {
 
 #[test]
 fn an_import_keeps_cursors_and_refuses_inconsistent_rows() {
-    let mut host = retaining(MachineKind::Store);
+    let mut host = host_with_retention(MachineKind::Store);
     host.apply(&["emit a 1"]);
     let cursor = host.events().newest();
     host.apply(&["emit b 1"]);

@@ -105,7 +105,7 @@ fn memory_replicas_agree_and_cover_every_outcome() {
                     let label = if failure.to_string().contains("trapped") { "save" } else { "load" };
                     *seen.entry(format!("{label} failed")).or_insert(0) += 1;
                 }
-                Some(CheckpointResult::UnderWay { .. }) => {
+                Some(CheckpointResult::InProgress { .. }) => {
                     *seen.entry("checkpoint under way".to_owned()).or_insert(0) += 1;
                 }
                 None => {}

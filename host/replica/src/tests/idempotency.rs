@@ -1,7 +1,7 @@
 //! Tests of idempotency keys.
 
 use super::{
-    activation::is_the_same_everywhere,
+    activation::assert_reproducible,
     harness::{BOTH, Host, text, trap_kind},
 };
 use crate::{
@@ -29,7 +29,7 @@ fn retry_returns_the_first_outcome_of_any_kind() {
         assert_eq!(host.apply_at(7, keyed("1", "add a 2")).outcome, RetentionRefusal::KeyReused.into());
         // The trap rebuilds a memory machine, which must skip the repeated and the refused command.
         assert_eq!(text(&host.apply(&["trap", "add a 0"])[1]), "1");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
@@ -49,7 +49,7 @@ fn a_full_table_refuses_new_keys_until_old_ones_expire() {
         assert_eq!(text(&host.apply_at(2_101, keyed("2", "add a 1"))), "2");
         assert_eq!(text(&host.apply_at(3_102, keyed("2", "add a 5"))), "7");
         assert_eq!(host.replica.applied().tables.keys.count(), 1);
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 

@@ -211,7 +211,7 @@ fn each_policy_threshold_makes_a_checkpoint_due() {
     let due_after = |policy: CheckpointPolicy, commands: &[&str]| -> Option<u64> {
         let host = host();
         let mut replica =
-            Replica::open(ReplicaStart { checkpoints: policy, ..host.start.clone() }).expect("empty");
+            Replica::open(ReplicaStart { checkpoint_policy: policy, ..host.start.clone() }).expect("empty");
         assert!(!replica.checkpoint_due(), "nothing was applied yet");
         for count in 1..=10 {
             let entry = host.disk.history.push(1, entry_of(commands));
@@ -241,7 +241,7 @@ fn timed_checkpoint_needs_a_minimum_of_new_entries() {
         let host = host();
         let policy = CheckpointPolicy { timed_entries_min: min, ..CheckpointPolicy::default() };
         let mut replica =
-            Replica::open(ReplicaStart { checkpoints: policy, ..host.start.clone() }).expect("empty");
+            Replica::open(ReplicaStart { checkpoint_policy: policy, ..host.start.clone() }).expect("empty");
         for applied in 0..entries {
             assert!(!replica.checkpoint_due_by_time(), "{applied} entries were applied, but {min} are required");
             replica.apply(&host.disk.history.push(1, entry_of(&["add a 1"]))).expect("no fault");

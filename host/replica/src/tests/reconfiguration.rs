@@ -2,7 +2,7 @@
 //! version 2 that the replica implements.
 
 use super::{
-    activation::is_the_same_everywhere,
+    activation::assert_reproducible,
     harness::{BOTH, FUEL, Host, entry_of, limits, text, trap_kind},
 };
 use crate::{
@@ -51,13 +51,13 @@ fn new_limits_apply_from_their_entry_even_in_replay() {
         assert_eq!(trap_kind(&host.apply_one(&burn)), None);
         assert_eq!(trap_kind(&host.query(&burn)), None, "the new limit applies to queries too");
         assert_eq!(text(&host.apply_one("add a 1")), "2");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
         assert_eq!(trap_kind(&host.apply_one(&burn)), None, "the limits survive a restart");
 
         assert_eq!(failure(&mut host, order(2, None, &[("fuel_per_command", FUEL)])), None);
         assert_eq!(trap_kind(&host.apply_one(&burn)), Some(TrapKind::OutOfFuel));
         assert_eq!(trap_kind(&host.query(&burn)), None, "the other limits are unchanged");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
@@ -69,7 +69,7 @@ fn a_group_moves_to_another_execution_version_and_back() {
             host.apply(&["add a 1", "trap"]);
             assert_eq!(failure(&mut host, order(number, Some(execution), &[])), None);
             host.apply(&["trap"]);
-            is_the_same_everywhere(&mut host);
+            assert_reproducible(&mut host);
             assert_eq!((host.replica.code().execution, host.get("a")), (execution, number.to_string()));
         }
     }
@@ -97,7 +97,7 @@ fn failed_save_or_load_keeps_the_old_settings() {
             (ExecutionVersion::V1, &None)
         );
         assert_eq!(text(&host.apply_one("add a 1")), "2");
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 

@@ -197,7 +197,7 @@ fn growth_is_counted_from_the_newest_snapshot_over_a_restart() {
         }
         host.reopen().expect("the replica reopens");
         let mut start = host.start.clone();
-        start.checkpoints.entries_max = 4;
+        start.checkpoint_policy.entries_max = 4;
         let mut replica = crate::Replica::open(start).expect("the replica reopens");
         while let Some(entry) = host.disk.history.entry(replica.applied().index + 1) {
             assert!(!replica.checkpoint_due(), "{kind}");
@@ -226,7 +226,7 @@ fn a_large_state_is_saved_less_often() {
                 take(&mut host);
             }
             let mut replica =
-                crate::Replica::open(ReplicaStart { checkpoints: policy, ..host.start.clone() })
+                crate::Replica::open(ReplicaStart { checkpoint_policy: policy, ..host.start.clone() })
                     .expect("the replica reopens");
             let due = (1..=10).find(|_| {
                 replica.apply(&host.disk.history.push(1, EntryBody::Empty)).expect("no fault");

@@ -1,7 +1,7 @@
 //! Tests of trapped timers: how they are reported, and how they are retried with backoff.
 
 use super::{
-    activation::is_the_same_everywhere,
+    activation::assert_reproducible,
     harness::{BOTH, Host, text},
 };
 use crate::{Activation, EntryBody, Order, testing::NativePlugin};
@@ -15,7 +15,7 @@ fn set_backoff(host: &mut Host, number: u64, time_ms: u64, backoff_ms: u64) {
 
 /// Creates a group with timer retries enabled, whose timer 9000 has trapped at 100 ms. The timer traps until
 /// `strength` reaches 10.
-fn retrying(kind: MachineKind) -> Host {
+fn host_with_trapped_timer(kind: MachineKind) -> Host {
     let mut host = Host::new(kind);
     host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(kind)));
     set_backoff(&mut host, 1, 5, 5_000);
@@ -31,7 +31,7 @@ fn reported(host: &Host) -> Vec<(u64, u32, Option<u64>)> {
 }
 
 #[test]
-fn by_default_a_trapped_timer_is_dropped_and_reported_until_it_is_set_again() {
+fn trapped_timer_is_dropped_and_reported_by_default() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         // Timer 24 cancels 25, so the second call belongs to 32.
@@ -48,7 +48,7 @@ fn by_default_a_trapped_timer_is_dropped_and_reported_until_it_is_set_again() {
 #[test]
 fn the_backoff_doubles_up_to_the_limit_and_survives_restarts_and_snapshots() {
     for kind in BOTH {
-        let mut host = retrying(kind);
+        let mut host = host_with_trapped_timer(kind);
         for (traps, due_ms) in (1..).zip([1_100, 3_100, 7_100, 12_100, 17_100]) {
             host.restart();
             assert_eq!(reported(&host), [(9000, traps, Some(due_ms))], "{kind}");
@@ -57,14 +57,14 @@ fn the_backoff_doubles_up_to_the_limit_and_survives_restarts_and_snapshots() {
         if kind == MachineKind::Memory {
             host.checkpoint();
         }
-        is_the_same_everywhere(&mut host);
+        assert_reproducible(&mut host);
     }
 }
 
 #[test]
 fn a_successful_retry_takes_effect_once_also_in_a_replay() {
     for kind in BOTH {
-        let mut host = retrying(kind);
+        let mut host = host_with_trapped_timer(kind);
         host.fire(1_100);
         host.apply(&["add strength 9"]);
         assert_eq!((host.fire(3_100).len(), host.fire(60_000).len()), (1, 0), "{kind}");
@@ -75,9 +75,9 @@ fn a_successful_retry_takes_effect_once_also_in_a_replay() {
 }
 
 #[test]
-fn an_upgrade_retries_at_once() {
+fn upgrade_retries_trapped_timers_immediately() {
     for kind in BOTH {
-        let mut host = retrying(kind);
+        let mut host = host_with_trapped_timer(kind);
         // The migration multiplies `strength` by ten.
         let plugin = PluginDigest::of(b"fixed");
         host.disk.plugins.add(plugin, Arc::new(NativePlugin::with_state_version(kind, 1)));
@@ -92,9 +92,9 @@ fn an_upgrade_retries_at_once() {
 }
 
 #[test]
-fn setting_or_cancelling_a_timer_replaces_its_retry() {
+fn setting_or_canceling_a_timer_replaces_its_retry() {
     for kind in BOTH {
-        let mut host = retrying(kind);
+        let mut host = host_with_trapped_timer(kind);
         host.apply(&["timer 9000 195"]);
         assert_eq!(reported(&host), [], "{kind}");
         host.fire(200);
@@ -109,7 +109,7 @@ fn setting_or_cancelling_a_timer_replaces_its_retry() {
 #[test]
 fn disabling_retries_allows_one_last_attempt() {
     for kind in BOTH {
-        let mut host = retrying(kind);
+        let mut host = host_with_trapped_timer(kind);
         set_backoff(&mut host, 2, 200, 0);
         assert_eq!((host.fire(200).len(), host.fire(60_000).len()), (1, 0), "{kind}");
         assert_eq!(reported(&host), [(9000, 2, None)], "{kind}");

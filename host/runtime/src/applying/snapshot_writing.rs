@@ -113,7 +113,7 @@ pub(crate) fn write_durably(
     state: &GroupState,
     after_chunk: impl FnMut(u64),
 ) -> Result<SnapshotInfo, String> {
-    let info = snapshot.write_in_pieces(after_chunk).map_err(|fault| fault.to_string())?;
+    let info = snapshot.write_with_progress(after_chunk).map_err(|fault| fault.to_string())?;
     let index = info.header.point.index;
     match state.flush().map_err(|error| error.to_string())? {
         Some(durable) if durable.index >= index => Ok(info),

@@ -133,7 +133,7 @@ impl Versions {
                 MachineKind::Memory => [None, None],
                 MachineKind::Store => [
                     probe_reply(&run.start.plugin, run.start.plugin_digest, &run.start.limits, &probe)?,
-                    probe_reply(&run.next, run.next_digest, &run.start.limits, &probe)?,
+                    probe_reply(&run.candidate, run.candidate_digest, &run.start.limits, &probe)?,
                 ],
             };
             let mut started: Option<Instant> = None;
@@ -234,9 +234,9 @@ impl Versions {
             history: shared.history.clone(),
             log_sink: Arc::new(NoLogSink),
             initial,
-            checkpoints: self.checkpoints,
+            checkpoint_policy: self.checkpoints,
         };
         let failed_activations = later_activation.map(|activation| activation.index).into_iter().collect();
-        Ok(ShadowRun { start, base, next: candidate, next_digest: candidate_digest, last: last_index, idle_activations: failed_activations })
+        Ok(ShadowRun { start, base, candidate, candidate_digest, last_index, failed_activations })
     }
 }

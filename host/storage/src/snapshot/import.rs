@@ -59,7 +59,7 @@ impl SnapshotImport {
             return Err(ImportFailure::Invalid("the group has already received a state".to_owned()));
         }
         Ok(Self {
-            framer: (header.kind == MachineKind::Store).then(|| PairFramer::within(limits)),
+            framer: (header.kind == MachineKind::Store).then(|| PairFramer::with_limits(limits)),
             sink: Sink { snapshots, state, header, target: None },
             bytes: 0,
             snapshot_bytes_max: limits.snapshot_bytes_max,

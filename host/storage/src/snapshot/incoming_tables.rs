@@ -16,7 +16,7 @@ use bytes::{Bytes, BytesMut};
 use prost::Message;
 use quorate_proto::storage::v1::ReceivedTables;
 use quorate_replica::{
-    StreamDecoder, StreamMark,
+    StreamDecoder, StreamPosition,
     ports::{SnapshotHeader, SnapshotInfo},
 };
 use std::{
@@ -47,7 +47,7 @@ pub struct IncomingTables {
 struct Transfer {
     directory: PathBuf,
     decoder: StreamDecoder,
-    writer: TableWriter<StreamMark>,
+    writer: TableWriter<StreamPosition>,
     /// The table files completed by earlier transfers, and the state incarnation that all the files belong
     /// to.
     tables: TableFiles,
@@ -127,7 +127,7 @@ impl IncomingTables {
             match transfer.decoder.next_block() {
                 Ok(None) => return Ok(()),
                 Ok(Some(page)) => {
-                    if !transfer.writer.put(page, transfer.decoder.mark().clone()) {
+                    if !transfer.writer.put(page, transfer.decoder.position().clone()) {
                         transfer.writer.close()?;
                     }
                 }
@@ -212,11 +212,11 @@ impl Transfer {
                 remove_directory(&directory)?;
                 create_directory(&directory)?;
                 write_file_atomically(&directory.join(MANIFEST_FILE), &manifest.encoded)?;
-                (TableFiles { incarnation, sizes: Vec::new() }, StreamMark::default(), BytesMut::new())
+                (TableFiles { incarnation, sizes: Vec::new() }, StreamPosition::default(), BytesMut::new())
             }
         };
         let (mut completed, progress_directory) = (tables.clone(), directory.clone());
-        let save_progress = move |table: &Table, mark: StreamMark| {
+        let save_progress = move |table: &Table, mark: StreamPosition| {
             completed.sizes.push(table.bytes);
             write_file_atomically(&progress_directory.join(PROGRESS_FILE), &encode_progress(&completed, &mark))
         };
@@ -257,7 +257,7 @@ pub(super) fn read_sessions(directory: &Path, total: usize) -> Option<BytesMut> 
     (sessions.len() == total).then(|| sessions.into())
 }
 
-fn encode_progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
+fn encode_progress(tables: &TableFiles, mark: &StreamPosition) -> Vec<u8> {
     let message = ReceivedTables {
         table_bytes: tables.sizes.clone(),
         incarnation: tables.incarnation,
@@ -270,13 +270,13 @@ fn encode_progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
 }
 
 /// Reads an earlier transfer's progress. Returns `None` if that transfer cannot be resumed.
-fn read_progress(directory: &Path, incarnation: u64) -> Option<(TableFiles, StreamMark)> {
+fn read_progress(directory: &Path, incarnation: u64) -> Option<(TableFiles, StreamPosition)> {
     let record = fs::read(directory.join(PROGRESS_FILE)).ok()?;
     let message = ReceivedTables::decode(unseal(PROGRESS_KEY, &record).ok()?).ok()?;
     let tables = TableFiles { incarnation: message.incarnation, sizes: message.table_bytes };
     let is_resumable = tables.incarnation == incarnation && check_tables(directory, &tables.sizes).is_ok();
     let ReceivedTables { offset, pairs, checksum, last_key, .. } = message;
-    is_resumable.then_some((tables, StreamMark { offset, pairs, checksum, last_key }))
+    is_resumable.then_some((tables, StreamPosition { offset, pairs, checksum, last_key }))
 }
 
 /// Removes the files that an earlier transfer wrote after its last complete table.

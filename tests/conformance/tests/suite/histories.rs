@@ -209,7 +209,7 @@ fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
         for result in report.results.values() {
             let checkpoint = result.checkpoint.as_ref().map(|checkpoint| match checkpoint {
                 CheckpointResult::Taken(_) => "checkpoint taken",
-                CheckpointResult::UnderWay { .. } => "checkpoint under way",
+                CheckpointResult::InProgress { .. } => "checkpoint under way",
                 CheckpointResult::Failed(_) => "checkpoint failed",
             });
             let calls = result.commands.iter().map(|call| match &call.outcome {

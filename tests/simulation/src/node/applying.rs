@@ -217,7 +217,7 @@ impl Simulation {
         }
         match &applied.result.checkpoint {
             Some(CheckpointResult::Taken(_)) => self.coverage.checkpoints += 1,
-            Some(CheckpointResult::UnderWay { .. }) => self.coverage.checkpoints_begun += 1,
+            Some(CheckpointResult::InProgress { .. }) => self.coverage.checkpoints_begun += 1,
             Some(CheckpointResult::Failed(_)) => self.coverage.checkpoints_failed += 1,
             None => {}
         }

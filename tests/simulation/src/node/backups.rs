@@ -169,7 +169,7 @@ fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes
     if group.kind == MachineKind::Store {
         let mut pairs = PairReader::new(local.replica().current_state().ok()??.into_stream());
         let mut bytes = Vec::new();
-        while let Some(piece) = pairs.next_piece().ok()? {
+        while let Some(piece) = pairs.next_chunk().ok()? {
             bytes.extend_from_slice(&piece);
         }
         return Some((pairs.header().clone(), Some(bytes.into())));
@@ -195,7 +195,7 @@ fn imported_snapshot(group: &Group, state: &State) -> Result<WrittenSnapshot, Bo
     header.point.tables = imported_tables(tables, header.point.index, &group.limits)?;
     let mut content = state.bytes.clone();
     if group.kind == MachineKind::Store {
-        let (mut framer, mut pieces) = (PairFramer::within(&group.limits), Vec::new());
+        let (mut framer, mut pieces) = (PairFramer::with_limits(&group.limits), Vec::new());
         for piece in content.chunks(UPLOAD_PIECE_BYTES) {
             pieces.extend(framer.push(piece)?);
         }

@@ -48,7 +48,7 @@ impl Host {
         let (disk, plugin) = (MemoryDisk::default(), Arc::new(NativePlugin::new(MachineKind::Store)));
         let start = ReplicaStart {
             initial: AppliedPoint::initial(members("vvv")),
-            checkpoints: CheckpointPolicy {
+            checkpoint_policy: CheckpointPolicy {
                 entries_max: ENTRIES,
                 stretch_max: STRETCH,
                 bytes_percent_of_state: u64::MAX,

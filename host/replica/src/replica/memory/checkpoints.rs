@@ -52,7 +52,7 @@ impl MemoryMachine {
             return Ok(None);
         }
         *growth = LogGrowth::default();
-        Ok(Some(CheckpointResult::UnderWay { checkpoint: self.begin_checkpoint(point) }))
+        Ok(Some(CheckpointResult::InProgress { checkpoint: self.begin_checkpoint(point) }))
     }
 
     /// Starts a background checkpoint at `point`, unless one is already in progress. Returns the index of the
@@ -193,6 +193,6 @@ pub(super) fn save_unfinished(
     if let Err(failure) = saved.map_err(ReplicaFault::context("saving a snapshot"))? {
         return Ok(Err(failure));
     }
-    let (writer, _) = writer.take_back().map_err(ReplicaFault::context("saving a snapshot"))?;
+    let (writer, _) = writer.reclaim().map_err(ReplicaFault::context("saving a snapshot"))?;
     Ok(Ok(writer))
 }

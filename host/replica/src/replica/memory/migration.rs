@@ -93,7 +93,7 @@ impl MemoryMachine {
         if let Err(failure) = loaded {
             return Ok(Err(failure));
         }
-        if !reader.was_read().map_err(ReplicaFault::context(operation))? {
+        if !reader.was_fully_read().map_err(ReplicaFault::context(operation))? {
             let reason = "it did not read the state to its end, and what it leaves would be lost: read what the version before \
                        writes, or give the state another version and migrate it";
             return Ok(Err(CallFailure::Refused(reason.to_owned())));

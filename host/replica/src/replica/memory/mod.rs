@@ -66,13 +66,13 @@ impl MemoryMachine {
             let newest = newest.map_err(ReplicaFault::context("listing the snapshots"))?;
             let Some(newest) = newest else { break };
             let index = newest.header.point.index;
-            let Some(running) = start.running_snapshot(&newest.header)? else {
+            let Some(running) = start.for_complete_snapshot(&newest.header)? else {
                 discard(start, index)?;
                 continue;
             };
             match Self::load(&running, index)? {
                 Ok((point, machine)) => return Ok((running, point, machine)),
-                Err(failure) if index <= start.begins_behind()? => {
+                Err(failure) if index <= start.compacted_index()? => {
                     return Err(ReplicaFault::Snapshot { index, failure });
                 }
                 Err(failure) => {
@@ -82,7 +82,7 @@ impl MemoryMachine {
                 }
             }
         }
-        let start = start.at(&start.initial)?;
+        let start = start.for_point(&start.initial)?;
         let base = ReplayBase { has_snapshot: false, ..ReplayBase::from_snapshot(&start.initial) };
         let instance = execution::load_base(&start, &base)?
             .map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;

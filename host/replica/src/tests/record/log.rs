@@ -8,10 +8,10 @@ use quorate_types::{PluginDigest, SessionId};
 
 pub(super) const TIMEOUT_MS: u64 = 10_000;
 /// A command that is longer than the group allows.
-const LONG: &str = "add a 1 0123456789012345678901234567890123456789012345678901234567890123456789";
-const FIRST: SessionId = SessionId { term: 1, number: 1 };
-const SECOND: SessionId = SessionId { term: 1, number: 2 };
-const NOBODY: SessionId = SessionId { term: 9, number: 9 };
+const OVERSIZED_COMMAND: &str = "add a 1 0123456789012345678901234567890123456789012345678901234567890123456789";
+const FIRST_SESSION: SessionId = SessionId { term: 1, number: 1 };
+const SECOND_SESSION: SessionId = SessionId { term: 1, number: 2 };
+const UNKNOWN_SESSION: SessionId = SessionId { term: 9, number: 9 };
 
 /// Returns the digests of three plugins: the initial one, one with the same state version, and one that
 /// migrates to the next state version.
@@ -23,7 +23,7 @@ fn plain(command: &str) -> Command {
     Command::new(Bytes::copy_from_slice(command.as_bytes()))
 }
 
-fn once(session: SessionId, sequence: u64, command: &str) -> Command {
+fn ticketed(session: SessionId, sequence: u64, command: &str) -> Command {
     let ticket = Some(Ticket { session, sequence, answered_below: 0 });
     Command::ticketed(Bytes::copy_from_slice(command.as_bytes()), ticket)
 }
@@ -44,13 +44,13 @@ fn activate(time_ms: u64, number: u64, plugin: usize) -> EntryBody {
 /// Returns the fixed log. Its first entry has index 2.
 pub(super) fn fixed() -> Vec<EntryBody> {
     let open = || Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 };
-    let keep = |session, answered_below| Command::KeepSession { session, answered_below };
+    let keep_alive = |session, answered_below| Command::KeepSession { session, answered_below };
     vec![
         commands(10, &["add a 1", "reject", "trap", "add a 2", "time", "emit t 5"]),
         // These commands' results depend on the earlier calls on the same instance.
         commands(20, &["take 600", "take 600", "add b 1", "burn 890"]),
         commands(20, &["burn 5000", "add b 1", "burn 890"]),
-        commands(30, &["add a 4", LONG, "add a 8", "reply 101"]),
+        commands(30, &["add a 4", OVERSIZED_COMMAND, "add a 8", "reply 101"]),
         sessions(
             40,
             [
@@ -58,28 +58,28 @@ pub(super) fn fixed() -> Vec<EntryBody> {
                 plain("add a 16"),
                 open(),
                 open(),
-                once(FIRST, 1, "add a 32"),
-                once(FIRST, 1, "add a 32"),
-                once(FIRST, 2, "trap"),
-                once(FIRST, 3, LONG),
-                once(NOBODY, 1, "add a 1"),
-                once(FIRST, 2, "trap"),
+                ticketed(FIRST_SESSION, 1, "add a 32"),
+                ticketed(FIRST_SESSION, 1, "add a 32"),
+                ticketed(FIRST_SESSION, 2, "trap"),
+                ticketed(FIRST_SESSION, 3, OVERSIZED_COMMAND),
+                ticketed(UNKNOWN_SESSION, 1, "add a 1"),
+                ticketed(FIRST_SESSION, 2, "trap"),
                 plain("add a 64"),
             ],
         ),
         sessions(
             50,
             [
-                once(FIRST, 1, "add a 32"),
-                once(FIRST, 1, "add a 33"),
-                once(FIRST, 99, "add a 1"),
-                keep(FIRST, 2),
-                once(FIRST, 1, "add a 32"),
-                once(SECOND, 1, "reject"),
+                ticketed(FIRST_SESSION, 1, "add a 32"),
+                ticketed(FIRST_SESSION, 1, "add a 33"),
+                ticketed(FIRST_SESSION, 99, "add a 1"),
+                keep_alive(FIRST_SESSION, 2),
+                ticketed(FIRST_SESSION, 1, "add a 32"),
+                ticketed(SECOND_SESSION, 1, "reject"),
                 plain("trap"),
-                once(SECOND, 1, "reject"),
+                ticketed(SECOND_SESSION, 1, "reject"),
                 plain("add a 1"),
-                once(FIRST, 3, LONG),
+                ticketed(FIRST_SESSION, 3, OVERSIZED_COMMAND),
             ],
         ),
         // The first command reaches the entry's output limit.
@@ -87,11 +87,11 @@ pub(super) fn fixed() -> Vec<EntryBody> {
             60,
             [
                 plain("reply 40"),
-                once(SECOND, 2, "add a 1"),
-                once(SECOND, 1, "reject"),
-                keep(SECOND, 0),
+                ticketed(SECOND_SESSION, 2, "add a 1"),
+                ticketed(SECOND_SESSION, 1, "reject"),
+                keep_alive(SECOND_SESSION, 0),
                 plain("add a 1"),
-                once(SECOND, 1, "reject"),
+                ticketed(SECOND_SESSION, 1, "reject"),
             ],
         ),
         commands(70, &["trap", "add a 1"]),
@@ -124,10 +124,10 @@ pub(super) fn fixed() -> Vec<EntryBody> {
             411,
             [
                 plain("trap"),
-                once(SECOND, 2, "add d 1"),
+                ticketed(SECOND_SESSION, 2, "add d 1"),
                 plain("reply 40"),
                 plain("add d 1"),
-                once(SECOND, 2, "add d 1"),
+                ticketed(SECOND_SESSION, 2, "add d 1"),
             ],
         ),
         EntryBody::BackgroundCheckpoint { time_ms: 412 },
@@ -138,15 +138,15 @@ pub(super) fn fixed() -> Vec<EntryBody> {
         sessions(
             416,
             [
-                once(SECOND, 3, "trap"),
+                ticketed(SECOND_SESSION, 3, "trap"),
                 plain("add e 1"),
-                once(SECOND, 4, "trap"),
+                ticketed(SECOND_SESSION, 4, "trap"),
                 plain("trap"),
                 plain("add e 1"),
-                once(SECOND, 3, "trap"),
-                keep(SECOND, 3),
-                once(SECOND, 5, "add e 1"),
-                once(SECOND, 4, "trap"),
+                ticketed(SECOND_SESSION, 3, "trap"),
+                keep_alive(SECOND_SESSION, 3),
+                ticketed(SECOND_SESSION, 5, "add e 1"),
+                ticketed(SECOND_SESSION, 4, "trap"),
             ],
         ),
         EntryBody::Timers { time_ms: 600 },
@@ -158,7 +158,7 @@ pub(super) fn fixed() -> Vec<EntryBody> {
         commands(703, &["trap", "add e 4"]),
         activate(704, 1, 2),
         activate(705, 2, 2),
-        sessions(706, [once(SECOND, 4, "trap"), plain("add a 1"), plain("trap"), plain("add a 1")]),
+        sessions(706, [ticketed(SECOND_SESSION, 4, "trap"), plain("add a 1"), plain("trap"), plain("add a 1")]),
         commands(707, &["break-save"]),
         EntryBody::Checkpoint { time_ms: 708 },
         commands(709, &["mend", "break-load"]),
@@ -167,29 +167,29 @@ pub(super) fn fixed() -> Vec<EntryBody> {
         // A downgrade to an earlier state version.
         activate(712, 3, 0),
         commands(713 + TIMEOUT_MS, &["add a 1"]),
-        sessions(713 + TIMEOUT_MS, [once(SECOND, 5, "add a 1"), open()]),
+        sessions(713 + TIMEOUT_MS, [ticketed(SECOND_SESSION, 5, "add a 1"), open()]),
     ]
 }
 
 /// Generates a random log with `entries` entries from `seed`.
-pub(super) fn drawn(seed: u64, entries: u64) -> Vec<EntryBody> {
+pub(super) fn generate(seed: u64, entries: u64) -> Vec<EntryBody> {
     let random = &mut Random::new(seed);
-    let (mut time_ms, mut begun, mut upgrades) = (0, 0, 0);
-    let body = |place| {
+    let (mut time_ms, mut checkpoint_index, mut upgrades) = (0, 0, 0);
+    let body = |position| {
         time_ms += random.below(60);
         match random.below(24) {
             0 => EntryBody::Checkpoint { time_ms },
             1 => {
-                begun = place + 2;
+                checkpoint_index = position + 2;
                 EntryBody::BackgroundCheckpoint { time_ms }
             }
-            2 | 3 => EntryBody::TakeOver { time_ms, checkpoint: begun },
+            2 | 3 => EntryBody::TakeOver { time_ms, checkpoint: checkpoint_index },
             4 => EntryBody::ComputeDigest { time_ms },
-            5 => EntryBody::Order { time_ms, order: Order::FreezeAfter { traps: draw(random, 5) } },
+            5 => EntryBody::Order { time_ms, order: Order::FreezeAfter { traps: random_below(random, 5) } },
             6 | 7 => EntryBody::Order { time_ms, order: Order::Unfreeze },
             8 => {
                 upgrades += random.below(2);
-                activate(time_ms, upgrades, draw(random, 3))
+                activate(time_ms, upgrades, random_below(random, 3))
             }
             9..=12 => EntryBody::Timers { time_ms },
             13..=16 => {
@@ -205,7 +205,7 @@ pub(super) fn drawn(seed: u64, entries: u64) -> Vec<EntryBody> {
     (0..entries).map(body).collect()
 }
 
-fn draw<T: TryFrom<u64>>(random: &mut Random, bound: u64) -> T
+fn random_below<T: TryFrom<u64>>(random: &mut Random, bound: u64) -> T
 where
     T::Error: std::fmt::Debug,
 {
@@ -236,7 +236,7 @@ fn session_command(random: &mut Random) -> Command {
 }
 
 fn command(random: &mut Random) -> String {
-    let (name, id) = (["a", "b", "c"][draw::<usize>(random, 3)], random.below(12));
+    let (name, id) = (["a", "b", "c"][random_below::<usize>(random, 3)], random.below(12));
     match random.below(24) {
         0 | 1 => "trap".into(),
         2 => "reject".into(),
@@ -244,11 +244,11 @@ fn command(random: &mut Random) -> String {
         4 => format!("take {}", random.below(700)),
         5 => format!("reply {}", random.below(110)),
         6 => format!("emit topic {}", random.below(30)),
-        7 => LONG.into(),
+        7 => OVERSIZED_COMMAND.into(),
         8..=12 => format!("timer {id} {}", random.below(200)),
         13 => format!("cancel {id}"),
         14 => "time".into(),
-        15 => ["break-save", "break-load", "mend", "mend", "mend"][draw::<usize>(random, 5)].into(),
+        15 => ["break-save", "break-load", "mend", "mend", "mend"][random_below::<usize>(random, 5)].into(),
         16 => format!("remove {name}"),
         17 => "clear".into(),
         _ => format!("add {name} {}", random.below(100)),

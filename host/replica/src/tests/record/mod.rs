@@ -3,7 +3,7 @@
 //! must not change.
 
 mod log;
-mod notes;
+mod call_log;
 
 use super::harness::{BOTH, Host, limits, set_initial_limits, trap_kind};
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     testing::{NativePlugin, Random},
 };
 use log::plugins;
-use notes::Notes;
+use call_log::CallLog;
 use quorate_types::MachineKind;
 use sha2::{Digest, Sha256};
 use std::{fmt::Write, sync::Arc};
@@ -36,12 +36,12 @@ fn tight_limits() -> GroupLimits {
 /// A replica whose plugins record every call that they receive.
 struct Recorder {
     host: Host,
-    calls: Notes,
+    calls: CallLog,
 }
 
 impl Recorder {
     fn new(kind: MachineKind) -> Self {
-        let (mut host, calls) = (Host::new(kind), Notes::default());
+        let (mut host, calls) = (Host::new(kind), CallLog::default());
         let plugin = |state_version| -> Arc<dyn Plugin> {
             let plugin = Arc::new(NativePlugin::with_state_version(kind, state_version));
             Arc::new(InterceptedPlugin { plugin, interceptor: calls.clone() })
@@ -90,7 +90,7 @@ impl Recorder {
     fn checkpoint_text(&self, checkpoint: Option<&CheckpointResult>) -> String {
         match checkpoint {
             None => String::new(),
-            Some(CheckpointResult::UnderWay { checkpoint }) => {
+            Some(CheckpointResult::InProgress { checkpoint }) => {
                 format!("  checkpoint {checkpoint} is under way\n")
             }
             Some(CheckpointResult::Failed(failure)) => format!("  checkpoint failed: {failure}\n"),
@@ -180,7 +180,7 @@ fn rebuild_calls_match_golden_file() {
 fn random_logs_match_golden_file() {
     let mut text = String::new();
     for seed in 0..RANDOM_LOGS {
-        let log = log::drawn(seed, RANDOM_LOG_ENTRIES);
+        let log = log::generate(seed, RANDOM_LOG_ENTRIES);
         let [memory, store] = BOTH.map(|kind| short_hash([record(kind, &log).concat().as_bytes()]));
         writeln!(text, "{seed} {memory} {store}").expect("writing to a String cannot fail");
     }
@@ -216,7 +216,7 @@ fn restart_or_hibernation_after_any_entry_gives_same_results() {
 #[test]
 fn random_restarts_and_hibernation_give_same_results() {
     for (kind, seed) in BOTH.into_iter().flat_map(|kind| (0..RANDOM_LOGS).map(move |seed| (kind, seed))) {
-        let log = log::drawn(seed, RANDOM_LOG_ENTRIES);
+        let log = log::generate(seed, RANDOM_LOG_ENTRIES);
         let expected = without_calls(&record(kind, &log));
         let mut random = Random::new(seed);
         let mut recorder = Recorder::new(kind);

@@ -124,7 +124,7 @@ impl Line {
 
 fn describe(entry: &ReplayedEntry) -> Option<String> {
     let EntryBody::Order { order, .. } = &entry.entry.body else {
-        let has_ended = !matches!(entry.checkpoint.as_ref()?, CheckpointResult::UnderWay { .. });
+        let has_ended = !matches!(entry.checkpoint.as_ref()?, CheckpointResult::InProgress { .. });
         return has_ended.then(|| "checkpoint".to_owned());
     };
     Some(match order {
