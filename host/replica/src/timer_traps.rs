@@ -56,26 +56,26 @@ impl TimerTraps {
         let mut changed = BTreeSet::new();
         for call in calls {
             if let Some(id) = due.find(|id| !changed.contains(id)) {
-                self.forget(id);
+                self.remove(id);
                 if let Outcome::Trapped(trap) = &call.outcome {
-                    self.remember(id, pending.traps(id).saturating_add(1), trap.to_string());
+                    self.insert(id, pending.traps(id).saturating_add(1), trap.to_string());
                 }
             }
             for id in call.timers.keys() {
                 changed.insert(*id);
-                self.forget(*id);
+                self.remove(*id);
             }
         }
     }
 
-    fn remember(&mut self, id: u64, traps: u32, mut message: String) {
+    fn insert(&mut self, id: u64, traps: u32, mut message: String) {
         if self.0.len() < TIMERS_MAX {
             message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
             Arc::make_mut(&mut self.0).insert(id, TrappedTimer { id, traps, retry_ms: None, message });
         }
     }
 
-    fn forget(&mut self, id: u64) {
+    fn remove(&mut self, id: u64) {
         if self.0.contains_key(&id) {
             Arc::make_mut(&mut self.0).remove(&id);
         }

@@ -1,6 +1,6 @@
 //! Tests of plugin upgrades, which take effect at one log entry.
 
-use super::harness::{BOTH, Host, entry_of, text};
+use super::harness::{KINDS, Host, commands_entry, reply_text};
 use crate::{
     Activation, EntryBody, EntryResult, Order, ReplicaFault,
     in_memory::{CompiledPlugins, InMemoryReplica, MemoryDisk, MemorySnapshots, MemoryStore},
@@ -47,7 +47,7 @@ pub(super) fn assert_reproducible(host: &mut Host) {
 
     let MemoryDisk { history, plugins, .. } = host.disk.clone();
     let disk = MemoryDisk { history, plugins: plugins.clone(), ..MemoryDisk::default() };
-    let mut replayed = Host::on(host.kind, disk).expect("an empty disk opens");
+    let mut replayed = Host::open_with_disk(host.kind, disk).expect("an empty disk opens");
     replayed.catch_up().expect("no fault");
     assert_eq!(*replayed.replica.applied(), applied, "after replaying the whole log");
 
@@ -58,7 +58,7 @@ pub(super) fn assert_reproducible(host: &mut Host) {
     let newest = host.disk.snapshots.newest().expect("no fault");
     if let Some(newest) = newest {
         let disk = MemoryDisk { plugins, ..MemoryDisk::default() };
-        let mut new = Host::on(host.kind, disk).expect("an empty disk opens");
+        let mut new = Host::open_with_disk(host.kind, disk).expect("an empty disk opens");
         new.disk.snapshots.receive_newest(&host.disk.snapshots);
         new.replica.install_snapshot(newest.header.point.index).expect("the plugin is compiled");
         for entry in (newest.header.point.index + 1..).map_while(|index| host.disk.history.entry(index)) {
@@ -71,7 +71,7 @@ pub(super) fn assert_reproducible(host: &mut Host) {
 
 #[test]
 fn upgrade_keeps_the_state() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host(kind, &[0]);
         host.apply(&["add a 1", "trap"]);
         let result = host.append(activate(1, digest(0)));
@@ -80,7 +80,7 @@ fn upgrade_keeps_the_state() {
         assert_eq!(host.replica.plugin_digest(), digest(0));
         let applied = host.replica.applied();
         assert_eq!(applied.active_plugin, Some(ActivePlugin { plugin: digest(0), state_version: 0 }));
-        assert_eq!(text(&host.apply_one("add a 1")), "2", "nothing is migrated");
+        assert_eq!(reply_text(&host.apply_one("add a 1")), "2", "nothing is migrated");
         assert_eq!(host.get("a"), "2", "the observer uses the new plugin's state");
         assert_reproducible(&mut host);
     }
@@ -88,7 +88,7 @@ fn upgrade_keeps_the_state() {
 
 #[test]
 fn upgrade_migrates_a_different_state_version() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host(kind, &[2, 3]);
         host.apply(&["add a 1"]);
         assert_eq!(record(&host.append(activate(1, digest(2)))).failure, None);
@@ -139,7 +139,7 @@ fn failed_upgrade_keeps_the_old_plugin() {
         ("break-save", 0, "broken as asked"),
         ("break-load", 0, "broken as asked"),
     ];
-    for kind in BOTH {
+    for kind in KINDS {
         for (command, version, reason) in failure_cases {
             if kind == MachineKind::Store && version == 0 {
                 continue;
@@ -151,7 +151,7 @@ fn failed_upgrade_keeps_the_old_plugin() {
             assert!(failure.contains(reason), "{failure}");
             assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"));
             assert_eq!(host.replica.applied().active_plugin, None);
-            assert_eq!(text(&host.apply_one("add a 1")), "2", "{command}");
+            assert_eq!(reply_text(&host.apply_one("add a 1")), "2", "{command}");
             assert_eq!(host.get("migrated-from"), "0");
             host.apply(&["mend", "remove break-migrate", "remove refuse-migrate"]);
             assert_reproducible(&mut host);
@@ -161,7 +161,7 @@ fn failed_upgrade_keeps_the_old_plugin() {
 
 #[test]
 fn upgrade_to_incompatible_plugin_fails() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host(kind, &[0, 2]);
         let other = match kind {
             MachineKind::Memory => MachineKind::Store,
@@ -178,14 +178,14 @@ fn upgrade_to_incompatible_plugin_fails() {
         let failure = record(&result).failure.clone().expect("the plugin cannot migrate");
         assert!(failure.contains("its state has version 0, the group's has version 2"), "{failure}");
         assert_eq!(host.replica.plugin_digest(), digest(2));
-        assert_eq!(text(&host.apply_one("add a 1")), "2");
+        assert_eq!(reply_text(&host.apply_one("add a 1")), "2");
         assert_reproducible(&mut host);
     }
 }
 
 #[test]
 fn stale_activation_number_is_ignored() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host(kind, &[0, 2]);
         host.append(activate(3, digest(0)));
         let before = host.replica.applied().activation.clone();
@@ -201,7 +201,7 @@ fn stale_activation_number_is_ignored() {
 
 #[test]
 fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host(kind, &[0]);
         host.apply(&["add a 1"]);
         host.append(activate(1, digest(0)));
@@ -210,12 +210,12 @@ fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
         let lagging = Host::with_history(kind, host.disk.history.clone());
         let order = activate(1, digest(0));
         assert_eq!(lagging.replica.missing_code_for(&order).map(|code| code.plugin), Some(digest(0)));
-        assert_eq!(lagging.replica.missing_code_for(&entry_of(&["add a 1"])), None);
+        assert_eq!(lagging.replica.missing_code_for(&commands_entry(&["add a 1"])), None);
         // The state on disk belongs to a plugin that is not compiled.
         let disk = MemoryDisk { plugins: CompiledPlugins::default(), ..host.disk.clone() };
-        let fault = Host::on(kind, disk).err().expect("the upgraded plugin is missing");
+        let fault = Host::open_with_disk(kind, disk).err().expect("the upgraded plugin is missing");
         assert!(matches!(fault, ReplicaFault::PluginMissing { code } if code.plugin == digest(0)));
-        let mut lagging = Host::on(kind, host.disk.clone()).expect("the plugin is compiled now");
+        let mut lagging = Host::open_with_disk(kind, host.disk.clone()).expect("the plugin is compiled now");
         lagging.catch_up().expect("no fault");
         assert_eq!(lagging.replica.applied(), host.replica.applied());
     }
@@ -235,7 +235,7 @@ fn crash_during_migration_discards_intermediate_snapshot() {
         snapshots: MemorySnapshots::default(),
         ..host.disk.clone()
     };
-    let mut crashed = Host::on(kind, disk).expect("an empty disk opens");
+    let mut crashed = Host::open_with_disk(kind, disk).expect("an empty disk opens");
     let header = SnapshotHeader {
         point: AppliedPoint { ..applied.clone() },
         kind,
@@ -317,12 +317,12 @@ fn snapshot_tail_skips_commands_refused_while_frozen() {
     host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
     let checkpoint = host.replica.applied().index;
     host.apply(&["add a 1", "trap", "add a 1"]);
-    host.fire(1_000);
+    host.fire_timers(1_000);
     host.append(EntryBody::TakeOver { time_ms: 8, checkpoint });
     host.append(EntryBody::Order { time_ms: 9, order: Order::Unfreeze });
     host.apply(&["add a 1", "trap"]);
     host.append(EntryBody::Order { time_ms: 9, order: Order::Unfreeze });
-    assert_eq!(text(&host.apply_one("add a 1")), "4");
-    assert_eq!(host.fire(2_000).len(), 1);
+    assert_eq!(reply_text(&host.apply_one("add a 1")), "4");
+    assert_eq!(host.fire_timers(2_000).len(), 1);
     assert_reproducible(&mut host);
 }

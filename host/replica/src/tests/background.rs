@@ -1,6 +1,6 @@
 //! Tests of the background checkpoints of memory machines.
 
-use super::harness::{FUEL, Host, MEMORY_BYTES, text, trap_kind};
+use super::harness::{FUEL, Host, MEMORY_BYTES, reply_text, trap_kind};
 use crate::{
     CheckpointResult, EntryBody, PreparedCheckpoint,
     ports::{Call, Snapshots, TrapKind},
@@ -56,7 +56,7 @@ fn commands_continue_while_checkpoint_is_prepared() {
     assert_eq!(host.replica.checkpoint_in_progress(), None);
     host.disk.history.compact_through(index);
     assert_eq!(host.get("a"), "1111");
-    assert_eq!(text(&host.apply_one("add a 1")), "1112");
+    assert_eq!(reply_text(&host.apply_one("add a 1")), "1112");
     let before = host.replica.applied().clone();
     host.restart();
     assert_eq!((host.get("a"), host.get("b")), ("1112".to_owned(), "2".to_owned()));
@@ -114,7 +114,7 @@ fn successor_skips_commands_that_trapped() {
         "add a 0",
     );
     snapshot_index(result);
-    assert_eq!(text(&call), "4");
+    assert_eq!(reply_text(&call), "4");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn failed_save_or_load_keeps_the_apply_instance() {
     for break_command in ["break-save", "break-load"] {
         let (result, call) = call_after_takeover(&["add a 1", break_command], &[&["add a 1"], &["mend"]], "add a 1");
         assert!(matches!(result, Some(CheckpointResult::Failed(_))), "{break_command}: {result:?}");
-        assert_eq!(text(&call), "3");
+        assert_eq!(reply_text(&call), "3");
     }
 }
 
@@ -152,7 +152,7 @@ fn successor_that_traps_does_not_take_over() {
         // Take the most expensive command that fits.
         let burns = fits.by_ref().last()?;
         match call_after_takeover(&before, &[&[&burns]], "add b 1") {
-            (Some(CheckpointResult::Failed(failure)), call) => Some((failure.to_string(), text(&call))),
+            (Some(CheckpointResult::Failed(failure)), call) => Some((failure.to_string(), reply_text(&call))),
             _ => None,
         }
     });
@@ -181,7 +181,7 @@ fn store_machine_ignores_background_checkpoints() {
     let result = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
     assert_eq!(result.checkpoint, None);
     assert_eq!(take_over(&mut host, result.index), None);
-    assert_eq!(text(&host.apply_one("add a 1")), "1");
+    assert_eq!(reply_text(&host.apply_one("add a 1")), "1");
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn checkpoint_superseded_by_received_snapshot_is_dropped() {
     assert_eq!(host.replica.checkpoint_in_progress(), None);
     host.replica.install_snapshot(index).expect("no fault");
     assert_eq!(host.get("a"), "11");
-    assert_eq!(text(&host.apply_one("add a 1")), "12");
+    assert_eq!(reply_text(&host.apply_one("add a 1")), "12");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{BOTH, Host, text},
+    harness::{KINDS, Host, reply_text},
 };
 use crate::{
     Command, EntryBody, Ticket,
@@ -23,12 +23,12 @@ fn entry(commands: &[(&str, &'static str)]) -> EntryBody {
 
 fn counts(host: &mut Host) -> [String; 3] {
     [writer("ada"), writer("bob"), None]
-        .map(|caller| text(&host.query_as(&"get $caller".into(), caller.as_ref()).expect("no fault")))
+        .map(|caller| reply_text(&host.query_as(&"get $caller".into(), caller.as_ref()).expect("no fault")))
 }
 
 #[test]
 fn rebuilds_observers_and_restarts_see_the_original_callers() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.append(entry(&[("ada", COUNT), ("bob", COUNT), ("bob", "trap"), ("ada", COUNT)]));
         host.append(entry(&[("bob", "trap"), ("ada", COUNT)]));
@@ -50,7 +50,7 @@ fn a_rerun_on_a_fresh_instance_has_the_same_caller() {
 
 #[test]
 fn a_cached_outcome_is_returned_only_to_its_caller() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let opened = host.apply_at(5, Command::OpenSession { timeout_ms: 60_000, scope: 0 }).outcome;
         let Outcome::Session(SessionAnswer::Opened(opened)) = opened else { panic!("{opened:?}") };

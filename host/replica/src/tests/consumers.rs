@@ -3,7 +3,7 @@
 use super::{
     activation::assert_reproducible,
     events::{BYTES_MAX, host_with_retention, topics},
-    harness::{BOTH, Host, text},
+    harness::{KINDS, Host, reply_text},
 };
 use crate::{
     Command, ConsumerChange, ConsumerCommand, EntryBody,
@@ -30,7 +30,7 @@ fn pending(host: &Host, name: &str) -> Vec<String> {
 
 #[test]
 fn a_consumer_only_advances_and_holds_expired_events() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_retention(kind);
         let start = host.events().oldest();
         host.append(EntryBody::commands(
@@ -57,7 +57,7 @@ fn a_consumer_only_advances_and_holds_expired_events() {
 
 #[test]
 fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_retention(kind);
         change(&mut host, "slow", CREATE);
         host.apply(&["timer 10 50"]);
@@ -67,15 +67,15 @@ fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
         assert_eq!(pending(&host, "slow").len(), accepted);
 
         // The `emit` command sets the number `emitted` to 1.
-        assert_eq!(text(&host.apply_one("add emitted 4")), "5");
+        assert_eq!(reply_text(&host.apply_one("add emitted 4")), "5");
         let keyed = Command::keyed("emit b 1", "key".parse().unwrap());
         assert_eq!(host.apply_at(5, keyed.clone()).outcome, full);
-        assert_eq!((host.get("emitted"), text(&host.apply_one("add emitted 0"))), ("5".into(), "5".into()));
-        assert!(host.replica.applied().holds_timers(host.replica.limits()) && host.fire(100).is_empty());
+        assert_eq!((host.get("emitted"), reply_text(&host.apply_one("add emitted 0"))), ("5".into(), "5".into()));
+        assert!(host.replica.applied().holds_timers(host.replica.limits()) && host.fire_timers(100).is_empty());
 
         let acknowledge = command("slow", ConsumerChange::Acknowledge(host.events().newest()));
         host.append(EntryBody::commands(100, [acknowledge, keyed]));
-        host.fire(100);
+        host.fire_timers(100);
         assert_eq!(pending(&host, "slow"), ["b", "fired"]);
         assert_eq!(host.get("fired-10"), "1");
         assert_reproducible(&mut host);

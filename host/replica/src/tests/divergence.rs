@@ -1,7 +1,7 @@
 //! Tests of divergence detection: replicas record their digests, and a `VerifyDigest` entry stops any replica
 //! whose digest differs from the majority's.
 
-use super::harness::{BOTH, Host, text};
+use super::harness::{KINDS, Host, reply_text};
 use crate::{
     EntryBody, ReplicaFault,
     ports::{Attested, Snapshots, StateDigest},
@@ -29,7 +29,7 @@ fn with_wrong_digest(attested: Attested) -> Attested {
 
 #[test]
 fn replica_with_majority_digest_continues() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let first = attest(&mut host);
@@ -37,13 +37,13 @@ fn replica_with_majority_digest_continues() {
         let second = attest(&mut host);
         verify_digest(&mut host, with_wrong_digest(first), 0).expect("the check is ignored, because a newer digest has been recorded");
         assert_ne!(first.digest, second.digest, "the digest covers all earlier entries");
-        assert_eq!(text(&host.apply_one("add a 1")), "2");
+        assert_eq!(reply_text(&host.apply_one("add a 1")), "2");
     }
 }
 
 #[test]
 fn diverged_replica_stops_and_reports_last_agreement() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);
@@ -59,7 +59,7 @@ fn diverged_replica_stops_and_reports_last_agreement() {
 
 #[test]
 fn recorded_digest_survives_restart_and_snapshot() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);
@@ -79,7 +79,7 @@ fn only_commands_and_timers_count_as_unattested() {
     host.append(EntryBody::Empty);
     assert_eq!(host.replica.unattested_entries(), 0);
     host.apply(&["add a 1"]);
-    host.fire(5);
+    host.fire_timers(5);
     assert_eq!(host.replica.unattested_entries(), 2);
     attest(&mut host);
     host.append(EntryBody::Checkpoint { time_ms: 5 });
@@ -88,7 +88,7 @@ fn only_commands_and_timers_count_as_unattested() {
 
 #[test]
 fn diverged_state_can_be_saved_for_diagnosis() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);

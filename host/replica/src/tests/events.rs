@@ -2,7 +2,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{BOTH, Host},
+    harness::{KINDS, Host},
 };
 use crate::{
     Command,
@@ -23,10 +23,10 @@ pub(super) fn topics(events: &EventStream, after: Cursor) -> Vec<String> {
 
 #[test]
 fn only_events_of_successful_calls_are_retained() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_retention(kind);
         host.apply(&["emit a 1", "reject", "trap", "emit b 2", "timer 10 50"]);
-        host.fire(100);
+        host.fire_timers(100);
         let events = host.events();
         let read: Vec<_> = events.after(events.oldest()).unwrap().collect();
         let found: Vec<_> = read
@@ -41,7 +41,7 @@ fn only_events_of_successful_calls_are_retained() {
 
 #[test]
 fn every_cursor_and_index_gives_all_later_events_or_an_error() {
-    for (seed, kind) in (0..6).zip(BOTH.into_iter().cycle()) {
+    for (seed, kind) in (0..6).zip(KINDS.into_iter().cycle()) {
         let (mut host, mut random) = (host_with_retention(kind), Random::new(seed));
         let (mut emitted, mut points) = (Vec::new(), Vec::new());
         for _ in 0..30 {
@@ -100,7 +100,7 @@ fn a_cursor_of_another_history_is_unknown() {
 
 #[test]
 fn cursors_do_not_survive_disabling_retention() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_retention(kind);
         let (index, cursor) = (host.replica.applied().index, host.events().newest());
         host.apply(&["emit a 1"]);

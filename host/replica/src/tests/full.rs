@@ -1,6 +1,6 @@
 //! Tests of full groups, whose tenant has reached its storage quota.
 
-use super::harness::{Host, text};
+use super::harness::{Host, reply_text};
 use crate::{
     EntryBody, Order,
     ports::{Call, Outcome},
@@ -23,7 +23,7 @@ fn full_group_refuses_growth_until_space_is_freed() {
     let calls = host.apply(&["add d 1", "add a 1", "remove b", "add d 1", "add c 99"]);
     assert!(is_full(&calls[0]) && is_full(&calls[3]), "{calls:?}");
     assert!(calls[0].fuel > 0 && calls[0].events.is_empty());
-    assert_eq!((text(&calls[1]), text(&calls[4])), ("2".to_owned(), "100".to_owned()));
+    assert_eq!((reply_text(&calls[1]), reply_text(&calls[4])), ("2".to_owned(), "100".to_owned()));
     assert_eq!([host.get("b"), host.get("d")], ["0", "0"]);
     let before = host.replica.applied().clone();
     assert_eq!(before.full.expect("the group is full").growth_bytes, 0, "two bytes were removed and two were added");
@@ -34,7 +34,7 @@ fn full_group_refuses_growth_until_space_is_freed() {
     assert!(!is_full(&host.apply_one("clear")), "clearing the whole state is allowed");
     assert!(host.replica.applied().full.expect("the group is full").growth_bytes < 0);
     apply_order(&mut host, Order::Room);
-    assert_eq!(text(&host.apply_one("add d 1")), "1");
+    assert_eq!(reply_text(&host.apply_one("add d 1")), "1");
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn timers_fire_in_a_full_group() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["timer 20 50"]);
     apply_order(&mut host, Order::Full { bytes: 0 });
-    assert_eq!(host.fire(1_000).len(), 1);
+    assert_eq!(host.fire_timers(1_000).len(), 1);
     assert_eq!(host.get("fired-20"), "1");
     assert!(host.replica.applied().full.expect("the group is full").growth_bytes > 0);
 }
@@ -79,7 +79,7 @@ fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
         host.checkpoint();
     }
     apply_order(&mut host, Order::Room);
-    assert_eq!(text(&host.apply_one("add c 1")), "1");
+    assert_eq!(reply_text(&host.apply_one("add c 1")), "1");
 }
 
 #[test]
@@ -88,8 +88,8 @@ fn timers_of_a_full_memory_machine_wait_once_the_reserve_is_used() {
     apply_order(&mut host, Order::Full { bytes: 0 });
     for round in 1..=17 {
         host.apply_one(&format!("timer {} 50", round * 10));
-        assert_eq!(host.fire(round * 1_000).len(), usize::from(round <= 16), "each timer adds 64 KiB");
+        assert_eq!(host.fire_timers(round * 1_000).len(), usize::from(round <= 16), "each timer adds 64 KiB");
     }
     apply_order(&mut host, Order::Room);
-    assert_eq!(host.fire(20_000).len(), 1);
+    assert_eq!(host.fire_timers(20_000).len(), 1);
 }

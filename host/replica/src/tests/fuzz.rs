@@ -1,7 +1,7 @@
 //! Checks that replicas agree on random histories. The native plugin simulates the effect of heap history on
 //! fuel and memory, which keeps these tests fast.
 
-use super::harness::{BOTH, FUEL, MEMORY_BYTES, limits, trap_kind};
+use super::harness::{KINDS, FUEL, MEMORY_BYTES, limits, trap_kind};
 use crate::{
     CheckpointResult,
     testing::{
@@ -84,7 +84,7 @@ fn store_replicas_with_different_histories_agree() {
 
 #[test]
 fn query_on_the_apply_instance_is_detected() {
-    for kind in BOTH {
+    for kind in KINDS {
         for seed in 0..SEEDS {
             let result = fuzz(kind).run_with_queries_on_the_apply_instance(seed);
             assert!(result.is_err(), "{kind} machine, seed {seed}");

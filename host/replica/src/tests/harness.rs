@@ -38,27 +38,27 @@ pub(super) fn limits() -> GroupLimits {
 
 pub(super) fn configuration(replicas: u64) -> Configuration {
     let member =
-        |number| Member { replica: ReplicaId(number), node: NodeId(number), role: MemberRole::Voter };
+        |id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter };
     Configuration::new((1..=replicas).map(member).collect())
 }
 
 /// A replica of the native test plugin, in a group of three voters.
 pub(super) struct Host {
     pub(super) kind: MachineKind,
-    memory: InMemoryReplica,
+    inner: InMemoryReplica,
 }
 
 impl Deref for Host {
     type Target = InMemoryReplica;
 
     fn deref(&self) -> &InMemoryReplica {
-        &self.memory
+        &self.inner
     }
 }
 
 impl DerefMut for Host {
     fn deref_mut(&mut self) -> &mut InMemoryReplica {
-        &mut self.memory
+        &mut self.inner
     }
 }
 
@@ -69,21 +69,21 @@ impl Host {
 
     /// Creates a replica that has the log `history`, on an otherwise empty disk.
     pub(super) fn with_history(kind: MachineKind, history: Arc<MemoryHistory>) -> Self {
-        Self::on(kind, MemoryDisk { history, ..MemoryDisk::default() }).expect("an empty disk opens")
+        Self::open_with_disk(kind, MemoryDisk { history, ..MemoryDisk::default() }).expect("an empty disk opens")
     }
 
     /// Opens a replica on `disk`.
-    pub(super) fn on(kind: MachineKind, disk: MemoryDisk) -> Result<Self, ReplicaFault> {
+    pub(super) fn open_with_disk(kind: MachineKind, disk: MemoryDisk) -> Result<Self, ReplicaFault> {
         let plugin = Arc::new(NativePlugin::new(kind));
         let start = ReplicaStart {
             initial: AppliedPoint::initial(configuration(3)),
             ..disk.start(plugin, PluginDigest::of(b"native"), limits())
         };
-        Ok(Self { kind, memory: InMemoryReplica::open_on(start, disk)? })
+        Ok(Self { kind, inner: InMemoryReplica::open_on(start, disk)? })
     }
 
     pub(super) fn into_replica(self) -> Replica {
-        self.memory.replica
+        self.inner.replica
     }
 
     /// Reopens the replica from its disk, and applies the entries that its state lacks.
@@ -93,12 +93,12 @@ impl Host {
     }
 
     pub(super) fn append(&mut self, body: EntryBody) -> EntryResult {
-        self.memory.append(body).expect("no fault")
+        self.inner.append(body).expect("no fault")
     }
 
     /// Applies these commands as one entry.
     pub(super) fn apply(&mut self, commands: &[&str]) -> Vec<Call> {
-        self.append(entry_of(commands)).commands
+        self.append(commands_entry(commands)).commands
     }
 
     /// Applies one command at a given time.
@@ -130,7 +130,7 @@ impl Host {
     }
 
     /// Fires the timers that are due at `time_ms`.
-    pub(super) fn fire(&mut self, time_ms: u64) -> Vec<Call> {
+    pub(super) fn fire_timers(&mut self, time_ms: u64) -> Vec<Call> {
         self.append(EntryBody::Timers { time_ms }).commands
     }
 
@@ -140,15 +140,15 @@ impl Host {
     }
 
     pub(super) fn query(&mut self, request: &str) -> Call {
-        self.memory.query(&Bytes::copy_from_slice(request.as_bytes())).expect("no fault")
+        self.inner.query(&Bytes::copy_from_slice(request.as_bytes())).expect("no fault")
     }
 
     pub(super) fn get(&mut self, name: &str) -> String {
-        text(&self.query(&format!("get {name}")))
+        reply_text(&self.query(&format!("get {name}")))
     }
 }
 
-pub(super) fn entry_of(commands: &[&str]) -> EntryBody {
+pub(super) fn commands_entry(commands: &[&str]) -> EntryBody {
     EntryBody::commands(5, commands.iter().map(|command| Bytes::copy_from_slice(command.as_bytes())))
 }
 
@@ -158,7 +158,7 @@ pub(super) fn committed(index: u64, body: EntryBody) -> CommittedEntry {
 
 /// Returns the call's reply as text. Panics if the outcome is not a reply.
 #[track_caller]
-pub(super) fn text(call: &Call) -> String {
+pub(super) fn reply_text(call: &Call) -> String {
     match &call.outcome {
         Outcome::Reply(reply) => String::from_utf8(reply.to_vec()).expect("text"),
         other => panic!("{other:?} is not a reply"),
@@ -172,4 +172,4 @@ pub(super) fn trap_kind(call: &Call) -> Option<TrapKind> {
     }
 }
 
-pub(super) const BOTH: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];
+pub(super) const KINDS: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];

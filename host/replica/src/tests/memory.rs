@@ -1,6 +1,6 @@
 //! Tests of memory machines: checkpoints, rebuilds after traps, and restarts.
 
-use super::harness::{FUEL, Host, MEMORY_BYTES, entry_of, text, trap_kind};
+use super::harness::{FUEL, Host, MEMORY_BYTES, commands_entry, reply_text, trap_kind};
 use crate::{
     CheckpointPolicy, CheckpointResult, EntryBody, Replica, ReplicaFault, ReplicaStart,
     in_memory::MemoryHistory,
@@ -34,7 +34,7 @@ fn checkpoint_saves_the_state_and_continues_from_it() {
     let CheckpointResult::Taken(info) = host.checkpoint() else { panic!("the checkpoint failed") };
     assert_eq!(info.header.point, *host.replica.applied());
     assert_eq!(host.disk.snapshots.content(info.header.point.index), Some("a 1\nb 2\n".into()));
-    assert_eq!(text(&host.apply_one("add a 1")), "2");
+    assert_eq!(reply_text(&host.apply_one("add a 1")), "2");
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn trap_rebuilds_from_checkpoint_and_later_entries() {
     host.apply(&["add a 10"]);
     host.append(EntryBody::Empty);
     let calls = host.apply(&["add a 100", "trap", "trap", "add a 1000"]);
-    assert_eq!(text(&calls[3]), "1111");
+    assert_eq!(reply_text(&calls[3]), "1111");
     assert_eq!(host.get("a"), "1111");
     assert_eq!(host.get("trapped"), "0");
 }
@@ -75,9 +75,9 @@ fn out_of_memory_on_apply_instance_is_not_retried() {
 fn restart_without_checkpoint_reproduces_results() {
     let mut host = host();
     let first: Vec<_> = [
-        entry_of(&["add a 1", "trap"]),
+        commands_entry(&["add a 1", "trap"]),
         EntryBody::Empty,
-        entry_of(&["trap", "add a 1", "reply 101", "add b 1"]),
+        commands_entry(&["trap", "add a 1", "reply 101", "add b 1"]),
     ]
     .into_iter()
     .map(|body| host.append(body))
@@ -94,7 +94,7 @@ fn restart_from_checkpoint_reproduces_results() {
     host.checkpoint();
     host.disk.history.compact_through(host.replica.applied().index);
     let later =
-        [host.append(entry_of(&["take 600", "add a 1"])), host.append(entry_of(&["take 600", "add a 1"]))];
+        [host.append(commands_entry(&["take 600", "add a 1"])), host.append(commands_entry(&["take 600", "add a 1"]))];
     assert_eq!(trap_kind(&later[1].commands[0]), Some(TrapKind::OutOfMemory));
     let applied = host.replica.applied().clone();
     assert_eq!(host.restart(), later);
@@ -112,7 +112,7 @@ fn trap_during_save_keeps_the_previous_checkpoint() {
     assert!(matches!(failed, CheckpointResult::Failed(CallFailure::Trapped(_))), "{failed:?}");
     assert_eq!(host.disk.snapshots.indexes(), [good]);
     let calls = host.apply(&["add a 1", "mend"]);
-    assert_eq!(text(&calls[0]), "3");
+    assert_eq!(reply_text(&calls[0]), "3");
     let applied = host.replica.applied().clone();
     host.restart();
     assert_eq!(*host.replica.applied(), applied, "a replica that restarts fails the same checkpoint");
@@ -126,7 +126,7 @@ fn a_checkpoint_that_does_not_load_is_discarded() {
     let failed = host.checkpoint();
     assert!(matches!(failed, CheckpointResult::Failed(CallFailure::Refused(_))), "{failed:?}");
     assert_eq!(host.disk.snapshots.indexes(), []);
-    assert_eq!(text(&host.apply_one("add a 1")), "2");
+    assert_eq!(reply_text(&host.apply_one("add a 1")), "2");
     let applied = host.replica.applied().clone();
     host.restart();
     assert_eq!(*host.replica.applied(), applied);
@@ -176,12 +176,12 @@ fn divergent_rebuild_stops_the_replica() {
     host.apply(&["add a 1"]);
     // Rebuilding from a different log than the one that was applied simulates a nondeterministic plugin.
     let other = Arc::new(MemoryHistory::default());
-    other.push(1, entry_of(&["add a 2"]));
+    other.push(1, commands_entry(&["add a 2"]));
     let mut replica =
         Replica::open(ReplicaStart { history: other, ..host.start.clone() }).expect("an empty disk opens");
     let entry = host.disk.history.entry(2).expect("just appended");
     replica.apply(&entry).expect("no fault");
-    let trapping = host.disk.history.push(1, entry_of(&["trap", "add a 1"]));
+    let trapping = host.disk.history.push(1, commands_entry(&["trap", "add a 1"]));
     let fault = replica.apply(&trapping).expect_err("the second command needs a rebuild, which diverges");
     assert!(matches!(fault, ReplicaFault::Diverged { base: 1, index: 3 }), "{fault}");
 }
@@ -192,7 +192,7 @@ fn missing_log_entry_stops_a_rebuild() {
     host.apply(&["add a 1"]);
     host.disk.history.compact_through(2);
     assert_eq!(trap_kind(&host.apply_one("trap")), Some(TrapKind::Instruction), "the rebuild is deferred until the next command");
-    let next = host.disk.history.push(1, entry_of(&["add a 1"]));
+    let next = host.disk.history.push(1, commands_entry(&["add a 1"]));
     let fault = host.replica.apply(&next).expect_err("entry 2 is missing");
     assert!(matches!(fault, ReplicaFault::Host { .. }) && fault.to_string().contains("entry 2"), "{fault}");
 }
@@ -214,7 +214,7 @@ fn each_policy_threshold_makes_a_checkpoint_due() {
             Replica::open(ReplicaStart { checkpoint_policy: policy, ..host.start.clone() }).expect("empty");
         assert!(!replica.checkpoint_due(), "nothing was applied yet");
         for count in 1..=10 {
-            let entry = host.disk.history.push(1, entry_of(commands));
+            let entry = host.disk.history.push(1, commands_entry(commands));
             replica.apply(&entry).expect("no fault");
             if replica.checkpoint_due() {
                 let entry = host.disk.history.push(1, EntryBody::Checkpoint { time_ms: 5 });
@@ -244,7 +244,7 @@ fn timed_checkpoint_needs_a_minimum_of_new_entries() {
             Replica::open(ReplicaStart { checkpoint_policy: policy, ..host.start.clone() }).expect("empty");
         for applied in 0..entries {
             assert!(!replica.checkpoint_due_by_time(), "{applied} entries were applied, but {min} are required");
-            replica.apply(&host.disk.history.push(1, entry_of(&["add a 1"]))).expect("no fault");
+            replica.apply(&host.disk.history.push(1, commands_entry(&["add a 1"]))).expect("no fault");
         }
         assert!(replica.checkpoint_due_by_time());
         replica.apply(&host.disk.history.push(1, EntryBody::Checkpoint { time_ms: 5 })).expect("no fault");

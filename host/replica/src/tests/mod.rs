@@ -18,7 +18,7 @@ mod poison;
 mod ranges;
 mod reconfiguration;
 mod record;
-mod room;
+mod instance_capacity;
 mod sessions;
 mod snapshots;
 mod store;

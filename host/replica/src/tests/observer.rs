@@ -1,6 +1,6 @@
 //! Tests of observers, which run queries and lifecycle callbacks without affecting the apply instance.
 
-use super::harness::{BOTH, FUEL, Host, MEMORY_BYTES, entry_of, limits, text, trap_kind};
+use super::harness::{KINDS, FUEL, Host, MEMORY_BYTES, commands_entry, limits, reply_text, trap_kind};
 use crate::{
     Observer, ReadPoint, ReplicaFault,
     observer::QUERIES_PER_INSTANCE_MAX,
@@ -12,7 +12,7 @@ use quorate_types::MachineKind;
 use std::sync::Arc;
 
 fn query(observer: &mut Observer, point: &ReadPoint, request: &'static str) -> String {
-    text(&observer.query(point, &Bytes::from_static(request.as_bytes())).expect("no fault"))
+    reply_text(&observer.query(point, &Bytes::from_static(request.as_bytes())).expect("no fault"))
 }
 
 /// Runs one query of a batch whose queries may share an instance.
@@ -22,7 +22,7 @@ fn query_batched(observer: &mut Observer, point: &ReadPoint, request: &str) -> C
 
 #[test]
 fn query_sees_applied_state_and_changes_nothing() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         assert_eq!(host.get("a"), "0", "{kind}");
         host.apply(&["add a 1"]);
@@ -35,7 +35,7 @@ fn query_sees_applied_state_and_changes_nothing() {
 
 #[test]
 fn queries_do_not_affect_command_fuel() {
-    for kind in BOTH {
+    for kind in KINDS {
         let (mut baseline, mut queried) = (Host::new(kind), Host::new(kind));
         for _ in 0..5 {
             for request in ["sum", "take 300", "trap", "burn 2000"] {
@@ -53,7 +53,7 @@ fn queries_do_not_affect_command_fuel() {
 
 #[test]
 fn trapped_query_affects_neither_replica_nor_next_query() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         assert_eq!(trap_kind(&host.query("trap")), Some(TrapKind::Instruction), "{kind}");
@@ -65,7 +65,7 @@ fn trapped_query_affects_neither_replica_nor_next_query() {
 
 #[test]
 fn oversized_query_traps_without_running() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let call = host.query(&format!("get {}", "a".repeat(64)));
         assert_eq!(trap_kind(&call), Some(TrapKind::LimitExceeded), "{kind}");
@@ -132,7 +132,7 @@ fn batched_queries_each_see_their_own_read_point() {
     host.apply(&["add a 1"]);
     let newer = host.replica.read_point().expect("no fault");
     for (point, sum) in [(&older, "1"), (&newer, "2"), (&older, "1")] {
-        assert_eq!(text(&query_batched(&mut host.observer, point, "get a")), sum);
+        assert_eq!(reply_text(&query_batched(&mut host.observer, point, "get a")), sum);
     }
 }
 
@@ -144,7 +144,7 @@ fn sharing_an_instance_does_not_change_answers() {
     // Each of these queries just fits on a fresh instance, and traps on a used one.
     let (memory, fuel) = (format!("take {MEMORY_BYTES}"), format!("burn {}", FUEL - 100));
     for greedy in [&memory, &memory, &fuel, &fuel] {
-        assert_eq!(text(&query_batched(&mut host.observer, &point, greedy)), "", "{greedy}");
+        assert_eq!(reply_text(&query_batched(&mut host.observer, &point, greedy)), "", "{greedy}");
     }
     let (too_much, too_long) = (format!("take {}", MEMORY_BYTES + 1), format!("burn {FUEL}"));
     for (failing, kind) in [
@@ -154,7 +154,7 @@ fn sharing_an_instance_does_not_change_answers() {
     ] {
         let call = query_batched(&mut host.observer, &point, failing);
         assert_eq!((trap_kind(&call), call.fuel), (Some(kind), FUEL), "{failing}");
-        assert_eq!(text(&query_batched(&mut host.observer, &point, "get a")), "1", "after {failing}");
+        assert_eq!(reply_text(&query_batched(&mut host.observer, &point, "get a")), "1", "after {failing}");
     }
 }
 
@@ -189,9 +189,9 @@ fn memory_observer_never_moves_backward() {
 fn observer_is_rebuilt_when_out_of_memory() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1"]);
-    text(&host.query(&format!("take {}", MEMORY_BYTES - 10)));
+    reply_text(&host.query(&format!("take {}", MEMORY_BYTES - 10)));
     // The apply instance has enough free memory for this command, but the observer does not.
-    text(&host.apply_one("take 100"));
+    reply_text(&host.apply_one("take 100"));
     assert_eq!(host.get("a"), "1");
 }
 
@@ -237,7 +237,7 @@ fn missing_log_without_newer_snapshot_is_a_host_fault() {
 
 #[test]
 fn callbacks_return_proposals_without_affecting_apply() {
-    for kind in BOTH {
+    for kind in KINDS {
         let (mut baseline, mut notified) = (Host::new(kind), Host::new(kind));
         for host in [&mut baseline, &mut notified] {
             host.apply(&["add a 1"]);
@@ -256,7 +256,7 @@ fn callbacks_return_proposals_without_affecting_apply() {
 
 #[test]
 fn trapped_callback_has_no_effect() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add break-lifecycle 1"]);
         let point = host.replica.read_point().expect("no fault");
@@ -265,7 +265,7 @@ fn trapped_callback_has_no_effect() {
         assert_eq!(callback.failure.expect("the callback traps").kind, TrapKind::Instruction, "{kind}");
         assert!(callback.proposals.is_empty(), "{kind}");
         assert_eq!(host.get("break-lifecycle"), "1", "{kind}");
-        assert_eq!(text(&host.apply_one("add a 1")), "1", "{kind}");
+        assert_eq!(reply_text(&host.apply_one("add a 1")), "1", "{kind}");
     }
 }
 
@@ -281,5 +281,5 @@ fn trapped_query_is_charged_the_query_budget() {
     host.observer = host.replica.observer();
     let call = host.query("sum");
     assert_eq!((trap_kind(&call), call.fuel), (Some(TrapKind::OutOfFuel), 50));
-    host.append(entry_of(&["add a 1"]));
+    host.append(commands_entry(&["add a 1"]));
 }

@@ -1,6 +1,6 @@
 //! Tests of `entry_output_bytes_max`, the limit on the total output of one entry's calls.
 
-use super::harness::{BOTH, Host, entry_of, limits, set_initial_limits, text, trap_kind};
+use super::harness::{KINDS, Host, commands_entry, limits, set_initial_limits, reply_text, trap_kind};
 use crate::{
     EntryBody, Replica,
     ports::{Call, GroupLimits, TrapKind},
@@ -14,7 +14,7 @@ const FULL_ENTRY: [&str; 8] =
     ["reply 100", "add n 1", "trap", "reply 100", "add n 1", "reply 100", "add n 1", "trap"];
 
 /// Reopens the replica from the host's disk, with this output limit.
-fn open(host: &mut Host, entry_output_bytes_max: u64) {
+fn reopen_with_limit(host: &mut Host, entry_output_bytes_max: u64) {
     let limits = GroupLimits { entry_output_bytes_max, ..limits() };
     let mut start = host.start.clone();
     set_initial_limits(&mut start, limits);
@@ -25,57 +25,57 @@ fn open(host: &mut Host, entry_output_bytes_max: u64) {
 
 fn host(kind: MachineKind, entry_output_bytes_max: u64) -> Host {
     let mut host = Host::new(kind);
-    open(&mut host, entry_output_bytes_max);
+    reopen_with_limit(&mut host, entry_output_bytes_max);
     host
 }
 
-fn made(calls: &[Call]) -> usize {
+fn executed_count(calls: &[Call]) -> usize {
     calls.iter().take_while(|call| trap_kind(call) != FULL).count()
 }
 
 #[test]
-fn commands_behind_a_full_entry_are_not_run_and_say_so() {
-    for kind in BOTH {
+fn commands_after_the_output_limit_trap_without_running() {
+    for kind in KINDS {
         let mut host = host(kind, 300);
         let calls = host.apply(&FULL_ENTRY);
-        let made = made(&calls);
-        assert!((4..=6).contains(&made), "{kind}: {made}");
-        for call in &calls[made..] {
+        let executed = executed_count(&calls);
+        assert!((4..=6).contains(&executed), "{kind}: {executed}");
+        for call in &calls[executed..] {
             assert_eq!((trap_kind(call), call.fuel), (FULL, 0), "{kind}: a skipped command uses no fuel");
         }
-        let added = FULL_ENTRY[..made].iter().filter(|command| **command == "add n 1").count();
+        let added = FULL_ENTRY[..executed].iter().filter(|command| **command == "add n 1").count();
         assert_eq!(host.get("n"), added.to_string(), "{kind}: skipped commands have no effect");
-        assert_eq!(text(&host.apply_one("add a 1")), "1", "{kind}: the limit resets for the next entry");
+        assert_eq!(reply_text(&host.apply_one("add a 1")), "1", "{kind}: the limit resets for the next entry");
     }
 }
 
 #[test]
-fn a_command_that_is_alone_is_always_run() {
-    for kind in BOTH {
+fn first_command_of_an_entry_always_runs() {
+    for kind in KINDS {
         let mut host = host(kind, 1);
-        assert_eq!(text(&host.apply_one("reply 100")).len(), 100, "{kind}");
+        assert_eq!(reply_text(&host.apply_one("reply 100")).len(), 100, "{kind}");
         let calls = host.apply(&["reply 100", "reply 100"]);
         assert_eq!([trap_kind(&calls[0]), trap_kind(&calls[1])], [None, FULL], "{kind}");
     }
 }
 
 #[test]
-fn rejections_and_log_lines_count_and_nothing_of_a_trap_does() {
-    for kind in BOTH {
-        let quiet = host(kind, 30).apply(&["trap", "trap", "trap", "trap"]);
-        assert_eq!(made(&quiet), 4, "{kind}");
-        let loud = host(kind, 30).apply(&["log 0123456789012345678901234567890", "add a 1"]);
-        assert_eq!(made(&loud), 1, "{kind}");
+fn rejections_and_logs_count_as_output_but_traps_do_not() {
+    for kind in KINDS {
+        let trapped = host(kind, 30).apply(&["trap", "trap", "trap", "trap"]);
+        assert_eq!(executed_count(&trapped), 4, "{kind}");
+        let logged = host(kind, 30).apply(&["log 0123456789012345678901234567890", "add a 1"]);
+        assert_eq!(executed_count(&logged), 1, "{kind}");
         let rejected = host(kind, 8).apply(&["reject", "add a 1"]);
-        assert_eq!(made(&rejected), 1, "{kind}");
+        assert_eq!(executed_count(&rejected), 1, "{kind}");
     }
 }
 
 #[test]
-fn replicas_that_restart_or_are_rebuilt_leave_out_the_same() {
-    for kind in BOTH {
+fn restart_and_rebuild_skip_the_same_commands() {
+    for kind in KINDS {
         let mut first = host(kind, 300);
-        let full = entry_of(&FULL_ENTRY);
+        let full = commands_entry(&FULL_ENTRY);
         first.append(full.clone());
         first.apply(&["trap", "add a 1"]);
         first.append(full);
@@ -85,7 +85,7 @@ fn replicas_that_restart_or_are_rebuilt_leave_out_the_same() {
         assert_eq!(first.get("n"), added, "{kind}: the observer must replay the same commands");
         let end = first.replica.applied().clone();
         first.disk.state.crash();
-        open(&mut first, 300);
+        reopen_with_limit(&mut first, 300);
         assert_eq!(*first.replica.applied(), end, "{kind}");
         assert_ne!(end.digest, digest, "{kind}");
         assert_eq!((first.get("n"), first.get("a")), (added, "2".into()), "{kind}");
@@ -93,16 +93,16 @@ fn replicas_that_restart_or_are_rebuilt_leave_out_the_same() {
 }
 
 #[test]
-fn timers_behind_a_full_entry_stay_pending_and_fire_in_the_next() {
-    for kind in BOTH {
+fn timers_after_the_output_limit_fire_in_the_next_entry() {
+    for kind in KINDS {
         let mut host = host(kind, 1);
         host.apply(&["timer 10 50"]);
         host.apply(&["timer 20 50"]);
         host.apply(&["timer 30 50"]);
-        for left in [2, 1, 0] {
-            let calls = host.fire(100);
-            assert_eq!((calls.len(), made(&calls)), (1, 1), "{kind}: at least one timer fires per entry");
-            assert_eq!(host.replica.applied().timers.len(), left, "{kind}");
+        for remaining in [2, 1, 0] {
+            let calls = host.fire_timers(100);
+            assert_eq!((calls.len(), executed_count(&calls)), (1, 1), "{kind}: at least one timer fires per entry");
+            assert_eq!(host.replica.applied().timers.len(), remaining, "{kind}");
         }
         host.apply(&["trap"]);
         host.apply(&["add a 1"]);
@@ -111,7 +111,7 @@ fn timers_behind_a_full_entry_stay_pending_and_fire_in_the_next() {
         }
         let applied = host.replica.applied().clone();
         host.disk.state.crash();
-        open(&mut host, 1);
+        reopen_with_limit(&mut host, 1);
         assert_eq!(*host.replica.applied(), applied, "{kind}");
         assert!(matches!(host.append(EntryBody::Timers { time_ms: 200 }).commands[..], []), "{kind}");
     }

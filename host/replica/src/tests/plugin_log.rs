@@ -1,6 +1,6 @@
 //! Tests of the lines that a plugin logs while its state is saved, loaded or migrated.
 
-use super::harness::{BOTH, Host};
+use super::harness::{KINDS, Host};
 use crate::{
     Activation, EntryBody, Order,
     ports::{LogLine, LogSink},
@@ -53,7 +53,7 @@ fn every_save_and_load_of_a_replica_is_logged_once() {
 }
 
 #[test]
-fn a_checkpoint_in_the_background_is_logged_as_well() {
+fn background_checkpoint_is_logged() {
     let (mut host, lines) = host(MachineKind::Memory);
     host.apply(&["add a 1"]);
     let checkpoint = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 }).index;
@@ -70,7 +70,7 @@ fn a_checkpoint_in_the_background_is_logged_as_well() {
 
 #[test]
 fn a_migration_is_logged() {
-    for kind in BOTH {
+    for kind in KINDS {
         let (mut host, lines) = host(kind);
         let plugin = PluginDigest::of(b"next");
         host.disk.plugins.add(plugin, Arc::new(NativePlugin::with_state_version(kind, 2)));

@@ -3,7 +3,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{BOTH, FUEL, Host, entry_of, limits, text, trap_kind},
+    harness::{KINDS, FUEL, Host, commands_entry, limits, reply_text, trap_kind},
 };
 use crate::{
     Command, EntryBody, Order, Ticket,
@@ -42,7 +42,7 @@ fn failure(host: &mut Host, order: EntryBody) -> Option<String> {
 #[test]
 fn new_limits_apply_from_their_entry_even_in_replay() {
     let burn = format!("burn {}", 2 * FUEL);
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host(kind);
         host.apply(&["add a 1"]);
         assert_eq!(trap_kind(&host.apply_one(&burn)), Some(TrapKind::OutOfFuel));
@@ -50,7 +50,7 @@ fn new_limits_apply_from_their_entry_even_in_replay() {
         assert_eq!(failure(&mut host, order(1, None, &raised)), None);
         assert_eq!(trap_kind(&host.apply_one(&burn)), None);
         assert_eq!(trap_kind(&host.query(&burn)), None, "the new limit applies to queries too");
-        assert_eq!(text(&host.apply_one("add a 1")), "2");
+        assert_eq!(reply_text(&host.apply_one("add a 1")), "2");
         assert_reproducible(&mut host);
         assert_eq!(trap_kind(&host.apply_one(&burn)), None, "the limits survive a restart");
 
@@ -63,7 +63,7 @@ fn new_limits_apply_from_their_entry_even_in_replay() {
 
 #[test]
 fn a_group_moves_to_another_execution_version_and_back() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host(kind);
         for (number, execution) in [(1, ExecutionVersion::V2), (2, ExecutionVersion::V1)] {
             host.apply(&["add a 1", "trap"]);
@@ -96,14 +96,14 @@ fn failed_save_or_load_keeps_the_old_settings() {
             (host.replica.code().execution, &host.replica.applied().settings),
             (ExecutionVersion::V1, &None)
         );
-        assert_eq!(text(&host.apply_one("add a 1")), "2");
+        assert_eq!(reply_text(&host.apply_one("add a 1")), "2");
         assert_reproducible(&mut host);
     }
 }
 
 #[test]
 fn a_replica_waits_for_the_code_of_the_new_version() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let order = order(1, Some(ExecutionVersion::V2), &[]);
@@ -134,7 +134,7 @@ fn digest_after(kind: MachineKind, execution: ExecutionVersion, command: &str) -
 
 #[test]
 fn the_kind_of_a_trap_is_replicated_only_on_version_1() {
-    for kind in BOTH {
+    for kind in KINDS {
         let are_equal =
             |execution, other| digest_after(kind, execution, "trap") == digest_after(kind, execution, other);
         assert!(!are_equal(ExecutionVersion::V1, "burn 99999"));
@@ -160,7 +160,7 @@ fn on_version_2_every_trap_of_a_used_store_instance_is_retried() {
         let plugin = Arc::new(NativePlugin::new(MachineKind::Store).on(execution));
         let plugin = Arc::new(InterceptedPlugin { plugin, interceptor: count.clone() });
         let mut replica = InMemoryReplica::open(plugin, PluginDigest::of(b"native"), limits()).unwrap();
-        replica.append(entry_of(&["add a 1", "trap"])).unwrap();
+        replica.append(commands_entry(&["add a 1", "trap"])).unwrap();
         assert_eq!(count.0.load(Ordering::Relaxed), calls);
     }
 }

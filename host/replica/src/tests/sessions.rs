@@ -1,7 +1,7 @@
 //! Tests that a session's commands are applied exactly once, across retries, restarts, snapshots and
 //! upgrades.
 
-use super::harness::{BOTH, Host, text, trap_kind};
+use super::harness::{KINDS, Host, reply_text, trap_kind};
 use crate::{
     Activation, CheckpointResult, Command, EntryBody, EntryResult, Order, Ticket,
     ports::{Call, Outcome, SessionAnswer, SessionRefusal, TrapKind},
@@ -56,19 +56,19 @@ fn refusal(call: &Call) -> Option<SessionRefusal> {
 
 #[test]
 fn retried_command_is_not_applied_again() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         let first = apply(&mut host, &[plain("add a 1"), ticketed(session, 1, "add a 2")]);
-        assert_eq!(text(&first.commands[1]), "3");
+        assert_eq!(reply_text(&first.commands[1]), "3");
         assert_eq!(first.commands[1].duplicate_of, None);
         let retried = apply(&mut host, &[ticketed(session, 1, "add a 2"), plain("add a 10")]);
-        assert_eq!((text(&retried.commands[0]), text(&retried.commands[1])), ("3".into(), "13".into()));
+        assert_eq!((reply_text(&retried.commands[0]), reply_text(&retried.commands[1])), ("3".into(), "13".into()));
         let at = |index, ordinal| Some(Position { index, ordinal, time_ms: 100 });
         assert_eq!([retried.commands[0].duplicate_of, retried.commands[1].duplicate_of], [at(first.index, 1), None]);
         // Duplicates within one entry are detected too.
         let twice = apply(&mut host, &[ticketed(session, 2, "add a 100"), ticketed(session, 2, "add a 100")]);
-        assert_eq!((text(&twice.commands[0]), text(&twice.commands[1])), ("113".into(), "113".into()));
+        assert_eq!((reply_text(&twice.commands[0]), reply_text(&twice.commands[1])), ("113".into(), "113".into()));
         assert_eq!(twice.commands[1].duplicate_of, at(twice.index, 0));
         assert_eq!(host.get("a"), "113");
     }
@@ -76,7 +76,7 @@ fn retried_command_is_not_applied_again() {
 
 #[test]
 fn duplicate_is_recognized_after_refused_commands() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
@@ -89,7 +89,7 @@ fn duplicate_is_recognized_after_refused_commands() {
 
 #[test]
 fn rejections_and_traps_are_deduplicated() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         let commands = [ticketed(session, 1, "reject"), ticketed(session, 2, "trap"), ticketed(session, 3, "add a 1")];
@@ -130,7 +130,7 @@ fn commands(session: SessionId) -> Vec<Command> {
 
 #[test]
 fn session_outcomes_do_not_depend_on_batching() {
-    for kind in BOTH {
+    for kind in KINDS {
         let (mut batched, mut unbatched) = (Host::new(kind), Host::new(kind));
         let session = open(&mut batched);
         assert_eq!(open(&mut unbatched), session);
@@ -149,7 +149,7 @@ fn session_outcomes_do_not_depend_on_batching() {
 
 #[test]
 fn sessions_survive_a_restart_after_any_entry() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         for (position, command) in commands(session).into_iter().enumerate() {
@@ -174,7 +174,7 @@ fn sessions_survive_a_restart_after_any_entry() {
 
 #[test]
 fn snapshots_include_sessions() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         apply(&mut host, &[ticketed(session, 1, "add a 1"), ticketed(session, 2, "trap")]);
@@ -194,7 +194,7 @@ fn snapshots_include_sessions() {
         assert_eq!(new_replica.replica.applied(), host.replica.applied());
         new_replica.restart();
         let retried = apply(&mut new_replica, &[ticketed(session, 1, "add a 1"), ticketed(session, 2, "trap")]);
-        assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 2));
+        assert_eq!((reply_text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 2));
         assert_eq!(new_replica.get("a"), "1");
     }
 }
@@ -217,13 +217,13 @@ fn background_checkpoint_includes_sessions_as_of_takeover() {
     host.restart();
     assert_eq!(*host.replica.applied(), applied);
     let retried = apply(&mut host, &[ticketed(session, 3, "add a 4"), ticketed(session, 2, "add a 2")]);
-    assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("7".into(), 2));
+    assert_eq!((reply_text(&retried.commands[0]), duplicate_count(&retried)), ("7".into(), 2));
     assert_eq!(host.get("a"), "7");
 }
 
 #[test]
 fn sessions_survive_an_upgrade() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let (same, next) = (PluginDigest::of(b"same"), PluginDigest::of(b"next"));
         host.disk.plugins.add(same, Arc::new(NativePlugin::new(kind)));
@@ -238,14 +238,14 @@ fn sessions_survive_an_upgrade() {
             assert_eq!(host.replica.applied().tables.sessions, before);
             host.restart();
             let retried = apply(&mut host, &[ticketed(session, 1, "add a 1")]);
-            assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 1));
+            assert_eq!((reply_text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 1));
         }
     }
 }
 
 #[test]
 fn session_expires_by_log_time() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         host.append(entry(100 + TIMEOUT_MS, &[ticketed(session, 1, "add a 1")]));
@@ -262,7 +262,7 @@ fn session_expires_by_log_time() {
 
 #[test]
 fn command_refused_while_frozen_can_be_retried() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
@@ -272,13 +272,13 @@ fn command_refused_while_frozen_can_be_retried() {
         assert_eq!(trap_kind(&retried.commands[0]), Some(TrapKind::Instruction), "a frozen group still returns cached outcomes");
         host.append(EntryBody::Order { time_ms: 7, order: Order::Unfreeze });
         let retried = apply(&mut host, &[ticketed(session, 2, "add a 1")]);
-        assert_eq!((text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 0));
+        assert_eq!((reply_text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 0));
     }
 }
 
 #[test]
 fn session_operations_change_the_digest() {
-    for kind in BOTH {
+    for kind in KINDS {
         let digest = |command: Command| {
             let mut host = Host::new(kind);
             let session = open(&mut host);

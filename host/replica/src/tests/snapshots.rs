@@ -1,6 +1,6 @@
 //! Tests of taking, installing and recovering from snapshots, for both kinds of machine.
 
-use super::harness::{BOTH, Host, entry_of, text};
+use super::harness::{KINDS, Host, commands_entry, reply_text};
 use crate::{
     CheckpointPolicy, EntryBody, ReplicaFault, ReplicaStart,
     in_memory::{MemoryDisk, MemoryStore},
@@ -11,7 +11,7 @@ use quorate_types::{MachineKind, PluginDigest};
 use std::sync::Arc;
 
 /// Takes a snapshot of the current state, using a checkpoint for a memory machine, and returns its index.
-pub(super) fn take(host: &mut Host) -> u64 {
+pub(super) fn take_snapshot(host: &mut Host) -> u64 {
     match host.kind {
         MachineKind::Memory => drop(host.checkpoint()),
         MachineKind::Store => {
@@ -23,21 +23,21 @@ pub(super) fn take(host: &mut Host) -> u64 {
 }
 
 #[test]
-fn a_state_that_ends_before_its_log_begins_is_refused() {
-    for kind in BOTH {
+fn gap_between_state_and_log_is_refused() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         for _ in 0..5 {
             host.apply(&["add a 1"]);
         }
         host.disk.history.compact_through(4);
         let disk = MemoryDisk { history: host.disk.history.clone(), ..MemoryDisk::default() };
-        let fault = Host::on(kind, disk).err().expect("entries 2 to 4 are in neither the state nor the log");
+        let fault = Host::open_with_disk(kind, disk).err().expect("entries 2 to 4 are in neither the state nor the log");
         assert!(matches!(fault, ReplicaFault::StateBehindLog { applied: 1, compacted_index: 4 }), "{fault}");
     }
 }
 
 #[test]
-fn a_snapshot_of_a_store_is_of_the_moment_it_was_asked_for() {
+fn store_snapshot_excludes_later_entries() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1", "add b 1"]);
     let snapshot = host.replica.snapshot().expect("no fault").expect("there are new entries");
@@ -52,11 +52,11 @@ fn a_snapshot_of_a_store_is_of_the_moment_it_was_asked_for() {
 }
 
 #[test]
-fn nothing_new_needs_no_snapshot_and_a_memory_machine_has_checkpoints() {
+fn snapshot_is_none_without_new_entries_or_for_memory_machine() {
     let mut host = Host::new(MachineKind::Store);
     assert!(host.replica.snapshot().expect("no fault").is_none(), "nothing was applied");
     host.apply(&["add a 1"]);
-    take(&mut host);
+    take_snapshot(&mut host);
     assert!(host.replica.snapshot().expect("no fault").is_none(), "there are no new entries");
     host.append(EntryBody::Empty);
     assert!(host.replica.snapshot().expect("no fault").is_some());
@@ -66,18 +66,18 @@ fn nothing_new_needs_no_snapshot_and_a_memory_machine_has_checkpoints() {
 }
 
 #[test]
-fn an_installed_snapshot_replaces_everything_and_goes_on_like_the_sender() {
-    for kind in BOTH {
+fn installed_snapshot_replaces_state_and_matches_sender() {
+    for kind in KINDS {
         let (mut sender, mut receiver) = (Host::new(kind), Host::new(kind));
         receiver.apply(&["add stale 1", "add a 5"]);
         sender.apply(&["add a 1", "trap", "take 500"]);
         sender.apply(&["add b 1"]);
-        let index = take(&mut sender);
+        let index = take_snapshot(&mut sender);
         receiver.disk.snapshots.receive_newest(&sender.disk.snapshots);
         receiver.replica.install_snapshot(index).expect("no fault");
         assert_eq!(receiver.replica.applied(), sender.replica.applied(), "{kind}");
         assert_eq!((receiver.get("stale"), receiver.get("a")), ("0".into(), "1".into()), "{kind}");
-        let entry = sender.disk.history.push(1, entry_of(&["take 600", "trap", "add a 1"]));
+        let entry = sender.disk.history.push(1, commands_entry(&["take 600", "trap", "add a 1"]));
         receiver.disk.history.compact_through(index);
         receiver.disk.history.insert(entry.clone());
         let sent = sender.replica.apply(&entry).expect("no fault");
@@ -88,10 +88,10 @@ fn an_installed_snapshot_replaces_everything_and_goes_on_like_the_sender() {
 
 #[test]
 fn an_old_snapshot_is_not_installed_over_a_newer_state() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        let index = take(&mut host);
+        let index = take_snapshot(&mut host);
         host.apply(&["add a 1"]);
         let applied = host.replica.applied().clone();
         host.replica.install_snapshot(index).expect("no fault");
@@ -100,12 +100,12 @@ fn an_old_snapshot_is_not_installed_over_a_newer_state() {
 }
 
 #[test]
-fn a_state_that_lost_more_than_the_log_holds_is_loaded_from_the_snapshot() {
+fn store_behind_compacted_log_recovers_from_snapshot() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1"]);
     host.disk.state.flush();
     host.apply(&["add a 1", "add b 1"]);
-    let index = take(&mut host);
+    let index = take_snapshot(&mut host);
     host.disk.history.compact_through(index);
     host.apply(&["add a 1"]);
     let applied = host.replica.applied().clone();
@@ -116,10 +116,10 @@ fn a_state_that_lost_more_than_the_log_holds_is_loaded_from_the_snapshot() {
 }
 
 #[test]
-fn a_load_that_was_broken_off_is_begun_again() {
+fn interrupted_load_is_redone_after_restart() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1"]);
-    take(&mut host);
+    take_snapshot(&mut host);
     drop(host.disk.state.begin_load().expect("no fault"));
     assert_eq!(host.disk.state.applied().expect("no fault"), None);
     host.restart();
@@ -136,7 +136,7 @@ fn a_load_that_was_broken_off_is_begun_again() {
 fn a_damaged_snapshot_of_a_store_stops_the_replica() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1"]);
-    let index = take(&mut host);
+    let index = take_snapshot(&mut host);
     let mut content = host.disk.snapshots.content(index).expect("just taken").to_vec();
     let middle = content.len() / 2;
     content[middle] ^= 1;
@@ -156,7 +156,7 @@ fn a_damaged_snapshot_of_a_store_stops_the_replica() {
 fn a_received_snapshot_that_the_plugin_refuses_stops_the_replica() {
     let mut sender = Host::new(MachineKind::Memory);
     sender.apply(&["add a 1"]);
-    let index = take(&mut sender);
+    let index = take_snapshot(&mut sender);
     sender.disk.snapshots.replace_content(index, Bytes::from_static(b"nonsense"));
     let mut receiver = Host::new(MachineKind::Memory);
     receiver.disk.snapshots.receive_newest(&sender.disk.snapshots);
@@ -171,7 +171,7 @@ fn a_snapshot_of_another_plugin_or_kind_is_refused() {
     {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        let index = take(&mut host);
+        let index = take_snapshot(&mut host);
         let mut other = Host::new(other_kind);
         other.disk.snapshots.receive_newest(&host.disk.snapshots);
         let fault = other.replica.install_snapshot(index).expect_err("the snapshot belongs to a different kind of machine");
@@ -187,11 +187,11 @@ fn a_snapshot_of_another_plugin_or_kind_is_refused() {
 }
 
 #[test]
-fn growth_is_counted_from_the_newest_snapshot_over_a_restart() {
-    for kind in BOTH {
+fn growth_since_newest_snapshot_survives_restart() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        take(&mut host);
+        take_snapshot(&mut host);
         for _ in 0..4 {
             host.apply(&["add a 1"]);
         }
@@ -218,12 +218,12 @@ fn a_large_state_is_saved_less_often() {
         stretch_max: 3,
         ..CheckpointPolicy::default()
     };
-    for kind in BOTH {
+    for kind in KINDS {
         for (is_saved, due_after) in [(false, 2), (true, 6)] {
             let mut host = Host::new(kind);
             if is_saved {
                 host.apply(&["add a 1"]);
-                take(&mut host);
+                take_snapshot(&mut host);
             }
             let mut replica =
                 crate::Replica::open(ReplicaStart { checkpoint_policy: policy, ..host.start.clone() })
@@ -238,17 +238,17 @@ fn a_large_state_is_saved_less_often() {
 }
 
 #[test]
-fn a_text_reply_survives_a_snapshot_of_many_blocks() {
+fn store_survives_a_snapshot_with_many_blocks() {
     let mut host = Host::new(MachineKind::Store);
     for entry in 0..60 {
         let commands: Vec<String> =
             (0..100).map(|name| format!("add name-{entry:03}-{name:03} {name}")).collect();
         host.apply(&commands.iter().map(String::as_str).collect::<Vec<_>>());
     }
-    let index = take(&mut host);
+    let index = take_snapshot(&mut host);
     let mut other = Host::new(MachineKind::Store);
     other.disk.snapshots.receive_newest(&host.disk.snapshots);
     other.replica.install_snapshot(index).expect("no fault");
     assert_eq!(other.disk.state.pairs(), host.disk.state.pairs());
-    assert_eq!(text(&other.query("sum")), (60 * 4950).to_string());
+    assert_eq!(reply_text(&other.query("sum")), (60 * 4950).to_string());
 }

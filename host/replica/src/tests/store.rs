@@ -1,6 +1,6 @@
 //! Tests of applying entries to store machines, and of the rules that they share with memory machines.
 
-use super::harness::{BOTH, FUEL, Host, MEMORY_BYTES, committed, configuration, entry_of, text, trap_kind};
+use super::harness::{KINDS, FUEL, Host, MEMORY_BYTES, committed, configuration, commands_entry, reply_text, trap_kind};
 use crate::{
     EntryBody, ReplicaFault,
     ports::{HostFault, Outcome, StateStore, TrapKind},
@@ -18,7 +18,7 @@ fn value(host: &Host, key: &str) -> Option<Bytes> {
 
 #[test]
 #[should_panic(expected = "that of an earlier leader")]
-fn an_entry_of_a_term_that_is_over_is_not_applied() {
+fn entry_with_a_lower_term_panics() {
     let mut host = host();
     let entry = host.disk.history.push(2, EntryBody::Empty);
     host.replica.apply(&entry).expect("no fault");
@@ -26,18 +26,18 @@ fn an_entry_of_a_term_that_is_over_is_not_applied() {
 }
 
 #[test]
-fn commands_of_an_entry_see_what_those_before_them_wrote() {
-    for kind in BOTH {
+fn commands_see_earlier_writes_of_their_entry() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let calls = host.apply(&["add a 1", "add a 2", "add a 3"]);
-        assert_eq!(calls.iter().map(text).collect::<Vec<_>>(), ["1", "3", "6"], "{kind}");
+        assert_eq!(calls.iter().map(reply_text).collect::<Vec<_>>(), ["1", "3", "6"], "{kind}");
         assert_eq!(host.get("a"), "6", "{kind}");
     }
 }
 
 #[test]
-fn a_rejection_leaves_nothing_behind() {
-    for kind in BOTH {
+fn rejection_has_no_effects() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let calls = host.apply(&["add a 1", "reject", "add a 1"]);
         assert_eq!(calls[1].outcome, Outcome::Rejection(Bytes::from_static(b"as asked")), "{kind}");
@@ -47,8 +47,8 @@ fn a_rejection_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_trap_leaves_nothing_behind_and_its_neighbours_are_applied() {
-    for kind in BOTH {
+fn trap_has_no_effects_and_other_commands_apply() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply_one("add before 1");
         let calls = host.apply(&["add a 1", "trap", "add a 1"]);
@@ -60,18 +60,18 @@ fn a_trap_leaves_nothing_behind_and_its_neighbours_are_applied() {
 }
 
 #[test]
-fn each_entry_has_an_instance_of_its_own() {
+fn each_entry_gets_a_fresh_instance() {
     let mut host = host();
     // The heap's history makes the second command of an entry use a different amount of fuel than the first.
-    let together = host.apply(&["add a 1", "add a 1"]);
-    let apart = [host.apply_one("add a 1"), host.apply_one("add a 1")];
-    assert_eq!(apart[0].fuel, apart[1].fuel);
-    assert_eq!(apart[0].fuel, together[0].fuel);
-    assert_ne!(together[0].fuel, together[1].fuel);
+    let batched = host.apply(&["add a 1", "add a 1"]);
+    let unbatched = [host.apply_one("add a 1"), host.apply_one("add a 1")];
+    assert_eq!(unbatched[0].fuel, unbatched[1].fuel);
+    assert_eq!(unbatched[0].fuel, batched[0].fuel);
+    assert_ne!(batched[0].fuel, batched[1].fuel);
 }
 
 #[test]
-fn a_command_that_runs_out_on_a_used_instance_is_tried_on_a_fresh_one() {
+fn out_of_fuel_or_memory_is_retried_on_a_fresh_instance() {
     for (command, kind) in [
         (format!("take {MEMORY_BYTES}"), TrapKind::OutOfMemory),
         (format!("burn {}", FUEL - 100), TrapKind::OutOfFuel),
@@ -86,7 +86,7 @@ fn a_command_that_runs_out_on_a_used_instance_is_tried_on_a_fresh_one() {
         let calls = host.apply(&["take 1", &command, &too_much, "add a 1"]);
         assert_eq!(calls[1], alone, "the previous command must not affect the result");
         assert_eq!(trap_kind(&calls[2]), Some(kind), "{too_much} fits on no instance");
-        assert_eq!(text(&calls[3]), "1");
+        assert_eq!(reply_text(&calls[3]), "1");
     }
 }
 
@@ -97,7 +97,7 @@ fn a_retried_command_changes_the_store_once() {
     // The earlier commands use the heap, so a later command exceeds a limit regardless of the heap's layout,
     // and is retried on a fresh instance.
     let calls = host.apply(&[&padding, &padding, "add a 1", &format!("take {MEMORY_BYTES}"), "add a 1"]);
-    assert_eq!((text(&calls[2]), text(&calls[4])), ("1".into(), "2".into()));
+    assert_eq!((reply_text(&calls[2]), reply_text(&calls[4])), ("1".into(), "2".into()));
     assert_eq!(value(&host, "a"), Some("2".into()));
 }
 
@@ -112,11 +112,11 @@ fn changes_and_the_applied_point_are_committed_together() {
 }
 
 #[test]
-fn commits_that_were_lost_are_applied_again_to_the_same_end() {
+fn lost_commits_are_reapplied_with_the_same_result() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.disk.state.flush();
-    let later = [host.append(entry_of(&["add a 1", "trap"])), host.append(entry_of(&["clear", "add b 1"]))];
+    let later = [host.append(commands_entry(&["add a 1", "trap"])), host.append(commands_entry(&["clear", "add b 1"]))];
     let (pairs, applied) = (host.disk.state.pairs(), host.replica.applied().clone());
     host.disk.state.crash();
     assert_eq!(host.restart(), later);
@@ -125,7 +125,7 @@ fn commits_that_were_lost_are_applied_again_to_the_same_end() {
 
 #[test]
 fn a_reply_over_the_limit_traps_and_its_writes_are_dropped() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let calls = host.apply(&["add a 1", "reply 101", "emit topic 96", "reply 100", "emit topic 95"]);
         let kinds: Vec<_> = calls.iter().map(trap_kind).collect();
@@ -140,7 +140,7 @@ fn a_reply_over_the_limit_traps_and_its_writes_are_dropped() {
 
 #[test]
 fn a_command_over_the_limit_traps_without_being_run() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let long = format!("add {} 1", "n".repeat(64));
         let calls = host.apply(&["add a 1", &long, "add a 1"]);
@@ -154,8 +154,8 @@ fn a_command_over_the_limit_traps_without_being_run() {
 }
 
 #[test]
-fn an_entry_that_does_not_follow_stops_the_replica() {
-    for kind in BOTH {
+fn index_gap_stops_the_replica() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let fault = host.replica.apply(&committed(3, EntryBody::Empty)).expect_err("entry 2 is missing");
         assert!(matches!(fault, ReplicaFault::Gap { index: 3, expected: 2 }), "{fault}");
@@ -165,14 +165,14 @@ fn an_entry_that_does_not_follow_stops_the_replica() {
 }
 
 #[test]
-fn a_fault_of_the_host_is_no_outcome_and_commits_nothing() {
+fn host_fault_stops_the_replica_and_commits_nothing() {
     let mut host = host();
     host.apply_one("add a 1");
     let mut changes = crate::ports::StoreChanges::default();
     changes.keys.insert("b".into(), Some("no number".into()));
     let applied = host.replica.applied().clone();
     host.disk.state.commit(changes, &applied).expect("no fault");
-    let entry = host.disk.history.push(1, entry_of(&["add a 1", "add b 1"]));
+    let entry = host.disk.history.push(1, commands_entry(&["add a 1", "add b 1"]));
     let fault = host.replica.apply(&entry).expect_err("the corrupt value causes a host fault");
     assert!(matches!(fault, ReplicaFault::Host { fault: HostFault { .. }, .. }), "{fault}");
     assert_eq!(value(&host, "a"), Some("1".into()));
@@ -181,8 +181,8 @@ fn a_fault_of_the_host_is_no_outcome_and_commits_nothing() {
 }
 
 #[test]
-fn a_configuration_is_kept_in_the_applied_point() {
-    for kind in BOTH {
+fn membership_is_stored_in_the_applied_point() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let result = host.append(EntryBody::Configuration(configuration(5)));
         assert_eq!(result.configuration, Some(configuration(5)), "{kind}");
@@ -194,26 +194,26 @@ fn a_configuration_is_kept_in_the_applied_point() {
 }
 
 #[test]
-fn entries_without_a_time_stamp_keep_the_newest_one() {
-    for kind in BOTH {
+fn entry_without_timestamp_keeps_the_log_time() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
-        assert_eq!(text(&host.apply_one("time")), "5", "{kind}");
+        assert_eq!(reply_text(&host.apply_one("time")), "5", "{kind}");
         host.append(EntryBody::Empty);
         assert_eq!(host.replica.applied().time_ms, 5, "{kind}");
     }
 }
 
 #[test]
-fn every_entry_moves_the_digest() {
-    for kind in BOTH {
+fn every_entry_changes_the_digest() {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         let mut seen = vec![host.replica.applied().digest];
         let bodies = [
             EntryBody::Empty,
             EntryBody::Configuration(configuration(3)),
             EntryBody::Checkpoint { time_ms: 5 },
-            entry_of(&["add a 0"]),
-            entry_of(&["add a 0"]),
+            commands_entry(&["add a 0"]),
+            commands_entry(&["add a 0"]),
         ];
         for body in bodies {
             host.append(body);
@@ -225,11 +225,11 @@ fn every_entry_moves_the_digest() {
 }
 
 #[test]
-fn what_a_command_changes_shows_in_the_digest_when_its_reply_does_not() {
+fn digest_covers_store_changes_not_only_replies() {
     let digest = |command: &str| {
         let mut host = host();
         let call = host.apply_one(command);
-        (text(&call), host.replica.applied().digest)
+        (reply_text(&call), host.replica.applied().digest)
     };
     let (a, b) = (digest("remove a"), digest("remove b"));
     assert_eq!(a.0, b.0);
@@ -237,7 +237,7 @@ fn what_a_command_changes_shows_in_the_digest_when_its_reply_does_not() {
 }
 
 #[test]
-fn a_checkpoint_entry_does_nothing_to_a_store_machine() {
+fn store_machine_ignores_checkpoint_entries() {
     let mut host = host();
     host.apply_one("add a 1");
     let result = host.append(EntryBody::Checkpoint { time_ms: 9 });

@@ -2,7 +2,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{BOTH, Host, text},
+    harness::{KINDS, Host, reply_text},
 };
 use crate::{Activation, EntryBody, Order, testing::NativePlugin};
 use quorate_types::{MachineKind, PluginDigest, SettingsEdit};
@@ -20,7 +20,7 @@ fn host_with_trapped_timer(kind: MachineKind) -> Host {
     host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(kind)));
     set_backoff(&mut host, 1, 5, 5_000);
     host.apply(&["add strength 1", "timer 9000 95"]);
-    host.fire(100);
+    host.fire_timers(100);
     host
 }
 
@@ -32,11 +32,11 @@ fn reported(host: &Host) -> Vec<(u64, u32, Option<u64>)> {
 
 #[test]
 fn trapped_timer_is_dropped_and_reported_by_default() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = Host::new(kind);
         // Timer 24 cancels 25, so the second call belongs to 32.
         host.apply(&["timer 24 20", "timer 25 30", "timer 32 40"]);
-        host.fire(100);
+        host.fire_timers(100);
         host.apply(&["add a 1", "timer-and-reject 32"]);
         assert_eq!(reported(&host), [(32, 1, None)], "{kind}");
         assert!(host.replica.applied().timers.is_empty(), "{kind}");
@@ -47,12 +47,12 @@ fn trapped_timer_is_dropped_and_reported_by_default() {
 
 #[test]
 fn the_backoff_doubles_up_to_the_limit_and_survives_restarts_and_snapshots() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_trapped_timer(kind);
         for (traps, due_ms) in (1..).zip([1_100, 3_100, 7_100, 12_100, 17_100]) {
             host.restart();
             assert_eq!(reported(&host), [(9000, traps, Some(due_ms))], "{kind}");
-            assert_eq!((host.fire(due_ms - 1).len(), host.fire(due_ms).len()), (0, 1), "{kind}");
+            assert_eq!((host.fire_timers(due_ms - 1).len(), host.fire_timers(due_ms).len()), (0, 1), "{kind}");
         }
         if kind == MachineKind::Memory {
             host.checkpoint();
@@ -63,20 +63,20 @@ fn the_backoff_doubles_up_to_the_limit_and_survives_restarts_and_snapshots() {
 
 #[test]
 fn a_successful_retry_takes_effect_once_also_in_a_replay() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_trapped_timer(kind);
-        host.fire(1_100);
+        host.fire_timers(1_100);
         host.apply(&["add strength 9"]);
-        assert_eq!((host.fire(3_100).len(), host.fire(60_000).len()), (1, 0), "{kind}");
+        assert_eq!((host.fire_timers(3_100).len(), host.fire_timers(60_000).len()), (1, 0), "{kind}");
         assert_eq!(reported(&host), [], "{kind}");
         assert_eq!(host.get("fired-9000"), "1", "{kind}: in the observer");
-        assert_eq!(text(&host.apply(&["trap", "add fired-9000 0"])[1]), "1", "{kind}: in a rebuilt instance");
+        assert_eq!(reply_text(&host.apply(&["trap", "add fired-9000 0"])[1]), "1", "{kind}: in a rebuilt instance");
     }
 }
 
 #[test]
 fn upgrade_retries_trapped_timers_immediately() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_trapped_timer(kind);
         // The migration multiplies `strength` by ten.
         let plugin = PluginDigest::of(b"fixed");
@@ -86,32 +86,32 @@ fn upgrade_retries_trapped_timers_immediately() {
             order: Order::Activate(Activation { number: 2, plugin }),
         });
         assert_eq!(reported(&host), [(9000, 1, Some(200))], "{kind}");
-        host.fire(200);
+        host.fire_timers(200);
         assert_eq!((host.get("fired-9000").as_str(), reported(&host)), ("1", vec![]), "{kind}");
     }
 }
 
 #[test]
 fn setting_or_canceling_a_timer_replaces_its_retry() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_trapped_timer(kind);
         host.apply(&["timer 9000 195"]);
         assert_eq!(reported(&host), [], "{kind}");
-        host.fire(200);
+        host.fire_timers(200);
         assert_eq!(reported(&host), [(9000, 1, Some(1_200))], "{kind}");
         // Timer 1 is rejected, which is a deliberate answer and so is not retried.
         host.apply(&["cancel 9000", "timer 1 295"]);
-        assert_eq!((host.fire(2_000).len(), host.fire(60_000).len()), (1, 0), "{kind}");
+        assert_eq!((host.fire_timers(2_000).len(), host.fire_timers(60_000).len()), (1, 0), "{kind}");
         assert_eq!(reported(&host), [], "{kind}");
     }
 }
 
 #[test]
 fn disabling_retries_allows_one_last_attempt() {
-    for kind in BOTH {
+    for kind in KINDS {
         let mut host = host_with_trapped_timer(kind);
         set_backoff(&mut host, 2, 200, 0);
-        assert_eq!((host.fire(200).len(), host.fire(60_000).len()), (1, 0), "{kind}");
+        assert_eq!((host.fire_timers(200).len(), host.fire_timers(60_000).len()), (1, 0), "{kind}");
         assert_eq!(reported(&host), [(9000, 2, None)], "{kind}");
     }
 }

@@ -5,7 +5,7 @@
 mod log;
 mod call_log;
 
-use super::harness::{BOTH, Host, limits, set_initial_limits, trap_kind};
+use super::harness::{KINDS, Host, limits, set_initial_limits, trap_kind};
 use crate::{
     CheckpointResult, Command, EntryBody, EntryResult,
     interception::InterceptedPlugin,
@@ -166,7 +166,7 @@ fn record_rebuilds(log: &[EntryBody]) -> String {
 #[test]
 fn fixed_log_matches_golden_files() {
     let expected = [include_str!("memory.txt"), include_str!("store.txt")];
-    for (kind, expected) in BOTH.into_iter().zip(expected) {
+    for (kind, expected) in KINDS.into_iter().zip(expected) {
         assert_eq!(record(kind, &log::fixed()).concat(), expected, "{kind}");
     }
 }
@@ -181,7 +181,7 @@ fn random_logs_match_golden_file() {
     let mut text = String::new();
     for seed in 0..RANDOM_LOGS {
         let log = log::generate(seed, RANDOM_LOG_ENTRIES);
-        let [memory, store] = BOTH.map(|kind| short_hash([record(kind, &log).concat().as_bytes()]));
+        let [memory, store] = KINDS.map(|kind| short_hash([record(kind, &log).concat().as_bytes()]));
         writeln!(text, "{seed} {memory} {store}").expect("writing to a String cannot fail");
     }
     assert_eq!(text, include_str!("drawn.txt"));
@@ -193,7 +193,7 @@ fn without_calls(record: &[String]) -> Vec<String> {
 
 #[test]
 fn restart_or_hibernation_after_any_entry_gives_same_results() {
-    for kind in BOTH {
+    for kind in KINDS {
         let log = log::fixed();
         let expected = without_calls(&record(kind, &log));
         for restart_position in 1..log.len() {
@@ -215,7 +215,7 @@ fn restart_or_hibernation_after_any_entry_gives_same_results() {
 
 #[test]
 fn random_restarts_and_hibernation_give_same_results() {
-    for (kind, seed) in BOTH.into_iter().flat_map(|kind| (0..RANDOM_LOGS).map(move |seed| (kind, seed))) {
+    for (kind, seed) in KINDS.into_iter().flat_map(|kind| (0..RANDOM_LOGS).map(move |seed| (kind, seed))) {
         let log = log::generate(seed, RANDOM_LOG_ENTRIES);
         let expected = without_calls(&record(kind, &log));
         let mut random = Random::new(seed);

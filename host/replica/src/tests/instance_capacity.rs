@@ -1,7 +1,7 @@
 //! Tests of a node that has no capacity for another instance. Each instance start is refused in turn, and
 //! retrying the entry must give the same results.
 
-use super::harness::{BOTH, Host, entry_of};
+use super::harness::{KINDS, Host, commands_entry};
 use crate::{
     Activation, CheckpointResult, EntryBody, EntryResult, Order, Replica,
     ports::{GroupInfo, GroupLimits, HostFault, Instance, Plugin},
@@ -15,18 +15,18 @@ use std::sync::{
 
 /// Counts instance starts, and selects the one to refuse (1-based, or 0 for none).
 #[derive(Default)]
-struct Room {
-    asked: AtomicU64,
-    refused: AtomicU64,
+struct InstanceStarts {
+    count: AtomicU64,
+    refused_start: AtomicU64,
 }
 
 /// A plugin that fails one instance start for lack of capacity.
-struct Cramped {
+struct CapacityLimitedPlugin {
     plugin: NativePlugin,
-    room: Arc<Room>,
+    starts: Arc<InstanceStarts>,
 }
 
-impl Plugin for Cramped {
+impl Plugin for CapacityLimitedPlugin {
     fn kind(&self) -> MachineKind {
         self.plugin.kind()
     }
@@ -48,8 +48,8 @@ impl Plugin for Cramped {
     }
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
-        let asked = self.room.asked.fetch_add(1, Ordering::Relaxed) + 1;
-        if asked == self.room.refused.load(Ordering::Relaxed) {
+        let count = self.starts.count.fetch_add(1, Ordering::Relaxed) + 1;
+        if count == self.starts.refused_start.load(Ordering::Relaxed) {
             return Err(HostFault::out_of_capacity("the instance limit is reached"));
         }
         self.plugin.start(group, limits)
@@ -63,8 +63,8 @@ fn next_version() -> PluginDigest {
 /// Returns a log with every kind of entry that starts an instance.
 fn log(kind: MachineKind) -> Vec<EntryBody> {
     let mut log = vec![
-        entry_of(&["add a 1", "timer 2 20", "trap", "add a 2", "burn 990", "add b 1"]),
-        entry_of(&["burn 500", "burn 600", "trap", "trap"]),
+        commands_entry(&["add a 1", "timer 2 20", "trap", "add a 2", "burn 990", "add b 1"]),
+        commands_entry(&["burn 500", "burn 600", "trap", "trap"]),
         EntryBody::Timers { time_ms: 100 },
     ];
     if kind == MachineKind::Memory {
@@ -72,56 +72,56 @@ fn log(kind: MachineKind) -> Vec<EntryBody> {
         let checkpoint = 8;
         log.extend([
             EntryBody::Checkpoint { time_ms: 101 },
-            entry_of(&["add a 3", "trap", "add a 4"]),
-            entry_of(&["break-load", "mend", "trap"]),
+            commands_entry(&["add a 3", "trap", "add a 4"]),
+            commands_entry(&["break-load", "mend", "trap"]),
             EntryBody::BackgroundCheckpoint { time_ms: 102 },
-            entry_of(&["add c 1", "trap"]),
+            commands_entry(&["add c 1", "trap"]),
             EntryBody::TakeOver { time_ms: 103, checkpoint },
-            entry_of(&["add a 5", "break-load"]),
+            commands_entry(&["add a 5", "break-load"]),
             EntryBody::Checkpoint { time_ms: 104 },
-            entry_of(&["mend", "add a 6"]),
+            commands_entry(&["mend", "add a 6"]),
         ]);
     }
     log.push(EntryBody::Order {
         time_ms: 105,
         order: Order::Activate(Activation { number: 1, plugin: next_version() }),
     });
-    log.push(entry_of(&["add a 7", "trap", "add a 8"]));
+    log.push(commands_entry(&["add a 7", "trap", "add a 8"]));
     log
 }
 
 /// Creates a replica whose node refuses instance start number `refused`.
-fn host(kind: MachineKind, refused: u64) -> (Host, Arc<Room>) {
-    let room = Arc::<Room>::default();
-    let cramped = |plugin| Cramped { plugin, room: room.clone() };
+fn host(kind: MachineKind, refused: u64) -> (Host, Arc<InstanceStarts>) {
+    let starts = Arc::<InstanceStarts>::default();
+    let limited = |plugin| CapacityLimitedPlugin { plugin, starts: starts.clone() };
     let mut host = Host::new(kind);
-    host.disk.plugins.add(next_version(), Arc::new(cramped(NativePlugin::with_state_version(kind, 1))));
-    host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(cramped(NativePlugin::new(kind))));
+    host.disk.plugins.add(next_version(), Arc::new(limited(NativePlugin::with_state_version(kind, 1))));
+    host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(limited(NativePlugin::new(kind))));
     let mut start = host.start.clone();
-    start.plugin = Arc::new(cramped(NativePlugin::new(kind)));
+    start.plugin = Arc::new(limited(NativePlugin::new(kind)));
     // Start without an instance, as after hibernation.
     host.replica = Replica::open(start).expect("an empty disk opens");
     host.replica.release_instance();
-    room.asked.store(0, Ordering::Relaxed);
-    room.refused.store(refused, Ordering::Relaxed);
-    (host, room)
+    starts.count.store(0, Ordering::Relaxed);
+    starts.refused_start.store(refused, Ordering::Relaxed);
+    (host, starts)
 }
 
 #[test]
-fn an_entry_that_finds_no_room_is_applied_later_as_if_it_came_then() {
-    for kind in BOTH {
-        let (mut roomy, room) = host(kind, 0);
-        let results: Vec<_> = log(kind).into_iter().map(|body| roomy.append(body)).collect();
-        let taken = |result: &&EntryResult| matches!(result.checkpoint, Some(CheckpointResult::Taken(_)));
+fn entry_retried_after_capacity_fault_gives_same_result() {
+    for kind in KINDS {
+        let (mut unlimited, starts) = host(kind, 0);
+        let results: Vec<_> = log(kind).into_iter().map(|body| unlimited.append(body)).collect();
+        let is_taken = |result: &&EntryResult| matches!(result.checkpoint, Some(CheckpointResult::Taken(_)));
         // Three checkpoints succeed: an in-place one, a background one, and that of the upgrade. A fourth
         // fails to load.
         let checkpoints = if kind == MachineKind::Memory { 3 } else { 0 };
-        assert_eq!(results.iter().filter(taken).count(), checkpoints);
-        let expected = roomy.replica.applied().clone();
-        let instances = room.asked.load(Ordering::Relaxed);
+        assert_eq!(results.iter().filter(is_taken).count(), checkpoints);
+        let expected = unlimited.replica.applied().clone();
+        let instances = starts.count.load(Ordering::Relaxed);
         assert!(instances > 6, "{instances}");
         for refused in 1..=instances {
-            let (mut host, room) = host(kind, refused);
+            let (mut host, starts) = host(kind, refused);
             let mut refusals = 0;
             for (body, expected) in log(kind).into_iter().zip(&results) {
                 let entry = host.disk.history.push(1, body);
@@ -138,9 +138,9 @@ fn an_entry_that_finds_no_room_is_applied_later_as_if_it_came_then() {
                 assert_eq!(result.checkpoint, expected.checkpoint, "{kind}, {refused}");
             }
             assert_eq!(refusals, 1, "{kind}: {refused} of {instances}");
-            assert!(room.asked.load(Ordering::Relaxed) > instances, "the retry starts more instances");
+            assert!(starts.count.load(Ordering::Relaxed) > instances, "the retry starts more instances");
             assert_eq!(*host.replica.applied(), expected, "{kind}: {refused} of {instances}");
-            assert_eq!(host.disk.snapshots.indexes(), roomy.disk.snapshots.indexes());
+            assert_eq!(host.disk.snapshots.indexes(), unlimited.disk.snapshots.indexes());
             host.restart();
             assert_eq!(*host.replica.applied(), expected, "after a restart");
         }
@@ -148,7 +148,7 @@ fn an_entry_that_finds_no_room_is_applied_later_as_if_it_came_then() {
 }
 
 #[test]
-fn a_snapshot_that_finds_no_room_is_installed_later() {
+fn snapshot_install_can_be_retried_after_capacity_fault() {
     let mut other = Host::new(MachineKind::Memory);
     other.apply(&["add a 1"]);
     other.checkpoint();
