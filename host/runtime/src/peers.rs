@@ -21,7 +21,7 @@ use quorate_machine::Engine;
 use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, applying::ApplyInput, route_message, receive_snapshot};
 use quorate_proto::peer::v1::{RangeReply, RangeRequest};
 use quorate_transport::{
-    Background, CatalogAnswer, EventsReplies, EventsRequests, Lane, PeerInbound, PluginUpload, SnapshotOffer,
+    Background, CatalogResponse, EventsReplies, EventsRequests, Lane, PeerInbound, PluginUpload, SnapshotOffer,
     SnapshotReceiver, SnapshotRefusal, Troubles, UploadRefusal,
 };
 use quorate_types::{
@@ -180,35 +180,35 @@ impl PeerInbound for InboundHandle {
         }
     }
 
-    fn admits(&self, handshake: &Greeting) -> Admission {
+    fn check_admission(&self, handshake: &Greeting) -> Admission {
         self.receiver().map_or(Admission::Welcome, |receiver| receiver.cluster.admit_peer(handshake))
     }
 
-    fn left(&self, handshake: &Greeting) {
+    fn peer_disconnected(&self, handshake: &Greeting) {
         if let Some(receiver) = self.receiver() {
             receiver.cluster.incarnations().record_disconnect(handshake);
         }
     }
 
-    fn meet(&self, handshake: &Greeting) -> Option<Met> {
+    fn discover_cluster(&self, handshake: &Greeting) -> Option<Met> {
         self.receiver()?.describe_cluster(handshake)
     }
 
-    fn greeted(&self, by: NodeId, address: &str) {
+    fn address_advertised(&self, by: NodeId, address: &str) {
         if let Some(receiver) = self.receiver()
-            && let Err(error) = receiver.cluster.peers.turn_to(by, address)
+            && let Err(error) = receiver.cluster.peers.set_advertised_address(by, address)
         {
             tracing::warn!(node = %by, %error, "peer advertised an invalid address");
         }
     }
 
-    fn serves_clients(&self, node: NodeId, address: &str) {
+    fn client_address_advertised(&self, node: NodeId, address: &str) {
         if let Some(receiver) = self.receiver() {
             receiver.cluster.client_addresses.record(node, address);
         }
     }
 
-    fn disowned(&self, by: NodeId, why: Admission) {
+    fn excluded_by(&self, by: NodeId, why: Admission) {
         if let Some(receiver) = self.receiver() {
             receiver.handle_rejection(by, why);
         }
@@ -260,13 +260,13 @@ impl PeerInbound for InboundHandle {
         }
     }
 
-    fn attested(&self, _from: NodeId, attestations: Vec<Attestation>) {
+    fn receive_attestations(&self, _from: NodeId, attestations: Vec<Attestation>) {
         if let Some(receiver) = self.receiver() {
             receiver.deliver_attestations(attestations);
         }
     }
 
-    fn troubled(&self, from: NodeId, problems: Troubles) {
+    fn receive_problems(&self, from: NodeId, problems: Troubles) {
         if let Some(receiver) = self.receiver() {
             receiver.cluster.peer_problems.record(from, problems);
         }
@@ -290,10 +290,10 @@ impl PeerInbound for InboundHandle {
         reports.respond(survey).await
     }
 
-    async fn change_catalog(&self, _from: NodeId, command: Bytes, deadline: Duration) -> CatalogAnswer {
+    async fn change_catalog(&self, _from: NodeId, command: Bytes, deadline: Duration) -> CatalogResponse {
         match self.receiver() {
             Some(receiver) => receiver.catalog.handle_forwarded_change(command, Deadline::after(deadline)).await,
-            None => CatalogAnswer::NotLeader { leader: None },
+            None => CatalogResponse::NotLeader { leader: None },
         }
     }
 }

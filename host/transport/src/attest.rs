@@ -14,7 +14,7 @@ impl PeersHandle {
         &self,
         node: NodeId,
         attestations: &[Attestation],
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<(), CallError> {
         let target = self.inner.target(node)?;
         let call = async {
@@ -23,14 +23,14 @@ impl PeersHandle {
                 hello: Some(self.inner.identity.hello(target.node)),
                 attestations: attestations.iter().map(to_wire).collect(),
             };
-            client.attest(request).await.map_err(|status| target.ended(&status))?;
+            client.attest(request).await.map_err(|status| target.status_error(&status))?;
             Ok(())
         };
         tokio::select! {
             biased;
             () = self.inner.shutdown.cancelled() => Err(CallError::Closed),
-            () = tokio::time::sleep(deadline) => Err(CallError::TimedOut { node, waited: deadline }),
-            answer = call => answer,
+            () = tokio::time::sleep(timeout) => Err(CallError::TimedOut { node, waited: timeout }),
+            result = call => result,
         }
     }
 }

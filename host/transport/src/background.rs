@@ -20,14 +20,14 @@ const BLOCKING_THREADS_MAX: usize = 64;
 pub struct Background {
     runtime: OnceLock<Option<Runtime>>,
     /// Runs at the start of each thread, instead of lowering its priority by [`NICENESS`].
-    prepare: Option<fn()>,
+    set_priority: Option<fn()>,
 }
 
 impl Background {
     /// Creates a runtime whose threads call `set_priority` when they start.
     #[must_use]
-    pub fn with_priority(prepare: fn()) -> Self {
-        Self { runtime: OnceLock::new(), prepare: Some(prepare) }
+    pub fn with_priority(set_priority: fn()) -> Self {
+        Self { runtime: OnceLock::new(), set_priority: Some(set_priority) }
     }
 
     /// Returns the runtime's handle. Falls back to the current runtime if the background runtime cannot be
@@ -41,10 +41,10 @@ impl Background {
             let mut builder = Builder::new_multi_thread();
             builder.worker_threads(1).max_blocking_threads(BLOCKING_THREADS_MAX).enable_all();
             builder.thread_name("background");
-            if let Some(prepare) = self.prepare {
-                builder.on_thread_start(prepare);
+            if let Some(set_priority) = self.set_priority {
+                builder.on_thread_start(set_priority);
             } else {
-                give_way(&mut builder);
+                lower_priority(&mut builder);
             }
             builder
                 .build()
@@ -85,7 +85,7 @@ where
 
 /// Lowers the priority of the runtime's threads, and of the threads that they spawn. Failures are ignored.
 #[cfg(target_os = "linux")]
-fn give_way(builder: &mut Builder) {
+fn lower_priority(builder: &mut Builder) {
     use rustix::process::{getpriority_process, setpriority_process};
     // On Linux, `None` means the calling thread. A thread inherits the priority of its parent, which may
     // already be lowered, so set an absolute value instead of an increment.
@@ -98,7 +98,7 @@ fn give_way(builder: &mut Builder) {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn give_way(_: &mut Builder) {}
+fn lower_priority(_: &mut Builder) {}
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
@@ -106,19 +106,19 @@ mod tests {
     use rustix::process::getpriority_process;
 
     #[tokio::test]
-    async fn what_runs_in_the_background_and_what_it_starts_gives_way() {
-        let own = getpriority_process(None).expect("the priority is readable");
+    async fn background_threads_and_their_children_have_lower_priority() {
+        let original = getpriority_process(None).expect("the priority is readable");
         let background = Background::default();
         let niceness = || getpriority_process(None).expect("the priority is readable");
-        let seen = background.handle().spawn(async move {
+        let task = background.handle().spawn(async move {
             let blocking = tokio::task::spawn_blocking(move || {
                 (niceness(), std::thread::spawn(niceness).join().expect("the thread does not panic"))
             });
             (niceness(), blocking.await.expect("the blocking task does not panic"))
         });
-        let (worker, (blocking, started)) = seen.await.expect("the task does not panic");
-        let lowered = (own + NICENESS).min(19);
-        assert_eq!([worker, blocking, started], [lowered; 3]);
-        assert_eq!(getpriority_process(None).expect("the priority is readable"), own, "the calling thread keeps its priority");
+        let (worker, (blocking, child)) = task.await.expect("the task does not panic");
+        let lowered = (original + NICENESS).min(19);
+        assert_eq!([worker, blocking, child], [lowered; 3]);
+        assert_eq!(getpriority_process(None).expect("the priority is readable"), original, "the calling thread keeps its priority");
     }
 }

@@ -1,6 +1,6 @@
 //! Forwards catalog changes to the catalog leader.
 
-use crate::{CallError, CatalogAnswer, PeersHandle, connection::Target};
+use crate::{CallError, CatalogResponse, PeersHandle, connection::Target};
 use bytes::Bytes;
 use quorate_proto::peer::v1::{
     CatalogChanged, CatalogRefused, ChangeCatalogReply, ChangeCatalogRequest, NotCatalogLeader,
@@ -18,8 +18,8 @@ impl PeersHandle {
         &self,
         node: NodeId,
         command: Bytes,
-        deadline: Duration,
-    ) -> Result<CatalogAnswer, CallError> {
+        timeout: Duration,
+    ) -> Result<CatalogResponse, CallError> {
         let bytes_max = self.inner.config.catalog_change_bytes_max;
         if command.len() > bytes_max {
             return Err(CallError::TooLarge { bytes: command.len(), bytes_max });
@@ -28,50 +28,50 @@ impl PeersHandle {
         tokio::select! {
             biased;
             () = self.inner.shutdown.cancelled() => Err(CallError::Closed),
-            () = tokio::time::sleep(deadline) => Err(CallError::TimedOut { node, waited: deadline }),
-            answer = self.change_at(target, command, deadline) => answer,
+            () = tokio::time::sleep(timeout) => Err(CallError::TimedOut { node, waited: timeout }),
+            response = self.send_catalog_change(target, command, timeout) => response,
         }
     }
 
-    async fn change_at(
+    async fn send_catalog_change(
         &self,
         target: Target,
         command: Bytes,
-        deadline: Duration,
-    ) -> Result<CatalogAnswer, CallError> {
+        timeout: Duration,
+    ) -> Result<CatalogResponse, CallError> {
         let mut client = target.connect(&self.inner.config).await?;
         let request = ChangeCatalogRequest {
             hello: Some(self.inner.identity.hello(target.node)),
             command,
-            deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX),
+            deadline_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
         };
-        let reply = client.change_catalog(request).await.map_err(|status| target.ended(&status))?;
-        let empty = || CallError::Answer { node: target.node, cause: "empty response".to_owned() };
+        let reply = client.change_catalog(request).await.map_err(|status| target.status_error(&status))?;
+        let empty = || CallError::InvalidResponse { node: target.node, cause: "empty response".to_owned() };
         reply.into_inner().reply.map(from_wire).ok_or_else(empty)
     }
 }
 
-fn from_wire(reply: Reply) -> CatalogAnswer {
+fn from_wire(reply: Reply) -> CatalogResponse {
     match reply {
-        Reply::Changed(changed) => CatalogAnswer::Changed(changed.outcome),
-        Reply::NotLeader(NotCatalogLeader { node: 0, .. }) => CatalogAnswer::NotLeader { leader: None },
+        Reply::Changed(changed) => CatalogResponse::Changed(changed.outcome),
+        Reply::NotLeader(NotCatalogLeader { node: 0, .. }) => CatalogResponse::NotLeader { leader: None },
         Reply::NotLeader(NotCatalogLeader { node, address }) => {
-            CatalogAnswer::NotLeader { leader: Some((NodeId(node), address)) }
+            CatalogResponse::NotLeader { leader: Some((NodeId(node), address)) }
         }
         Reply::Refused(CatalogRefused { reason, message, outcome_unknown }) => {
-            CatalogAnswer::Refused { reason, message, outcome_unknown }
+            CatalogResponse::Refused { reason, message, outcome_unknown }
         }
     }
 }
 
-pub(crate) fn to_wire(answer: CatalogAnswer) -> ChangeCatalogReply {
-    let reply = match answer {
-        CatalogAnswer::Changed(outcome) => Reply::Changed(CatalogChanged { outcome }),
-        CatalogAnswer::NotLeader { leader } => {
+pub(crate) fn to_wire(response: CatalogResponse) -> ChangeCatalogReply {
+    let reply = match response {
+        CatalogResponse::Changed(outcome) => Reply::Changed(CatalogChanged { outcome }),
+        CatalogResponse::NotLeader { leader } => {
             let (node, address) = leader.unwrap_or((NodeId(0), String::new()));
             Reply::NotLeader(NotCatalogLeader { node: node.0, address })
         }
-        CatalogAnswer::Refused { reason, message, outcome_unknown } => {
+        CatalogResponse::Refused { reason, message, outcome_unknown } => {
             Reply::Refused(CatalogRefused { reason, message, outcome_unknown })
         }
     };
@@ -83,20 +83,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_answer_survives_the_wire() {
-        let refused = |outcome_unknown| CatalogAnswer::Refused {
+    fn catalog_responses_round_trip() {
+        let refused = |outcome_unknown| CatalogResponse::Refused {
             reason: "OVERLOADED".to_owned(),
             message: "later".to_owned(),
             outcome_unknown,
         };
-        for answer in [
-            CatalogAnswer::Changed(Bytes::from_static(b"outcome")),
-            CatalogAnswer::NotLeader { leader: None },
-            CatalogAnswer::NotLeader { leader: Some((NodeId(3), "c:1".to_owned())) },
+        for response in [
+            CatalogResponse::Changed(Bytes::from_static(b"outcome")),
+            CatalogResponse::NotLeader { leader: None },
+            CatalogResponse::NotLeader { leader: Some((NodeId(3), "c:1".to_owned())) },
             refused(true),
             refused(false),
         ] {
-            assert_eq!(to_wire(answer.clone()).reply.map(from_wire), Some(answer));
+            assert_eq!(to_wire(response.clone()).reply.map(from_wire), Some(response));
         }
     }
 }

@@ -20,15 +20,15 @@ pub struct PeerIdentity {
     pub cluster: String,
     pub node: NodeId,
     /// The ID of the node's data directory.
-    pub folder: FolderId,
+    pub directory: FolderId,
     /// The address at which peers reach this node, as `host:port`.
     pub address: String,
     /// The address at which clients reach this node. Empty if it is the same as `address`.
     pub client_address: String,
     /// Identifies this process: the value changes at every restart.
-    pub run: u64,
+    pub incarnation: u64,
     /// The cluster's identity. Set once this node belongs to a cluster that has an ID.
-    pub member_of: Arc<OnceLock<ClusterIdentity>>,
+    pub cluster_identity: Arc<OnceLock<ClusterIdentity>>,
 }
 
 /// The transport's limits and timeouts. The size limits should be equal on all nodes of a cluster.
@@ -59,7 +59,7 @@ pub struct PeersConfig {
     /// The size of the chunks in which snapshots are sent.
     pub snapshot_chunk_bytes: usize,
     /// The maximum number of snapshot chunks in flight: sent, but not yet written by the receiver.
-    pub snapshot_chunks_ahead_max: usize,
+    pub snapshot_chunks_in_flight_max: usize,
     /// The size limit of a received snapshot chunk or manifest.
     pub snapshot_chunk_bytes_max: usize,
     /// The rate limit for sending snapshots to one peer. 0 means unlimited.
@@ -106,7 +106,7 @@ impl Default for PeersConfig {
             keep_alive_interval: Duration::from_secs(2),
             keep_alive_timeout: Duration::from_secs(5),
             snapshot_chunk_bytes: 1024 * 1024,
-            snapshot_chunks_ahead_max: 8,
+            snapshot_chunks_in_flight_max: 8,
             snapshot_chunk_bytes_max: 1024 * 1024,
             snapshot_bytes_per_second_max: 1024 * 1024 * 1024,
             snapshot_total_bytes_per_second_max: 1024 * 1024 * 1024,

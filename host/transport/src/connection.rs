@@ -1,7 +1,7 @@
 //! Opens connections to peers. Each lane and each transfer has its own connection, because streams on one
 //! connection share its flow control and would block each other.
 
-use crate::{AddressError, CallError, HelloRefused, InlineTask, PeersConfig, hello::refusal_in};
+use crate::{AddressError, CallError, HandshakeRefusal, InlineTask, PeersConfig, handshake::decode_refusal};
 use hyper::rt::Executor;
 use quorate_proto::peer::v1::peer_client::PeerClient;
 use quorate_tls::{Connector, OtherNode};
@@ -20,16 +20,16 @@ pub(crate) type Client = PeerClient<Channel>;
 /// # Errors
 /// If the address is not of the form `host:port`.
 pub fn check_address(address: &str) -> Result<(), AddressError> {
-    let refuse = |cause: String| AddressError { address: address.chars().take(200).collect(), cause };
-    let uri: Uri = format!("http://{address}").parse().map_err(|error| refuse(format!("{error}")))?;
+    let invalid = |cause: String| AddressError { address: address.chars().take(200).collect(), cause };
+    let uri: Uri = format!("http://{address}").parse().map_err(|error| invalid(format!("{error}")))?;
     if uri.authority().is_none_or(|authority| authority.as_str() != address) {
-        return Err(refuse("it contains more than a host and a port".to_owned()));
+        return Err(invalid("it contains more than a host and a port".to_owned()));
     }
     if uri.host().is_none_or(str::is_empty) {
-        return Err(refuse("it has no host".to_owned()));
+        return Err(invalid("it has no host".to_owned()));
     }
     if uri.port_u16().is_none_or(|port| port == 0) {
-        return Err(refuse("it has no port".to_owned()));
+        return Err(invalid("it has no port".to_owned()));
     }
     Ok(())
 }
@@ -37,9 +37,9 @@ pub fn check_address(address: &str) -> Result<(), AddressError> {
 /// Spawns a connection's tasks as `InlineTask`s, so that a thread that sends a small message can write it
 /// itself.
 #[derive(Clone)]
-struct Inline(Handle);
+struct InlineExecutor(Handle);
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Inline {
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for InlineExecutor {
     fn execute(&self, task: F) {
         self.0.spawn(InlineTask::new(self.0.clone(), task));
     }
@@ -57,19 +57,19 @@ impl Target {
         let endpoint = Endpoint::from_shared(format!("http://{}", self.address))
             .map_err(|error| self.unreachable(&error))?
             .connect_timeout(config.connect_timeout)
-            .executor(Inline(Handle::current()))
+            .executor(InlineExecutor(Handle::current()))
             .tcp_nodelay(true)
             .http2_keep_alive_interval(config.keep_alive_interval)
             .keep_alive_timeout(config.keep_alive_timeout)
             .keep_alive_while_idle(true);
         let connecting = async {
             match config.certificates.clone() {
-                Some(own) => endpoint.connect_with_connector(Connector::to_node(own, self.node)).await,
+                Some(certificates) => endpoint.connect_with_connector(Connector::to_node(certificates, self.node)).await,
                 None => endpoint.connect().await,
             }
         };
         let channel = match tokio::time::timeout(config.connect_timeout, connecting).await {
-            Ok(connected) => connected.map_err(|error| self.not_connected(&error))?,
+            Ok(connected) => connected.map_err(|error| self.connect_error(&error))?,
             Err(_) => return Err(self.unreachable_because("no response".to_owned())),
         };
         let frame_bytes_max = config.frame_bytes_max();
@@ -80,19 +80,19 @@ impl Target {
 
     /// Converts a connection failure into an error. With TLS, the certificate reveals that a different node
     /// is at the address, before that node could refuse the call.
-    fn not_connected(&self, error: &(dyn Error + 'static)) -> CallError {
+    fn connect_error(&self, error: &(dyn Error + 'static)) -> CallError {
         match OtherNode::of(error) {
             Some(OtherNode(node)) => CallError::Refused {
                 node: self.node,
                 address: self.address.clone(),
-                refused: HelloRefused::WrongNode { node },
+                refused: HandshakeRefusal::WrongNode { node },
             },
             None => self.unreachable(error),
         }
     }
 
     pub(crate) fn unreachable(&self, error: &dyn Error) -> CallError {
-        self.unreachable_because(innermost(error))
+        self.unreachable_because(root_cause(error))
     }
 
     pub(crate) fn unreachable_because(&self, cause: String) -> CallError {
@@ -101,43 +101,43 @@ impl Target {
 
     /// Returns an error if `admission`, this node's decision about the peer that answered, forbids
     /// communicating with it.
-    pub(crate) fn admitted(&self, greeting: &Greeting, admission: Admission) -> Result<(), CallError> {
+    pub(crate) fn require_admitted(&self, handshake: &Greeting, admission: Admission) -> Result<(), CallError> {
         let (node, address) = (self.node, self.address.clone());
         Err(match admission {
             // An unknown peer is acceptable, because this node initiated the connection.
             Admission::Welcome | Admission::Unknown => return Ok(()),
-            Admission::OtherFolder => CallError::OtherFolder { node, address },
-            Admission::OtherCluster => CallError::OtherCluster { node, address, cluster: greeting.cluster },
+            Admission::OtherFolder => CallError::OtherDirectory { node, address },
+            Admission::OtherCluster => CallError::OtherCluster { node, address, cluster: handshake.cluster },
             Admission::Removed => CallError::Removed { node, address },
-            Admission::OtherRun | Admission::RunsTwice => CallError::OtherRun { node, address },
-            Admission::Behind { level } => CallError::Behind { node, address, level },
+            Admission::OtherRun | Admission::RunsTwice => CallError::OtherIncarnation { node, address },
+            Admission::Behind { level } => CallError::Outdated { node, address, level },
         })
     }
 
     /// Converts the gRPC status of a failed call to this peer into an error.
-    pub(crate) fn ended(&self, status: &Status) -> CallError {
-        match refusal_in(status) {
+    pub(crate) fn status_error(&self, status: &Status) -> CallError {
+        match decode_refusal(status) {
             Some(refused) => CallError::Refused { node: self.node, address: self.address.clone(), refused },
-            None => self.broken(describe(status)),
+            None => self.connection_lost(describe_status(status)),
         }
     }
 
-    pub(crate) fn broken(&self, cause: impl Into<String>) -> CallError {
-        CallError::Broken { node: self.node, cause: cause.into() }
+    pub(crate) fn connection_lost(&self, cause: impl Into<String>) -> CallError {
+        CallError::ConnectionLost { node: self.node, cause: cause.into() }
     }
 }
 
 /// Formats a status together with its root cause, which tonic's message omits.
-pub(crate) fn describe(status: &Status) -> String {
+pub(crate) fn describe_status(status: &Status) -> String {
     match status.source() {
-        Some(source) => format!("{}: {}", status.message(), innermost(source)),
+        Some(source) => format!("{}: {}", status.message(), root_cause(source)),
         None => status.message().to_owned(),
     }
 }
 
 /// Returns the message of the innermost error. The outer errors of tonic and hyper only identify the failed
 /// layer.
-fn innermost(error: &dyn Error) -> String {
+fn root_cause(error: &dyn Error) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
         error = source;
@@ -150,14 +150,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_and_addresses_with_a_port_are_taken() {
+    fn accepts_host_and_port() {
         for address in ["10.0.0.7:7400", "[::1]:7400", "node-1.example:1", "localhost:65535"] {
             check_address(address).expect(address);
         }
     }
 
     #[test]
-    fn anything_else_is_refused_with_a_hint() {
+    fn rejects_malformed_addresses_with_a_hint() {
         for address in
             ["", ":7400", "host", "host:", "host:0", "host:70000", "http://host:1", "host:1/path", "a b:1"]
         {

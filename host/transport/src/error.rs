@@ -1,6 +1,6 @@
 //! Defines the errors of calls to peers.
 
-use crate::{HelloRefused, UploadRefusal, hello::named};
+use crate::{HandshakeRefusal, UploadRefusal, handshake::describe_cluster};
 use quorate_types::{Admission, ClusterId, Level, NodeId};
 use std::time::Duration;
 
@@ -26,19 +26,19 @@ pub enum CallError {
     Refused {
         node: NodeId,
         address: String,
-        refused: HelloRefused,
+        refused: HandshakeRefusal,
     },
     /// The peer's data directory differs from the one that it registered with. Nothing was sent.
     #[error(
         "node {node} at {address} has a different data directory than it registered with, and has lost its Raft \
         votes and log: start it with its original directory"
     )]
-    OtherFolder { node: NodeId, address: String },
+    OtherDirectory { node: NodeId, address: String },
     /// The peer belongs to a different cluster with the same name. Nothing was sent.
     #[error(
         "node {node} at {address} belongs to {}, not to this node's cluster: correct the address, or remove it \
         from [[nodes]]",
-        named(.cluster.as_ref())
+        describe_cluster(.cluster.as_ref())
     )]
     OtherCluster { node: NodeId, address: String, cluster: Option<ClusterId> },
     /// The peer was removed from the cluster. Nothing was sent.
@@ -49,10 +49,10 @@ pub enum CallError {
         "a different process than the connected one responded as node {node} at {address}: if both keep running, \
         one is using a copy of the node's data directory"
     )]
-    OtherRun { node: NodeId, address: String },
+    OtherIncarnation { node: NodeId, address: String },
     /// The peer's release does not support the cluster's level (protocol version). Nothing was sent.
     #[error("node {node} at {address} runs a version that cannot read this cluster's formats: upgrade it")]
-    Behind {
+    Outdated {
         node: NodeId,
         address: String,
         /// The level that the peer must support.
@@ -65,13 +65,13 @@ pub enum CallError {
     TooLarge { bytes: usize, bytes_max: usize },
     /// The connection broke before the response arrived. The request may have taken effect.
     #[error("the connection to node {node} was lost before it responded: {cause}")]
-    Broken { node: NodeId, cause: String },
+    ConnectionLost { node: NodeId, cause: String },
     /// No response arrived in time. The request may have taken effect.
     #[error("node {node} did not respond within {waited:.1?}")]
     TimedOut { node: NodeId, waited: Duration },
     /// The response is malformed or unknown to this version. The request may have taken effect.
     #[error("unexpected response from node {node}: {cause}")]
-    Answer { node: NodeId, cause: String },
+    InvalidResponse { node: NodeId, cause: String },
     /// This node is shutting down.
     #[error("this node is shutting down")]
     Closed,
@@ -82,12 +82,12 @@ impl CallError {
     /// prevents communication.
     pub(crate) fn admission(&self) -> Option<Admission> {
         match self {
-            Self::OtherFolder { .. } => Some(Admission::OtherFolder),
-            Self::OtherCluster { .. } | Self::Refused { refused: HelloRefused::OtherCluster { .. }, .. } => {
+            Self::OtherDirectory { .. } => Some(Admission::OtherFolder),
+            Self::OtherCluster { .. } | Self::Refused { refused: HandshakeRefusal::OtherCluster { .. }, .. } => {
                 Some(Admission::OtherCluster)
             }
             Self::Removed { .. } => Some(Admission::Removed),
-            Self::Behind { level, .. } => Some(Admission::Behind { level: *level }),
+            Self::Outdated { level, .. } => Some(Admission::Behind { level: *level }),
             _ => None,
         }
     }
@@ -99,13 +99,13 @@ impl CallError {
             Self::UnknownNode { .. }
             | Self::Connect { .. }
             | Self::Refused { .. }
-            | Self::OtherFolder { .. }
+            | Self::OtherDirectory { .. }
             | Self::OtherCluster { .. }
             | Self::Removed { .. }
-            | Self::OtherRun { .. }
-            | Self::Behind { .. }
+            | Self::OtherIncarnation { .. }
+            | Self::Outdated { .. }
             | Self::TooLarge { .. } => false,
-            Self::Broken { .. } | Self::TimedOut { .. } | Self::Answer { .. } | Self::Closed => true,
+            Self::ConnectionLost { .. } | Self::TimedOut { .. } | Self::InvalidResponse { .. } | Self::Closed => true,
         }
     }
 }

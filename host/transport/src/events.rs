@@ -44,9 +44,9 @@ impl PeersHandle {
         let mut hello = Some(self.inner.identity.hello(node));
         let frames = requests.map(move |request| EventsFrame { hello: hello.take(), request: Some(request) });
         let mut client = connection.1.clone();
-        let replies = client.events(Frames(frames.boxed())).await.map_err(|status| {
+        let replies = client.events(FrameStream(frames.boxed())).await.map_err(|status| {
             shared().take();
-            target.ended(&status)
+            target.status_error(&status)
         })?;
         // Each stream holds the connection, so that its reference count is the number of streams.
         Ok(replies.into_inner().scan(connection, |_, reply| std::future::ready(reply.ok())).boxed())
@@ -55,9 +55,9 @@ impl PeersHandle {
 
 /// Hides the boxed stream's lifetime, which would keep the compiler from proving that the call's future is
 /// `Send`.
-struct Frames(BoxStream<'static, EventsFrame>);
+struct FrameStream(BoxStream<'static, EventsFrame>);
 
-impl futures::Stream for Frames {
+impl futures::Stream for FrameStream {
     type Item = EventsFrame;
 
     fn poll_next(

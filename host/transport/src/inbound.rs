@@ -45,7 +45,7 @@ pub enum UploadRefusal {
 
 /// A node's response to a forwarded catalog change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CatalogAnswer {
+pub enum CatalogResponse {
     /// The change was committed and applied. Holds the encoded outcome, which may be a rejection by the
     /// catalog.
     Changed(Bytes),
@@ -78,36 +78,36 @@ pub trait PeerInbound: Send + Sync + 'static {
     /// Decides whether to communicate with the peer that sent `handshake`. Called before anything is
     /// exchanged with the peer, and again for every envelope, because the decision can change. Runs on a
     /// network thread, and must not block.
-    fn admits(&self, greeting: &Greeting) -> Admission {
-        let _ = greeting;
+    fn check_admission(&self, handshake: &Greeting) -> Admission {
+        let _ = handshake;
         Admission::Welcome
     }
 
     /// Reports that an admitted peer has closed its control lane. Runs on a network thread, and must not
     /// block.
-    fn left(&self, greeting: &Greeting) {
-        let _ = greeting;
+    fn peer_disconnected(&self, handshake: &Greeting) {
+        let _ = handshake;
     }
 
     /// Tells a peer, which may be unknown, which cluster this node belongs to. Returns `None` if this node
     /// has not started yet. Runs on a network thread, and must not block.
-    fn meet(&self, greeting: &Greeting) -> Option<Met>;
+    fn discover_cluster(&self, handshake: &Greeting) -> Option<Met>;
 
     /// Reports the address that an admitted peer advertises. Runs on a network thread, and must not block.
-    fn greeted(&self, by: NodeId, address: &str) {
-        let _ = (by, address);
+    fn address_advertised(&self, peer: NodeId, address: &str) {
+        let _ = (peer, address);
     }
 
     /// Reports the address at which an admitted peer serves clients. It is empty if clients use the peer
     /// address. Runs on a network thread, and must not block.
-    fn serves_clients(&self, node: NodeId, address: &str) {
+    fn client_address_advertised(&self, node: NodeId, address: &str) {
         let _ = (node, address);
     }
 
     /// Reports that a peer in this cluster has permanently refused this node, because this node is registered
     /// with a different data directory, was removed, or is a duplicate of a running process.
-    fn disowned(&self, by: NodeId, why: Admission) {
-        let _ = (by, why);
+    fn excluded_by(&self, peer: NodeId, reason: Admission) {
+        let _ = (peer, reason);
     }
 
     /// Starts receiving an offered snapshot. May block.
@@ -130,17 +130,17 @@ pub trait PeerInbound: Send + Sync + 'static {
     async fn load_plugin(&self, digest: PluginDigest) -> Result<Option<Bytes>, String>;
 
     /// Delivers the state digests that the replicas on node `from` have recorded. Must not block.
-    fn attested(&self, from: NodeId, attestations: Vec<Attestation>);
+    fn receive_attestations(&self, from: NodeId, attestations: Vec<Attestation>);
 
     /// Delivers a peer's current problems, which replace those that it reported before. Must not block.
-    fn troubled(&self, from: NodeId, troubles: Troubles) {
-        let _ = (from, troubles);
+    fn receive_problems(&self, from: NodeId, problems: Troubles) {
+        let _ = (from, problems);
     }
 
     /// Records the tenants' usage on node `from`, if given, and returns their quota shares for that node.
     /// Returns `None` if this node is not the catalog leader. Must not block.
-    fn share_quotas(&self, from: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
-        let _ = (from, uses);
+    fn share_quotas(&self, from: NodeId, usage: Option<TenantUses>) -> Option<TenantShares> {
+        let _ = (from, usage);
         None
     }
 
@@ -167,6 +167,6 @@ pub trait PeerInbound: Send + Sync + 'static {
         &self,
         from: NodeId,
         command: Bytes,
-        deadline: std::time::Duration,
-    ) -> CatalogAnswer;
+        timeout: std::time::Duration,
+    ) -> CatalogResponse;
 }

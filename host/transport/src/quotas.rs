@@ -3,7 +3,7 @@
 use crate::{
     CallError, PeersHandle,
     connection::{Client, Target},
-    outbound::Inner,
+    outbound::PeersInner,
 };
 use quorate_proto::peer::v1::{self, ShareQuotasReply, ShareQuotasRequest};
 use quorate_types::{
@@ -21,85 +21,85 @@ impl PeersHandle {
     pub async fn share_quotas(
         &self,
         node: NodeId,
-        uses: Option<&TenantUses>,
-        deadline: Duration,
+        usage: Option<&TenantUses>,
+        timeout: Duration,
     ) -> Result<TenantShares, CallError> {
         let target = self.inner.target(node)?;
         let call = async {
-            let mut client = match self.inner.quotas_client(&target) {
+            let mut client = match self.inner.take_quota_client(&target) {
                 Some(client) => client,
                 None => target.connect(&self.inner.config).await?,
             };
             let request = ShareQuotasRequest {
                 hello: Some(self.inner.identity.hello(target.node)),
-                is_question: uses.is_none(),
-                uses: uses
+                is_question: usage.is_none(),
+                uses: usage
                     .into_iter()
                     .flatten()
-                    .map(|(tenant, uses)| to_wire(tenant.as_str(), uses))
+                    .map(|(tenant, usage)| encode_usage(tenant.as_str(), usage))
                     .collect(),
             };
-            let reply = client.share_quotas(request).await.map_err(|status| target.ended(&status))?;
-            self.inner.keep_quotas_client(&target, client);
-            Ok(shares(reply.into_inner()))
+            let reply = client.share_quotas(request).await.map_err(|status| target.status_error(&status))?;
+            self.inner.cache_quota_client(&target, client);
+            Ok(decode_shares(reply.into_inner()))
         };
         tokio::select! {
             biased;
             () = self.inner.shutdown.cancelled() => Err(CallError::Closed),
-            () = tokio::time::sleep(deadline) => Err(CallError::TimedOut { node, waited: deadline }),
-            answer = call => answer,
+            () = tokio::time::sleep(timeout) => Err(CallError::TimedOut { node, waited: timeout }),
+            result = call => result,
         }
     }
 }
 
-impl Inner {
+impl PeersInner {
     /// Takes the cached connection if it leads to `target`. The caller puts it back only after a successful
     /// call.
-    fn quotas_client(&self, target: &Target) -> Option<Client> {
-        let kept = self.quotas.lock().unwrap_or_else(PoisonError::into_inner).take();
-        kept.filter(|(place, _)| place == target).map(|(_, client)| client)
+    fn take_quota_client(&self, target: &Target) -> Option<Client> {
+        let cached = self.quota_client.lock().unwrap_or_else(PoisonError::into_inner).take();
+        cached.filter(|(cached_target, _)| cached_target == target).map(|(_, client)| client)
     }
 
-    fn keep_quotas_client(&self, target: &Target, client: Client) {
-        *self.quotas.lock().unwrap_or_else(PoisonError::into_inner) = Some((target.clone(), client));
+    fn cache_quota_client(&self, target: &Target, client: Client) {
+        *self.quota_client.lock().unwrap_or_else(PoisonError::into_inner) = Some((target.clone(), client));
     }
 }
 
-fn to_wire(tenant: &str, TenantUse { rates, stored, held }: &TenantUse) -> v1::TenantUse {
-    let one = |one: RateUse| Some(v1::RateUse { used: one.used, is_short: one.is_short });
+fn encode_usage(tenant: &str, TenantUse { rates, stored, held: resources }: &TenantUse) -> v1::TenantUse {
+    let rate = |rate: RateUse| Some(v1::RateUse { used: rate.used, is_short: rate.is_short });
     v1::TenantUse {
         tenant: tenant.to_owned(),
-        commands: one(rates.commands),
-        fuel: one(rates.fuel),
+        commands: rate(rates.commands),
+        fuel: rate(rates.fuel),
         stored_bytes: stored.measured,
         bytes_since: stored.since,
-        watches: held.watches,
-        connections: held.connections,
-        plugin_memory_bytes: held.memory_bytes,
+        watches: resources.watches,
+        connections: resources.connections,
+        plugin_memory_bytes: resources.memory_bytes,
     }
 }
 
 /// Decodes the usage that a node reports, skipping invalid tenant names. Returns `None` if the request is
 /// only a query.
-pub(crate) fn uses(request: ShareQuotasRequest) -> Option<TenantUses> {
-    let one = |one: Option<v1::RateUse>| {
-        let v1::RateUse { used, is_short } = one.unwrap_or_default();
-        RateUse { used, is_short }
+pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<TenantUses> {
+    let rate = |rate: Option<v1::RateUse>| {
+        let v1::RateUse { used, is_short: was_limited } = rate.unwrap_or_default();
+        RateUse { used, is_short: was_limited }
     };
-    let uses = request.uses.into_iter().filter_map(|uses| {
-        let rates = Rates { commands: one(uses.commands), fuel: one(uses.fuel) };
-        let stored = StoredBytes { measured: uses.stored_bytes, since: uses.bytes_since };
-        let held = PerNode {
-            watches: uses.watches,
-            connections: uses.connections,
-            memory_bytes: uses.plugin_memory_bytes,
+    let usage = request.uses.into_iter().filter_map(|usage| {
+        let rates = Rates { commands: rate(usage.commands), fuel: rate(usage.fuel) };
+        let stored = StoredBytes { measured: usage.stored_bytes, since: usage.bytes_since };
+        let resources = PerNode {
+            watches: usage.watches,
+            connections: usage.connections,
+            memory_bytes: usage.plugin_memory_bytes,
         };
-        Some((uses.tenant.parse().ok()?, TenantUse { rates, stored, held }))
+        Some((usage.tenant.parse().ok()?, TenantUse { rates, stored, held: resources }))
     });
-    (!request.is_question).then(|| uses.collect())
+    (!request.is_question).then(|| usage.collect())
 }
 
-pub(crate) fn reply(shares: TenantShares) -> ShareQuotasReply {
+pub(crate) fn encode_shares(shares: TenantShares) -> ShareQuotasReply {
     let share = |(tenant, share): (TenantName, TenantShare)| v1::TenantShare {
         tenant: tenant.to_string(),
         commands: share.used.commands,
@@ -115,17 +115,17 @@ pub(crate) fn reply(shares: TenantShares) -> ShareQuotasReply {
     ShareQuotasReply { shares: shares.into_iter().map(share).collect() }
 }
 
-fn shares(reply: ShareQuotasReply) -> TenantShares {
+fn decode_shares(reply: ShareQuotasReply) -> TenantShares {
     let shares = reply.shares.into_iter().filter_map(|share| {
         let used = Rates { commands: share.commands, fuel: share.fuel };
-        let parts = Rates { commands: share.commands_part, fuel: share.fuel_part };
+        let local_shares = Rates { commands: share.commands_part, fuel: share.fuel_part };
         let stored = StoredBytes { measured: share.stored_bytes, since: share.bytes_since };
-        let held = PerNode {
+        let peak_resources = PerNode {
             watches: share.watches,
             connections: share.connections,
             memory_bytes: share.plugin_memory_bytes,
         };
-        Some((share.tenant.parse().ok()?, TenantShare { used, stored, held, parts }))
+        Some((share.tenant.parse().ok()?, TenantShare { used, stored, held: peak_resources, parts: local_shares }))
     });
     shares.collect()
 }
@@ -135,26 +135,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn uses_and_shares_survive_the_wire() {
+    fn usage_and_shares_round_trip() {
         let acme = || "acme".parse().expect("a name");
         let stored = StoredBytes { measured: 5, since: 6 };
         let rates = Rates { commands: RateUse { used: 7, is_short: true }, fuel: RateUse::default() };
         let held = PerNode { watches: 3, connections: 4, memory_bytes: 5 };
-        let told = TenantUse { rates, stored, held };
+        let expected = TenantUse { rates, stored, held };
         let request = ShareQuotasRequest {
-            uses: vec![to_wire("acme", &told), to_wire("-", &told)],
+            uses: vec![encode_usage("acme", &expected), encode_usage("-", &expected)],
             ..ShareQuotasRequest::default()
         };
-        assert_eq!(uses(request), Some([(acme(), told)].into()));
-        let question = ShareQuotasRequest { is_question: true, ..ShareQuotasRequest::default() };
-        assert_eq!(uses(question), None);
-        let said = TenantShare {
+        assert_eq!(decode_usage(request), Some([(acme(), expected)].into()));
+        let query = ShareQuotasRequest { is_question: true, ..ShareQuotasRequest::default() };
+        assert_eq!(decode_usage(query), None);
+        let share = TenantShare {
             used: Rates { commands: 9, fuel: 1 },
             stored,
             held,
             parts: Rates { commands: Some(0), fuel: None },
         };
-        let told: TenantShares = [(acme(), said)].into();
-        assert_eq!(shares(reply(told.clone())), told);
+        let expected: TenantShares = [(acme(), share)].into();
+        assert_eq!(decode_shares(encode_shares(expected.clone())), expected);
     }
 }

@@ -12,7 +12,7 @@ impl PeersHandle {
     /// If the node is unreachable, or does not reply within the request's timeout. It may have proposed the
     /// control entry anyway.
     pub async fn call_range(&self, node: NodeId, request: RangeRequest) -> Result<RangeReply, CallError> {
-        let (target, waited) = (self.inner.target(node)?, Duration::from_millis(request.timeout_ms));
+        let (target, timeout) = (self.inner.target(node)?, Duration::from_millis(request.timeout_ms));
         let peer = self.inner.peer(node).ok_or(CallError::UnknownNode { node })?;
         let shared = || peer.range_client.lock().unwrap_or_else(PoisonError::into_inner);
         let call = async {
@@ -23,10 +23,10 @@ impl PeersHandle {
             };
             *shared() = Some((target.clone(), client.clone()));
             let request = RangeRequest { hello: Some(self.inner.identity.hello(node)), ..request };
-            Ok(client.call_range(request).await.map_err(|status| target.ended(&status))?.into_inner())
+            Ok(client.call_range(request).await.map_err(|status| target.status_error(&status))?.into_inner())
         };
-        let reply = tokio::time::timeout(waited, self.inner.shutdown.run_until_cancelled(call)).await;
-        let reply = reply.map_or(Err(CallError::TimedOut { node, waited }), |reply| {
+        let reply = tokio::time::timeout(timeout, self.inner.shutdown.run_until_cancelled(call)).await;
+        let reply = reply.map_or(Err(CallError::TimedOut { node, waited: timeout }), |reply| {
             reply.unwrap_or(Err(CallError::Closed))
         });
         reply.inspect_err(|_| *shared() = None)

@@ -29,7 +29,7 @@ impl PeersHandle {
                 _ => target.connect(&self.inner.config).await?,
             };
             let request = encode_survey(self.inner.identity.hello(node), survey);
-            let reply = client.report(request).await.map_err(|status| target.ended(&status))?;
+            let reply = client.report(request).await.map_err(|status| target.status_error(&status))?;
             *peer.survey_client.lock().unwrap_or_else(PoisonError::into_inner) =
                 Some((target.clone(), client));
             Ok(decode_report(reply.into_inner()))
@@ -69,7 +69,7 @@ pub(crate) fn decode_survey(request: ReportRequest) -> Survey {
 }
 
 pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
-    let NodeReport { vitals, sequence, is_reset, has_more, led, resigned, manual_transfers } = report;
+    let NodeReport { vitals, sequence, is_reset, has_more, led: led_groups, resigned: resigned_groups, manual_transfers } = report;
     let priority = |(NodeId(node), priority)| v1::NodePriority { node, priority };
     let group = |GroupReport { group, term, bytes, command_load, query_load, priorities, range }| {
         let priorities = priorities.into_iter().map(priority).collect();
@@ -101,8 +101,8 @@ pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
         number: sequence.number,
         is_reset,
         has_more,
-        led: led.into_iter().map(group).collect(),
-        resigned: resigned.iter().map(|group| group.0).collect(),
+        led: led_groups.into_iter().map(group).collect(),
+        resigned: resigned_groups.iter().map(|group| group.0).collect(),
         manual_transfers: manual_transfers.into_iter().map(manual).collect(),
     }
 }

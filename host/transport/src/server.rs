@@ -5,10 +5,10 @@ use crate::{
     Lane, PeerIdentity, PeerInbound, PeersConfig, Troubles, UploadRefusal, attest,
     background::Background,
     catalog,
-    connection::describe,
-    meeting, plugin, quotas, report,
-    snapshot::{Receives, Receiving},
-    strangers::Strangers,
+    connection::describe_status,
+    discovery, plugin, quotas, report,
+    snapshot::{IncomingSnapshots, ReceiveTask},
+    refusal_log::RefusalLog,
 };
 use futures::{StreamExt, stream::BoxStream};
 use quorate_proto::peer::v1::{
@@ -27,7 +27,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::{Request, Response, Status, Streaming};
 
 /// The maximum number of peers whose advertised addresses are remembered.
-const PLACES_MAX: usize = 1_000;
+const ADVERTISED_ADDRESSES_MAX: usize = 1_000;
 
 /// The server side of the transport. Clones share their state.
 ///
@@ -43,13 +43,13 @@ struct Shared {
     identity: PeerIdentity,
     config: Arc<PeersConfig>,
     inbound: Arc<dyn PeerInbound>,
-    receives: Arc<Receives>,
+    snapshot_receives: Arc<IncomingSnapshots>,
     /// The runtime that receives snapshots.
     background: Background,
     plugin_receives: Semaphore,
     /// The addresses that peers have advertised.
-    places: watch::Sender<BTreeMap<NodeId, String>>,
-    strangers: Strangers,
+    advertised_addresses: watch::Sender<BTreeMap<NodeId, String>>,
+    refusal_log: RefusalLog,
     shutdown: CancellationToken,
     tasks: TaskTracker,
 }
@@ -61,11 +61,11 @@ impl PeerServer {
         Self {
             shared: Arc::new(Shared {
                 identity,
-                receives: Arc::new(Receives::new(&config)),
+                snapshot_receives: Arc::new(IncomingSnapshots::new(&config)),
                 background: Background::default(),
                 plugin_receives: Semaphore::new(config.plugin_receives_max.max(1)),
-                places: watch::Sender::default(),
-                strangers: Strangers::default(),
+                advertised_addresses: watch::Sender::default(),
+                refusal_log: RefusalLog::default(),
                 config: Arc::new(config),
                 inbound,
                 shutdown: CancellationToken::new(),
@@ -85,7 +85,7 @@ impl PeerServer {
 
     /// Changes [`PeersConfig::snapshot_receives_max`]. Transfers in progress continue.
     pub fn set_snapshot_receives_max(&self, max: usize) {
-        self.shared.receives.permits.set_max(max);
+        self.shared.snapshot_receives.permits.set_max(max);
     }
 
     /// Ends all lanes and transfers, and waits until their tasks have stopped calling the `PeerInbound`.
@@ -111,27 +111,27 @@ fn connection_of<T>(request: &Request<T>) -> Connection {
 }
 
 impl Shared {
-    fn check(&self, hello: Option<&Hello>, connection: Option<&ConnectionInfo>) -> Result<NodeId, Status> {
-        self.greeting(hello, connection).map(|greeting| greeting.node)
+    fn admit_node(&self, hello: Option<&Hello>, connection: Option<&ConnectionInfo>) -> Result<NodeId, Status> {
+        self.admit(hello, connection).map(|handshake| handshake.node)
     }
 
     /// Validates the caller's handshake, and its certificate if one is required. Does not check admission.
-    fn identified(
+    fn authenticate(
         &self,
         hello: Option<&Hello>,
         connection: Option<&ConnectionInfo>,
     ) -> Result<Greeting, Status> {
-        let greeting = self.identity.check(hello)?;
+        let handshake = self.identity.check_hello(hello)?;
         let settings = self.config.certificates.as_deref().map(Certificates::settings);
-        self.identity.proven(&greeting, settings, connection)?;
+        self.identity.authenticate(&handshake, settings, connection)?;
         if let Some(connection) = connection {
             connection.note_node();
         }
-        Ok(greeting)
+        Ok(handshake)
     }
 
     /// Authenticates the caller, checks its admission, and records the addresses that it advertises.
-    fn greeting(
+    fn admit(
         &self,
         hello: Option<&Hello>,
         connection: Option<&ConnectionInfo>,
@@ -139,33 +139,33 @@ impl Shared {
         if self.shutdown.is_cancelled() {
             return Err(Status::unavailable("the node is shutting down"));
         }
-        let greeting = self.identified(hello, connection)?;
-        let admission = self.inbound.admits(&greeting);
+        let handshake = self.authenticate(hello, connection)?;
+        let admission = self.inbound.check_admission(&handshake);
         let address = hello.map_or("", |hello| hello.address.as_str());
-        self.strangers.note(self.identity.cluster_id(), &greeting, address, admission);
-        self.identity.admitted(admission)?;
+        self.refusal_log.record(self.identity.cluster_id(), &handshake, address, admission);
+        self.identity.require_admitted(admission)?;
         if let Some(hello) = hello.filter(|hello| !hello.address.is_empty()) {
-            self.greeted(greeting.node, &hello.address);
-            self.inbound.serves_clients(greeting.node, &hello.client_address);
+            self.record_address(handshake.node, &hello.address);
+            self.inbound.client_address_advertised(handshake.node, &hello.client_address);
         }
-        Ok(greeting)
+        Ok(handshake)
     }
 
     /// Records a peer's advertised address, both for this node's lanes and for relaying to other peers.
-    fn greeted(&self, by: NodeId, address: &str) {
-        self.inbound.greeted(by, address);
-        self.places.send_if_modified(|places| {
-            let has_room = places.len() < PLACES_MAX || places.contains_key(&by);
-            has_room && places.insert(by, address.to_owned()).as_deref() != Some(address)
+    fn record_address(&self, peer: NodeId, address: &str) {
+        self.inbound.address_advertised(peer, address);
+        self.advertised_addresses.send_if_modified(|addresses| {
+            let has_capacity = addresses.len() < ADVERTISED_ADDRESSES_MAX || addresses.contains_key(&peer);
+            has_capacity && addresses.insert(peer, address.to_owned()).as_deref() != Some(address)
         });
     }
 
     /// Sends the addresses of all other peers to node `to`, initially and after every change. Returns when
     /// that node disconnects.
-    async fn tell_places(&self, to: NodeId, welcomes: &mpsc::Sender<Result<LaneWelcome, Status>>) {
-        let mut places = self.places.subscribe();
+    async fn relay_addresses(&self, to: NodeId, welcomes: &mpsc::Sender<Result<LaneWelcome, Status>>) {
+        let mut addresses = self.advertised_addresses.subscribe();
         loop {
-            let known = places.borrow_and_update().clone();
+            let known = addresses.borrow_and_update().clone();
             let others = known.into_iter().filter(|(node, _)| *node != to);
             let others: Vec<_> = others.map(|(node, address)| NodePlace { node: node.0, address }).collect();
             if !others.is_empty() {
@@ -174,14 +174,14 @@ impl Shared {
                     return;
                 }
             }
-            if places.changed().await.is_err() {
+            if addresses.changed().await.is_err() {
                 return;
             }
         }
     }
 
     /// Reads the first frame of a stream, which must arrive within the connect timeout.
-    async fn first<T>(&self, frames: &mut Streaming<T>) -> Result<Option<T>, Status> {
+    async fn first_frame<T>(&self, frames: &mut Streaming<T>) -> Result<Option<T>, Status> {
         match tokio::time::timeout(self.config.connect_timeout, frames.message()).await {
             Ok(first) => first,
             Err(_) => Err(Status::deadline_exceeded("handshake timed out")),
@@ -189,13 +189,13 @@ impl Shared {
     }
 
     /// Delivers a lane's messages until the lane ends. Returns the error status to reply with, if any.
-    async fn listen(
+    async fn receive_lane(
         &self,
-        greeting: &Greeting,
+        handshake: &Greeting,
         lane: Lane,
         mut frames: Streaming<LaneFrame>,
     ) -> Option<Status> {
-        let from = greeting.node;
+        let from = handshake.node;
         loop {
             let frame = tokio::select! {
                 biased;
@@ -212,11 +212,11 @@ impl Shared {
                 Ok(None) => return None,
                 Err(status) => {
                     // This is normal when a peer goes down, and the outbound lanes already log that.
-                    tracing::debug!(%from, %lane, cause = describe(&status), "lane failed");
+                    tracing::debug!(%from, %lane, cause = describe_status(&status), "lane failed");
                     return Some(status);
                 }
             };
-            if let Err(refusal) = self.identity.admitted(self.inbound.admits(greeting)) {
+            if let Err(refusal) = self.identity.require_admitted(self.inbound.check_admission(handshake)) {
                 tracing::warn!(%from, %lane, cause = refusal.message(), "lane closed");
                 return Some(refusal);
             }
@@ -253,31 +253,31 @@ impl peer_server::Peer for PeerServer {
         let connection = connection_of(&request);
         let mut frames = request.into_inner();
         let Some(LaneFrame { frame: Some(lane_frame::Frame::Hello(hello)) }) =
-            self.shared.first(&mut frames).await?
+            self.shared.first_frame(&mut frames).await?
         else {
             return Err(self.shared.identity.missing_hello());
         };
-        let greeting = self.shared.greeting(hello.hello.as_ref(), connection.as_ref())?;
+        let handshake = self.shared.admit(hello.hello.as_ref(), connection.as_ref())?;
         let lane = LaneKind::try_from(hello.kind).ok().and_then(Lane::from_wire);
         let lane = lane.ok_or_else(|| Status::invalid_argument("unknown lane kind"))?;
-        let (welcomes, answer) = mpsc::channel(1);
+        let (welcomes, response) = mpsc::channel(1);
         let shared = self.shared.clone();
         self.shared.tasks.spawn(async move {
             // The channel is empty, so this never waits. It fails only if the caller has disconnected.
             let _ = welcomes.send(Ok(shared.identity.welcome())).await;
             let end = tokio::select! {
                 () = welcomes.closed() => None,
-                () = shared.tell_places(greeting.node, &welcomes), if lane == Lane::Control => None,
-                end = shared.listen(&greeting, lane, frames) => end,
+                () = shared.relay_addresses(handshake.node, &welcomes), if lane == Lane::Control => None,
+                end = shared.receive_lane(&handshake, lane, frames) => end,
             };
             if lane == Lane::Control {
-                shared.inbound.left(&greeting);
+                shared.inbound.peer_disconnected(&handshake);
             }
             if let Some(status) = end {
                 let _ = welcomes.send(Err(status)).await;
             }
         });
-        Ok(Response::new(ReceiverStream::new(answer)))
+        Ok(Response::new(ReceiverStream::new(response)))
     }
 
     async fn send_snapshot(
@@ -287,23 +287,23 @@ impl peer_server::Peer for PeerServer {
         let connection = connection_of(&request);
         let mut frames = request.into_inner();
         let Some(SnapshotFrame { frame: Some(snapshot_frame::Frame::Begin(begin)) }) =
-            self.shared.first(&mut frames).await?
+            self.shared.first_frame(&mut frames).await?
         else {
             return Err(self.shared.identity.missing_hello());
         };
-        let from = self.shared.check(begin.hello.as_ref(), connection.as_ref())?;
-        let (replies, answer) = mpsc::channel(self.shared.config.snapshot_chunks_ahead_max.saturating_add(2));
-        let receiving = Receiving {
+        let from = self.shared.admit_node(begin.hello.as_ref(), connection.as_ref())?;
+        let (replies, response) = mpsc::channel(self.shared.config.snapshot_chunks_in_flight_max.saturating_add(2));
+        let task = ReceiveTask {
             inbound: self.shared.inbound.clone(),
             config: self.shared.config.clone(),
-            receives: self.shared.receives.clone(),
+            incoming: self.shared.snapshot_receives.clone(),
             shutdown: self.shared.shutdown.clone(),
             from,
             frames,
             replies,
         };
-        self.shared.tasks.spawn_on(receiving.run(begin), &self.shared.background.handle());
-        Ok(Response::new(ReceiverStream::new(answer)))
+        self.shared.tasks.spawn_on(task.run(begin), &self.shared.background.handle());
+        Ok(Response::new(ReceiverStream::new(response)))
     }
 
     async fn push_plugin(
@@ -314,12 +314,12 @@ impl peer_server::Peer for PeerServer {
         let connection = connection_of(&request);
         let mut frames = request.into_inner();
         let Some(PluginFrame { frame: Some(plugin_frame::Frame::Begin(begin)) }) =
-            shared.first(&mut frames).await?
+            shared.first_frame(&mut frames).await?
         else {
             return Err(shared.identity.missing_hello());
         };
-        let from = shared.check(begin.hello.as_ref(), connection.as_ref())?;
-        let taken = match shared.plugin_receives.try_acquire() {
+        let from = shared.admit_node(begin.hello.as_ref(), connection.as_ref())?;
+        let result = match shared.plugin_receives.try_acquire() {
             Err(_) => Err(UploadRefusal::Busy),
             Ok(_permit) => {
                 let push = plugin::push(
@@ -335,11 +335,11 @@ impl peer_server::Peer for PeerServer {
                     () = tokio::time::sleep(shared.config.plugin_timeout) => {
                         return Err(Status::deadline_exceeded("the plugin transfer timed out"));
                     }
-                    taken = push => taken?,
+                    result = push => result?,
                 }
             }
         };
-        let reply = match taken {
+        let reply = match result {
             Ok(()) => PushReply::Stored(PluginStored {}),
             Err(refusal) => {
                 tracing::info!(%from, %refusal, "plugin refused");
@@ -355,11 +355,11 @@ impl peer_server::Peer for PeerServer {
     ) -> Result<Response<Self::EventsStream>, Status> {
         let connection = connection_of(&request);
         let mut frames = request.into_inner();
-        let first = self.shared.first(&mut frames).await?.unwrap_or_default();
-        self.shared.check(first.hello.as_ref(), connection.as_ref())?;
-        let later =
+        let first = self.shared.first_frame(&mut frames).await?.unwrap_or_default();
+        self.shared.admit_node(first.hello.as_ref(), connection.as_ref())?;
+        let rest =
             frames.scan((), |(), frame| std::future::ready(frame.ok().and_then(|frame| frame.request)));
-        let replies = self.shared.inbound.events(futures::stream::iter(first.request).chain(later).boxed());
+        let replies = self.shared.inbound.events(futures::stream::iter(first.request).chain(rest).boxed());
         let replies = replies.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
         Ok(Response::new(replies.map(Ok).take_until(self.shared.shutdown.clone().cancelled_owned()).boxed()))
     }
@@ -370,26 +370,26 @@ impl peer_server::Peer for PeerServer {
     ) -> Result<Response<Self::FetchPluginStream>, Status> {
         let connection = connection_of(&request);
         let request = request.into_inner();
-        self.shared.check(request.hello.as_ref(), connection.as_ref())?;
+        self.shared.admit_node(request.hello.as_ref(), connection.as_ref())?;
         let frames = plugin::fetch(&self.shared.inbound, &request.digest).await?;
-        let ended = self.shared.shutdown.clone().cancelled_owned();
-        Ok(Response::new(futures::stream::iter(frames.map(Ok)).take_until(ended).boxed()))
+        let shutdown = self.shared.shutdown.clone().cancelled_owned();
+        Ok(Response::new(futures::stream::iter(frames.map(Ok)).take_until(shutdown).boxed()))
     }
 
     async fn meet(&self, request: Request<MeetRequest>) -> Result<Response<MeetReply>, Status> {
         let connection = connection_of(&request);
-        let greeting = self.shared.identified(request.into_inner().hello.as_ref(), connection.as_ref())?;
-        let met = self.shared.inbound.meet(&greeting);
-        let met = met.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
-        Ok(Response::new(meeting::to_wire(&met)))
+        let handshake = self.shared.authenticate(request.into_inner().hello.as_ref(), connection.as_ref())?;
+        let discovery = self.shared.inbound.discover_cluster(&handshake);
+        let discovery = discovery.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
+        Ok(Response::new(discovery::to_wire(&discovery)))
     }
 
     async fn attest(&self, request: Request<AttestRequest>) -> Result<Response<AttestReply>, Status> {
         let connection = connection_of(&request);
         let request = request.into_inner();
-        let from = self.shared.check(request.hello.as_ref(), connection.as_ref())?;
+        let from = self.shared.admit_node(request.hello.as_ref(), connection.as_ref())?;
         let attestations = request.attestations.iter().filter_map(attest::from_wire).collect();
-        self.shared.inbound.attested(from, attestations);
+        self.shared.inbound.receive_attestations(from, attestations);
         Ok(Response::new(AttestReply {}))
     }
 
@@ -399,8 +399,8 @@ impl peer_server::Peer for PeerServer {
     ) -> Result<Response<TroublesReply>, Status> {
         let connection = connection_of(&request);
         let request = request.into_inner();
-        let from = self.shared.check(request.hello.as_ref(), connection.as_ref())?;
-        self.shared.inbound.troubled(from, Troubles::from_wire(request));
+        let from = self.shared.admit_node(request.hello.as_ref(), connection.as_ref())?;
+        self.shared.inbound.receive_problems(from, Troubles::from_wire(request));
         Ok(Response::new(TroublesReply {}))
     }
 
@@ -410,14 +410,14 @@ impl peer_server::Peer for PeerServer {
     ) -> Result<Response<ShareQuotasReply>, Status> {
         let connection = connection_of(&request);
         let request = request.into_inner();
-        let from = self.shared.check(request.hello.as_ref(), connection.as_ref())?;
-        let shares = self.shared.inbound.share_quotas(from, quotas::uses(request));
+        let from = self.shared.admit_node(request.hello.as_ref(), connection.as_ref())?;
+        let shares = self.shared.inbound.share_quotas(from, quotas::decode_usage(request));
         let shares = shares.ok_or_else(|| Status::unavailable("this node is not the catalog leader"))?;
-        Ok(Response::new(quotas::reply(shares)))
+        Ok(Response::new(quotas::encode_shares(shares)))
     }
 
     async fn call_range(&self, request: Request<RangeRequest>) -> Result<Response<RangeReply>, Status> {
-        self.shared.check(request.get_ref().hello.as_ref(), connection_of(&request).as_ref())?;
+        self.shared.admit_node(request.get_ref().hello.as_ref(), connection_of(&request).as_ref())?;
         let reply = self.shared.inbound.call_range(request.into_inner()).await;
         reply.map(Response::new).ok_or_else(|| Status::unavailable("the node is starting or shutting down"))
     }
@@ -425,7 +425,7 @@ impl peer_server::Peer for PeerServer {
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {
         let connection = connection_of(&request);
         let request = request.into_inner();
-        self.shared.check(request.hello.as_ref(), connection.as_ref())?;
+        self.shared.admit_node(request.hello.as_ref(), connection.as_ref())?;
         let reply = self.shared.inbound.report(report::decode_survey(request)).await;
         let reply = reply.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
         Ok(Response::new(report::encode_report(reply)))
@@ -437,9 +437,9 @@ impl peer_server::Peer for PeerServer {
     ) -> Result<Response<ChangeCatalogReply>, Status> {
         let connection = connection_of(&request);
         let request = request.into_inner();
-        let from = self.shared.check(request.hello.as_ref(), connection.as_ref())?;
-        let deadline = Duration::from_millis(request.deadline_ms);
-        let answer = self.shared.inbound.change_catalog(from, request.command, deadline).await;
-        Ok(Response::new(catalog::to_wire(answer)))
+        let from = self.shared.admit_node(request.hello.as_ref(), connection.as_ref())?;
+        let timeout = Duration::from_millis(request.deadline_ms);
+        let response = self.shared.inbound.change_catalog(from, request.command, timeout).await;
+        Ok(Response::new(catalog::to_wire(response)))
     }
 }

@@ -92,7 +92,7 @@ impl PeersHandle {
         let call = async {
             let mut client = target.connect(&self.inner.config).await?;
             let request = troubles.to_wire(self.inner.identity.hello(target.node));
-            client.tell_troubles(request).await.map_err(|status| target.ended(&status))?;
+            client.tell_troubles(request).await.map_err(|status| target.status_error(&status))?;
             Ok(())
         };
         tokio::select! {

@@ -8,7 +8,7 @@ use quorate_catalog::{At, CatalogCommand, CatalogError, CatalogReply, Change, De
 use quorate_consensus::Role;
 use quorate_proto::reason;
 use quorate_replica::ports::Outcome;
-use quorate_transport::{CallError, CatalogAnswer};
+use quorate_transport::{CallError, CatalogResponse};
 use quorate_types::{GroupId, Level, NodeId, Position};
 use std::time::Duration;
 
@@ -169,10 +169,10 @@ impl Catalog {
         let peers = &self.cluster.peers;
         let unknown = |why| AttemptError::Fatal(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
         match peers.change_catalog(node, command, deadline.remaining()).await {
-            Ok(CatalogAnswer::Changed(answer)) => {
+            Ok(CatalogResponse::Changed(answer)) => {
                 response::decode(answer).ok_or_else(|| unknown("the catalog leader sent an invalid response"))
             }
-            Ok(CatalogAnswer::NotLeader { leader }) => {
+            Ok(CatalogResponse::NotLeader { leader }) => {
                 if let Some((node, address)) = &leader
                     && self.is_joining()
                     && let Err(error) = peers.add_address(*node, address)
@@ -181,19 +181,19 @@ impl Catalog {
                 }
                 Err(AttemptError::Retry(leader.map(|leader| leader.0)))
             }
-            Ok(CatalogAnswer::Refused { outcome_unknown: true, .. }) => {
+            Ok(CatalogResponse::Refused { outcome_unknown: true, .. }) => {
                 Err(unknown("the catalog leader lost leadership before the change was applied"))
             }
-            Ok(CatalogAnswer::Refused { reason, .. }) if reason == reason::TOKEN_MISSING => {
+            Ok(CatalogResponse::Refused { reason, .. }) if reason == reason::TOKEN_MISSING => {
                 Err(AttemptError::Fatal(Denied::TokenMissing.into()))
             }
-            Ok(CatalogAnswer::Refused { reason, .. })
+            Ok(CatalogResponse::Refused { reason, .. })
                 if [reason::TOKEN_INVALID, reason::PERMISSION_DENIED].contains(&reason.as_str()) =>
             {
                 let why = "the catalog leader no longer accepts it";
                 Err(AttemptError::Fatal(Denied::TokenInvalid { why }.into()))
             }
-            Ok(CatalogAnswer::Refused { reason, message, .. }) => {
+            Ok(CatalogResponse::Refused { reason, message, .. }) => {
                 tracing::debug!(%node, reason, message, "catalog change refused; retrying");
                 Err(AttemptError::Retry(None))
             }
@@ -206,8 +206,8 @@ impl Catalog {
     }
 
     /// Proposes a change that another node has forwarded, if this node leads the catalog.
-    pub(crate) async fn handle_forwarded_change(&self, command: Bytes, deadline: Deadline) -> CatalogAnswer {
-        let refused = |error: &RequestError, outcome_unknown| CatalogAnswer::Refused {
+    pub(crate) async fn handle_forwarded_change(&self, command: Bytes, deadline: Deadline) -> CatalogResponse {
+        let refused = |error: &RequestError, outcome_unknown| CatalogResponse::Refused {
             reason: error.reason().to_owned(),
             message: error.to_string(),
             outcome_unknown,
@@ -217,10 +217,10 @@ impl Catalog {
         }
         match self.requests.propose(GroupId::CATALOG, command.into(), deadline).await {
             Ok(submitted) => match response::encode(submitted.position.index, &submitted.outcome) {
-                Some(answer) => CatalogAnswer::Changed(answer),
+                Some(answer) => CatalogResponse::Changed(answer),
                 None => refused(&RequestError::Internal { why: "the catalog trapped".to_owned() }, false),
             },
-            Err(RequestError::NotLeader { leader, .. }) => CatalogAnswer::NotLeader {
+            Err(RequestError::NotLeader { leader, .. }) => CatalogResponse::NotLeader {
                 leader: leader.map(|LeaderHint { node, address }| (node, address)),
             },
             Err(error @ RequestError::OutcomeUnknown { .. }) => refused(&error, true),

@@ -103,13 +103,13 @@ impl Cluster {
 
     /// Whether this node has a live connection to `node`, or is that node.
     pub(crate) fn is_connected(&self, node: NodeId) -> bool {
-        node == self.node() || self.peers.status().iter().any(|peer| peer.node == node && peer.connected())
+        node == self.node() || self.peers.status().iter().any(|peer| peer.node == node && peer.is_connected())
     }
 
     /// Returns when this node lost its connection to `node`. `None` if they are connected, or have not been
     /// since this process started.
     pub(crate) fn last_contact(&self, node: NodeId) -> Option<SystemTime> {
-        self.peers.status().iter().find(|peer| peer.node == node && !peer.connected())?.disconnected_at
+        self.peers.status().iter().find(|peer| peer.node == node && !peer.is_connected())?.disconnected_at
     }
 
     /// Whether `node` is connected and has not reported a failure.
@@ -120,14 +120,14 @@ impl Cluster {
     /// Returns the connected nodes that have not reported a failure, including this node.
     pub(crate) fn reachable(&self) -> BTreeSet<NodeId> {
         let peers = self.peers.status();
-        let connected = peers.iter().filter(|peer| peer.connected()).map(|peer| peer.node);
+        let connected = peers.iter().filter(|peer| peer.is_connected()).map(|peer| peer.node);
         connected.filter(|node| self.peer_problems.failure_of(*node).is_none()).chain([self.node()]).collect()
     }
 
     /// Returns the highest `Level` that each connected node can read, including this node.
     pub(crate) fn readable_levels(&self) -> BTreeMap<NodeId, Level> {
         let peers = self.peers.status();
-        let connected = peers.iter().filter(|peer| peer.connected()).map(|peer| (peer.node, peer.reads));
+        let connected = peers.iter().filter(|peer| peer.is_connected()).map(|peer| (peer.node, peer.max_level));
         connected.chain([(self.node(), Level::READ)]).collect()
     }
 
@@ -170,7 +170,7 @@ impl Cluster {
     /// Returns why another node is unavailable, as found during the handshake or reported by that node.
     pub(crate) fn failure_of(&self, node: NodeId) -> Option<RequestError> {
         let peers = self.peers.status();
-        let refusal = peers.iter().find(|peer| peer.node == node).and_then(|peer| peer.kept_apart.as_ref());
+        let refusal = peers.iter().find(|peer| peer.node == node).and_then(|peer| peer.refusal.as_ref());
         let by = self.node();
         let detected = refusal.and_then(|admission| match admission {
             // If two processes run as the same node, one of them keeps serving, so the node is still

@@ -203,12 +203,12 @@ impl NodeMetrics {
             Family::gauges(
                 "quorate_peer_connected",
                 "1 if this node is connected to the peer, otherwise 0.",
-                series(&|index| u64::from(peers[index].connected())),
+                series(&|index| u64::from(peers[index].is_connected())),
             ),
             Family::gauges(
                 "quorate_peer_queue_messages",
                 "Messages queued for the peer.",
-                series(&|index| peers[index].lanes.iter().map(|lane| lane.waiting_messages as u64).sum()),
+                series(&|index| peers[index].lanes.iter().map(|lane| lane.queued_messages as u64).sum()),
             ),
             Family::counters(
                 "quorate_peer_messages_sent_total",

@@ -143,7 +143,7 @@ impl ClusterJoiner {
     /// Queries one initial node. If it was replaced, the replacement's response is returned in addition to
     /// the failure, so it never counts towards bootstrapping.
     async fn query_peer(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, ProbeError>)> {
-        match self.cluster.peers.meet(node, address, QUERY_TIMEOUT).await {
+        match self.cluster.peers.discover_cluster(node, address, QUERY_TIMEOUT).await {
             Ok(met) => vec![(node, met.ok_or(ProbeError::Outdated))],
             Err(error) => {
                 let mut answers = vec![(node, Err(ProbeError::Unreachable(error.to_string())))];

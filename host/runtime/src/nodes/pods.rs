@@ -5,7 +5,7 @@ use super::{ClusterJoiner, joining::QUERY_TIMEOUT};
 use crate::{blocking::run_blocking, health::StorageFailure};
 use futures::future::join_all;
 use quorate_node::{ProbeError, ordinal};
-use quorate_transport::{CallError, HelloRefused};
+use quorate_transport::{CallError, HandshakeRefusal};
 use quorate_types::{Admission, Met, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
@@ -47,7 +47,7 @@ impl ClusterJoiner {
         error: &CallError,
     ) -> Option<(NodeId, Result<Met, ProbeError>)> {
         let node = replacement_id(listed, error).filter(|_| self.cluster.config.is_ordinal)?;
-        Some((node, Ok(self.cluster.peers.meet(node, address, QUERY_TIMEOUT).await.ok()??)))
+        Some((node, Ok(self.cluster.peers.discover_cluster(node, address, QUERY_TIMEOUT).await.ok()??)))
     }
 
     /// Connects to the replacements of the initial nodes until this node is registered. After that, the
@@ -55,7 +55,7 @@ impl ClusterJoiner {
     pub(crate) async fn find_replacements(self: Arc<Self>) {
         let (cluster, peers) = (&self.cluster, &self.cluster.peers);
         let find = |(listed, address): (NodeId, String)| async move {
-            let error = peers.meet(listed, &address, QUERY_TIMEOUT).await.err()?;
+            let error = peers.discover_cluster(listed, &address, QUERY_TIMEOUT).await.err()?;
             peers.add_address(replacement_id(listed, &error)?, &address).ok()
         };
         while cluster.catalog_state().node(cluster.node()).is_none() {
@@ -72,7 +72,7 @@ impl ClusterJoiner {
 /// Returns the newer ID of the same pod, if it responded in place of the initial node `listed`.
 fn replacement_id(listed: NodeId, error: &CallError) -> Option<NodeId> {
     match error {
-        CallError::Refused { refused: HelloRefused::WrongNode { node }, .. } => {
+        CallError::Refused { refused: HandshakeRefusal::WrongNode { node }, .. } => {
             ordinal::is_same_pod(listed, *node).then_some(*node)
         }
         _ => None,

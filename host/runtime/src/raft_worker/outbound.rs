@@ -98,7 +98,7 @@ impl Outbound {
                 let (index, term) = point.map_or((0, 0), |point| (point.index, point.term));
                 Ok(SnapshotTransfer { group, to, index, term, source, message })
             };
-            match cancelled.run_until_cancelled(peers.send_snapshot_when_due(node, transfer)).await {
+            match cancelled.run_until_cancelled(peers.send_snapshot_lazily(node, transfer)).await {
                 None => tracing::info!(%group, %to, %node, "snapshot transfer canceled"),
                 Some(Ok(())) => {
                     tracing::info!(%group, %to, %node, "snapshot sent");

@@ -53,11 +53,11 @@ pub(super) fn peer_identity(config: &NodeConfig, directory: &DataDirectory) -> P
     PeerIdentity {
         cluster: config.cluster.clone(),
         node: config.node,
-        folder: directory.id(),
+        directory: directory.id(),
         address: config.address.clone(),
         client_address: config.http_address.clone(),
-        run: random_nonzero(),
-        member_of: Arc::default(),
+        incarnation: random_nonzero(),
+        cluster_identity: Arc::default(),
     }
 }
 

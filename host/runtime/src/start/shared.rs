@@ -88,9 +88,9 @@ pub(super) fn new_cluster(config: Arc<NodeConfig>, peers: PeersHandle, identity:
         peer_problems: PeerProblems::default(),
         client_addresses: ClientAddresses::default(),
         incarnations: Default::default(),
-        reporter: Reporter::new(identity.run).into(),
-        directory: identity.folder,
-        identity: identity.member_of.clone(),
+        reporter: Reporter::new(identity.incarnation).into(),
+        directory: identity.directory,
+        identity: identity.cluster_identity.clone(),
         join_state: watch::Sender::new(JoinState::NotJoined("the node has just started".to_owned())),
     }
 }

@@ -1,14 +1,14 @@
 //! Runs the task that connects a lane to a peer, and reconnects it with backoff.
 
 use super::{
-    losses::Losses,
-    peers::Inner,
-    places::Places,
-    queue::{LaneQueue, Outgoing},
+    losses::LossReporter,
+    peers::PeersInner,
+    addresses::PeerAddresses,
+    queue::{LaneQueue, EnvelopeStream},
 };
 use crate::{
-    CallError, HelloRefused, Lane, PeerIdentity, PeerInbound, PeersConfig, connection::Target,
-    hello::greeting_of,
+    CallError, HandshakeRefusal, Lane, PeerIdentity, PeerInbound, PeersConfig, connection::Target,
+    handshake::handshake_from_welcome,
 };
 use futures::StreamExt;
 use quorate_proto::peer::v1::{LaneFrame, LaneHello, LaneWelcome, lane_frame::Frame};
@@ -23,37 +23,37 @@ use tonic::Streaming;
 
 /// The number of logged errors that a lane remembers for deduplication: about one per candidate address of
 /// the peer.
-const TOLD_MAX: usize = 8;
+const LOGGED_ERRORS_MAX: usize = 8;
 
 /// Keeps one lane connected until the peer is removed.
 pub(crate) struct LaneTask {
     /// Receives the peer addresses that this lane learns.
-    inner: Weak<Inner>,
+    inner: Weak<PeersInner>,
     identity: PeerIdentity,
     config: Arc<PeersConfig>,
-    losses: Arc<Losses>,
+    losses: Arc<LossReporter>,
     inbound: Arc<dyn PeerInbound>,
     node: NodeId,
     lane: Lane,
     number: usize,
     queue: Arc<LaneQueue>,
-    places: watch::Receiver<Places>,
+    addresses: watch::Receiver<PeerAddresses>,
     /// The number of failed attempts since the lane last connected or learned a new address. It selects the
     /// next address to try.
-    attempts: usize,
+    failed_attempts: usize,
     backoff: Backoff,
     /// The errors that were logged since the lane was last connected, so that each is logged only once.
-    told: Vec<CallError>,
+    logged_errors: Vec<CallError>,
 }
 
 impl LaneTask {
     pub(crate) fn new(
-        inner: &Arc<Inner>,
+        inner: &Arc<PeersInner>,
         node: NodeId,
         lane: Lane,
         number: usize,
         queue: Arc<LaneQueue>,
-        places: watch::Receiver<Places>,
+        addresses: watch::Receiver<PeerAddresses>,
     ) -> Self {
         let config = inner.config.clone();
         Self {
@@ -67,74 +67,74 @@ impl LaneTask {
             lane,
             number,
             queue,
-            places,
-            attempts: 0,
-            told: Vec::new(),
+            addresses,
+            failed_attempts: 0,
+            logged_errors: Vec::new(),
         }
     }
 
-    pub(crate) async fn run(mut self, end: CancellationToken) {
+    pub(crate) async fn run(mut self, cancel: CancellationToken) {
         loop {
-            let places = self.places.borrow_and_update().clone();
-            let target = Target { node: self.node, address: places.after(self.attempts).to_owned() };
-            let (mut news, address) = (self.places.clone(), target.address.clone());
-            let lost = tokio::select! {
-                () = end.cancelled() => break,
-                () = turned(self.places.clone(), places.first(), &address) => None,
-                error = self.connect_and_send(target, places.first()) => Some(error),
+            let addresses = self.addresses.borrow_and_update().clone();
+            let target = Target { node: self.node, address: addresses.for_attempt(self.failed_attempts).to_owned() };
+            let (mut updates, address) = (self.addresses.clone(), target.address.clone());
+            let failure = tokio::select! {
+                () = cancel.cancelled() => break,
+                () = wait_for_move(self.addresses.clone(), addresses.preferred(), &address) => None,
+                error = self.connect_and_send(target, addresses.preferred()) => Some(error),
             };
-            let Some(error) = lost else {
-                self.attempts = 0;
+            let Some(error) = failure else {
+                self.failed_attempts = 0;
                 self.backoff.reset();
-                self.told.clear();
-                self.tell_if(self.queue.connecting());
+                self.logged_errors.clear();
+                self.report_loss_if(self.queue.mark_connecting());
                 continue;
             };
             if let Some(admission) = error.admission() {
-                self.queue.kept_apart(admission);
+                self.queue.set_refusal(admission);
             }
             if let CallError::Refused { refused, address, .. } = &error {
-                self.refused(refused, address);
+                self.handle_refusal(refused, address);
             }
-            self.tell_if(self.queue.broken());
-            self.log(error);
+            self.report_loss_if(self.queue.mark_broken());
+            self.log_error(error);
             tokio::select! {
-                () = end.cancelled() => break,
-                () = changed(&mut news) => {
+                () = cancel.cancelled() => break,
+                () = wait_for_address_change(&mut updates) => {
                     // Try the new address next. It is either the preferred address or the first fallback.
-                    self.attempts = usize::from(news.borrow().first() == places.first());
+                    self.failed_attempts = usize::from(updates.borrow().preferred() == addresses.preferred());
                     self.backoff.reset();
-                    self.tell_if(self.queue.connecting());
+                    self.report_loss_if(self.queue.mark_connecting());
                 }
                 () = tokio::time::sleep(self.backoff.wait()) => {}
             }
         }
-        self.queue.broken();
+        self.queue.mark_broken();
     }
 
     /// Handles a refused handshake: reports this node's exclusion from the cluster, or records which node is
     /// really at `address`.
-    fn refused(&self, refused: &HelloRefused, address: &str) {
+    fn handle_refusal(&self, refused: &HandshakeRefusal, address: &str) {
         match refused {
-            HelloRefused::OtherFolder { cluster } if self.identity.is_of(*cluster) => {
-                self.inbound.disowned(self.node, Admission::OtherFolder);
+            HandshakeRefusal::OtherDirectory { cluster } if self.identity.trusts_cluster(*cluster) => {
+                self.inbound.excluded_by(self.node, Admission::OtherFolder);
             }
-            HelloRefused::Removed { cluster } if self.identity.is_of(*cluster) => {
-                self.inbound.disowned(self.node, Admission::Removed);
+            HandshakeRefusal::Removed { cluster } if self.identity.trusts_cluster(*cluster) => {
+                self.inbound.excluded_by(self.node, Admission::Removed);
             }
-            HelloRefused::RunsTwice { cluster } if self.identity.is_of(*cluster) => {
-                self.inbound.disowned(self.node, Admission::RunsTwice);
+            HandshakeRefusal::DuplicateProcess { cluster } if self.identity.trusts_cluster(*cluster) => {
+                self.inbound.excluded_by(self.node, Admission::RunsTwice);
             }
-            HelloRefused::WrongNode { node } => {
+            HandshakeRefusal::WrongNode { node } => {
                 if let Some(inner) = self.inner.upgrade() {
-                    inner.hear_of(*node, address);
+                    inner.add_address_hint(*node, address);
                 }
             }
             _ => {}
         }
     }
 
-    fn tell_if(&self, lost: bool) {
+    fn report_loss_if(&self, lost: bool) {
         if lost {
             self.losses.add(self.node);
         }
@@ -142,47 +142,47 @@ impl LaneTask {
 
     /// Logs a warning once per error, and only on the control lane, because all lanes to a peer hit the same
     /// errors.
-    fn log(&mut self, error: CallError) {
+    fn log_error(&mut self, error: CallError) {
         let Self { node, lane, number, .. } = self;
-        if *lane != Lane::Control || self.told.contains(&error) {
+        if *lane != Lane::Control || self.logged_errors.contains(&error) {
             tracing::debug!(%node, %lane, number, %error, "lane connection failed; retrying");
         } else {
             tracing::warn!(%node, %error, "peer connection failed; retrying");
-            self.told.truncate(TOLD_MAX - 1);
-            self.told.insert(0, error);
+            self.logged_errors.truncate(LOGGED_ERRORS_MAX - 1);
+            self.logged_errors.insert(0, error);
         }
     }
 
     /// Connects, and sends until the connection is lost. Returns the cause.
-    async fn connect_and_send(&mut self, target: Target, first: &str) -> CallError {
+    async fn connect_and_send(&mut self, target: Target, preferred: &str) -> CallError {
         let outgoing = self.queue.outgoing();
         let connecting = self.connect(&target, outgoing);
         let connected = match tokio::time::timeout(self.config.connect_timeout, connecting).await {
             Ok(connected) => connected,
             Err(_) => Err(target.unreachable_because("no response".to_owned())),
         };
-        let (welcomes, reads) = match connected {
+        let (welcomes, max_level) = match connected {
             Ok(connected) => connected,
             Err(error) => {
-                self.attempts += 1;
+                self.failed_attempts += 1;
                 return error;
             }
         };
-        self.attempts = 0;
-        self.queue.connected(reads);
+        self.failed_attempts = 0;
+        self.queue.mark_connected(max_level);
         if let Some(inner) = self.inner.upgrade() {
-            inner.met(&target, first);
+            inner.confirm_address(&target, preferred);
         }
-        let since = Instant::now();
+        let connected_at = Instant::now();
         let (node, lane, number) = (self.node, self.lane, self.number);
         match lane {
             Lane::Control => tracing::info!(%node, address = target.address, "peer connected"),
             Lane::Append => tracing::debug!(%node, number, address = target.address, "lane connected"),
         }
-        let error = self.listen(&target, welcomes).await;
-        self.told.clear();
+        let error = self.read_replies(&target, welcomes).await;
+        self.logged_errors.clear();
         // Keep backing off if the connection broke soon after it was established.
-        if since.elapsed() >= self.config.backoff_max {
+        if connected_at.elapsed() >= self.config.backoff_max {
             self.backoff.reset();
         }
         error
@@ -193,7 +193,7 @@ impl LaneTask {
     async fn connect(
         &self,
         target: &Target,
-        outgoing: Outgoing,
+        outgoing: EnvelopeStream,
     ) -> Result<(Streaming<LaneWelcome>, Level), CallError> {
         let mut client = target.connect(&self.config).await?;
         let hello = LaneFrame {
@@ -206,30 +206,30 @@ impl LaneTask {
         let envelopes = outgoing.map(|envelope| LaneFrame { frame: Some(Frame::Envelope(envelope)) });
         let frames = futures::stream::once(std::future::ready(hello)).chain(envelopes);
         let mut welcomes =
-            client.exchange(frames).await.map_err(|status| target.ended(&status))?.into_inner();
+            client.exchange(frames).await.map_err(|status| target.status_error(&status))?.into_inner();
         match welcomes.message().await {
             Ok(Some(welcome)) => {
-                let greeting = greeting_of(target.node, &welcome)
-                    .map_err(|error| CallError::Answer { node: target.node, cause: error.to_string() })?;
-                target.admitted(&greeting, self.inbound.admits(&greeting))?;
-                Ok((welcomes, greeting.reads))
+                let handshake = handshake_from_welcome(target.node, &welcome)
+                    .map_err(|error| CallError::InvalidResponse { node: target.node, cause: error.to_string() })?;
+                target.require_admitted(&handshake, self.inbound.check_admission(&handshake))?;
+                Ok((welcomes, handshake.reads))
             }
-            Ok(None) => Err(target.broken("the peer closed the stream during the handshake")),
-            Err(status) => Err(target.ended(&status)),
+            Ok(None) => Err(target.connection_lost("the peer closed the stream during the handshake")),
+            Err(status) => Err(target.status_error(&status)),
         }
     }
 
     /// Reads the reply stream until it ends, and returns the cause. After the handshake, it carries only the
     /// addresses of other nodes.
-    async fn listen(&self, target: &Target, mut welcomes: Streaming<LaneWelcome>) -> CallError {
+    async fn read_replies(&self, target: &Target, mut welcomes: Streaming<LaneWelcome>) -> CallError {
         loop {
             match welcomes.message().await {
                 Ok(Some(LaneWelcome { places, .. })) => {
                     let Some(inner) = self.inner.upgrade() else { return CallError::Closed };
-                    places.iter().for_each(|place| inner.hear_of(NodeId(place.node), &place.address));
+                    places.iter().for_each(|place| inner.add_address_hint(NodeId(place.node), &place.address));
                 }
-                Ok(None) => return target.broken("the peer closed the stream"),
-                Err(status) => return target.ended(&status),
+                Ok(None) => return target.connection_lost("the peer closed the stream"),
+                Err(status) => return target.status_error(&status),
             }
         }
     }
@@ -237,17 +237,17 @@ impl LaneTask {
 
 /// Waits until the peer's preferred address is neither `preferred` (its value when the attempt began) nor
 /// `address` (the one in use).
-async fn turned(mut places: watch::Receiver<Places>, first: &str, address: &str) {
-    let is_elsewhere = |places: &Places| ![first, address].contains(&places.first());
-    if places.wait_for(is_elsewhere).await.is_err() {
+async fn wait_for_move(mut addresses: watch::Receiver<PeerAddresses>, preferred: &str, address: &str) {
+    let has_moved = |addresses: &PeerAddresses| ![preferred, address].contains(&addresses.preferred());
+    if addresses.wait_for(has_moved).await.is_err() {
         // The sender is dropped only with the `Peer`, which also cancels this lane.
         std::future::pending::<()>().await;
     }
 }
 
 /// Waits until the peer's addresses change.
-async fn changed(places: &mut watch::Receiver<Places>) {
-    if places.changed().await.is_err() {
+async fn wait_for_address_change(addresses: &mut watch::Receiver<PeerAddresses>) {
+    if addresses.changed().await.is_err() {
         std::future::pending::<()>().await;
     }
 }

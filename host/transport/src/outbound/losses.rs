@@ -12,12 +12,12 @@ use tokio_util::sync::CancellationToken;
 /// Collects the peers to which messages were lost. A separate task reports them, so that a sending Raft
 /// worker is never called back, and repeated losses to one peer are coalesced.
 #[derive(Debug, Default)]
-pub(crate) struct Losses {
+pub(crate) struct LossReporter {
     nodes: Mutex<BTreeSet<NodeId>>,
     added: Notify,
 }
 
-impl Losses {
+impl LossReporter {
     pub(crate) fn add(&self, node: NodeId) {
         if self.nodes.lock().unwrap_or_else(PoisonError::into_inner).insert(node) {
             self.added.notify_one();
@@ -25,7 +25,7 @@ impl Losses {
     }
 
     /// Reports losses to `inbound` until shutdown.
-    pub(crate) async fn tell(&self, inbound: &dyn PeerInbound, shutdown: &CancellationToken) {
+    pub(crate) async fn run(&self, inbound: &dyn PeerInbound, shutdown: &CancellationToken) {
         loop {
             tokio::select! {
                 () = shutdown.cancelled() => return,

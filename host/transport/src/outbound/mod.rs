@@ -5,11 +5,11 @@ mod lane_task;
 mod losses;
 mod peer;
 mod peers;
-mod places;
+mod addresses;
 mod queue;
 mod status;
-mod turns;
+mod backlog;
 
-pub(crate) use peers::Inner;
+pub(crate) use peers::PeersInner;
 pub use peers::{Peers, PeersHandle};
 pub use status::{LaneStatus, PeerStatus};

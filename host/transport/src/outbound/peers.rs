@@ -1,10 +1,10 @@
 //! Maintains the set of known peers, and queues Raft messages on their lanes.
 
 use super::{
-    losses::Losses,
+    losses::LossReporter,
     peer::Peer,
-    places::Places,
-    queue::{LaneQueue, Phase, Pushed},
+    addresses::PeerAddresses,
+    queue::{LaneQueue, LanePhase, PushResult},
     status::PeerStatus,
 };
 use crate::{
@@ -41,7 +41,7 @@ impl Peers {
         addresses: impl IntoIterator<Item = (NodeId, String)>,
         inbound: Arc<dyn PeerInbound>,
     ) -> Result<PeersHandle, AddressError> {
-        let inner = Arc::new(Inner {
+        let inner = Arc::new(PeersInner {
             identity,
             snapshot_sends: ConcurrencyLimit::new(config.snapshot_sends_max),
             snapshot_peer_throttle: Throttle::new(config.snapshot_bytes_per_second_max),
@@ -54,10 +54,10 @@ impl Peers {
             inbound: inbound.clone(),
             shutdown: CancellationToken::new(),
             tasks: TaskTracker::new(),
-            quotas: Mutex::default(),
+            quota_client: Mutex::default(),
         });
         let (losses, shutdown) = (inner.losses.clone(), inner.shutdown.clone());
-        inner.tasks.spawn_on(async move { losses.tell(inbound.as_ref(), &shutdown).await }, &inner.runtime);
+        inner.tasks.spawn_on(async move { losses.run(inbound.as_ref(), &shutdown).await }, &inner.runtime);
         let handle = PeersHandle { inner };
         for (node, address) in addresses {
             handle.add_address(node, &address)?;
@@ -69,17 +69,17 @@ impl Peers {
 /// Sends messages and makes calls to peers. Clones share their state.
 #[derive(Clone)]
 pub struct PeersHandle {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<PeersInner>,
 }
 
-pub(crate) struct Inner {
+pub(crate) struct PeersInner {
     pub(crate) identity: PeerIdentity,
     pub(crate) config: Arc<PeersConfig>,
     pub(crate) runtime: Handle,
     /// The runtime that sends snapshots.
     pub(crate) background: Background,
     peers: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
-    pub(crate) losses: Arc<Losses>,
+    pub(crate) losses: Arc<LossReporter>,
     pub(crate) inbound: Arc<dyn PeerInbound>,
     pub(crate) snapshot_sends: ConcurrencyLimit,
     /// Holds the rate of each peer's own throttle.
@@ -89,7 +89,7 @@ pub(crate) struct Inner {
     pub(crate) tasks: TaskTracker,
     /// The connection of the last quota exchange. It is cached because an exchange happens every second while
     /// any tenant is active.
-    pub(crate) quotas: Mutex<Option<(Target, Client)>>,
+    pub(crate) quota_client: Mutex<Option<(Target, Client)>>,
 }
 
 impl PeersHandle {
@@ -103,22 +103,22 @@ impl PeersHandle {
     /// Like [`send`](Self::send), for several messages. Messages for the same lane are batched, and wake its
     /// connection once.
     pub fn send_all(&self, messages: impl IntoIterator<Item = (NodeId, Lane, RaftMessage)>) {
-        let mut filled = Vec::<Arc<LaneQueue>>::new();
+        let mut queues_to_wake = Vec::<Arc<LaneQueue>>::new();
         let peers = self.inner.peers.read().unwrap_or_else(PoisonError::into_inner);
         for (node, lane, message) in messages {
             let queue = peers.get(&node).map(|peer| peer.lane(lane, GroupId(message.group)));
-            match queue.map_or(Pushed::Lost, |queue| queue.push(message)) {
-                Pushed::Queued => {
-                    filled.extend(
-                        queue.filter(|queue| !filled.iter().any(|known| Arc::ptr_eq(known, queue))).cloned(),
+            match queue.map_or(PushResult::Lost, |queue| queue.push(message)) {
+                PushResult::Queued => {
+                    queues_to_wake.extend(
+                        queue.filter(|queue| !queues_to_wake.iter().any(|known| Arc::ptr_eq(known, queue))).cloned(),
                     );
                 }
-                Pushed::Lost => self.inner.losses.add(node),
-                Pushed::LostToo => {}
+                PushResult::Lost => self.inner.losses.add(node),
+                PushResult::LostAgain => {}
             }
         }
         drop(peers);
-        filled.iter().for_each(|queue| queue.wake());
+        queues_to_wake.iter().for_each(|queue| queue.wake());
     }
 
     /// Adds a candidate address for `node`. Opens lanes if the node is new, and otherwise keeps the address
@@ -127,7 +127,7 @@ impl PeersHandle {
     /// # Errors
     /// If the address is invalid.
     pub fn add_address(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
-        self.inner.learn(node, address, |places| places.add(address))
+        self.inner.add_or_update_peer(node, address, |addresses| addresses.add(address))
     }
 
     /// Records the address that `node` itself advertises. Opens lanes if the node is new, and otherwise
@@ -135,8 +135,8 @@ impl PeersHandle {
     ///
     /// # Errors
     /// If the address is invalid.
-    pub fn turn_to(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
-        self.inner.learn(node, address, |places| places.say(address))
+    pub fn set_advertised_address(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
+        self.inner.add_or_update_peer(node, address, |addresses| addresses.advertise(address))
     }
 
     /// Changes how many snapshots are sent at a time, and their rate limits to one node and to all; 0 is no rate
@@ -165,14 +165,14 @@ impl PeersHandle {
 
     /// Waits until every lane to `node` has connected. Returns `false` if the node is unknown, or is removed
     /// in the meantime.
-    pub async fn connected(&self, node: NodeId) -> bool {
+    pub async fn wait_connected(&self, node: NodeId) -> bool {
         // Hold only the receivers and not the peer, so that they close when the peer is removed.
         let phases: Vec<_> = match self.inner.peer(node) {
-            Some(peer) => peer.queues().map(LaneQueue::phase).collect(),
+            Some(peer) => peer.queues().map(LaneQueue::phase_watch).collect(),
             None => return false,
         };
         for mut phase in phases {
-            if phase.wait_for(|phase| *phase == Phase::Connected).await.is_err() {
+            if phase.wait_for(|phase| *phase == LanePhase::Connected).await.is_err() {
                 return false;
             }
         }
@@ -196,23 +196,23 @@ impl PeersHandle {
     }
 }
 
-impl Inner {
+impl PeersInner {
     pub(crate) fn peer(&self, node: NodeId) -> Option<Arc<Peer>> {
         self.peers.read().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
     }
 
-    fn learn(
+    fn add_or_update_peer(
         self: &Arc<Self>,
         node: NodeId,
         address: &str,
-        note: impl FnOnce(&mut Places) -> bool,
+        update: impl FnOnce(&mut PeerAddresses) -> bool,
     ) -> Result<(), AddressError> {
         check_address(address)?;
         if node == self.identity.node {
             return Ok(());
         }
         if let Some(peer) = self.peer(node) {
-            peer.note(note);
+            peer.update_addresses(update);
             return Ok(());
         }
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
@@ -224,17 +224,17 @@ impl Inner {
 
     /// Records a successful connection to `target`. `preferred` is the address that was preferred when the
     /// attempt began.
-    pub(crate) fn met(&self, target: &Target, first: &str) {
+    pub(crate) fn confirm_address(&self, target: &Target, preferred: &str) {
         if let Some(peer) = self.peer(target.node) {
-            peer.note(|places| places.meet(&target.address, first));
+            peer.update_addresses(|addresses| addresses.confirm(&target.address, preferred));
         }
     }
 
     /// Records an address for `node` that came from a third party. Ignores unknown nodes and invalid
     /// addresses.
-    pub(crate) fn hear_of(&self, node: NodeId, address: &str) {
+    pub(crate) fn add_address_hint(&self, node: NodeId, address: &str) {
         if let (Some(peer), Ok(())) = (self.peer(node), check_address(address)) {
-            peer.note(|places| places.add(address));
+            peer.update_addresses(|addresses| addresses.add(address));
         }
     }
 
@@ -247,7 +247,7 @@ impl Inner {
     }
 }
 
-impl Drop for Inner {
+impl Drop for PeersInner {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }

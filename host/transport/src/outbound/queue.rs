@@ -1,6 +1,6 @@
 //! Queues the outgoing messages of a lane, and batches them into envelopes.
 
-use super::turns::Turns;
+use super::backlog::FairBacklog;
 use crate::{INLINE_BYTES_MAX, PeersConfig, run_woken};
 use futures::Stream;
 use prost::Message;
@@ -21,7 +21,7 @@ pub(crate) struct LaneQueue {
     limits: Limits,
     state: Mutex<State>,
     /// Publishes `State::phase` to subscribers.
-    phase: watch::Sender<Phase>,
+    phase_watch: watch::Sender<LanePhase>,
 }
 
 #[derive(Debug)]
@@ -38,29 +38,29 @@ struct State {
     /// The messages to send next, in FIFO order, with their encoded sizes. At most one envelope's worth.
     messages: VecDeque<(RaftMessage, usize)>,
     /// The messages that are queued after those in `messages`.
-    turns: Turns,
+    backlog: FairBacklog,
     bytes: usize,
-    phase: Phase,
+    phase: LanePhase,
     /// When an established connection last ended.
     disconnected_at: Option<SystemTime>,
     /// Identifies the current connection, so that the stream of a lost connection cannot take its successor's
     /// messages.
-    connection: u64,
+    connection_id: u64,
     waker: Option<Waker>,
     /// Whether a loss has been reported and no message has been queued since. Further reports would be
     /// redundant.
-    loss_told: bool,
+    loss_reported: bool,
     /// Why the peer was refused at the last handshake, if it was. Cleared when the lane connects.
-    kept_apart: Option<Admission>,
+    refusal: Option<Admission>,
     /// The highest level that the peer supports, according to its last handshake.
-    reads: Level,
+    max_level: Level,
     sent: u64,
     dropped: u64,
 }
 
 /// The connection state of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum LanePhase {
     /// Not connected yet. Messages are queued.
     Connecting,
     /// Messages are sent as fast as the connection accepts them.
@@ -72,24 +72,24 @@ pub(crate) enum Phase {
 
 /// The result of pushing a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pushed {
+pub(crate) enum PushResult {
     Queued,
     /// The message was dropped, and the caller must report the loss.
     Lost,
     /// The message was dropped, but an earlier loss has already been reported.
-    LostToo,
+    LostAgain,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QueueStatus {
-    pub(crate) phase: Phase,
+    pub(crate) phase: LanePhase,
     pub(crate) disconnected_at: Option<SystemTime>,
     pub(crate) messages: usize,
     pub(crate) bytes: usize,
     pub(crate) sent: u64,
     pub(crate) dropped: u64,
-    pub(crate) kept_apart: Option<Admission>,
-    pub(crate) reads: Level,
+    pub(crate) refusal: Option<Admission>,
+    pub(crate) max_level: Level,
 }
 
 impl LaneQueue {
@@ -104,19 +104,19 @@ impl LaneQueue {
             },
             state: Mutex::new(State {
                 messages: VecDeque::new(),
-                turns: Turns::default(),
+                backlog: FairBacklog::default(),
                 bytes: 0,
-                phase: Phase::Connecting,
+                phase: LanePhase::Connecting,
                 disconnected_at: None,
-                connection: 0,
+                connection_id: 0,
                 waker: None,
-                loss_told: false,
-                kept_apart: None,
-                reads: Level::FIRST,
+                loss_reported: false,
+                refusal: None,
+                max_level: Level::FIRST,
                 sent: 0,
                 dropped: 0,
             }),
-            phase: watch::Sender::new(Phase::Connecting),
+            phase_watch: watch::Sender::new(LanePhase::Connecting),
         }
     }
 
@@ -126,30 +126,30 @@ impl LaneQueue {
     }
 
     /// Queues a message. The connection sends it after the next call to [`wake`](Self::wake).
-    pub(crate) fn push(&self, message: RaftMessage) -> Pushed {
+    pub(crate) fn push(&self, message: RaftMessage) -> PushResult {
         let bytes = message.encoded_len();
         let mut state = self.state();
         if state.is_full(&self.limits, &message, bytes)
-            || state.phase == Phase::Broken
+            || state.phase == LanePhase::Broken
             || bytes > self.limits.message_bytes_max
         {
             state.dropped += 1;
-            return if std::mem::replace(&mut state.loss_told, true) {
-                Pushed::LostToo
+            return if std::mem::replace(&mut state.loss_reported, true) {
+                PushResult::LostAgain
             } else {
-                Pushed::Lost
+                PushResult::Lost
             };
         }
-        state.loss_told = false;
+        state.loss_reported = false;
         state.bytes += bytes;
         let fits_one_envelope = state.bytes <= self.limits.envelope_bytes_max
             && state.messages.len() < self.limits.envelope_messages_max;
-        if state.turns.is_empty() && fits_one_envelope {
+        if state.backlog.is_empty() && fits_one_envelope {
             state.messages.push_back((message, bytes));
         } else {
-            state.turns.push(message, bytes);
+            state.backlog.push(message, bytes);
         }
-        Pushed::Queued
+        PushResult::Queued
     }
 
     /// Wakes the connection to send the queued messages. If they are small, they are sent on the calling
@@ -167,18 +167,18 @@ impl LaneQueue {
 
     /// Returns the stream of envelopes for a new connection attempt. The stream yields nothing until the lane
     /// is connected, and ends when that connection is lost or replaced.
-    pub(crate) fn outgoing(self: &Arc<Self>) -> Outgoing {
+    pub(crate) fn outgoing(self: &Arc<Self>) -> EnvelopeStream {
         let mut state = self.state();
-        state.connection += 1;
-        Outgoing { queue: self.clone(), connection: state.connection }
+        state.connection_id += 1;
+        EnvelopeStream { queue: self.clone(), connection_id: state.connection_id }
     }
 
     /// Records a successful handshake with a peer that supports levels up to `max_level`, and starts sending.
-    pub(crate) fn connected(&self, reads: Level) {
+    pub(crate) fn mark_connected(&self, max_level: Level) {
         let mut state = self.state();
-        state.phase = Phase::Connected;
-        (state.kept_apart, state.reads) = (None, reads);
-        self.phase.send_replace(Phase::Connected);
+        state.phase = LanePhase::Connected;
+        (state.refusal, state.max_level) = (None, max_level);
+        self.phase_watch.send_replace(LanePhase::Connected);
         let waker = state.waker.take();
         drop(state);
         if let Some(waker) = waker {
@@ -187,46 +187,46 @@ impl LaneQueue {
     }
 
     /// Returns a receiver for the lane's current and future phases.
-    pub(crate) fn phase(&self) -> watch::Receiver<Phase> {
-        self.phase.subscribe()
+    pub(crate) fn phase_watch(&self) -> watch::Receiver<LanePhase> {
+        self.phase_watch.subscribe()
     }
 
     /// Records that the peer answered, but that its identity or version prevents communication.
-    pub(crate) fn kept_apart(&self, admission: Admission) {
-        self.state().kept_apart = Some(admission);
+    pub(crate) fn set_refusal(&self, admission: Admission) {
+        self.state().refusal = Some(admission);
     }
 
     /// Ends the current connection in order to try another address, and keeps the queued messages. Returns
     /// whether messages may have been lost.
-    pub(crate) fn connecting(&self) -> bool {
-        self.end_connection(Phase::Connecting)
+    pub(crate) fn mark_connecting(&self) -> bool {
+        self.end_connection(LanePhase::Connecting)
     }
 
     /// Records that the connection was lost or could not be established, and drops the queued messages.
     /// Returns whether a loss must be reported.
-    pub(crate) fn broken(&self) -> bool {
-        self.end_connection(Phase::Broken)
+    pub(crate) fn mark_broken(&self) -> bool {
+        self.end_connection(LanePhase::Broken)
     }
 
-    fn end_connection(&self, phase: Phase) -> bool {
+    fn end_connection(&self, phase: LanePhase) -> bool {
         let mut state = self.state();
-        if state.phase == Phase::Connected {
+        if state.phase == LanePhase::Connected {
             state.disconnected_at = Some(SystemTime::now());
         }
         // Messages in flight on a broken connection are lost too, but are not counted as dropped.
-        let mut lost = state.phase == Phase::Connected;
-        if phase == Phase::Broken {
-            let waiting = state.waiting();
-            lost |= waiting > 0 || state.loss_told;
-            state.dropped += u64::try_from(waiting).unwrap_or(u64::MAX);
+        let mut lost = state.phase == LanePhase::Connected;
+        if phase == LanePhase::Broken {
+            let queued = state.queued();
+            lost |= queued > 0 || state.loss_reported;
+            state.dropped += u64::try_from(queued).unwrap_or(u64::MAX);
             state.messages = VecDeque::new();
-            state.turns = Turns::default();
+            state.backlog = FairBacklog::default();
             state.bytes = 0;
-            state.loss_told = false;
+            state.loss_reported = false;
         }
         state.phase = phase;
-        self.phase.send_replace(phase);
-        state.connection += 1;
+        self.phase_watch.send_replace(phase);
+        state.connection_id += 1;
         let waker = state.waker.take();
         drop(state);
         if let Some(waker) = waker {
@@ -240,67 +240,67 @@ impl LaneQueue {
         QueueStatus {
             phase: state.phase,
             disconnected_at: state.disconnected_at,
-            messages: state.waiting(),
+            messages: state.queued(),
             bytes: state.bytes,
             sent: state.sent,
             dropped: state.dropped,
-            kept_apart: state.kept_apart,
-            reads: state.reads,
+            refusal: state.refusal,
+            max_level: state.max_level,
         }
     }
 }
 
 impl State {
     /// Returns the number of queued messages.
-    fn waiting(&self) -> usize {
-        self.messages.len() + self.turns.len()
+    fn queued(&self) -> usize {
+        self.messages.len() + self.backlog.len()
     }
 
     /// Returns whether there is no capacity for `message`. If other groups have filled the queue, a group
     /// without backlog may exceed the limits by up to a factor of two, so that it does not starve.
     fn is_full(&self, limits: &Limits, message: &RaftMessage, bytes: usize) -> bool {
-        let exceeds = |times: usize| {
-            self.waiting() >= limits.messages_max.saturating_mul(times)
-                || self.bytes.saturating_add(bytes) > limits.bytes_max.saturating_mul(times)
+        let exceeds = |factor: usize| {
+            self.queued() >= limits.messages_max.saturating_mul(factor)
+                || self.bytes.saturating_add(bytes) > limits.bytes_max.saturating_mul(factor)
         };
-        exceeds(1) && (self.turns.is_empty() || self.turns.has(message.group) || exceeds(2))
+        exceeds(1) && (self.backlog.is_empty() || self.backlog.has_messages(message.group) || exceeds(2))
     }
 
     /// Removes the next message, if it fits into an envelope that already holds `envelope_bytes`. An empty
     /// envelope fits any message.
-    fn next(&mut self, limits: &Limits, taken_bytes: usize) -> Option<(RaftMessage, usize)> {
-        let bytes = self.messages.front().map(|(_, bytes)| *bytes).or_else(|| self.turns.next_bytes())?;
-        if taken_bytes > 0 && taken_bytes.saturating_add(bytes) > limits.envelope_bytes_max {
+    fn pop_if_fits(&mut self, limits: &Limits, envelope_bytes: usize) -> Option<(RaftMessage, usize)> {
+        let bytes = self.messages.front().map(|(_, bytes)| *bytes).or_else(|| self.backlog.next_bytes())?;
+        if envelope_bytes > 0 && envelope_bytes.saturating_add(bytes) > limits.envelope_bytes_max {
             return None;
         }
-        self.messages.pop_front().or_else(|| self.turns.pop())
+        self.messages.pop_front().or_else(|| self.backlog.pop())
     }
 }
 
 /// The stream of envelopes for one connection.
 #[derive(Debug)]
-pub(crate) struct Outgoing {
+pub(crate) struct EnvelopeStream {
     queue: Arc<LaneQueue>,
-    connection: u64,
+    connection_id: u64,
 }
 
-impl Stream for Outgoing {
+impl Stream for EnvelopeStream {
     type Item = Envelope;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Envelope>> {
         let limits = &self.queue.limits;
         let mut state = self.queue.state();
-        if state.connection != self.connection {
+        if state.connection_id != self.connection_id {
             return Poll::Ready(None);
         }
         // Send nothing before the handshake succeeds. Messages sent on a refused connection would be lost
         // without a report.
-        let room = if state.phase == Phase::Connected { limits.envelope_messages_max.max(1) } else { 0 };
+        let capacity = if state.phase == LanePhase::Connected { limits.envelope_messages_max.max(1) } else { 0 };
         let mut envelope = Envelope::default();
-        envelope.messages.reserve_exact(room.min(state.messages.len()));
+        envelope.messages.reserve_exact(capacity.min(state.messages.len()));
         let mut total_bytes = 0_usize;
-        while envelope.messages.len() < room
-            && let Some((message, bytes)) = state.next(limits, total_bytes)
+        while envelope.messages.len() < capacity
+            && let Some((message, bytes)) = state.pop_if_fits(limits, total_bytes)
         {
             total_bytes += bytes;
             state.bytes -= bytes;
@@ -325,16 +325,16 @@ mod tests {
     };
 
     #[derive(Default)]
-    struct Wakings(AtomicUsize);
+    struct WakeCounter(AtomicUsize);
 
-    impl Wake for Wakings {
+    impl Wake for WakeCounter {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     #[test]
-    fn a_group_of_which_nothing_waits_has_room_and_the_next_turn_in_a_lane_that_another_fills() {
+    fn idle_group_is_not_starved_by_a_full_lane() {
         const MESSAGES_MAX: u64 = 8;
         let message = |group, index| {
             let entry = RaftEntry { data: vec![0; 60].into(), ..RaftEntry::default() };
@@ -343,40 +343,40 @@ mod tests {
         let config = PeersConfig { lane_messages_max: 8, envelope_bytes_max: 100, ..PeersConfig::default() };
         let queue = Arc::new(LaneQueue::new(&config));
         for index in 0..MESSAGES_MAX {
-            assert_eq!(queue.push(message(1, index)), Pushed::Queued);
+            assert_eq!(queue.push(message(1, index)), PushResult::Queued);
         }
-        assert_eq!(queue.push(message(1, MESSAGES_MAX)), Pushed::Lost);
-        assert_eq!(queue.push(message(2, 0)), Pushed::Queued);
+        assert_eq!(queue.push(message(1, MESSAGES_MAX)), PushResult::Lost);
+        assert_eq!(queue.push(message(2, 0)), PushResult::Queued);
 
         let mut outgoing = queue.outgoing();
-        queue.connected(Level::FIRST);
+        queue.mark_connected(Level::FIRST);
         let mut context = Context::from_waker(Waker::noop());
         let mut sent = Vec::new();
         while let Poll::Ready(Some(envelope)) = Pin::new(&mut outgoing).poll_next(&mut context) {
             sent.extend(envelope.messages.into_iter().map(|message| (message.group, message.index)));
         }
-        let place = sent.iter().position(|sent| *sent == (2, 0)).expect("the message was sent");
-        assert!(place <= 2, "{sent:?}");
-        sent.remove(place);
+        let position = sent.iter().position(|sent| *sent == (2, 0)).expect("the message was sent");
+        assert!(position <= 2, "{sent:?}");
+        sent.remove(position);
         assert_eq!(sent, (0..MESSAGES_MAX).map(|index| (1, index)).collect::<Vec<_>>());
         assert_eq!((queue.status().messages, queue.status().bytes), (0, 0));
     }
 
     #[test]
-    fn messages_that_are_added_before_the_connection_is_woken_travel_together() {
+    fn messages_pushed_before_a_wake_share_an_envelope() {
         let queue = Arc::new(LaneQueue::new(&PeersConfig::default()));
         let mut outgoing = queue.outgoing();
-        queue.connected(Level::FIRST);
-        let wakings = Arc::<Wakings>::default();
-        let waker = Waker::from(wakings.clone());
+        queue.mark_connected(Level::FIRST);
+        let wakes = Arc::<WakeCounter>::default();
+        let waker = Waker::from(wakes.clone());
         let mut context = Context::from_waker(&waker);
         assert!(Pin::new(&mut outgoing).poll_next(&mut context).is_pending());
         for _ in 0..3 {
-            assert_eq!(queue.push(RaftMessage::default()), Pushed::Queued);
+            assert_eq!(queue.push(RaftMessage::default()), PushResult::Queued);
         }
-        assert_eq!(wakings.0.load(Ordering::Relaxed), 0);
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 0);
         queue.wake();
-        assert_eq!(wakings.0.load(Ordering::Relaxed), 1);
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 1);
         let Poll::Ready(Some(envelope)) = Pin::new(&mut outgoing).poll_next(&mut context) else {
             panic!("no envelope is ready")
         };

@@ -1,6 +1,6 @@
 //! Describes the state of the connections to a peer, for monitoring.
 
-use super::queue::{Phase, QueueStatus};
+use super::queue::{LanePhase, QueueStatus};
 use crate::Lane;
 use quorate_types::{Admission, Level, NodeId};
 use std::time::SystemTime;
@@ -13,8 +13,8 @@ pub struct LaneStatus {
     pub number: usize,
     /// Whether the lane has completed its handshake and is still connected.
     pub connected: bool,
-    pub waiting_messages: usize,
-    pub waiting_bytes: usize,
+    pub queued_messages: usize,
+    pub queued_bytes: usize,
     /// The total number of messages that were passed to a connection.
     pub sent_messages: u64,
     /// The total number of messages that were dropped.
@@ -26,9 +26,9 @@ impl LaneStatus {
         Self {
             lane,
             number,
-            connected: queue.phase == Phase::Connected,
-            waiting_messages: queue.messages,
-            waiting_bytes: queue.bytes,
+            connected: queue.phase == LanePhase::Connected,
+            queued_messages: queue.messages,
+            queued_bytes: queue.bytes,
             sent_messages: queue.sent,
             dropped_messages: queue.dropped,
         }
@@ -43,9 +43,9 @@ pub struct PeerStatus {
     /// The control lane first, then the append lanes.
     pub lanes: Vec<LaneStatus>,
     /// Why the peer was refused at the last handshake, if its identity or version prevents communication.
-    pub kept_apart: Option<Admission>,
+    pub refusal: Option<Admission>,
     /// The highest level that the peer supports, according to its last handshake.
-    pub reads: Level,
+    pub max_level: Level,
     /// When an established connection of any lane last ended. Failed attempts to reconnect do not count.
     pub disconnected_at: Option<SystemTime>,
 }
@@ -53,7 +53,7 @@ pub struct PeerStatus {
 impl PeerStatus {
     /// Returns whether every lane is connected.
     #[must_use]
-    pub fn connected(&self) -> bool {
+    pub fn is_connected(&self) -> bool {
         self.lanes.iter().all(|lane| lane.connected)
     }
 }

@@ -1,6 +1,6 @@
 //! Pushes plugins to peers, and fetches plugins from them.
 
-use super::{collect::Collect, serve::frames};
+use super::{buffer::PluginBuffer, serve::frames};
 use crate::{CallError, PeersHandle, PluginSendError, UploadRefusal, connection::Target};
 use bytes::Bytes;
 use quorate_proto::peer::v1::{
@@ -44,7 +44,7 @@ impl PeersHandle {
             biased;
             () = self.inner.shutdown.cancelled() => Err(CallError::Closed.into()),
             () = tokio::time::sleep(waited) => Err(CallError::TimedOut { node, waited }.into()),
-            answer = call(target) => answer,
+            response = call(target) => response,
         }
     }
 
@@ -67,14 +67,14 @@ impl PeersHandle {
         };
         let mut client = target.connect(&self.inner.config).await?;
         let frames = futures::stream::iter(frames(begin, bytes));
-        let answer = client.push_plugin(frames).await.map_err(|status| target.ended(&status))?;
-        match answer.into_inner() {
+        let response = client.push_plugin(frames).await.map_err(|status| target.status_error(&status))?;
+        match response.into_inner() {
             PushPluginReply { reply: Some(Reply::Stored(_)) } => Ok(()),
             PushPluginReply { reply: Some(Reply::Refused(refused)) } => {
                 Err(UploadRefusal::from_wire(&refused).into())
             }
             PushPluginReply { reply: None } => {
-                Err(CallError::Answer { node: target.node, cause: "empty response".to_owned() }.into())
+                Err(CallError::InvalidResponse { node: target.node, cause: "empty response".to_owned() }.into())
             }
         }
     }
@@ -88,21 +88,21 @@ impl PeersHandle {
         let mut client = target.connect(&self.inner.config).await?;
         let frames = client.fetch_plugin(request).await.map_err(|status| match status.code() {
             Code::NotFound => PluginSendError::NotFound { node },
-            _ => target.ended(&status).into(),
+            _ => target.status_error(&status).into(),
         })?;
         let mut frames = frames.into_inner();
-        let mut collect = None;
-        while let Some(frame) = frames.message().await.map_err(|status| target.ended(&status))? {
-            match (frame.frame, &mut collect) {
+        let mut buffer = None;
+        while let Some(frame) = frames.message().await.map_err(|status| target.status_error(&status))? {
+            match (frame.frame, &mut buffer) {
                 (Some(Frame::Begin(begin)), None) => {
                     let bytes_max = self.inner.config.plugin_bytes_max;
-                    collect = Some(Collect::new(digest.as_bytes(), begin.total_bytes, bytes_max)?);
+                    buffer = Some(PluginBuffer::new(digest.as_bytes(), begin.total_bytes, bytes_max)?);
                 }
-                (Some(Frame::Chunk(chunk)), Some(collect)) => collect.add(&chunk)?,
+                (Some(Frame::Chunk(chunk)), Some(buffer)) => buffer.add(&chunk)?,
                 _ => return Err(UploadRefusal::Protocol("unexpected frame".to_owned()).into()),
             }
         }
-        let collect = collect.ok_or_else(|| UploadRefusal::Protocol("empty stream".to_owned()))?;
-        Ok(collect.verified().await?)
+        let buffer = buffer.ok_or_else(|| UploadRefusal::Protocol("empty stream".to_owned()))?;
+        Ok(buffer.verify_async().await?)
     }
 }

@@ -1,7 +1,7 @@
 //! Transfers plugins between nodes. A plugin is addressed by its digest, which the receiver verifies.
 
 mod call;
-mod collect;
+mod buffer;
 mod refusal;
 mod serve;
 

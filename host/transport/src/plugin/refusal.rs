@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_refusal_survives_the_wire() {
+    fn refusals_round_trip() {
         let cause = || "a cause".to_owned();
         for refusal in [
             UploadRefusal::Busy,
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_of_a_later_version_keeps_its_cause() {
+    fn unknown_refusal_kind_keeps_its_cause() {
         let refused = PluginRefused { kind: i32::MAX, message: "a cause".to_owned() };
         let refusal = UploadRefusal::from_wire(&refused);
         assert!(

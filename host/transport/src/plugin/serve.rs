@@ -1,6 +1,6 @@
 //! Serves the requests of peers to push and fetch plugins.
 
-use super::collect::Collect;
+use super::buffer::PluginBuffer;
 use crate::{PeerInbound, PluginUpload, UploadRefusal};
 use bytes::Bytes;
 use quorate_proto::peer::v1::{PluginBegin, PluginFrame, plugin_frame::Frame};
@@ -30,21 +30,21 @@ pub(crate) async fn push(
     frames: &mut Streaming<PluginFrame>,
     bytes_max: usize,
 ) -> Result<Result<(), UploadRefusal>, Status> {
-    let mut collect = match Collect::new(&begin.digest, begin.total_bytes, bytes_max) {
-        Ok(collect) => collect,
+    let mut buffer = match PluginBuffer::new(&begin.digest, begin.total_bytes, bytes_max) {
+        Ok(buffer) => buffer,
         Err(refusal) => return Ok(Err(refusal)),
     };
     while let Some(frame) = frames.message().await? {
         let added = match frame.frame {
-            Some(Frame::Chunk(chunk)) => collect.add(&chunk),
+            Some(Frame::Chunk(chunk)) => buffer.add(&chunk),
             Some(Frame::Begin(_)) | None => Err(UploadRefusal::Protocol("unexpected frame".to_owned())),
         };
         if let Err(refusal) = added {
             return Ok(Err(refusal));
         }
     }
-    let digest = collect.digest();
-    let bytes = match collect.verified().await {
+    let digest = buffer.digest();
+    let bytes = match buffer.verify_async().await {
         Ok(bytes) => bytes,
         Err(refusal) => return Ok(Err(refusal)),
     };
@@ -78,21 +78,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_hold_every_byte_once_and_in_order() {
+    fn frames_contain_every_byte_in_order() {
         for bytes in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES] {
             let plugin: Vec<u8> = (0..=250).cycle().take(bytes).collect();
-            let mut found = Vec::new();
+            let mut reassembled = Vec::new();
             for (number, frame) in frames(PluginBegin::default(), plugin.clone().into()).enumerate() {
                 match frame.frame {
                     Some(Frame::Begin(_)) => assert_eq!(number, 0),
                     Some(Frame::Chunk(chunk)) => {
                         assert!(!chunk.is_empty() && chunk.len() <= CHUNK_BYTES);
-                        found.extend_from_slice(&chunk);
+                        reassembled.extend_from_slice(&chunk);
                     }
                     None => panic!("an empty frame"),
                 }
             }
-            assert!(found == plugin, "{bytes} bytes");
+            assert!(reassembled == plugin, "{bytes} bytes");
         }
     }
 }

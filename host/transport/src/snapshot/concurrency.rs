@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_limit_applies_to_the_next_transfers() {
+    fn changed_limit_applies_to_new_transfers() {
         let limit = ConcurrencyLimit::new(3);
         let take_all = || std::iter::from_fn(|| limit.try_acquire().ok()).collect::<Vec<_>>();
         let mut held = take_all();

@@ -13,7 +13,7 @@ mod throttle;
 mod transfer;
 
 pub(crate) use concurrency::ConcurrencyLimit;
-pub(crate) use receive::{Receives, Receiving};
+pub(crate) use receive::{IncomingSnapshots, ReceiveTask};
 pub use throttle::Throttle;
 pub use transfer::{
     ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,

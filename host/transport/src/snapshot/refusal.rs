@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_refusal_survives_the_wire() {
+    fn refusals_round_trip() {
         let cause = || "a cause".to_owned();
         for refusal in [
             SnapshotRefusal::Busy,

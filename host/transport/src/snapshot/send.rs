@@ -2,7 +2,7 @@
 
 use crate::{
     ALL_BYTES, CallError, PeersHandle, SnapshotRefusal, SnapshotSendError, SnapshotSource, SnapshotTransfer,
-    connection::Target, outbound::Inner, snapshot::Throttle,
+    connection::Target, outbound::PeersInner, snapshot::Throttle,
 };
 use bytes::Bytes;
 use quorate_proto::peer::v1::{
@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Streaming;
 
 /// The sender gives up after the receiver has found the complete snapshot damaged this many times.
-const DAMAGED_MAX: u32 = 2;
+const DAMAGED_ATTEMPTS_MAX: u32 = 2;
 
 impl PeersHandle {
     /// Sends a snapshot, followed by the Raft message that refers to it. Resumes after a broken connection,
@@ -32,7 +32,7 @@ impl PeersHandle {
         node: NodeId,
         transfer: SnapshotTransfer,
     ) -> Result<(), SnapshotSendError> {
-        self.send_snapshot_when_due(node, async { Ok(transfer) }).await
+        self.send_snapshot_lazily(node, async { Ok(transfer) }).await
     }
 
     /// Sends a snapshot, but opens it only once the concurrency limits admit it, so that a queued transfer
@@ -40,7 +40,7 @@ impl PeersHandle {
     ///
     /// # Errors
     /// As for [`send_snapshot`](Self::send_snapshot), or if the snapshot cannot be opened.
-    pub async fn send_snapshot_when_due(
+    pub async fn send_snapshot_lazily(
         &self,
         node: NodeId,
         transfer: impl Future<Output = io::Result<SnapshotTransfer>>,
@@ -49,20 +49,20 @@ impl PeersHandle {
         tokio::select! {
             biased;
             () = shutdown.cancelled() => Err(CallError::Closed.into()),
-            sent = self.send_in_turn(node, transfer) => sent,
+            sent = self.send_with_permits(node, transfer) => sent,
         }
     }
 
-    async fn send_in_turn(
+    async fn send_with_permits(
         &self,
         node: NodeId,
         transfer: impl Future<Output = io::Result<SnapshotTransfer>>,
     ) -> Result<(), SnapshotSendError> {
         let peer = self.inner.peer(node).ok_or(CallError::UnknownNode { node })?;
-        let _for_this_node = peer.snapshot_sends.acquire().await.map_err(|_| CallError::Closed)?;
-        let _for_all = self.inner.snapshot_sends.acquire().await.map_err(|_| CallError::Closed)?;
+        let _peer_permit = peer.snapshot_sends.acquire().await.map_err(|_| CallError::Closed)?;
+        let _global_permit = self.inner.snapshot_sends.acquire().await.map_err(|_| CallError::Closed)?;
         let transfer = transfer.await.map_err(SnapshotSendError::Source)?;
-        let sending = Sending::new(self.inner.clone(), node, transfer);
+        let sending = SendTask::new(self.inner.clone(), node, transfer);
         let throttled = peer.clone();
         let sending = async move {
             let inner = sending.inner.clone();
@@ -76,21 +76,21 @@ impl PeersHandle {
     }
 }
 
-struct Sending {
-    inner: Arc<Inner>,
+struct SendTask {
+    inner: Arc<PeersInner>,
     node: NodeId,
     transfer: SnapshotTransfer,
     total_bytes: Option<u64>,
     manifest: Bytes,
     /// The highest offset that the receiver has acknowledged in any attempt.
-    furthest: u64,
+    acked_offset_max: u64,
 }
 
-impl Sending {
-    fn new(inner: Arc<Inner>, node: NodeId, transfer: SnapshotTransfer) -> Self {
+impl SendTask {
+    fn new(inner: Arc<PeersInner>, node: NodeId, transfer: SnapshotTransfer) -> Self {
         let total_bytes = transfer.source.total_bytes();
         let manifest = transfer.source.manifest();
-        Self { inner, node, transfer, total_bytes, manifest, furthest: 0 }
+        Self { inner, node, transfer, total_bytes, manifest, acked_offset_max: 0 }
     }
 
     async fn run(mut self, throttles: [&Throttle; 2]) -> Result<(), SnapshotSendError> {
@@ -98,12 +98,12 @@ impl Sending {
         let mut backoff = Backoff::new(config.backoff_min, config.backoff_max);
         let (mut attempts, mut damaged) = (0, 0);
         loop {
-            let furthest_before = self.furthest;
+            let acked_before = self.acked_offset_max;
             let error = match self.attempt(throttles).await {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
             };
-            if self.furthest > furthest_before {
+            if self.acked_offset_max > acked_before {
                 attempts = 0;
                 backoff.reset();
             }
@@ -113,9 +113,9 @@ impl Sending {
                 // The receiver has discarded its data. Reaching the same offset again does not count as
                 // progress.
             }
-            if !worth_another_attempt(&error)
+            if !is_retryable(&error)
                 || attempts >= config.snapshot_attempts_max
-                || damaged >= DAMAGED_MAX
+                || damaged >= DAMAGED_ATTEMPTS_MAX
             {
                 return Err(error);
             }
@@ -131,30 +131,30 @@ impl Sending {
         let target = self.inner.target(self.node)?;
         let mut client = target.connect(&config).await?;
         // This never fills up: it has capacity for the window of chunks, plus the begin and finish frames.
-        let (frames, outgoing) = mpsc::channel(config.snapshot_chunks_ahead_max.saturating_add(2));
+        let (frames, outgoing) = mpsc::channel(config.snapshot_chunks_in_flight_max.saturating_add(2));
         let mut stream = SnapshotStream { target, frames, stall_timeout: config.snapshot_stall_timeout };
-        stream.send(Frame::Begin(self.begin())).await?;
+        stream.send(Frame::Begin(self.begin_frame())).await?;
         let replies = client.send_snapshot(ReceiverStream::new(outgoing));
         let mut replies =
-            stream.in_time(replies).await?.map_err(|status| stream.target.ended(&status))?.into_inner();
+            stream.with_timeout(replies).await?.map_err(|status| stream.target.status_error(&status))?.into_inner();
 
-        let Reply::Resume(resume) = stream.reply(&mut replies).await? else {
-            return Err(stream.unexpected("the start offset is missing").into());
+        let Reply::Resume(resume) = stream.read_reply(&mut replies).await? else {
+            return Err(stream.invalid_response("the start offset is missing").into());
         };
         if self.total_bytes.is_some_and(|total| resume.offset > total) {
-            return Err(stream.unexpected("the resume offset exceeds the snapshot's size").into());
+            return Err(stream.invalid_response("the resume offset exceeds the snapshot's size").into());
         }
         let (mut written, mut next) = (resume.offset, resume.offset);
-        self.furthest = self.furthest.max(written);
+        self.acked_offset_max = self.acked_offset_max.max(written);
         let chunk_bytes = config.snapshot_chunk_bytes.min(config.snapshot_chunk_bytes_max);
         let chunk_bytes =
             throttles.iter().fold(chunk_bytes, |bytes, throttle| throttle.chunk_bytes(bytes)).max(1);
-        let ahead_max = u64::try_from(chunk_bytes.saturating_mul(config.snapshot_chunks_ahead_max.max(1)))
+        let window_bytes = u64::try_from(chunk_bytes.saturating_mul(config.snapshot_chunks_in_flight_max.max(1)))
             .unwrap_or(u64::MAX);
         let mut end = self.total_bytes.or((resume.offset == ALL_BYTES).then_some(ALL_BYTES));
         loop {
-            while end.is_none_or(|end| next < end) && next - written < ahead_max {
-                let chunk = self.read(next, chunk_bytes).await.map_err(SnapshotSendError::Source)?;
+            while end.is_none_or(|end| next < end) && next - written < window_bytes {
+                let chunk = self.read_chunk(next, chunk_bytes).await.map_err(SnapshotSendError::Source)?;
                 if chunk.data.is_empty() {
                     end = Some(next);
                     break;
@@ -168,25 +168,25 @@ impl Sending {
             if end == Some(written) {
                 break;
             }
-            let Reply::Progress(progress) = stream.reply(&mut replies).await? else {
-                return Err(stream.unexpected("the write acknowledgment is missing").into());
+            let Reply::Progress(progress) = stream.read_reply(&mut replies).await? else {
+                return Err(stream.invalid_response("the write acknowledgment is missing").into());
             };
             if progress.offset <= written || progress.offset > next {
-                return Err(stream.unexpected("the peer acknowledged data that was not sent").into());
+                return Err(stream.invalid_response("the peer acknowledged data that was not sent").into());
             }
             written = progress.offset;
-            self.furthest = self.furthest.max(written);
+            self.acked_offset_max = self.acked_offset_max.max(written);
         }
         let message = Some(self.transfer.message.clone());
         stream.send(Frame::Finish(SnapshotFinish { message, total_bytes: written })).await?;
         stream.stall_timeout = config.snapshot_finish_timeout;
-        match stream.reply(&mut replies).await? {
+        match stream.read_reply(&mut replies).await? {
             Reply::Stored(_) => Ok(()),
-            _ => Err(stream.unexpected("the peer did not confirm that the snapshot is stored").into()),
+            _ => Err(stream.invalid_response("the peer did not confirm that the snapshot is stored").into()),
         }
     }
 
-    fn begin(&self) -> SnapshotBegin {
+    fn begin_frame(&self) -> SnapshotBegin {
         SnapshotBegin {
             hello: Some(self.inner.identity.hello(self.node)),
             group: self.transfer.group.0,
@@ -200,8 +200,8 @@ impl Sending {
     }
 
     /// Reads the chunk at `offset`. A chunk is empty only at the end of an open-ended snapshot.
-    async fn read(&mut self, offset: u64, bytes_max: usize) -> io::Result<SnapshotChunk> {
-        let source = std::mem::replace(&mut self.transfer.source, Box::new(Gone));
+    async fn read_chunk(&mut self, offset: u64, bytes_max: usize) -> io::Result<SnapshotChunk> {
+        let source = std::mem::replace(&mut self.transfer.source, Box::new(PlaceholderSource));
         let read = tokio::task::spawn_blocking(move || {
             let mut source = source;
             let chunk = source.read_at(offset, bytes_max).map(|data| {
@@ -229,9 +229,9 @@ impl Sending {
 }
 
 /// A placeholder for the source while a blocking thread owns it.
-struct Gone;
+struct PlaceholderSource;
 
-impl SnapshotSource for Gone {
+impl SnapshotSource for PlaceholderSource {
     fn total_bytes(&self) -> Option<u64> {
         None
     }
@@ -245,14 +245,14 @@ impl SnapshotSource for Gone {
     }
 }
 
-fn worth_another_attempt(error: &SnapshotSendError) -> bool {
+fn is_retryable(error: &SnapshotSendError) -> bool {
     match error {
         SnapshotSendError::Refused(refusal) => matches!(
             refusal,
             SnapshotRefusal::Busy | SnapshotRefusal::DamagedChunk(_) | SnapshotRefusal::Damaged(_)
         ),
         SnapshotSendError::Call(error) => {
-            matches!(error, CallError::Connect { .. } | CallError::Broken { .. } | CallError::TimedOut { .. })
+            matches!(error, CallError::Connect { .. } | CallError::ConnectionLost { .. } | CallError::TimedOut { .. })
         }
         SnapshotSendError::Source(_) => false,
     }
@@ -266,32 +266,32 @@ struct SnapshotStream {
 }
 
 impl SnapshotStream {
-    async fn in_time<T>(&self, future: impl Future<Output = T>) -> Result<T, CallError> {
-        let waited = self.stall_timeout;
+    async fn with_timeout<T>(&self, future: impl Future<Output = T>) -> Result<T, CallError> {
+        let timeout = self.stall_timeout;
         let node = self.target.node;
-        tokio::time::timeout(waited, future).await.map_err(|_| CallError::TimedOut { node, waited })
+        tokio::time::timeout(timeout, future).await.map_err(|_| CallError::TimedOut { node, waited: timeout })
     }
 
     /// Queues a frame. A closed stream is ignored here, because reading the next reply returns the cause.
     async fn send(&self, frame: Frame) -> Result<(), CallError> {
         let sending = self.frames.send(SnapshotFrame { frame: Some(frame) });
-        let _ = self.in_time(sending).await?;
+        let _ = self.with_timeout(sending).await?;
         Ok(())
     }
 
-    async fn reply(&self, replies: &mut Streaming<SnapshotReply>) -> Result<Reply, SnapshotSendError> {
-        match self.in_time(replies.message()).await? {
+    async fn read_reply(&self, replies: &mut Streaming<SnapshotReply>) -> Result<Reply, SnapshotSendError> {
+        match self.with_timeout(replies.message()).await? {
             Ok(Some(SnapshotReply { reply: Some(Reply::Refused(refused)) })) => {
                 Err(SnapshotRefusal::from_wire(&refused).into())
             }
             Ok(Some(SnapshotReply { reply: Some(reply) })) => Ok(reply),
-            Ok(Some(SnapshotReply { reply: None })) => Err(self.unexpected("empty response").into()),
-            Ok(None) => Err(self.target.broken("the peer ended the transfer without a reason").into()),
-            Err(status) => Err(self.target.ended(&status).into()),
+            Ok(Some(SnapshotReply { reply: None })) => Err(self.invalid_response("empty response").into()),
+            Ok(None) => Err(self.target.connection_lost("the peer ended the transfer without a reason").into()),
+            Err(status) => Err(self.target.status_error(&status).into()),
         }
     }
 
-    fn unexpected(&self, cause: &str) -> CallError {
-        CallError::Answer { node: self.target.node, cause: cause.to_owned() }
+    fn invalid_response(&self, cause: &str) -> CallError {
+        CallError::InvalidResponse { node: self.target.node, cause: cause.to_owned() }
     }
 }

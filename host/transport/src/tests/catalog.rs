@@ -1,7 +1,7 @@
 //! Tests of unary calls to peers: catalog changes, attestations and problem reports.
 
 use super::support::{GUARD, ONE, Proxy, Recorder, Script, TWO, TestServer, config, nowhere, peers, soon};
-use crate::{CallError, CatalogAnswer, NodeFailure, SnapshotFailure, Troubles};
+use crate::{CallError, CatalogResponse, NodeFailure, SnapshotFailure, Troubles};
 use bytes::Bytes;
 use quorate_proto::peer::v1::peer_server;
 use quorate_types::{Attestation, GroupId, NodeId, ReplicaId};
@@ -10,41 +10,41 @@ use std::time::Duration;
 const CHANGE: Bytes = Bytes::from_static(b"create a group");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_is_handed_on_with_its_caller_and_deadline_and_answered() {
+async fn catalog_change_delivers_caller_and_timeout_and_returns_response() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    for answer in [
-        CatalogAnswer::Changed(Bytes::from_static(b"created")),
-        CatalogAnswer::NotLeader { leader: Some((NodeId(3), "10.0.0.3:7400".to_owned())) },
-        CatalogAnswer::NotLeader { leader: None },
+    for response in [
+        CatalogResponse::Changed(Bytes::from_static(b"created")),
+        CatalogResponse::NotLeader { leader: Some((NodeId(3), "10.0.0.3:7400".to_owned())) },
+        CatalogResponse::NotLeader { leader: None },
     ] {
-        *two.behaviour.catalog_answer.lock().expect("not poisoned") = Some(answer.clone());
-        assert_eq!(peers.change_catalog(TWO, CHANGE, GUARD).await, Ok(answer));
-        let seen = two.behaviour.changes.lock().expect("not poisoned").pop();
-        assert_eq!(seen, Some((ONE, CHANGE, GUARD)));
+        *two.behaviour.catalog_answer.lock().expect("not poisoned") = Some(response.clone());
+        assert_eq!(peers.change_catalog(TWO, CHANGE, GUARD).await, Ok(response));
+        let received = two.behaviour.changes.lock().expect("not poisoned").pop();
+        assert_eq!(received, Some((ONE, CHANGE, GUARD)));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_replicas_have_noted_arrives_as_it_was_said() {
+async fn attestations_arrive_unchanged() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    let of = |replica| Attestation {
+    let attestation = |replica| Attestation {
         group: GroupId(7),
         replica: ReplicaId(replica),
         index: 9,
         digest: [u8::try_from(replica).expect("fits in u8"); 32],
     };
-    peers.attest(TWO, &[of(1), of(2)], GUARD).await.expect("the peer is reachable");
-    assert_eq!(*two.behaviour.attested.lock().expect("not poisoned"), [(ONE, vec![of(1), of(2)])]);
+    peers.attest(TWO, &[attestation(1), attestation(2)], GUARD).await.expect("the peer is reachable");
+    assert_eq!(*two.behaviour.attested.lock().expect("not poisoned"), [(ONE, vec![attestation(1), attestation(2)])]);
     let error = peers.attest(NodeId(9), &[], GUARD).await.expect_err("unknown");
     assert_eq!(error, CallError::UnknownNode { node: NodeId(9) });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_wrong_with_a_node_arrives_as_it_was_said() {
+async fn problem_reports_arrive_unchanged() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
@@ -59,19 +59,19 @@ async fn what_is_wrong_with_a_node_arrives_as_it_was_said() {
         NodeFailure::DiskFailed("broken".to_owned()),
         NodeFailure::DiskStalled,
     ];
-    let mut told = vec![Troubles::default()];
-    told.extend(
+    let mut sent = vec![Troubles::default()];
+    sent.extend(
         failures.map(|failure| Troubles { failure: Some(failure), snapshots: vec![snapshot.clone()] }),
     );
-    for troubles in &told {
-        peers.tell_troubles(TWO, troubles, GUARD).await.expect("the peer is reachable");
+    for problems in &sent {
+        peers.tell_troubles(TWO, problems, GUARD).await.expect("the peer is reachable");
     }
-    let heard: Vec<_> = told.into_iter().map(|troubles| (ONE, troubles)).collect();
-    assert_eq!(*two.behaviour.troubles.lock().expect("not poisoned"), heard);
+    let expected: Vec<_> = sent.into_iter().map(|problems| (ONE, problems)).collect();
+    assert_eq!(*two.behaviour.troubles.lock().expect("not poisoned"), expected);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_cannot_be_reached_has_changed_nothing() {
+async fn unreachable_node_has_a_known_outcome() {
     let address = nowhere();
     let (peers, _one) = peers(config(), &address);
     let error = peers.change_catalog(TWO, CHANGE, GUARD).await.expect_err("nothing is listening");
@@ -85,7 +85,7 @@ async fn a_node_that_cannot_be_reached_has_changed_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_that_breaks_before_the_answer_leaves_the_outcome_unknown() {
+async fn lost_connection_leaves_the_outcome_unknown() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let proxy = Proxy::to(&server.address).await;
@@ -94,35 +94,35 @@ async fn a_connection_that_breaks_before_the_answer_leaves_the_outcome_unknown()
         two.catalog_calls.acquire().await.expect("open").forget();
         proxy.cut();
     };
-    let (answer, ()) =
+    let (response, ()) =
         soon("the call returns", async { tokio::join!(peers.change_catalog(TWO, CHANGE, GUARD), cut) }).await;
-    let error = answer.expect_err("cut");
-    assert!(matches!(error, CallError::Broken { .. }), "{error:?}");
+    let error = response.expect_err("cut");
+    assert!(matches!(error, CallError::ConnectionLost { .. }), "{error:?}");
     assert!(error.outcome_unknown());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deadline_that_passes_leaves_the_outcome_unknown() {
+async fn timeout_leaves_the_outcome_unknown() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    let waited = Duration::from_millis(20);
-    let error = soon("the call times out", peers.change_catalog(TWO, CHANGE, waited)).await.expect_err("no response");
-    assert_eq!(error, CallError::TimedOut { node: TWO, waited });
+    let timeout = Duration::from_millis(20);
+    let error = soon("the call times out", peers.change_catalog(TWO, CHANGE, timeout)).await.expect_err("no response");
+    assert_eq!(error, CallError::TimedOut { node: TWO, waited: timeout });
     assert!(error.outcome_unknown());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_that_says_nothing_leaves_the_outcome_unknown() {
+async fn empty_response_leaves_the_outcome_unknown() {
     let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(Script::default())).await;
     let (peers, _one) = peers(config(), &server.address);
     let error = peers.change_catalog(TWO, CHANGE, GUARD).await.expect_err("an empty response");
-    assert!(matches!(error, CallError::Answer { .. }), "{error:?}");
+    assert!(matches!(error, CallError::InvalidResponse { .. }), "{error:?}");
     assert!(error.outcome_unknown());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_larger_than_may_be_is_not_sent() {
+async fn oversized_change_is_not_sent() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
@@ -134,16 +134,16 @@ async fn a_change_larger_than_may_be_is_not_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_ends_calls_that_wait() {
+async fn shutdown_cancels_pending_calls() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    let end = async {
+    let shutdown = async {
         two.catalog_calls.acquire().await.expect("open").forget();
         peers.shutdown().await;
     };
-    let (answer, ()) =
-        soon("the call returns", async { tokio::join!(peers.change_catalog(TWO, CHANGE, GUARD), end) }).await;
-    assert_eq!(answer, Err(CallError::Closed));
+    let (response, ()) =
+        soon("the call returns", async { tokio::join!(peers.change_catalog(TWO, CHANGE, GUARD), shutdown) }).await;
+    assert_eq!(response, Err(CallError::Closed));
     assert_eq!(peers.change_catalog(TWO, CHANGE, GUARD).await, Err(CallError::Closed));
 }

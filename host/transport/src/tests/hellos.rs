@@ -3,7 +3,7 @@
 use super::support::{
     ONE, Recorder, THREE, TWO, TestServer, config, identity, message, peers, raw_client, soon,
 };
-use crate::{CallError, HelloRefused, Lane, PROTOCOL_VERSION, PeerIdentity, Peers, hello::refusal_in};
+use crate::{CallError, HandshakeRefusal, Lane, PROTOCOL_VERSION, PeerIdentity, Peers, handshake::decode_refusal};
 use bytes::Bytes;
 use quorate_proto::peer::v1::{
     Envelope, FetchPluginRequest, Hello, LaneFrame, LaneHello, LaneKind, PluginBegin, PluginFrame,
@@ -44,28 +44,28 @@ async fn refused_lane(frames: Vec<LaneFrame>) -> Status {
 async fn a_lane_of_another_cluster_is_refused_and_its_messages_with_it() {
     let hello = Hello { cluster: "another".to_owned(), ..good() };
     let status = refused_lane(vec![lane(Some(hello), LaneKind::Control), envelope()]).await;
-    assert_eq!(refusal_in(&status), Some(HelloRefused::WrongCluster { cluster: "test".to_owned() }));
+    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::WrongCluster { cluster: "test".to_owned() }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lane_to_another_node_is_refused() {
     let hello = Hello { to: 3, ..good() };
     let status = refused_lane(vec![lane(Some(hello), LaneKind::Control), envelope()]).await;
-    assert_eq!(refusal_in(&status), Some(HelloRefused::WrongNode { node: TWO }));
+    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::WrongNode { node: TWO }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lane_of_another_version_is_refused() {
     let hello = Hello { protocol_version: PROTOCOL_VERSION + 1, ..good() };
     let status = refused_lane(vec![lane(Some(hello), LaneKind::Control), envelope()]).await;
-    assert_eq!(refusal_in(&status), Some(HelloRefused::ProtocolVersion { version: PROTOCOL_VERSION }));
+    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::ProtocolVersion { version: PROTOCOL_VERSION }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lane_that_does_not_say_who_it_is_is_refused() {
     for frames in [vec![envelope()], vec![lane(None, LaneKind::Control), envelope()], vec![]] {
         let status = refused_lane(frames).await;
-        assert_eq!(refusal_in(&status), Some(HelloRefused::Missing));
+        assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::Missing));
     }
 }
 
@@ -81,27 +81,27 @@ async fn every_other_call_asks_for_a_hello_too() {
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
     let wrong = Some(Hello { cluster: "another".to_owned(), ..good() });
-    let expected = Some(HelloRefused::WrongCluster { cluster: "test".to_owned() });
+    let expected = Some(HandshakeRefusal::WrongCluster { cluster: "test".to_owned() });
 
     let begin = SnapshotBegin { hello: wrong.clone(), ..SnapshotBegin::default() };
     let snapshot = SnapshotFrame { frame: Some(snapshot_frame::Frame::Begin(begin)) };
     let status = client.send_snapshot(futures::stream::iter([snapshot])).await.expect_err("refused");
-    assert_eq!(refusal_in(&status), expected);
+    assert_eq!(decode_refusal(&status), expected);
 
     let begin = PluginBegin { hello: wrong.clone(), ..PluginBegin::default() };
     let plugin = PluginFrame { frame: Some(plugin_frame::Frame::Begin(begin)) };
     let status = client.push_plugin(futures::stream::iter([plugin])).await.expect_err("refused");
-    assert_eq!(refusal_in(&status), expected);
+    assert_eq!(decode_refusal(&status), expected);
 
     let fetch = FetchPluginRequest { hello: wrong, digest: Bytes::from_static(&[0; 32]) };
     let status = client.fetch_plugin(fetch).await.expect_err("refused");
-    assert_eq!(refusal_in(&status), expected);
+    assert_eq!(decode_refusal(&status), expected);
 
     let chunk = PluginFrame { frame: Some(plugin_frame::Frame::Chunk(Bytes::from_static(b"?"))) };
     let status = client.push_plugin(futures::stream::iter([chunk])).await.expect_err("refused");
-    assert_eq!(refusal_in(&status), Some(HelloRefused::Missing));
+    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::Missing));
     let status = client.send_snapshot(futures::stream::iter([])).await.expect_err("refused");
-    assert_eq!(refusal_in(&status), Some(HelloRefused::Missing));
+    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::Missing));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -114,7 +114,7 @@ async fn a_caller_that_has_left_the_cluster_is_refused_with_the_reason() {
     let expected = CallError::Refused {
         node: TWO,
         address: server.address.clone(),
-        refused: HelloRefused::UnknownCaller,
+        refused: HandshakeRefusal::UnknownCaller,
     };
     assert_eq!(answer, Err(expected.clone()));
     assert!(!expected.outcome_unknown());
@@ -130,7 +130,7 @@ async fn a_node_that_is_refused_sends_nothing_and_is_told_so() {
     let peers = Peers::start(stranger, config(), addresses, Arc::new(one.inbound())).expect("an address");
     peers.send(TWO, Lane::Control, message(1, 1));
     assert_eq!(one.next_unreachable().await, TWO);
-    assert!(!peers.status()[0].connected());
+    assert!(!peers.status()[0].is_connected());
     assert_eq!(two.drain(), []);
 }
 
@@ -146,7 +146,7 @@ async fn a_node_that_comes_with_another_data_folder_is_told_so_and_not_listened_
     assert!(
         matches!(
             answer,
-            Err(CallError::Refused { refused: HelloRefused::OtherFolder { cluster: None }, .. })
+            Err(CallError::Refused { refused: HandshakeRefusal::OtherDirectory { cluster: None }, .. })
         ),
         "{answer:?}"
     );
@@ -178,7 +178,7 @@ async fn nothing_is_sent_to_a_node_that_answers_from_another_data_folder() {
     peers.send(TWO, Lane::Control, message(1, 1));
     assert_eq!(one.next_unreachable().await, TWO);
     let status = peers.status().remove(0);
-    assert!(!status.connected() && status.kept_apart == Some(Admission::OtherFolder));
+    assert!(!status.is_connected() && status.refusal == Some(Admission::OtherFolder));
     assert_eq!(two.drain(), []);
 }
 
@@ -228,11 +228,11 @@ async fn a_node_tells_the_one_that_is_meant_where_a_call_comes_from_that_it_pass
     };
     let (two, connection) = (start(TWO), ConnectionInfo::new(None));
     let from = "127.0.0.9:5".parse().expect("an address");
-    let shown = start(ONE).pass_on(TWO, from);
-    let (greeting, told) = two.passed_on(&shown, &connection).expect("the metadata is valid");
-    assert_eq!((greeting.node, greeting.folder, told), (ONE, identity(ONE).folder, from));
-    assert_eq!(start(THREE).passed_on(&shown, &connection), None, "the metadata is addressed to another node");
-    assert_eq!(two.passed_on(b"127.0.0.9:5", &connection), None);
+    let shown = start(ONE).encode_forwarding(TWO, from);
+    let (greeting, told) = two.verify_forwarding(&shown, &connection).expect("the metadata is valid");
+    assert_eq!((greeting.node, greeting.folder, told), (ONE, identity(ONE).directory, from));
+    assert_eq!(start(THREE).verify_forwarding(&shown, &connection), None, "the metadata is addressed to another node");
+    assert_eq!(two.verify_forwarding(b"127.0.0.9:5", &connection), None);
 }
 
 trait ChainPending: futures::Stream + Sized {

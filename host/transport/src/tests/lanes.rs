@@ -32,7 +32,7 @@ async fn messages_of_a_group_arrive_once_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_arrives_as_it_was_sent_on_the_lane_it_was_given() {
+async fn message_arrives_unchanged_on_its_lane() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
@@ -42,7 +42,7 @@ async fn a_message_arrives_as_it_was_sent_on_the_lane_it_was_given() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn messages_may_be_sent_from_a_thread_that_knows_nothing_of_tokio() {
+async fn send_works_outside_a_tokio_runtime() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
@@ -55,7 +55,7 @@ async fn messages_may_be_sent_from_a_thread_that_knows_nothing_of_tokio() {
 }
 
 #[test]
-fn a_small_message_is_written_by_the_thread_that_sends_it() {
+fn small_message_is_written_by_the_sending_thread() {
     // The sender's runtime runs only while this thread blocks on it.
     let sending = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let receiving = tokio::runtime::Runtime::new().expect("a runtime");
@@ -72,9 +72,9 @@ fn a_small_message_is_written_by_the_thread_that_sends_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_alone() {
+async fn stalled_append_lane_does_not_block_control_lane() {
     const BYTES_MAX: usize = 1024 * 1024;
-    let (lanes, mut came) = mpsc::unbounded_channel();
+    let (lanes, mut accepted_lanes) = mpsc::unbounded_channel();
     let script = Script::default();
     *script.lanes.lock().expect("not poisoned") = Some(lanes);
     let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(script)).await;
@@ -82,7 +82,7 @@ async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_a
     let (peers, mut one) = peers(config, &server.address);
     let (mut control, mut stalled) = (None, None);
     for _ in 0..2 {
-        let mut lane = soon("a lane connects", came.recv()).await.expect("open");
+        let mut lane = soon("a lane connects", accepted_lanes.recv()).await.expect("open");
         let hello = lane.frames.message().await.expect("a frame").expect("a hello");
         match hello.frame {
             Some(Frame::Hello(hello)) if hello.kind() == LaneKind::Control => control = Some(lane),
@@ -91,7 +91,7 @@ async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_a
         }
     }
     let (mut control, _stalled) = (control.expect("a control lane"), stalled.expect("an append lane"));
-    assert!(soon("connected", peers.connected(TWO)).await);
+    assert!(soon("connected", peers.wait_connected(TWO)).await);
 
     // The HTTP/2 window and the socket buffers fill first, then the queue. After that, messages are dropped.
     let appends = || peers.status()[0].lanes[1].clone();
@@ -100,7 +100,7 @@ async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_a
         tokio::task::yield_now().await;
     }
     assert_eq!(one.next_unreachable().await, TWO);
-    assert!(appends().waiting_bytes <= BYTES_MAX, "{:?}", appends());
+    assert!(appends().queued_bytes <= BYTES_MAX, "{:?}", appends());
 
     for index in 0..100 {
         peers.send(TWO, Lane::Control, message(1, index));
@@ -112,17 +112,17 @@ async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_a
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lanes_come_back_when_the_node_restarts_at_the_same_address() {
+async fn lanes_reconnect_after_peer_restart() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let address = server.address.clone();
     let (peers, mut one) = peers(config(), &address);
-    assert!(soon("connected", peers.connected(TWO)).await);
+    assert!(soon("connected", peers.wait_connected(TWO)).await);
     soon("stopped", server.stop()).await;
     assert_eq!(one.next_unreachable().await, TWO);
 
     let restarted = TestServer::start_at(&address, config(), &two).await;
-    assert!(soon("connected again", peers.connected(TWO)).await);
+    assert!(soon("connected again", peers.wait_connected(TWO)).await);
     two.drain();
     // The lanes detect the restart one by one, so the wait above may have seen a stale connection.
     while two.drain().is_empty() {
@@ -133,7 +133,7 @@ async fn lanes_come_back_when_the_node_restarts_at_the_same_address() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_connection_is_told_as_a_loss_and_opened_again() {
+async fn cut_connection_is_reported_and_reopened() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let proxy = Proxy::to(&server.address).await;
@@ -141,7 +141,7 @@ async fn a_cut_connection_is_told_as_a_loss_and_opened_again() {
     peers.send(TWO, Lane::Control, message(1, 1));
     assert_eq!(two.next_message().await.2.index, 1);
     for round in 2..5 {
-        assert!(soon("connected", peers.connected(TWO)).await);
+        assert!(soon("connected", peers.wait_connected(TWO)).await);
         one.drain();
         proxy.cut();
         assert_eq!(one.next_unreachable().await, TWO);
@@ -154,28 +154,28 @@ async fn a_cut_connection_is_told_as_a_loss_and_opened_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn messages_to_a_node_that_is_down_are_dropped_and_take_no_memory() {
+async fn messages_to_a_down_node_are_dropped_not_queued() {
     const GROUPS: u64 = 10;
     let address = nowhere();
     let (peers, mut one) = peers(config(), &address);
     (0..GROUPS).for_each(|group| peers.send(TWO, Lane::Append, message(group, 1)));
     assert_eq!(one.next_unreachable().await, TWO);
     // Each lane queues messages until its first connection attempt fails.
-    while peers.status()[0].lanes.iter().any(|lane| lane.waiting_messages > 0) {
+    while peers.status()[0].lanes.iter().any(|lane| lane.queued_messages > 0) {
         tokio::task::yield_now().await;
     }
     for index in 0..100_000 {
         peers.send(TWO, Lane::Append, large_message(index % GROUPS, index, 100));
     }
     for lane in &peers.status()[0].lanes {
-        assert_eq!((lane.connected, lane.waiting_messages, lane.waiting_bytes), (false, 0, 0), "{lane:?}");
+        assert_eq!((lane.connected, lane.queued_messages, lane.queued_bytes), (false, 0, 0), "{lane:?}");
     }
     // Each failed attempt reports the messages that were dropped since the previous one.
     assert_eq!(one.next_unreachable().await, TWO);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_queue_that_waits_for_the_first_connection_is_bounded_by_count() {
+async fn queue_is_bounded_while_connecting() {
     // This listener never responds, so connecting lasts until its timeout.
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
@@ -185,21 +185,21 @@ async fn a_queue_that_waits_for_the_first_connection_is_bounded_by_count() {
         peers.send(TWO, Lane::Control, message(1, index));
     }
     let control = peers.status()[0].lanes[0].clone();
-    assert_eq!((control.waiting_messages, control.dropped_messages), (10, 90));
+    assert_eq!((control.queued_messages, control.dropped_messages), (10, 90));
     assert_eq!(one.next().await, Seen::Unreachable(TWO));
     assert_eq!(one.drain(), [], "the loss is reported only once");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_an_address_is_told_as_unreachable() {
+async fn node_without_address_is_reported_unreachable() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = peers(config(), &server.address);
-    let stranger = quorate_types::NodeId(9);
-    peers.send(stranger, Lane::Control, message(1, 1));
-    assert_eq!(one.next().await, Seen::Unreachable(stranger));
-    assert_eq!(peers.address(stranger), None);
-    assert!(!peers.connected(stranger).await);
+    let unknown_node = quorate_types::NodeId(9);
+    peers.send(unknown_node, Lane::Control, message(1, 1));
+    assert_eq!(one.next().await, Seen::Unreachable(unknown_node));
+    assert_eq!(peers.address(unknown_node), None);
+    assert!(!peers.wait_connected(unknown_node).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -211,7 +211,7 @@ async fn lanes_follow_a_node_to_its_new_address() {
     peers.send(TWO, Lane::Control, message(1, 1));
     assert_eq!(old.next_message().await.2.index, 1);
 
-    peers.turn_to(TWO, &new_server.address).expect("an address");
+    peers.set_advertised_address(TWO, &new_server.address).expect("an address");
     assert_eq!(peers.address(TWO), Some(new_server.address.clone()));
     let arrives = async {
         while new.drain().is_empty() {
@@ -225,22 +225,22 @@ async fn lanes_follow_a_node_to_its_new_address() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_that_is_none_changes_nothing() {
+async fn invalid_address_changes_nothing() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    peers.turn_to(TWO, "no address").expect_err("refused");
+    peers.set_advertised_address(TWO, "no address").expect_err("refused");
     peers.add_address(TWO, "no address").expect_err("refused");
     peers.send(TWO, Lane::Control, message(1, 1));
     assert_eq!(two.next_message().await.2.index, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forgotten_node_gets_nothing_more() {
+async fn removed_peer_receives_no_more_messages() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = peers(config(), &server.address);
-    assert!(soon("connected", peers.connected(TWO)).await);
+    assert!(soon("connected", peers.wait_connected(TWO)).await);
     peers.remove(TWO);
     peers.send(TWO, Lane::Control, message(1, 1));
     assert_eq!(one.next_unreachable().await, TWO);
@@ -251,26 +251,26 @@ async fn a_forgotten_node_gets_nothing_more() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_ends_every_lane_and_nothing_is_handed_on_afterwards() {
+async fn shutdown_closes_all_lanes_and_stops_delivery() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = peers(config(), &server.address);
-    assert!(soon("connected", peers.connected(TWO)).await);
+    assert!(soon("connected", peers.wait_connected(TWO)).await);
     soon("the client side shuts down", peers.shutdown()).await;
     one.drain();
     peers.send(TWO, Lane::Control, message(1, 1));
-    peers.turn_to(TWO, &server.address).expect("an address");
+    peers.set_advertised_address(TWO, &server.address).expect("an address");
     assert_eq!(peers.status(), [], "no lane is opened after shutdown");
     soon("the called half ends", server.stop()).await;
     assert_eq!((one.drain(), two.drain()), (vec![], vec![]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_shuts_down_although_lanes_are_open() {
+async fn server_shuts_down_with_open_lanes() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = peers(config(), &server.address);
-    assert!(soon("connected", peers.connected(TWO)).await);
+    assert!(soon("connected", peers.wait_connected(TWO)).await);
     soon("the called half ends", server.stop()).await;
     assert_eq!(one.next_unreachable().await, TWO);
 }

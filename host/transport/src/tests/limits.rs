@@ -3,17 +3,17 @@
 use super::support::{ONE, Recorder, Seen, TWO, TestServer, config, large_message, message, peers, soon};
 use crate::{Lane, PeersConfig};
 
-const SMALL: PeersConfigLimits = PeersConfigLimits { message_bytes_max: 10_000, envelope_bytes_max: 1_000 };
+const SMALL_LIMITS: PeersConfigLimits = PeersConfigLimits { message_bytes_max: 10_000, envelope_bytes_max: 1_000 };
 
 struct PeersConfigLimits {
     message_bytes_max: usize,
     envelope_bytes_max: usize,
 }
 
-fn small() -> PeersConfig {
+fn small_config() -> PeersConfig {
     PeersConfig {
-        message_bytes_max: SMALL.message_bytes_max,
-        envelope_bytes_max: SMALL.envelope_bytes_max,
+        message_bytes_max: SMALL_LIMITS.message_bytes_max,
+        envelope_bytes_max: SMALL_LIMITS.envelope_bytes_max,
         snapshot_chunk_bytes_max: 1_000,
         catalog_change_bytes_max: 1_000,
         ..config()
@@ -21,34 +21,34 @@ fn small() -> PeersConfig {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_larger_than_may_be_sent_is_dropped_and_the_next_one_goes() {
+async fn oversized_message_is_dropped_and_the_next_is_sent() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, mut one) = peers(small(), &server.address);
-    peers.send(TWO, Lane::Append, large_message(1, 1, SMALL.message_bytes_max));
+    let (peers, mut one) = peers(small_config(), &server.address);
+    peers.send(TWO, Lane::Append, large_message(1, 1, SMALL_LIMITS.message_bytes_max));
     assert_eq!(one.next().await, Seen::Unreachable(TWO));
     peers.send(TWO, Lane::Append, message(1, 2));
     assert_eq!(two.next().await, Seen::message(ONE, Lane::Append, message(1, 2)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_as_large_as_may_be_arrives() {
+async fn message_at_the_size_limit_arrives() {
     let mut two = Recorder::new();
-    let server = TestServer::start(small(), &two).await;
-    let (peers, _one) = peers(small(), &server.address);
-    let around =
-        prost::Message::encoded_len(&large_message(1, 1, SMALL.message_bytes_max)) - SMALL.message_bytes_max;
-    let largest = large_message(1, 1, SMALL.message_bytes_max - around);
+    let server = TestServer::start(small_config(), &two).await;
+    let (peers, _one) = peers(small_config(), &server.address);
+    let overhead =
+        prost::Message::encoded_len(&large_message(1, 1, SMALL_LIMITS.message_bytes_max)) - SMALL_LIMITS.message_bytes_max;
+    let largest = large_message(1, 1, SMALL_LIMITS.message_bytes_max - overhead);
     peers.send(TWO, Lane::Append, largest.clone());
     assert_eq!(two.next().await, Seen::message(ONE, Lane::Append, largest));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_frame_larger_than_is_taken_breaks_its_lane_only_and_the_lane_comes_back() {
+async fn oversized_frame_breaks_only_its_lane_which_reconnects() {
     let mut two = Recorder::new();
-    let server = TestServer::start(small(), &two).await;
+    let server = TestServer::start(small_config(), &two).await;
     let (peers, mut one) = peers(config(), &server.address);
-    assert!(soon("connected", peers.connected(TWO)).await);
+    assert!(soon("connected", peers.wait_connected(TWO)).await);
     peers.send(TWO, Lane::Append, large_message(1, 1, 1024 * 1024));
     assert_eq!(one.next_unreachable().await, TWO);
     assert!(peers.status()[0].lanes[0].connected, "the control lane stays connected");
@@ -59,10 +59,10 @@ async fn a_frame_larger_than_is_taken_breaks_its_lane_only_and_the_lane_comes_ba
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_small_messages_share_envelopes_within_the_limits() {
+async fn small_messages_are_batched_within_envelope_limits() {
     use super::support::Script;
     use quorate_proto::peer::v1::{lane_frame::Frame, peer_server};
-    let (lanes, mut came) = tokio::sync::mpsc::unbounded_channel();
+    let (lanes, mut accepted_lanes) = tokio::sync::mpsc::unbounded_channel();
     let script = Script::default();
     *script.lanes.lock().expect("not poisoned") = Some(lanes);
     let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(script)).await;
@@ -74,7 +74,7 @@ async fn many_small_messages_share_envelopes_within_the_limits() {
         peers.send(TWO, Lane::Control, large_message(1, index, bytes));
     }
     let mut control = loop {
-        let mut lane = soon("a lane connects", came.recv()).await.expect("open");
+        let mut lane = soon("a lane connects", accepted_lanes.recv()).await.expect("open");
         let first = lane.frames.message().await.expect("a frame").expect("a hello");
         if matches!(first.frame, Some(Frame::Hello(hello)) if hello.kind == 1) {
             break lane;

@@ -3,7 +3,7 @@
 use super::support::{
     GUARD, ONE, Recorder, Script, Seen, TWO, TestServer, config, identity, message, peers, soon,
 };
-use crate::{CallError, HelloRefused, Lane, PeerIdentity, Peers};
+use crate::{CallError, HandshakeRefusal, Lane, PeerIdentity, Peers};
 use quorate_proto::peer::v1::peer_server::PeerServer;
 use quorate_types::{Acquaintance, Admission, ClusterId, ClusterIdentity, FolderId, Level, Met, NodeId};
 use std::{
@@ -15,7 +15,7 @@ use std::{
 fn founder(node: NodeId) -> (PeerIdentity, ClusterIdentity) {
     let founders = BTreeMap::from([(node, FolderId(node.0))]);
     let cluster = ClusterIdentity { id: ClusterId::of("test", &founders), founders };
-    (PeerIdentity { member_of: Arc::new(OnceLock::from(cluster.clone())), ..identity(node) }, cluster)
+    (PeerIdentity { cluster_identity: Arc::new(OnceLock::from(cluster.clone())), ..identity(node) }, cluster)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,12 +31,12 @@ async fn strangers_are_told_to_which_cluster_a_node_belongs() {
         cluster: Some(founder(TWO).1),
         knows: Acquaintance::OtherFolder,
     };
-    let starting = peers.meet(TWO, &server.address, GUARD).await;
-    assert!(matches!(starting, Err(CallError::Broken { .. })), "{starting:?}");
+    let starting = peers.discover_cluster(TWO, &server.address, GUARD).await;
+    assert!(matches!(starting, Err(CallError::ConnectionLost { .. })), "{starting:?}");
     *two.behaviour.met.lock().expect("not poisoned") = Some(met.clone());
-    assert_eq!(peers.meet(TWO, &server.address, GUARD).await, Ok(Some(met)));
-    let other = peers.meet(NodeId(3), &server.address, GUARD).await;
-    let refused = HelloRefused::WrongNode { node: TWO };
+    assert_eq!(peers.discover_cluster(TWO, &server.address, GUARD).await, Ok(Some(met)));
+    let other = peers.discover_cluster(NodeId(3), &server.address, GUARD).await;
+    let refused = HandshakeRefusal::WrongNode { node: TWO };
     assert_eq!(other, Err(CallError::Refused { node: NodeId(3), address: server.address, refused }));
 }
 
@@ -44,7 +44,7 @@ async fn strangers_are_told_to_which_cluster_a_node_belongs() {
 async fn a_node_of_the_first_release_cannot_say_to_which_cluster_it_belongs() {
     let server = TestServer::serve("127.0.0.1:0", PeerServer::new(Script::default())).await;
     let (peers, _one) = peers(config(), &server.address);
-    assert_eq!(peers.meet(TWO, &server.address, GUARD).await, Ok(None));
+    assert_eq!(peers.discover_cluster(TWO, &server.address, GUARD).await, Ok(None));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,7 +59,7 @@ async fn nodes_of_two_clusters_keep_apart_and_know_why() {
         let peers = peers.expect("an address");
         peers.send(TWO, Lane::Control, message(1, 1));
         assert_eq!(one.next_unreachable().await, TWO);
-        assert_eq!(peers.status()[0].kept_apart, Some(Admission::OtherCluster));
+        assert_eq!(peers.status()[0].refusal, Some(Admission::OtherCluster));
         assert_eq!(two.drain(), []);
     }
 }
@@ -86,7 +86,7 @@ async fn a_node_tells_how_much_it_reads() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    assert_eq!(peers.status()[0].reads, Level::FIRST, "the level before the first handshake");
-    assert!(soon("connected", peers.connected(TWO)).await);
-    assert_eq!(peers.status()[0].reads, Level::READ);
+    assert_eq!(peers.status()[0].max_level, Level::FIRST, "the level before the first handshake");
+    assert!(soon("connected", peers.wait_connected(TWO)).await);
+    assert_eq!(peers.status()[0].max_level, Level::READ);
 }

@@ -15,7 +15,7 @@ use std::sync::{
 };
 use tokio::sync::mpsc;
 
-const BYTES: usize = 20 * CHUNK_BYTES + 123;
+const SNAPSHOT_BYTES: usize = 20 * CHUNK_BYTES + 123;
 const KEY: (GroupId, ReplicaId) = (GroupId(5), ReplicaId(12));
 
 fn transfer(source: impl SnapshotSource) -> SnapshotTransfer {
@@ -30,22 +30,22 @@ fn transfer(source: impl SnapshotSource) -> SnapshotTransfer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_is_stored_whole_before_rafts_message_is_handed_on() {
+async fn snapshot_is_stored_before_raft_message_is_delivered() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    let bytes = pattern(BYTES);
+    let bytes = pattern(SNAPSHOT_BYTES);
     peers.send_snapshot(TWO, transfer(MemorySource::new(bytes.clone()))).await.expect("stored");
     assert_eq!(two.drain(), [Seen::message(ONE, Lane::Append, message(5, 100))]);
     let state = two.behaviour.snapshots.state();
     let (offer, stored) = &state.stored[&KEY];
-    assert_eq!((offer.index, offer.term, offer.total_bytes), (100, 3, Some(BYTES as u64)));
+    assert_eq!((offer.index, offer.term, offer.total_bytes), (100, 3, Some(SNAPSHOT_BYTES as u64)));
     assert!(bytes == *stored);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_of_unknown_size_arrives_whatever_its_size() {
-    for bytes in [BYTES, CHUNK_BYTES, 1, 0] {
+async fn open_ended_snapshot_of_any_size_arrives() {
+    for bytes in [SNAPSHOT_BYTES, CHUNK_BYTES, 1, 0] {
         let mut two = Recorder::new();
         let server = TestServer::start(config(), &two).await;
         let (peers, _one) = peers(config(), &server.address);
@@ -61,20 +61,20 @@ async fn a_snapshot_of_unknown_size_arrives_whatever_its_size() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_held_whole_is_not_sent_again_whatever_its_size() {
+async fn snapshot_already_on_receiver_is_not_resent() {
     for is_open_ended in [false, true] {
         let mut two = Recorder::new();
         two.behaviour.snapshots.state().holds_all = true;
         let server = TestServer::start(config(), &two).await;
         let (peers, _one) = peers(config(), &server.address);
-        let source = MemorySource { is_open_ended, fail_at: Some(0), ..MemorySource::new(pattern(BYTES)) };
+        let source = MemorySource { is_open_ended, fail_at: Some(0), ..MemorySource::new(pattern(SNAPSHOT_BYTES)) };
         peers.send_snapshot(TWO, transfer(source)).await.expect("stored");
         assert_eq!(two.drain(), [Seen::message(ONE, Lane::Append, message(5, 100))]);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_empty_snapshot_arrives_too() {
+async fn empty_snapshot_arrives() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
@@ -83,19 +83,19 @@ async fn an_empty_snapshot_arrives_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_transfer_goes_on_where_it_broke_off() {
+async fn interrupted_transfer_resumes() {
     for is_open_ended in [false, true] {
-        is_resumed(is_open_ended).await;
+        assert_transfer_resumes(is_open_ended).await;
     }
 }
 
-async fn is_resumed(is_open_ended: bool) {
+async fn assert_transfer_resumes(is_open_ended: bool) {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let proxy = Proxy::to(&server.address).await;
     // Use a small window, so that the chunks in flight at one cut cannot reach the next cut.
-    let config = PeersConfig { snapshot_chunks_ahead_max: 4, ..config() };
-    let under_way = 2 * config.snapshot_chunks_ahead_max;
+    let config = PeersConfig { snapshot_chunks_in_flight_max: 4, ..config() };
+    let in_flight = 2 * config.snapshot_chunks_in_flight_max;
     let (peers, _one) = peers(config, proxy.address());
     let cut = proxy.clone();
     let mut cuts = [5, 11].map(|chunks| (chunks * CHUNK_BYTES) as u64).into_iter().peekable();
@@ -105,39 +105,39 @@ async fn is_resumed(is_open_ended: bool) {
         }
     }));
     let reads = Arc::new(AtomicUsize::new(0));
-    let mut source = MemorySource { is_open_ended, ..MemorySource::new(pattern(BYTES)) };
-    let counted = reads.clone();
+    let mut source = MemorySource { is_open_ended, ..MemorySource::new(pattern(SNAPSHOT_BYTES)) };
+    let counter = reads.clone();
     source.on_read = Some(Box::new(move |_| {
-        counted.fetch_add(1, Ordering::Relaxed);
+        counter.fetch_add(1, Ordering::Relaxed);
     }));
     soon("stored", peers.send_snapshot(TWO, transfer(source))).await.expect("stored");
     let state = two.behaviour.snapshots.state();
-    assert!(state.stored[&KEY].1 == pattern(BYTES));
+    assert!(state.stored[&KEY].1 == pattern(SNAPSHOT_BYTES));
     assert_eq!(state.begun_at.len(), 3, "{:?}", state.begun_at);
     assert!(state.begun_at[1] >= 5 * CHUNK_BYTES as u64 && state.begun_at[2] >= 11 * CHUNK_BYTES as u64);
     // Only the chunks in flight at a cut are read again.
-    let for_the_end = 1;
-    assert!(reads.load(Ordering::Relaxed) <= 21 + under_way + for_the_end, "{reads:?}");
+    let final_read = 1;
+    assert!(reads.load(Ordering::Relaxed) <= 21 + in_flight + final_read, "{reads:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_is_damaged_as_a_whole_is_sent_again_from_the_beginning() {
+async fn damaged_snapshot_is_resent_from_the_beginning() {
     let two = Recorder::new();
     two.behaviour.snapshots.state().damage = 1;
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    peers.send_snapshot(TWO, transfer(MemorySource::new(pattern(BYTES)))).await.expect("stored");
+    peers.send_snapshot(TWO, transfer(MemorySource::new(pattern(SNAPSHOT_BYTES)))).await.expect("stored");
     let state = two.behaviour.snapshots.state();
     assert_eq!(state.begun_at, [0, 0]);
-    assert!(state.stored[&KEY].1 == pattern(BYTES));
+    assert!(state.stored[&KEY].1 == pattern(SNAPSHOT_BYTES));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_stays_damaged_is_given_up_and_never_told_to_raft() {
+async fn persistently_damaged_snapshot_fails_without_reaching_raft() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    let mut source = MemorySource::new(pattern(BYTES));
+    let mut source = MemorySource::new(pattern(SNAPSHOT_BYTES));
     source.manifest = Bytes::from_static(b"what the bytes are not");
     let sent = peers.send_snapshot(TWO, transfer(source)).await;
     assert!(matches!(sent, Err(SnapshotSendError::Refused(SnapshotRefusal::Damaged(_)))), "{sent:?}");
@@ -146,7 +146,7 @@ async fn a_snapshot_that_stays_damaged_is_given_up_and_never_told_to_raft() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refused_snapshot_is_not_sent_again() {
+async fn refused_snapshot_is_not_retried() {
     for refusal in [
         SnapshotRefusal::Unwanted("it has a newer state".to_owned()),
         SnapshotRefusal::Storage("no space left on device".to_owned()),
@@ -155,17 +155,17 @@ async fn a_refused_snapshot_is_not_sent_again() {
         two.behaviour.snapshots.state().refusal = Some(refusal.clone());
         let server = TestServer::start(config(), &two).await;
         let (peers, _one) = peers(config(), &server.address);
-        let sent = peers.send_snapshot(TWO, transfer(MemorySource::new(pattern(BYTES)))).await;
+        let sent = peers.send_snapshot(TWO, transfer(MemorySource::new(pattern(SNAPSHOT_BYTES)))).await;
         assert!(matches!(&sent, Err(SnapshotSendError::Refused(found)) if *found == refusal), "{sent:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_source_that_cannot_be_read_ends_the_transfer() {
+async fn read_error_fails_the_transfer() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    let mut source = MemorySource::new(pattern(BYTES));
+    let mut source = MemorySource::new(pattern(SNAPSHOT_BYTES));
     source.fail_at = Some(3 * CHUNK_BYTES as u64);
     let sent = peers.send_snapshot(TWO, transfer(source)).await;
     assert!(matches!(sent, Err(SnapshotSendError::Source(_))), "{sent:?}");
@@ -174,7 +174,7 @@ async fn a_source_that_cannot_be_read_ends_the_transfer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_stays_away_is_given_up_after_the_attempts_that_may_be() {
+async fn transfer_to_unreachable_node_fails_after_retries() {
     let address = nowhere();
     let (peers, _one) = peers(config(), &address);
     let sent = soon("the transfer fails", peers.send_snapshot(TWO, transfer(MemorySource::new(pattern(10))))).await;
@@ -184,18 +184,18 @@ async fn a_node_that_stays_away_is_given_up_after_the_attempts_that_may_be() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_few_chunks_are_read_ahead_of_what_is_written() {
-    const AHEAD_MAX: u64 = 3;
+async fn sender_reads_ahead_only_within_its_window() {
+    const WINDOW_CHUNKS: u64 = 3;
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let config = PeersConfig { snapshot_chunks_ahead_max: 3, ..config() };
+    let config = PeersConfig { snapshot_chunks_in_flight_max: 3, ..config() };
     let (peers, _one) = peers(config, &server.address);
     let written = Arc::new(AtomicU64::new(0));
     let furthest_ahead = Arc::new(AtomicU64::new(0));
     let now_written = written.clone();
     two.behaviour.snapshots.state().on_write =
         Some(Box::new(move |end| now_written.store(end, Ordering::SeqCst)));
-    let mut source = MemorySource::new(pattern(BYTES));
+    let mut source = MemorySource::new(pattern(SNAPSHOT_BYTES));
     let furthest = furthest_ahead.clone();
     source.on_read = Some(Box::new(move |offset| {
         let ahead = offset.saturating_sub(written.load(Ordering::SeqCst));
@@ -203,25 +203,25 @@ async fn only_a_few_chunks_are_read_ahead_of_what_is_written() {
     }));
     peers.send_snapshot(TWO, transfer(source)).await.expect("stored");
     let furthest_ahead = furthest_ahead.load(Ordering::SeqCst);
-    assert!(furthest_ahead < AHEAD_MAX * CHUNK_BYTES as u64, "{furthest_ahead}");
+    assert!(furthest_ahead < WINDOW_CHUNKS * CHUNK_BYTES as u64, "{furthest_ahead}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn snapshots_to_one_node_take_turns() {
+async fn per_node_limit_serializes_transfers() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let config = PeersConfig { snapshot_sends_per_node_max: 1, ..config() };
     let (peers, _one) = peers(config, &server.address);
-    let (at_once, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+    let (concurrent, concurrent_max) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let sends = (0..4).map(|replica| {
-        let mut source = MemorySource::new(pattern(BYTES));
-        let (at_once, most) = (at_once.clone(), most.clone());
-        let last = BYTES as u64 / CHUNK_BYTES as u64 * CHUNK_BYTES as u64;
+        let mut source = MemorySource::new(pattern(SNAPSHOT_BYTES));
+        let (concurrent, concurrent_max) = (concurrent.clone(), concurrent_max.clone());
+        let last = SNAPSHOT_BYTES as u64 / CHUNK_BYTES as u64 * CHUNK_BYTES as u64;
         source.on_read = Some(Box::new(move |offset| {
             if offset == 0 {
-                most.fetch_max(at_once.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                concurrent_max.fetch_max(concurrent.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
             } else if offset == last {
-                at_once.fetch_sub(1, Ordering::SeqCst);
+                concurrent.fetch_sub(1, Ordering::SeqCst);
             }
         }));
         let transfer = SnapshotTransfer { to: ReplicaId(replica), ..transfer(source) };
@@ -230,12 +230,12 @@ async fn snapshots_to_one_node_take_turns() {
     for sent in futures::future::join_all(sends).await {
         sent.expect("stored");
     }
-    assert_eq!(most.load(Ordering::SeqCst), 1);
+    assert_eq!(concurrent_max.load(Ordering::SeqCst), 1);
     assert_eq!(two.behaviour.snapshots.state().stored.len(), 4);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_throttled_snapshot_comes_in_smaller_chunks() {
+async fn per_node_rate_limit_reduces_chunk_size() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let config = PeersConfig {
@@ -247,7 +247,7 @@ async fn a_throttled_snapshot_comes_in_smaller_chunks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_throttled_as_a_whole_sends_smaller_chunks_too() {
+async fn total_rate_limit_reduces_chunk_size() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let config = PeersConfig {
@@ -271,23 +271,23 @@ async fn chunk_ends(two: &Recorder, config: PeersConfig, address: &str) -> Vec<u
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_of_the_sender_ends_its_transfers() {
+async fn sender_shutdown_cancels_its_transfers() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
     let (sender, mut reading) = mpsc::unbounded_channel();
     let (release, wait) = std::sync::mpsc::channel::<()>();
-    let mut source = MemorySource::new(pattern(BYTES));
+    let mut source = MemorySource::new(pattern(SNAPSHOT_BYTES));
     source.on_read = Some(Box::new(move |_| {
         let _ = sender.send(());
         let _ = wait.recv();
     }));
-    let end = async {
+    let shutdown = async {
         reading.recv().await.expect("open");
         peers.shutdown().await;
         drop(release);
     };
     let send = peers.send_snapshot(TWO, transfer(source));
-    let (sent, ()) = soon("ended", async { tokio::join!(send, end) }).await;
+    let (sent, ()) = soon("ended", async { tokio::join!(send, shutdown) }).await;
     assert!(matches!(sent, Err(SnapshotSendError::Call(CallError::Closed))), "{sent:?}");
 }

@@ -2,7 +2,7 @@
 
 use super::{SnapshotStore, soon};
 use crate::{
-    CatalogAnswer, Lane, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver, SnapshotRefusal,
+    CatalogResponse, Lane, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver, SnapshotRefusal,
     Troubles, UploadRefusal,
 };
 use bytes::Bytes;
@@ -35,7 +35,7 @@ pub(in crate::tests) struct Behaviour {
     pub(in crate::tests) snapshots: SnapshotStore,
     pub(in crate::tests) plugins: Mutex<BTreeMap<PluginDigest, Bytes>>,
     pub(in crate::tests) plugin_refusal: Mutex<Option<UploadRefusal>>,
-    pub(in crate::tests) catalog_answer: Mutex<Option<CatalogAnswer>>,
+    pub(in crate::tests) catalog_answer: Mutex<Option<CatalogResponse>>,
     pub(in crate::tests) stranger: Mutex<Option<(NodeId, Admission)>>,
     /// The reply to cluster discovery requests.
     pub(in crate::tests) met: Mutex<Option<Met>>,
@@ -126,7 +126,7 @@ impl PeerInbound for Inbound {
         let _ = self.sender.send(Seen::Unreachable(node));
     }
 
-    fn admits(&self, greeting: &Greeting) -> Admission {
+    fn check_admission(&self, greeting: &Greeting) -> Admission {
         let Greeting { node, folder, .. } = *greeting;
         if let Some((stranger, admission)) = *self.behaviour.stranger.lock().expect("not poisoned")
             && stranger == node
@@ -139,15 +139,15 @@ impl PeerInbound for Inbound {
         }
     }
 
-    fn greeted(&self, by: NodeId, address: &str) {
+    fn address_advertised(&self, by: NodeId, address: &str) {
         self.behaviour.greeted.lock().expect("not poisoned").insert(by, address.to_owned());
     }
 
-    fn meet(&self, _greeting: &Greeting) -> Option<Met> {
+    fn discover_cluster(&self, _greeting: &Greeting) -> Option<Met> {
         self.behaviour.met.lock().expect("not poisoned").clone()
     }
 
-    fn disowned(&self, by: NodeId, why: Admission) {
+    fn excluded_by(&self, by: NodeId, why: Admission) {
         let _ = self.sender.send(Seen::Disowned(by, why));
     }
 
@@ -171,15 +171,15 @@ impl PeerInbound for Inbound {
         Ok(self.behaviour.plugins.lock().expect("not poisoned").get(&digest).cloned())
     }
 
-    fn troubled(&self, from: NodeId, troubles: Troubles) {
+    fn receive_problems(&self, from: NodeId, troubles: Troubles) {
         self.behaviour.troubles.lock().expect("not poisoned").push((from, troubles));
     }
 
-    fn attested(&self, from: NodeId, attestations: Vec<Attestation>) {
+    fn receive_attestations(&self, from: NodeId, attestations: Vec<Attestation>) {
         self.behaviour.attested.lock().expect("not poisoned").push((from, attestations));
     }
 
-    async fn change_catalog(&self, from: NodeId, command: Bytes, deadline: Duration) -> CatalogAnswer {
+    async fn change_catalog(&self, from: NodeId, command: Bytes, deadline: Duration) -> CatalogResponse {
         self.behaviour.changes.lock().expect("not poisoned").push((from, command, deadline));
         self.catalog_calls.add_permits(1);
         let answer = self.behaviour.catalog_answer.lock().expect("not poisoned").clone();

@@ -30,11 +30,11 @@ pub(super) fn identity(node: NodeId) -> PeerIdentity {
     PeerIdentity {
         cluster: "test".to_owned(),
         node,
-        folder: FolderId(node.0 + 100),
+        directory: FolderId(node.0 + 100),
         address,
         client_address: String::new(),
-        run: node.0,
-        member_of: Arc::default(),
+        incarnation: node.0,
+        cluster_identity: Arc::default(),
     }
 }
 

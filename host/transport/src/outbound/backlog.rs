@@ -7,40 +7,40 @@ use std::collections::BTreeMap;
 /// The backlog of a lane, with fair queuing by group: the next message comes from the group that has sent the
 /// fewest bytes. The messages of one group stay in order.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
-    waiting: FairQueue<(RaftMessage, usize)>,
+pub(super) struct FairBacklog {
+    queue: FairQueue<(RaftMessage, usize)>,
     /// Maps a group ID to its index in the fair queue. Reset when the backlog becomes empty.
-    groups: BTreeMap<u64, usize>,
+    group_indexes: BTreeMap<u64, usize>,
 }
 
-impl Turns {
+impl FairBacklog {
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.queue.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {
-        self.waiting.len()
+        self.queue.len()
     }
 
     /// Returns whether `group` has a queued message.
-    pub(super) fn has(&self, group: u64) -> bool {
-        self.groups.get(&group).is_some_and(|number| self.waiting.waits(*number))
+    pub(super) fn has_messages(&self, group: u64) -> bool {
+        self.group_indexes.get(&group).is_some_and(|index| self.queue.waits(*index))
     }
 
     pub(super) fn push(&mut self, message: RaftMessage, bytes: usize) {
-        let number = *self.groups.entry(message.group).or_insert_with(|| self.waiting.add_tenant());
-        self.waiting.push(number, (message, bytes));
+        let index = *self.group_indexes.entry(message.group).or_insert_with(|| self.queue.add_tenant());
+        self.queue.push(index, (message, bytes));
     }
 
     /// Returns the encoded size of the next message.
     pub(super) fn next_bytes(&self) -> Option<usize> {
-        self.waiting.peek(|_| true).map(|(_, bytes)| *bytes)
+        self.queue.peek(|_| true).map(|(_, bytes)| *bytes)
     }
 
     pub(super) fn pop(&mut self) -> Option<(RaftMessage, usize)> {
-        let (number, (message, bytes)) = self.waiting.pop(|_| true)?;
-        self.waiting.charge(number, u64::try_from(bytes).unwrap_or(u64::MAX));
-        if self.waiting.is_empty() {
+        let (index, (message, bytes)) = self.queue.pop(|_| true)?;
+        self.queue.charge(index, u64::try_from(bytes).unwrap_or(u64::MAX));
+        if self.queue.is_empty() {
             *self = Self::default();
         }
         Some((message, bytes))

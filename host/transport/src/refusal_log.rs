@@ -7,46 +7,46 @@ use std::{
 };
 
 /// The maximum number of refused peers to remember. Further ones are not logged.
-const STRANGERS_MAX: usize = 1_000;
+const REFUSED_PEERS_MAX: usize = 1_000;
 
 /// Remembers why each peer was last refused, to avoid repeating the warning.
 #[derive(Debug, Default)]
-pub(crate) struct Strangers {
-    told: Mutex<BTreeMap<NodeId, Admission>>,
+pub(crate) struct RefusalLog {
+    logged: Mutex<BTreeMap<NodeId, Admission>>,
 }
 
-impl Strangers {
+impl RefusalLog {
     /// Records the admission decision for a caller that advertises `address`, and logs a new refusal.
     /// `own_id` is the ID of this node's cluster.
-    pub(crate) fn note(
+    pub(crate) fn record(
         &self,
-        own: Option<ClusterId>,
-        greeting: &Greeting,
+        own_id: Option<ClusterId>,
+        handshake: &Greeting,
         address: &str,
         admission: Admission,
     ) {
-        if self.is_news(greeting.node, admission)
-            && let Some(why) = why(admission)
+        if self.update(handshake.node, admission)
+            && let Some(explanation) = explain_refusal(admission)
         {
             let id = |cluster: Option<ClusterId>| cluster.map_or("none".to_owned(), |id| id.to_string());
-            let Greeting { node, cluster, .. } = *greeting;
-            let (cluster, own_cluster) = (id(cluster), id(own));
-            tracing::warn!(%node, address, cluster, own_cluster, "rejected a peer: {why}");
+            let Greeting { node, cluster, .. } = *handshake;
+            let (cluster, own_cluster) = (id(cluster), id(own_id));
+            tracing::warn!(%node, address, cluster, own_cluster, "rejected a peer: {explanation}");
         }
     }
 
-    fn is_news(&self, node: NodeId, admission: Admission) -> bool {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+    fn update(&self, node: NodeId, admission: Admission) -> bool {
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if admission == Admission::Welcome {
-            return told.remove(&node).is_some();
+            return logged.remove(&node).is_some();
         }
-        let has_room = told.len() < STRANGERS_MAX || told.contains_key(&node);
-        has_room && told.insert(node, admission) != Some(admission)
+        let has_capacity = logged.len() < REFUSED_PEERS_MAX || logged.contains_key(&node);
+        has_capacity && logged.insert(node, admission) != Some(admission)
     }
 }
 
 /// Returns the cause of a refusal and its remedy, or `None` if no warning is needed.
-fn why(admission: Admission) -> Option<&'static str> {
+fn explain_refusal(admission: Admission) -> Option<&'static str> {
     Some(match admission {
         // Another incarnation usually means that the peer has just restarted.
         Admission::Welcome | Admission::OtherRun => return None,
@@ -76,17 +76,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_caller_is_told_of_once_until_it_is_heard_or_refused_for_another_reason() {
-        let strangers = Strangers::default();
-        let is_news = |node, admission| strangers.is_news(NodeId(node), admission);
-        assert!(!is_news(1, Admission::Welcome));
-        assert!(is_news(1, Admission::Unknown) && !is_news(1, Admission::Unknown));
-        assert!(is_news(2, Admission::Unknown) && is_news(1, Admission::OtherCluster));
-        assert!(is_news(1, Admission::Welcome) && is_news(1, Admission::OtherCluster));
-        for node in 10..=20 + u64::try_from(STRANGERS_MAX).expect("fits in u64") {
-            is_news(node, Admission::Unknown);
+    fn refusal_is_logged_once_per_peer_and_reason() {
+        let log = RefusalLog::default();
+        let update = |node, admission| log.update(NodeId(node), admission);
+        assert!(!update(1, Admission::Welcome));
+        assert!(update(1, Admission::Unknown) && !update(1, Admission::Unknown));
+        assert!(update(2, Admission::Unknown) && update(1, Admission::OtherCluster));
+        assert!(update(1, Admission::Welcome) && update(1, Admission::OtherCluster));
+        for node in 10..=20 + u64::try_from(REFUSED_PEERS_MAX).expect("fits in u64") {
+            update(node, Admission::Unknown);
         }
-        assert_eq!(strangers.told.lock().expect("not poisoned").len(), STRANGERS_MAX);
-        assert!(!is_news(5, Admission::Unknown), "the table is full");
+        assert_eq!(log.logged.lock().expect("not poisoned").len(), REFUSED_PEERS_MAX);
+        assert!(!update(5, Admission::Unknown), "the table is full");
     }
 }

@@ -12,7 +12,7 @@ impl PeersHandle {
     /// Encodes the metadata for forwarding a call to node `to`: this node's handshake, and the client's
     /// address `from`.
     #[must_use]
-    pub fn pass_on(&self, to: NodeId, from: SocketAddr) -> Vec<u8> {
+    pub fn encode_forwarding(&self, to: NodeId, from: SocketAddr) -> Vec<u8> {
         PassedOn { hello: Some(self.inner.identity.hello(to)), from: from.to_string() }.encode_to_vec()
     }
 
@@ -20,11 +20,11 @@ impl PeersHandle {
     /// `None` if the metadata is invalid, or if node certificates are required and `connection` lacks the
     /// right one.
     #[must_use]
-    pub fn passed_on(&self, shown: &[u8], connection: &ConnectionInfo) -> Option<(Greeting, SocketAddr)> {
-        let PassedOn { hello, from } = PassedOn::decode(shown).ok()?;
-        let greeting = self.inner.identity.check(hello.as_ref()).ok()?;
+    pub fn verify_forwarding(&self, metadata: &[u8], connection: &ConnectionInfo) -> Option<(Greeting, SocketAddr)> {
+        let PassedOn { hello, from } = PassedOn::decode(metadata).ok()?;
+        let handshake = self.inner.identity.check_hello(hello.as_ref()).ok()?;
         let settings = self.inner.config.certificates.as_deref().map(Certificates::settings);
-        self.inner.identity.proven(&greeting, settings, Some(connection)).ok()?;
-        Some((greeting, from.parse().ok()?))
+        self.inner.identity.authenticate(&handshake, settings, Some(connection)).ok()?;
+        Some((handshake, from.parse().ok()?))
     }
 }

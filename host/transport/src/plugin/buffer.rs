@@ -6,13 +6,13 @@ use quorate_types::PluginDigest;
 
 /// Buffers a plugin's incoming chunks. Never accepts more than the announced size, or than the size limit.
 #[derive(Debug)]
-pub(super) struct Collect {
+pub(super) struct PluginBuffer {
     digest: PluginDigest,
     total_bytes: usize,
     bytes: Vec<u8>,
 }
 
-impl Collect {
+impl PluginBuffer {
     pub(super) fn new(digest: &[u8], total_bytes: u64, bytes_max: usize) -> Result<Self, UploadRefusal> {
         let digest =
             PluginDigest::try_from(digest).map_err(|error| UploadRefusal::Protocol(error.to_string()))?;
@@ -46,16 +46,16 @@ impl Collect {
             let (have, total) = (self.bytes.len(), self.total_bytes);
             return Err(UploadRefusal::Damaged(format!("{have} of the announced {total} bytes")));
         }
-        let found = PluginDigest::of(&self.bytes);
-        if found != self.digest {
+        let actual = PluginDigest::of(&self.bytes);
+        if actual != self.digest {
             let expected = self.digest;
-            return Err(UploadRefusal::Damaged(format!("its SHA-256 is {found}, not {expected}")));
+            return Err(UploadRefusal::Damaged(format!("its SHA-256 is {actual}, not {expected}")));
         }
         Ok(self.bytes.into())
     }
 
     /// Runs [`Self::verify`] on the blocking pool, to keep the network threads responsive.
-    pub(super) async fn verified(self) -> Result<Bytes, UploadRefusal> {
+    pub(super) async fn verify_async(self) -> Result<Bytes, UploadRefusal> {
         match crate::spawn_blocking_on(&tokio::runtime::Handle::current(), move || self.verify()).await {
             Ok(verified) => verified,
             Err(error) => Err(UploadRefusal::Storage(format!("the verification thread failed: {error}"))),
@@ -69,34 +69,34 @@ mod tests {
 
     const PLUGIN: &[u8] = b"\0asm and so on";
 
-    fn collect(total_bytes: u64, chunks: &[&'static [u8]]) -> Result<Bytes, UploadRefusal> {
-        let mut collect = Collect::new(PluginDigest::of(PLUGIN).as_bytes(), total_bytes, 100)?;
+    fn assemble(total_bytes: u64, chunks: &[&'static [u8]]) -> Result<Bytes, UploadRefusal> {
+        let mut buffer = PluginBuffer::new(PluginDigest::of(PLUGIN).as_bytes(), total_bytes, 100)?;
         for chunk in chunks {
-            collect.add(&Bytes::from_static(chunk))?;
+            buffer.add(&Bytes::from_static(chunk))?;
         }
-        collect.verify()
+        buffer.verify()
     }
 
     #[test]
-    fn chunks_make_up_the_whole() {
-        assert_eq!(collect(14, &[b"\0asm ", b"", b"and so on"]), Ok(Bytes::from_static(PLUGIN)));
+    fn chunks_are_reassembled() {
+        assert_eq!(assemble(14, &[b"\0asm ", b"", b"and so on"]), Ok(Bytes::from_static(PLUGIN)));
     }
 
     #[test]
-    fn too_few_too_many_and_other_bytes_are_refused() {
-        assert!(matches!(collect(14, &[b"\0asm "]), Err(UploadRefusal::Damaged(_))));
-        assert!(matches!(collect(14, &[PLUGIN, b"!"]), Err(UploadRefusal::Damaged(_))));
-        assert!(matches!(collect(14, &[b"\0asm AND SO ON"]), Err(UploadRefusal::Damaged(_))));
+    fn wrong_size_or_digest_is_refused() {
+        assert!(matches!(assemble(14, &[b"\0asm "]), Err(UploadRefusal::Damaged(_))));
+        assert!(matches!(assemble(14, &[PLUGIN, b"!"]), Err(UploadRefusal::Damaged(_))));
+        assert!(matches!(assemble(14, &[b"\0asm AND SO ON"]), Err(UploadRefusal::Damaged(_))));
     }
 
     #[test]
-    fn an_announcement_past_the_limit_is_refused_before_the_bytes_come() {
-        assert!(matches!(collect(101, &[]), Err(UploadRefusal::TooLarge(_))));
-        assert!(matches!(collect(u64::MAX, &[]), Err(UploadRefusal::TooLarge(_))));
+    fn oversized_announcement_is_refused_before_any_chunk() {
+        assert!(matches!(assemble(101, &[]), Err(UploadRefusal::TooLarge(_))));
+        assert!(matches!(assemble(u64::MAX, &[]), Err(UploadRefusal::TooLarge(_))));
     }
 
     #[test]
-    fn a_digest_of_another_length_is_refused() {
-        assert!(matches!(Collect::new(&[7; 31], 1, 100), Err(UploadRefusal::Protocol(_))));
+    fn digest_of_wrong_length_is_refused() {
+        assert!(matches!(PluginBuffer::new(&[7; 31], 1, 100), Err(UploadRefusal::Protocol(_))));
     }
 }

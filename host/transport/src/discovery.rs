@@ -4,7 +4,7 @@
 use crate::{
     CallError, PeersHandle,
     connection::Target,
-    hello::{id_from_wire, id_to_wire},
+    handshake::{cluster_id_from_wire, cluster_id_to_wire},
 };
 use quorate_proto::peer::v1::{self, Founder, MeetReply, MeetRequest};
 use quorate_types::{Acquaintance, ClusterIdentity, FolderId, Met, NodeId};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tonic::Code;
 
 /// The maximum number of initial nodes that is accepted in a reply.
-const FOUNDERS_MAX: usize = 1_000;
+const INITIAL_NODES_MAX: usize = 1_000;
 
 impl PeersHandle {
     /// Asks the node at `address` which cluster it belongs to. Returns `None` if its release does not
@@ -20,11 +20,11 @@ impl PeersHandle {
     ///
     /// # Errors
     /// If the node is unreachable, does not reply within `timeout`, or has a different node ID.
-    pub async fn meet(
+    pub async fn discover_cluster(
         &self,
         node: NodeId,
         address: &str,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<Option<Met>, CallError> {
         let target = Target { node, address: address.to_owned() };
         let call = async {
@@ -32,47 +32,47 @@ impl PeersHandle {
             let request = MeetRequest { hello: Some(self.inner.identity.hello(node)) };
             match client.meet(request).await {
                 Ok(reply) => match from_wire(&reply.into_inner()) {
-                    Ok(met) => Ok(Some(met)),
-                    Err(cause) => Err(CallError::Answer { node, cause }),
+                    Ok(discovery) => Ok(Some(discovery)),
+                    Err(cause) => Err(CallError::InvalidResponse { node, cause }),
                 },
                 Err(status) if status.code() == Code::Unimplemented => Ok(None),
-                Err(status) => Err(target.ended(&status)),
+                Err(status) => Err(target.status_error(&status)),
             }
         };
         tokio::select! {
             biased;
             () = self.inner.shutdown.cancelled() => Err(CallError::Closed),
-            () = tokio::time::sleep(deadline) => Err(CallError::TimedOut { node, waited: deadline }),
-            answer = call => answer,
+            () = tokio::time::sleep(timeout) => Err(CallError::TimedOut { node, waited: timeout }),
+            result = call => result,
         }
     }
 }
 
-pub(crate) fn to_wire(met: &Met) -> MeetReply {
-    let founders = met.cluster.iter().flat_map(|cluster| &cluster.founders);
-    let knows = match met.knows {
+pub(crate) fn to_wire(discovery: &Met) -> MeetReply {
+    let initial_nodes = discovery.cluster.iter().flat_map(|cluster| &cluster.founders);
+    let caller_status = match discovery.knows {
         Acquaintance::None => v1::Acquaintance::Unspecified,
         Acquaintance::Known => v1::Acquaintance::Known,
         Acquaintance::OtherFolder => v1::Acquaintance::OtherFolder,
         Acquaintance::Removed => v1::Acquaintance::Removed,
     };
     MeetReply {
-        folder: met.folder.0,
-        lists: met.listed.iter().map(|node| node.0).collect(),
-        is_member: met.is_member,
-        cluster_id: id_to_wire(met.cluster.as_ref().map(|cluster| cluster.id)),
-        founders: founders.map(|(node, folder)| Founder { node: node.0, folder: folder.0 }).collect(),
-        knows: knows.into(),
+        folder: discovery.folder.0,
+        lists: discovery.listed.iter().map(|node| node.0).collect(),
+        is_member: discovery.is_member,
+        cluster_id: cluster_id_to_wire(discovery.cluster.as_ref().map(|cluster| cluster.id)),
+        founders: initial_nodes.map(|(node, directory)| Founder { node: node.0, folder: directory.0 }).collect(),
+        knows: caller_status.into(),
     }
 }
 
 fn from_wire(reply: &MeetReply) -> Result<Met, String> {
-    let id = id_from_wire(&reply.cluster_id).map_err(|error| error.to_string())?;
-    if reply.founders.len() > FOUNDERS_MAX {
+    let id = cluster_id_from_wire(&reply.cluster_id).map_err(|error| error.to_string())?;
+    if reply.founders.len() > INITIAL_NODES_MAX {
         return Err(format!("invalid number of bootstrap nodes: {}", reply.founders.len()));
     }
-    let founders = || reply.founders.iter().map(|founder| (NodeId(founder.node), FolderId(founder.folder)));
-    let knows = match v1::Acquaintance::try_from(reply.knows).map_err(|error| error.to_string())? {
+    let initial_nodes = || reply.founders.iter().map(|founder| (NodeId(founder.node), FolderId(founder.folder)));
+    let caller_status = match v1::Acquaintance::try_from(reply.knows).map_err(|error| error.to_string())? {
         v1::Acquaintance::Unspecified => Acquaintance::None,
         v1::Acquaintance::Known => Acquaintance::Known,
         v1::Acquaintance::OtherFolder => Acquaintance::OtherFolder,
@@ -82,8 +82,8 @@ fn from_wire(reply: &MeetReply) -> Result<Met, String> {
         folder: FolderId(reply.folder),
         listed: reply.lists.iter().copied().map(NodeId).collect(),
         is_member: reply.is_member,
-        cluster: id.map(|id| ClusterIdentity { id, founders: founders().collect() }),
-        knows,
+        cluster: id.map(|id| ClusterIdentity { id, founders: initial_nodes().collect() }),
+        knows: caller_status,
     })
 }
 
@@ -93,27 +93,27 @@ mod tests {
     use quorate_types::ClusterId;
 
     #[test]
-    fn what_a_node_answers_survives_the_wire() {
-        let founders = [(NodeId(1), FolderId(7)), (NodeId(2), FolderId(8))].into();
-        let cluster = ClusterIdentity { id: ClusterId::of("blue", &founders), founders };
-        let stranger = Met {
+    fn discovery_replies_round_trip() {
+        let initial_nodes = [(NodeId(1), FolderId(7)), (NodeId(2), FolderId(8))].into();
+        let cluster = ClusterIdentity { id: ClusterId::of("blue", &initial_nodes), founders: initial_nodes };
+        let non_member = Met {
             folder: FolderId(9),
             listed: [NodeId(1), NodeId(2)].into(),
             is_member: false,
             cluster: None,
             knows: Acquaintance::None,
         };
-        for knows in [Acquaintance::Known, Acquaintance::OtherFolder, Acquaintance::Removed] {
-            let member = Met { is_member: true, cluster: Some(cluster.clone()), knows, ..stranger.clone() };
+        for caller_status in [Acquaintance::Known, Acquaintance::OtherFolder, Acquaintance::Removed] {
+            let member = Met { is_member: true, cluster: Some(cluster.clone()), knows: caller_status, ..non_member.clone() };
             assert_eq!(from_wire(&to_wire(&member)), Ok(member));
         }
-        assert_eq!(from_wire(&to_wire(&stranger)), Ok(stranger));
+        assert_eq!(from_wire(&to_wire(&non_member)), Ok(non_member));
     }
 
     #[test]
-    fn an_answer_that_makes_no_sense_is_none() {
-        let founders = vec![Founder::default(); FOUNDERS_MAX + 1];
-        assert!(from_wire(&MeetReply { founders, ..MeetReply::default() }).is_err());
+    fn malformed_reply_is_rejected() {
+        let initial_nodes = vec![Founder::default(); INITIAL_NODES_MAX + 1];
+        assert!(from_wire(&MeetReply { founders: initial_nodes, ..MeetReply::default() }).is_err());
         assert!(from_wire(&MeetReply { cluster_id: vec![1].into(), ..MeetReply::default() }).is_err());
         assert!(from_wire(&MeetReply { knows: 99, ..MeetReply::default() }).is_err());
     }
