@@ -22,7 +22,7 @@ use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, applying::ApplyInpu
 use quorate_proto::peer::v1::{RangeReply, RangeRequest};
 use quorate_transport::{
     Background, CatalogResponse, EventsReplies, EventsRequests, Lane, PeerInbound, PluginUpload, SnapshotOffer,
-    SnapshotReceiver, SnapshotRefusal, Troubles, UploadRefusal,
+    SnapshotReceiver, SnapshotRefusal, NodeProblems, UploadRefusal,
 };
 use quorate_types::{
     Acquaintance, Admission, Attestation, Greeting, GroupId, Met, NodeId, NodeReport, PluginDigest,
@@ -266,7 +266,7 @@ impl PeerInbound for InboundHandle {
         }
     }
 
-    fn receive_problems(&self, from: NodeId, problems: Troubles) {
+    fn receive_problems(&self, from: NodeId, problems: NodeProblems) {
         if let Some(receiver) = self.receiver() {
             receiver.cluster.peer_problems.record(from, problems);
         }

@@ -5,7 +5,7 @@ use quorate_replica::{StoreStream, ports::SnapshotHeader};
 use quorate_storage::{
     GroupState, IncomingSnapshot, IncomingTables, SnapshotFile, SnapshotStore, StorageError, StreamSource,
 };
-use quorate_transport::{ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSource};
+use quorate_transport::{RESUME_AT_END, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSource};
 use std::{io, sync::Arc};
 
 /// Sends a snapshot from a file on this node's disk.
@@ -110,7 +110,7 @@ impl StateReceiver {
 
 impl SnapshotReceiver for StateReceiver {
     fn received_bytes(&self) -> u64 {
-        self.incoming.received_bytes().unwrap_or(ALL_BYTES)
+        self.incoming.received_bytes().unwrap_or(RESUME_AT_END)
     }
 
     fn write(&mut self, offset: u64, chunk: &Bytes) -> Result<(), SnapshotRefusal> {
@@ -146,7 +146,7 @@ pub(crate) struct DiscardingReceiver {
 
 impl DiscardingReceiver {
     pub(crate) fn new(offer: &SnapshotOffer) -> Self {
-        Self { total_bytes: offer.total_bytes.unwrap_or(ALL_BYTES) }
+        Self { total_bytes: offer.total_bytes.unwrap_or(RESUME_AT_END) }
     }
 }
 

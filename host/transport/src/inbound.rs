@@ -2,7 +2,7 @@
 //! node.
 
 use crate::{
-    EventsReplies, EventsRequests, Lane, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, Troubles,
+    EventsReplies, EventsRequests, Lane, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, NodeProblems,
 };
 use bytes::Bytes;
 use quorate_proto::peer::v1::{RaftMessage, RangeReply, RangeRequest};
@@ -133,7 +133,7 @@ pub trait PeerInbound: Send + Sync + 'static {
     fn receive_attestations(&self, from: NodeId, attestations: Vec<Attestation>);
 
     /// Delivers a peer's current problems, which replace those that it reported before. Must not block.
-    fn receive_problems(&self, from: NodeId, problems: Troubles) {
+    fn receive_problems(&self, from: NodeId, problems: NodeProblems) {
         let _ = (from, problems);
     }
 

@@ -33,7 +33,7 @@ mod report;
 mod server;
 mod snapshot;
 mod refusal_log;
-mod troubles;
+mod problems;
 
 pub use background::{Background, spawn_blocking_on};
 pub use config::{PROTOCOL_VERSION, PeerIdentity, PeersConfig};
@@ -47,10 +47,10 @@ pub use lane::Lane;
 pub use outbound::{LaneStatus, PeerStatus, Peers, PeersHandle};
 pub use server::PeerServer;
 pub use snapshot::{
-    ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,
+    RESUME_AT_END, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,
     SnapshotTransfer, Throttle,
 };
-pub use troubles::{NodeFailure, SnapshotFailure, Troubles};
+pub use problems::{NodeFailure, SnapshotFailure, NodeProblems};
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 //! node.
 
 use crate::{
-    Lane, PeerIdentity, PeerInbound, PeersConfig, Troubles, UploadRefusal, attest,
+    Lane, PeerIdentity, PeerInbound, PeersConfig, NodeProblems, UploadRefusal, attest,
     background::Background,
     catalog,
     connection::describe_status,
@@ -400,7 +400,7 @@ impl peer_server::Peer for PeerServer {
         let connection = connection_of(&request);
         let request = request.into_inner();
         let from = self.shared.admit_node(request.hello.as_ref(), connection.as_ref())?;
-        self.shared.inbound.receive_problems(from, Troubles::from_wire(request));
+        self.shared.inbound.receive_problems(from, NodeProblems::from_wire(request));
         Ok(Response::new(TroublesReply {}))
     }
 

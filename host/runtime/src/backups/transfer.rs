@@ -98,7 +98,7 @@ impl<T: Send + 'static> Transfer<T> {
         let (batch, rest) = pool.run(move || Ok((self.read()?, self))).await?;
         if let Some(throttle) = throttle {
             throttle.set_rate(pool.config.current().export_bytes_per_second_max);
-            throttle.pass(batch.bytes).await;
+            throttle.acquire(batch.bytes).await;
         }
         Ok((batch.parts, (!batch.is_last).then_some(rest)))
     }

@@ -1,7 +1,7 @@
 //! Tracks the disk and snapshot failures that other nodes have reported.
 
 use crate::{RequestError, clock, health::StorageFailure, view::SnapshotFailureView};
-use quorate_transport::{NodeFailure, Troubles};
+use quorate_transport::{NodeFailure, NodeProblems};
 use quorate_types::{GroupId, NodeId};
 use std::{
     collections::BTreeMap,
@@ -19,7 +19,7 @@ pub(crate) struct PeerProblems(Mutex<BTreeMap<NodeId, ProblemReport>>);
 #[derive(Debug)]
 struct ProblemReport {
     received_at: Duration,
-    problems: Troubles,
+    problems: NodeProblems,
 }
 
 impl PeerProblems {
@@ -27,7 +27,7 @@ impl PeerProblems {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn record(&self, from: NodeId, problems: Troubles) {
+    pub(crate) fn record(&self, from: NodeId, problems: NodeProblems) {
         self.lock().insert(from, ProblemReport { received_at: clock::monotonic(), problems });
     }
 
@@ -48,11 +48,11 @@ impl PeerProblems {
         let reports = self.lock();
         let mut reports = reports.iter().filter(|(_, reports)| reports.is_current());
         reports.find_map(|(node, reports)| {
-            let failure = reports.problems.snapshots.iter().find(|failure| failure.group == group)?;
+            let failure = reports.problems.snapshot_failures.iter().find(|failure| failure.group == group)?;
             Some(SnapshotFailureView {
                 node: *node,
                 replica: failure.replica,
-                reason: failure.why.clone(),
+                reason: failure.cause.clone(),
                 since_ms: failure.since_ms,
             })
         })
@@ -77,15 +77,15 @@ mod tests {
         let snapshot = SnapshotFailure {
             group: GroupId(7),
             replica: ReplicaId(8),
-            why: "it trapped".to_owned(),
+            cause: "it trapped".to_owned(),
             since_ms: 9,
         };
         let failure = Some(NodeFailure::DiskFull("full".to_owned()));
-        reports.record(NodeId(3), Troubles { failure, snapshots: vec![snapshot] });
+        reports.record(NodeId(3), NodeProblems { failure, snapshot_failures: vec![snapshot] });
         assert_eq!(reports.failure_of(NodeId(3)).map(|error| error.reason()), Some("STORAGE_FULL"));
         assert!(reports.failure_of(NodeId(2)).is_none());
         assert!(reports.snapshot_failure(GroupId(7)).is_some_and(|failure| failure.node == NodeId(3)));
-        reports.record(NodeId(3), Troubles::default());
+        reports.record(NodeId(3), NodeProblems::default());
         assert!(reports.failure_of(NodeId(3)).is_none() && reports.snapshot_failure(GroupId(7)).is_none());
     }
 }

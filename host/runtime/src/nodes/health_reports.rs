@@ -9,7 +9,7 @@ use crate::{
     view::SnapshotFailureView,
 };
 use quorate_consensus::Input;
-use quorate_transport::{NodeFailure, SnapshotFailure, Troubles};
+use quorate_transport::{NodeFailure, SnapshotFailure, NodeProblems};
 use std::{sync::Arc, time::Duration};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -31,7 +31,7 @@ pub(crate) struct HealthReporter {
 }
 
 impl HealthReporter {
-    fn current_problems(&self) -> Troubles {
+    fn current_problems(&self) -> NodeProblems {
         let failure = self.health.failure().and_then(|failure| match failure {
             StorageFailure::Full(why) => Some(NodeFailure::DiskFull(why)),
             StorageFailure::Failed(why) => Some(NodeFailure::DiskFailed(why)),
@@ -43,14 +43,14 @@ impl HealthReporter {
         let snapshots = leading.iter().filter_map(|replica| {
             let failure = replica.shared.progress().snapshot_failure.clone()?;
             let SnapshotFailureView { replica: replica_id, reason: cause, since_ms, .. } = failure;
-            Some(SnapshotFailure { group: replica.shared.group, replica: replica_id, why: cause, since_ms })
+            Some(SnapshotFailure { group: replica.shared.group, replica: replica_id, cause, since_ms })
         });
-        Troubles { failure, snapshots: snapshots.take(SNAPSHOT_FAILURES_MAX).collect() }
+        NodeProblems { failure, snapshot_failures: snapshots.take(SNAPSHOT_FAILURES_MAX).collect() }
     }
 
     /// Sends health reports to all peers until the node stops.
     pub(crate) async fn run(self) {
-        let (mut reported, mut has_left) = (Troubles::default(), false);
+        let (mut reported, mut has_left) = (NodeProblems::default(), false);
         loop {
             tokio::select! {
                 () = self.stopping.cancelled() => return,
@@ -78,11 +78,11 @@ impl HealthReporter {
         self.registry.all().iter().for_each(|replica| replica.shared.events.end());
     }
 
-    fn broadcast(&self, problems: &Troubles) {
+    fn broadcast(&self, problems: &NodeProblems) {
         for node in self.cluster.known_nodes().into_iter().filter(|node| *node != self.cluster.node()) {
             let (peers, problems) = (self.cluster.peers.clone(), problems.clone());
             self.tasks.spawn(async move {
-                if let Err(error) = peers.tell_troubles(node, &problems, REPORT_TIMEOUT).await {
+                if let Err(error) = peers.report_problems(node, &problems, REPORT_TIMEOUT).await {
                     tracing::debug!(%node, %error, "failed to send health report to peer");
                 }
             });

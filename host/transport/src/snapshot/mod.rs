@@ -16,6 +16,6 @@ pub(crate) use concurrency::ConcurrencyLimit;
 pub(crate) use receive::{IncomingSnapshots, ReceiveTask};
 pub use throttle::Throttle;
 pub use transfer::{
-    ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,
+    RESUME_AT_END, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,
     SnapshotTransfer,
 };

@@ -1,7 +1,7 @@
 //! Sends snapshots in throttled chunks, and resumes interrupted transfers.
 
 use crate::{
-    ALL_BYTES, CallError, PeersHandle, SnapshotRefusal, SnapshotSendError, SnapshotSource, SnapshotTransfer,
+    RESUME_AT_END, CallError, PeersHandle, SnapshotRefusal, SnapshotSendError, SnapshotSource, SnapshotTransfer,
     connection::Target, outbound::PeersInner, snapshot::Throttle,
 };
 use bytes::Bytes;
@@ -151,7 +151,7 @@ impl SendTask {
             throttles.iter().fold(chunk_bytes, |bytes, throttle| throttle.chunk_bytes(bytes)).max(1);
         let window_bytes = u64::try_from(chunk_bytes.saturating_mul(config.snapshot_chunks_in_flight_max.max(1)))
             .unwrap_or(u64::MAX);
-        let mut end = self.total_bytes.or((resume.offset == ALL_BYTES).then_some(ALL_BYTES));
+        let mut end = self.total_bytes.or((resume.offset == RESUME_AT_END).then_some(RESUME_AT_END));
         loop {
             while end.is_none_or(|end| next < end) && next - written < window_bytes {
                 let chunk = self.read_chunk(next, chunk_bytes).await.map_err(SnapshotSendError::Source)?;
@@ -160,7 +160,7 @@ impl SendTask {
                     break;
                 }
                 for throttle in throttles {
-                    throttle.pass(chunk.data.len()).await;
+                    throttle.acquire(chunk.data.len()).await;
                 }
                 next = next.saturating_add(u64::try_from(chunk.data.len()).unwrap_or(u64::MAX));
                 stream.send(Frame::Chunk(chunk)).await?;

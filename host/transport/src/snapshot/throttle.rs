@@ -52,7 +52,7 @@ impl Throttle {
     }
 
     /// Waits until the rate limit allows sending `bytes`.
-    pub async fn pass(&self, bytes: usize) {
+    pub async fn acquire(&self, bytes: usize) {
         let wait = self.reserve(Instant::now(), bytes);
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_wait_for_the_bytes_before_them() {
+    fn reservation_waits_for_earlier_bytes() {
         let throttle = Throttle::new(1000);
         let now = Instant::now();
         assert_eq!(throttle.reserve(now, 500), Duration::ZERO);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_connection_saves_nothing_up() {
+    fn idle_time_earns_no_burst() {
         let throttle = Throttle::new(1000);
         let now = Instant::now();
         throttle.reserve(now, 500);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_rate_reaches_the_throttles_that_follow_it() {
+    fn rate_change_applies_to_derived_throttles() {
         let (template, now) = (Throttle::new(0), Instant::now());
         let throttle = template.with_same_rate();
         template.set_rate(1000);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn no_limit_never_waits() {
+    fn unlimited_throttle_never_waits() {
         let throttle = Throttle::new(0);
         let now = Instant::now();
         throttle.reserve(now, usize::MAX);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_connections_get_small_chunks() {
+    fn low_rates_use_small_chunks() {
         assert_eq!(Throttle::new(100_000).chunk_bytes(512 * 1024), 25_000);
         assert_eq!(Throttle::new(10).chunk_bytes(512 * 1024), 4096);
         assert_eq!(Throttle::new(1 << 40).chunk_bytes(512 * 1024), 512 * 1024);

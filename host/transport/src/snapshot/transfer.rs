@@ -64,7 +64,7 @@ pub struct SnapshotOffer {
 }
 
 /// The resume offset that means that the receiver needs no more bytes of a snapshot of unknown size.
-pub const ALL_BYTES: u64 = u64::MAX;
+pub const RESUME_AT_END: u64 = u64::MAX;
 
 /// Writes an incoming snapshot to storage. Calls are sequential, and may block.
 pub trait SnapshotReceiver: Send + 'static {

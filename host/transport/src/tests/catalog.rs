@@ -1,7 +1,7 @@
 //! Tests of unary calls to peers: catalog changes, attestations and problem reports.
 
-use super::support::{GUARD, ONE, Proxy, Recorder, Script, TWO, TestServer, config, nowhere, peers, soon};
-use crate::{CallError, CatalogResponse, NodeFailure, SnapshotFailure, Troubles};
+use super::support::{TEST_TIMEOUT, NODE_1, Proxy, Recorder, ScriptedPeer, NODE_2, TestServer, config, unreachable_address, start_peers, with_timeout};
+use crate::{CallError, CatalogResponse, NodeFailure, SnapshotFailure, NodeProblems};
 use bytes::Bytes;
 use quorate_proto::peer::v1::peer_server;
 use quorate_types::{Attestation, GroupId, NodeId, ReplicaId};
@@ -13,16 +13,16 @@ const CHANGE: Bytes = Bytes::from_static(b"create a group");
 async fn catalog_change_delivers_caller_and_timeout_and_returns_response() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, _one) = peers(config(), &server.address);
+    let (peers, _one) = start_peers(config(), &server.address);
     for response in [
         CatalogResponse::Changed(Bytes::from_static(b"created")),
         CatalogResponse::NotLeader { leader: Some((NodeId(3), "10.0.0.3:7400".to_owned())) },
         CatalogResponse::NotLeader { leader: None },
     ] {
-        *two.behaviour.catalog_answer.lock().expect("not poisoned") = Some(response.clone());
-        assert_eq!(peers.change_catalog(TWO, CHANGE, GUARD).await, Ok(response));
-        let received = two.behaviour.changes.lock().expect("not poisoned").pop();
-        assert_eq!(received, Some((ONE, CHANGE, GUARD)));
+        *two.mock.catalog_response.lock().expect("not poisoned") = Some(response.clone());
+        assert_eq!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await, Ok(response));
+        let received = two.mock.catalog_changes.lock().expect("not poisoned").pop();
+        assert_eq!(received, Some((NODE_1, CHANGE, TEST_TIMEOUT)));
     }
 }
 
@@ -30,16 +30,16 @@ async fn catalog_change_delivers_caller_and_timeout_and_returns_response() {
 async fn attestations_arrive_unchanged() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, _one) = peers(config(), &server.address);
+    let (peers, _one) = start_peers(config(), &server.address);
     let attestation = |replica| Attestation {
         group: GroupId(7),
         replica: ReplicaId(replica),
         index: 9,
         digest: [u8::try_from(replica).expect("fits in u8"); 32],
     };
-    peers.attest(TWO, &[attestation(1), attestation(2)], GUARD).await.expect("the peer is reachable");
-    assert_eq!(*two.behaviour.attested.lock().expect("not poisoned"), [(ONE, vec![attestation(1), attestation(2)])]);
-    let error = peers.attest(NodeId(9), &[], GUARD).await.expect_err("unknown");
+    peers.attest(NODE_2, &[attestation(1), attestation(2)], TEST_TIMEOUT).await.expect("the peer is reachable");
+    assert_eq!(*two.mock.attestations.lock().expect("not poisoned"), [(NODE_1, vec![attestation(1), attestation(2)])]);
+    let error = peers.attest(NodeId(9), &[], TEST_TIMEOUT).await.expect_err("unknown");
     assert_eq!(error, CallError::UnknownNode { node: NodeId(9) });
 }
 
@@ -47,11 +47,11 @@ async fn attestations_arrive_unchanged() {
 async fn problem_reports_arrive_unchanged() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, _one) = peers(config(), &server.address);
+    let (peers, _one) = start_peers(config(), &server.address);
     let snapshot = SnapshotFailure {
         group: GroupId(7),
         replica: ReplicaId(8),
-        why: "it trapped".to_owned(),
+        cause: "it trapped".to_owned(),
         since_ms: 9,
     };
     let failures = [
@@ -59,27 +59,27 @@ async fn problem_reports_arrive_unchanged() {
         NodeFailure::DiskFailed("broken".to_owned()),
         NodeFailure::DiskStalled,
     ];
-    let mut sent = vec![Troubles::default()];
+    let mut sent = vec![NodeProblems::default()];
     sent.extend(
-        failures.map(|failure| Troubles { failure: Some(failure), snapshots: vec![snapshot.clone()] }),
+        failures.map(|failure| NodeProblems { failure: Some(failure), snapshot_failures: vec![snapshot.clone()] }),
     );
     for problems in &sent {
-        peers.tell_troubles(TWO, problems, GUARD).await.expect("the peer is reachable");
+        peers.report_problems(NODE_2, problems, TEST_TIMEOUT).await.expect("the peer is reachable");
     }
-    let expected: Vec<_> = sent.into_iter().map(|problems| (ONE, problems)).collect();
-    assert_eq!(*two.behaviour.troubles.lock().expect("not poisoned"), expected);
+    let expected: Vec<_> = sent.into_iter().map(|problems| (NODE_1, problems)).collect();
+    assert_eq!(*two.mock.problems.lock().expect("not poisoned"), expected);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_node_has_a_known_outcome() {
-    let address = nowhere();
-    let (peers, _one) = peers(config(), &address);
-    let error = peers.change_catalog(TWO, CHANGE, GUARD).await.expect_err("nothing is listening");
-    assert!(matches!(&error, CallError::Connect { node: TWO, .. }), "{error:?}");
+    let address = unreachable_address();
+    let (peers, _one) = start_peers(config(), &address);
+    let error = peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await.expect_err("nothing is listening");
+    assert!(matches!(&error, CallError::Connect { node: NODE_2, .. }), "{error:?}");
     assert!(!error.outcome_unknown());
     assert!(error.to_string().contains(&address), "{error}");
 
-    let error = peers.change_catalog(NodeId(9), CHANGE, GUARD).await.expect_err("unknown");
+    let error = peers.change_catalog(NodeId(9), CHANGE, TEST_TIMEOUT).await.expect_err("unknown");
     assert_eq!(error, CallError::UnknownNode { node: NodeId(9) });
     assert!(!error.outcome_unknown());
 }
@@ -88,14 +88,14 @@ async fn unreachable_node_has_a_known_outcome() {
 async fn lost_connection_leaves_the_outcome_unknown() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let proxy = Proxy::to(&server.address).await;
-    let (peers, _one) = peers(config(), proxy.address());
+    let proxy = Proxy::start(&server.address).await;
+    let (peers, _one) = start_peers(config(), proxy.address());
     let cut = async {
         two.catalog_calls.acquire().await.expect("open").forget();
         proxy.cut();
     };
     let (response, ()) =
-        soon("the call returns", async { tokio::join!(peers.change_catalog(TWO, CHANGE, GUARD), cut) }).await;
+        with_timeout("the call returns", async { tokio::join!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT), cut) }).await;
     let error = response.expect_err("cut");
     assert!(matches!(error, CallError::ConnectionLost { .. }), "{error:?}");
     assert!(error.outcome_unknown());
@@ -105,18 +105,18 @@ async fn lost_connection_leaves_the_outcome_unknown() {
 async fn timeout_leaves_the_outcome_unknown() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, _one) = peers(config(), &server.address);
+    let (peers, _one) = start_peers(config(), &server.address);
     let timeout = Duration::from_millis(20);
-    let error = soon("the call times out", peers.change_catalog(TWO, CHANGE, timeout)).await.expect_err("no response");
-    assert_eq!(error, CallError::TimedOut { node: TWO, waited: timeout });
+    let error = with_timeout("the call times out", peers.change_catalog(NODE_2, CHANGE, timeout)).await.expect_err("no response");
+    assert_eq!(error, CallError::TimedOut { node: NODE_2, waited: timeout });
     assert!(error.outcome_unknown());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn empty_response_leaves_the_outcome_unknown() {
-    let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(Script::default())).await;
-    let (peers, _one) = peers(config(), &server.address);
-    let error = peers.change_catalog(TWO, CHANGE, GUARD).await.expect_err("an empty response");
+    let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(ScriptedPeer::default())).await;
+    let (peers, _one) = start_peers(config(), &server.address);
+    let error = peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await.expect_err("an empty response");
     assert!(matches!(error, CallError::InvalidResponse { .. }), "{error:?}");
     assert!(error.outcome_unknown());
 }
@@ -125,25 +125,25 @@ async fn empty_response_leaves_the_outcome_unknown() {
 async fn oversized_change_is_not_sent() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, _one) = peers(config(), &server.address);
+    let (peers, _one) = start_peers(config(), &server.address);
     let bytes_max = config().catalog_change_bytes_max;
     let large = Bytes::from(vec![0; bytes_max + 1]);
-    let error = peers.change_catalog(TWO, large, GUARD).await.expect_err("too large");
+    let error = peers.change_catalog(NODE_2, large, TEST_TIMEOUT).await.expect_err("too large");
     assert_eq!(error, CallError::TooLarge { bytes: bytes_max + 1, bytes_max });
-    assert_eq!(*two.behaviour.changes.lock().expect("not poisoned"), []);
+    assert_eq!(*two.mock.catalog_changes.lock().expect("not poisoned"), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_cancels_pending_calls() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, _one) = peers(config(), &server.address);
+    let (peers, _one) = start_peers(config(), &server.address);
     let shutdown = async {
         two.catalog_calls.acquire().await.expect("open").forget();
         peers.shutdown().await;
     };
     let (response, ()) =
-        soon("the call returns", async { tokio::join!(peers.change_catalog(TWO, CHANGE, GUARD), shutdown) }).await;
+        with_timeout("the call returns", async { tokio::join!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT), shutdown) }).await;
     assert_eq!(response, Err(CallError::Closed));
-    assert_eq!(peers.change_catalog(TWO, CHANGE, GUARD).await, Err(CallError::Closed));
+    assert_eq!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await, Err(CallError::Closed));
 }

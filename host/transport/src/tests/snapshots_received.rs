@@ -1,8 +1,8 @@
 //! Tests of the snapshot receiver, with a raw sender that can violate the protocol.
 
 use super::support::{
-    CHUNK_BYTES, ONE, Recorder, Seen, TWO, TestServer, config, identity, manifest_of, message, pattern,
-    raw_client, soon,
+    CHUNK_BYTES, NODE_1, Recorder, InboundCall, NODE_2, TestServer, config, identity, manifest_of, message, test_data,
+    raw_client, with_timeout,
 };
 use crate::{Lane, PeersConfig};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Streaming;
 
-type Break = fn(&RawTransfer);
+type Violation = fn(&RawTransfer);
 
 struct RawTransfer {
     frames: mpsc::UnboundedSender<SnapshotFrame>,
@@ -34,7 +34,7 @@ impl RawTransfer {
     ) -> Self {
         let (frames, outgoing) = mpsc::unbounded_channel();
         let begin = SnapshotBegin {
-            hello: Some(identity(ONE).hello(TWO)),
+            hello: Some(identity(NODE_1).hello(NODE_2)),
             group: 5,
             replica,
             index: 100,
@@ -46,7 +46,7 @@ impl RawTransfer {
         frames.send(SnapshotFrame { frame: Some(Frame::Begin(begin)) }).expect("open");
         let mut client = raw_client(&server.address).await;
         let replies = client.send_snapshot(UnboundedReceiverStream::new(outgoing));
-        let replies = soon("the call returns", replies).await.expect("a stream").into_inner();
+        let replies = with_timeout("the call returns", replies).await.expect("a stream").into_inner();
         Self { frames, replies }
     }
 
@@ -54,7 +54,7 @@ impl RawTransfer {
         self.frames.send(SnapshotFrame { frame: Some(frame) }).expect("open");
     }
 
-    fn chunk(&self, offset: usize, data: &[u8]) {
+    fn send_chunk(&self, offset: usize, data: &[u8]) {
         let (offset, crc32c) = (offset as u64, crc32c::crc32c(data));
         self.send(Frame::Chunk(SnapshotChunk { offset, data: Bytes::copy_from_slice(data), crc32c }));
     }
@@ -69,25 +69,25 @@ impl RawTransfer {
     }
 
     async fn reply(&mut self) -> Reply {
-        let reply = soon("a reply", self.replies.message()).await.expect("a reply").expect("the stream is open");
+        let reply = with_timeout("a reply", self.replies.message()).await.expect("a reply").expect("the stream is open");
         reply.reply.expect("not empty")
     }
 
-    async fn resumed_at(&mut self) -> u64 {
+    async fn expect_resume(&mut self) -> u64 {
         match self.reply().await {
             Reply::Resume(resume) => resume.offset,
             other => panic!("{other:?}"),
         }
     }
 
-    async fn progress(&mut self) -> u64 {
+    async fn expect_progress(&mut self) -> u64 {
         match self.reply().await {
             Reply::Progress(progress) => progress.offset,
             other => panic!("{other:?}"),
         }
     }
 
-    async fn refused(&mut self) -> Kind {
+    async fn expect_refusal(&mut self) -> Kind {
         match self.reply().await {
             Reply::Refused(refused) => refused.kind(),
             other => panic!("{other:?}"),
@@ -96,180 +96,180 @@ impl RawTransfer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_end_of_a_snapshot_of_unknown_size_is_checked() {
+async fn final_size_of_open_ended_snapshot_is_checked() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let bytes = pattern(2 * CHUNK_BYTES);
+    let bytes = test_data(2 * CHUNK_BYTES);
     let mut short = RawTransfer::begin_with(&server, 12, None, manifest_of(&bytes)).await;
-    assert_eq!(short.resumed_at().await, 0);
-    short.chunk(0, &bytes[..CHUNK_BYTES]);
-    assert_eq!(short.progress().await, CHUNK_BYTES as u64);
+    assert_eq!(short.expect_resume().await, 0);
+    short.send_chunk(0, &bytes[..CHUNK_BYTES]);
+    assert_eq!(short.expect_progress().await, CHUNK_BYTES as u64);
     short.finish_at(bytes.len());
-    assert_eq!(short.refused().await, Kind::Protocol);
+    assert_eq!(short.expect_refusal().await, Kind::Protocol);
 
-    let mut whole = RawTransfer::begin_with(&server, 12, None, manifest_of(&bytes)).await;
-    assert_eq!(whole.resumed_at().await, CHUNK_BYTES as u64);
-    whole.chunk(CHUNK_BYTES, &bytes[CHUNK_BYTES..]);
-    assert_eq!(whole.progress().await, bytes.len() as u64);
-    whole.finish_at(bytes.len());
-    assert!(matches!(whole.reply().await, Reply::Stored(_)));
-    assert_eq!(two.next().await, Seen::message(ONE, Lane::Append, message(5, 100)));
+    let mut complete = RawTransfer::begin_with(&server, 12, None, manifest_of(&bytes)).await;
+    assert_eq!(complete.expect_resume().await, CHUNK_BYTES as u64);
+    complete.send_chunk(CHUNK_BYTES, &bytes[CHUNK_BYTES..]);
+    assert_eq!(complete.expect_progress().await, bytes.len() as u64);
+    complete.finish_at(bytes.len());
+    assert!(matches!(complete.reply().await, Reply::Stored(_)));
+    assert_eq!(two.next().await, InboundCall::message(NODE_1, Lane::Append, message(5, 100)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_chunk_is_not_written_and_the_next_transfer_resumes_before_it() {
+async fn damaged_chunk_is_discarded_and_transfer_resumes_before_it() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let bytes = pattern(3 * CHUNK_BYTES);
+    let bytes = test_data(3 * CHUNK_BYTES);
     let mut first = RawTransfer::begin(&server, 12, &bytes).await;
-    assert_eq!(first.resumed_at().await, 0);
-    first.chunk(0, &bytes[..CHUNK_BYTES]);
-    assert_eq!(first.progress().await, CHUNK_BYTES as u64);
+    assert_eq!(first.expect_resume().await, 0);
+    first.send_chunk(0, &bytes[..CHUNK_BYTES]);
+    assert_eq!(first.expect_progress().await, CHUNK_BYTES as u64);
     let data = Bytes::copy_from_slice(&bytes[CHUNK_BYTES..2 * CHUNK_BYTES]);
     let crc32c = crc32c::crc32c(&data) ^ 1;
     first.send(Frame::Chunk(SnapshotChunk { offset: CHUNK_BYTES as u64, data, crc32c }));
-    assert_eq!(first.refused().await, Kind::DamagedChunk);
+    assert_eq!(first.expect_refusal().await, Kind::DamagedChunk);
 
     let mut second = RawTransfer::begin(&server, 12, &bytes).await;
-    assert_eq!(second.resumed_at().await, CHUNK_BYTES as u64);
-    second.chunk(CHUNK_BYTES, &bytes[CHUNK_BYTES..]);
-    assert_eq!(second.progress().await, bytes.len() as u64);
+    assert_eq!(second.expect_resume().await, CHUNK_BYTES as u64);
+    second.send_chunk(CHUNK_BYTES, &bytes[CHUNK_BYTES..]);
+    assert_eq!(second.expect_progress().await, bytes.len() as u64);
     second.finish();
     assert!(matches!(second.reply().await, Reply::Stored(_)));
-    assert_eq!(two.next().await, Seen::message(ONE, Lane::Append, message(5, 100)));
+    assert_eq!(two.next().await, InboundCall::message(NODE_1, Lane::Append, message(5, 100)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_chunk_that_is_not_the_next_one_is_refused() {
+async fn out_of_order_chunk_is_refused() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let bytes = pattern(3 * CHUNK_BYTES);
+    let bytes = test_data(3 * CHUNK_BYTES);
     let mut transfer = RawTransfer::begin(&server, 12, &bytes).await;
-    assert_eq!(transfer.resumed_at().await, 0);
-    transfer.chunk(CHUNK_BYTES, &bytes[CHUNK_BYTES..2 * CHUNK_BYTES]);
-    assert_eq!(transfer.refused().await, Kind::DamagedChunk);
+    assert_eq!(transfer.expect_resume().await, 0);
+    transfer.send_chunk(CHUNK_BYTES, &bytes[CHUNK_BYTES..2 * CHUNK_BYTES]);
+    assert_eq!(transfer.expect_refusal().await, Kind::DamagedChunk);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_breaks_the_form_of_a_transfer_is_refused() {
+async fn protocol_violations_are_refused() {
     let mut two = Recorder::new();
     let limits = PeersConfig { snapshot_chunk_bytes_max: CHUNK_BYTES, ..config() };
     let server = TestServer::start(limits, &two).await;
-    let bytes = pattern(2 * CHUNK_BYTES);
-    let breaks: [(&str, Break); 6] = [
+    let bytes = test_data(2 * CHUNK_BYTES);
+    let violations: [(&str, Violation); 6] = [
         ("a premature finish frame", RawTransfer::finish),
-        ("an empty chunk", |transfer| transfer.chunk(0, b"")),
-        ("an oversized chunk", |transfer| transfer.chunk(0, &pattern(CHUNK_BYTES + 1))),
+        ("an empty chunk", |transfer| transfer.send_chunk(0, b"")),
+        ("an oversized chunk", |transfer| transfer.send_chunk(0, &test_data(CHUNK_BYTES + 1))),
         ("a second begin frame", |transfer| transfer.send(Frame::Begin(SnapshotBegin::default()))),
         ("an empty frame", |transfer| transfer.frames.send(SnapshotFrame { frame: None }).expect("open")),
         ("more bytes than announced", |transfer| {
-            transfer.chunk(0, &pattern(CHUNK_BYTES));
-            transfer.chunk(CHUNK_BYTES, &pattern(CHUNK_BYTES));
-            transfer.chunk(2 * CHUNK_BYTES, b"!");
+            transfer.send_chunk(0, &test_data(CHUNK_BYTES));
+            transfer.send_chunk(CHUNK_BYTES, &test_data(CHUNK_BYTES));
+            transfer.send_chunk(2 * CHUNK_BYTES, b"!");
         }),
     ];
-    for (replica, (what, send)) in (1..).zip(breaks) {
+    for (replica, (description, send)) in (1..).zip(violations) {
         let mut transfer = RawTransfer::begin(&server, replica, &bytes).await;
-        assert_eq!(transfer.resumed_at().await, 0);
+        assert_eq!(transfer.expect_resume().await, 0);
         send(&transfer);
         let kind = loop {
             match transfer.reply().await {
                 Reply::Progress(_) => {}
                 Reply::Refused(refused) => break refused.kind(),
-                other => panic!("{what}: {other:?}"),
+                other => panic!("{description}: {other:?}"),
             }
         };
-        assert_eq!(kind, Kind::Protocol, "{what}");
+        assert_eq!(kind, Kind::Protocol, "{description}");
     }
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_manifest_larger_than_a_chunk_may_be_is_refused() {
+async fn oversized_manifest_is_refused() {
     let two = Recorder::new();
     let limits = PeersConfig { snapshot_chunk_bytes_max: CHUNK_BYTES, ..config() };
     let server = TestServer::start(limits, &two).await;
-    let mut transfer = RawTransfer::begin_with(&server, 12, Some(1), pattern(CHUNK_BYTES + 1)).await;
-    assert_eq!(transfer.refused().await, Kind::Protocol);
+    let mut transfer = RawTransfer::begin_with(&server, 12, Some(1), test_data(CHUNK_BYTES + 1)).await;
+    assert_eq!(transfer.expect_refusal().await, Kind::Protocol);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_end_without_rafts_message_is_refused() {
+async fn finish_without_raft_message_is_refused() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut transfer = RawTransfer::begin(&server, 12, b"").await;
-    assert_eq!(transfer.resumed_at().await, 0);
+    assert_eq!(transfer.expect_resume().await, 0);
     transfer.send(Frame::Finish(SnapshotFinish { message: None, total_bytes: 0 }));
-    assert_eq!(transfer.refused().await, Kind::Protocol);
+    assert_eq!(transfer.expect_refusal().await, Kind::Protocol);
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn more_snapshots_than_may_come_at_once_are_refused_as_busy() {
+async fn transfer_beyond_concurrency_limit_is_refused_as_busy() {
     let two = Recorder::new();
     let limits = PeersConfig { snapshot_receives_max: 1, ..config() };
     let server = TestServer::start(limits, &two).await;
-    let bytes = pattern(CHUNK_BYTES);
+    let bytes = test_data(CHUNK_BYTES);
     let mut first = RawTransfer::begin(&server, 12, &bytes).await;
-    assert_eq!(first.resumed_at().await, 0);
+    assert_eq!(first.expect_resume().await, 0);
     let mut second = RawTransfer::begin(&server, 13, &bytes).await;
-    assert_eq!(second.refused().await, Kind::Busy);
+    assert_eq!(second.expect_refusal().await, Kind::Busy);
     // The permit is released when the first transfer finishes.
-    first.chunk(0, &bytes);
-    assert_eq!(first.progress().await, CHUNK_BYTES as u64);
+    first.send_chunk(0, &bytes);
+    assert_eq!(first.expect_progress().await, CHUNK_BYTES as u64);
     first.finish();
     assert!(matches!(first.reply().await, Reply::Stored(_)));
     let mut third = RawTransfer::begin(&server, 13, &bytes).await;
-    assert_eq!(third.resumed_at().await, 0);
+    assert_eq!(third.expect_resume().await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newer_transfer_for_the_same_replica_takes_the_place_of_the_older() {
+async fn newer_transfer_supersedes_older_for_same_replica() {
     let two = Recorder::new();
     // This must work even with a limit of one: a sender that reconnects must not be blocked by its own old
     // transfer.
     let limits = PeersConfig { snapshot_receives_max: 1, ..config() };
     let server = TestServer::start(limits, &two).await;
-    let bytes = pattern(2 * CHUNK_BYTES);
+    let bytes = test_data(2 * CHUNK_BYTES);
     let mut older = RawTransfer::begin(&server, 12, &bytes).await;
-    assert_eq!(older.resumed_at().await, 0);
-    older.chunk(0, &bytes[..CHUNK_BYTES]);
-    assert_eq!(older.progress().await, CHUNK_BYTES as u64);
+    assert_eq!(older.expect_resume().await, 0);
+    older.send_chunk(0, &bytes[..CHUNK_BYTES]);
+    assert_eq!(older.expect_progress().await, CHUNK_BYTES as u64);
     let mut newer = RawTransfer::begin(&server, 12, &bytes).await;
-    assert_eq!(newer.resumed_at().await, CHUNK_BYTES as u64);
-    assert_eq!(older.refused().await, Kind::Superseded);
+    assert_eq!(newer.expect_resume().await, CHUNK_BYTES as u64);
+    assert_eq!(older.expect_refusal().await, Kind::Superseded);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_is_stored_and_told_even_if_its_sender_is_gone_by_then() {
+async fn snapshot_is_stored_and_delivered_after_sender_disconnects() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (finishing, mut finished) = mpsc::unbounded_channel();
     let (release, wait) = std::sync::mpsc::channel::<()>();
-    two.behaviour.snapshots.state().on_finish = Some(Box::new(move |()| {
+    two.mock.snapshots.state().on_finish = Some(Box::new(move |()| {
         let _ = finishing.send(());
         let _ = wait.recv();
     }));
     let mut transfer = RawTransfer::begin(&server, 12, b"").await;
-    assert_eq!(transfer.resumed_at().await, 0);
+    assert_eq!(transfer.expect_resume().await, 0);
     transfer.finish();
-    soon("the receiver starts storing the snapshot", finished.recv()).await.expect("open");
+    with_timeout("the receiver starts storing the snapshot", finished.recv()).await.expect("open");
     drop(transfer);
     drop(release);
-    assert_eq!(two.next().await, Seen::message(ONE, Lane::Append, message(5, 100)));
+    assert_eq!(two.next().await, InboundCall::message(NODE_1, Lane::Append, message(5, 100)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_of_the_receiver_ends_transfers_and_keeps_what_came() {
+async fn receiver_shutdown_keeps_partial_snapshot() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let bytes = pattern(2 * CHUNK_BYTES);
+    let bytes = test_data(2 * CHUNK_BYTES);
     let mut transfer = RawTransfer::begin(&server, 12, &bytes).await;
-    assert_eq!(transfer.resumed_at().await, 0);
-    transfer.chunk(0, &bytes[..CHUNK_BYTES]);
-    assert_eq!(transfer.progress().await, CHUNK_BYTES as u64);
-    soon("stopped", server.stop()).await;
+    assert_eq!(transfer.expect_resume().await, 0);
+    transfer.send_chunk(0, &bytes[..CHUNK_BYTES]);
+    assert_eq!(transfer.expect_progress().await, CHUNK_BYTES as u64);
+    with_timeout("stopped", server.stop()).await;
     let restarted = TestServer::start(config(), &two).await;
     let mut again = RawTransfer::begin(&restarted, 12, &bytes).await;
-    assert_eq!(again.resumed_at().await, CHUNK_BYTES as u64);
+    assert_eq!(again.expect_resume().await, CHUNK_BYTES as u64);
 }

@@ -7,11 +7,11 @@ mod raw;
 mod server;
 mod snapshot;
 
-pub(super) use inbound::{Recorder, Seen};
+pub(super) use inbound::{Recorder, InboundCall};
 pub(super) use proxy::Proxy;
-pub(super) use raw::{Script, raw_client};
+pub(super) use raw::{ScriptedPeer, raw_client};
 pub(super) use server::TestServer;
-pub(super) use snapshot::{CHUNK_BYTES, MemorySource, SnapshotStore, manifest_of, pattern};
+pub(super) use snapshot::{CHUNK_BYTES, MemorySource, SnapshotStore, manifest_of, test_data};
 
 use crate::{PeerIdentity, Peers, PeersConfig, PeersHandle};
 use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
@@ -19,11 +19,11 @@ use quorate_types::{FolderId, NodeId};
 use std::{sync::Arc, time::Duration};
 
 /// Far longer than any operation takes. It only keeps a broken test from hanging.
-pub(super) const GUARD: Duration = Duration::from_secs(60);
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) const ONE: NodeId = NodeId(1);
-pub(super) const TWO: NodeId = NodeId(2);
-pub(super) const THREE: NodeId = NodeId(3);
+pub(super) const NODE_1: NodeId = NodeId(1);
+pub(super) const NODE_2: NodeId = NodeId(2);
+pub(super) const NODE_3: NodeId = NodeId(3);
 
 pub(super) fn identity(node: NodeId) -> PeerIdentity {
     let address = format!("127.0.0.{node}:1");
@@ -43,8 +43,8 @@ pub(super) fn config() -> PeersConfig {
     PeersConfig {
         backoff_min: Duration::from_millis(1),
         backoff_max: Duration::from_millis(5),
-        connect_timeout: GUARD,
-        keep_alive_timeout: GUARD,
+        connect_timeout: TEST_TIMEOUT,
+        keep_alive_timeout: TEST_TIMEOUT,
         snapshot_chunk_bytes: CHUNK_BYTES,
         snapshot_bytes_per_second_max: 0,
         snapshot_total_bytes_per_second_max: 0,
@@ -53,10 +53,10 @@ pub(super) fn config() -> PeersConfig {
 }
 
 /// Starts the client side of node 1, with node 2 at `peer_address`.
-pub(super) fn peers(config: PeersConfig, two_at: &str) -> (PeersHandle, Recorder) {
+pub(super) fn start_peers(config: PeersConfig, peer_address: &str) -> (PeersHandle, Recorder) {
     let recorder = Recorder::new();
-    let addresses = [(TWO, two_at.to_owned())];
-    let handle = Peers::start(identity(ONE), config, addresses, Arc::new(recorder.inbound()));
+    let addresses = [(NODE_2, peer_address.to_owned())];
+    let handle = Peers::start(identity(NODE_1), config, addresses, Arc::new(recorder.inbound()));
     (handle.expect("an address"), recorder)
 }
 
@@ -67,8 +67,8 @@ pub(super) fn message(group: u64, index: u64) -> RaftMessage {
         r#type: RaftMessageType::Append.into(),
         from_replica: 11,
         to_replica: 12,
-        from_node: ONE.0,
-        to_node: TWO.0,
+        from_node: NODE_1.0,
+        to_node: NODE_2.0,
         index,
         ..RaftMessage::default()
     }
@@ -80,7 +80,7 @@ pub(super) fn large_message(group: u64, index: u64, bytes: usize) -> RaftMessage
 }
 
 /// Returns an address that refuses connections for as long as the tests run.
-pub(super) fn nowhere() -> String {
+pub(super) fn unreachable_address() -> String {
     let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let address = socket.local_addr().expect("an address").to_string();
@@ -90,9 +90,9 @@ pub(super) fn nowhere() -> String {
 }
 
 /// Awaits `future`, and panics with `description` if it times out.
-pub(super) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(GUARD, future).await {
-        Ok(done) => done,
-        Err(_) => panic!("timed out waiting for: {what}"),
+pub(super) async fn with_timeout<T>(description: &str, future: impl Future<Output = T>) -> T {
+    match tokio::time::timeout(TEST_TIMEOUT, future).await {
+        Ok(output) => output,
+        Err(_) => panic!("timed out waiting for: {description}"),
     }
 }

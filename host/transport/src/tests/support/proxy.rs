@@ -15,20 +15,20 @@ pub(in crate::tests) struct Proxy {
 }
 
 impl Proxy {
-    pub(in crate::tests) async fn to(target: &str) -> Self {
+    pub(in crate::tests) async fn start(target: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         let connections = Arc::new(Mutex::new(CancellationToken::new()));
         let (target, current) = (target.to_owned(), connections.clone());
         tokio::spawn(async move {
-            while let Ok((mut near, _)) = listener.accept().await {
+            while let Ok((mut client, _)) = listener.accept().await {
                 let cut = current.lock().expect("not poisoned").clone();
                 let target = target.clone();
                 tokio::spawn(async move {
-                    let Ok(mut far) = TcpStream::connect(target).await else { return };
+                    let Ok(mut server) = TcpStream::connect(target).await else { return };
                     tokio::select! {
                         () = cut.cancelled() => {}
-                        _ = copy_bidirectional(&mut near, &mut far) => {}
+                        _ = copy_bidirectional(&mut client, &mut server) => {}
                     }
                 });
             }

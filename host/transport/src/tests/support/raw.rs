@@ -1,6 +1,6 @@
 //! A raw client and a scripted server, with which tests can violate the peer protocol.
 
-use super::{GUARD, config};
+use super::{TEST_TIMEOUT, config};
 use crate::connection::{Client, Target};
 use futures::stream::BoxStream;
 use quorate_proto::peer::v1::{
@@ -15,31 +15,31 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// Returns a gRPC client that can send arbitrary frames.
 pub(in crate::tests) async fn raw_client(address: &str) -> Client {
-    let config = crate::PeersConfig { connect_timeout: GUARD, ..config() };
-    let target = Target { node: super::TWO, address: address.to_owned() };
+    let config = crate::PeersConfig { connect_timeout: TEST_TIMEOUT, ..config() };
+    let target = Target { node: super::NODE_2, address: address.to_owned() };
     target.connect(&config).await.expect("connected")
 }
 
-type Answers<T> = mpsc::UnboundedReceiver<Result<T, Status>>;
-type Asked<T> = oneshot::Sender<Streaming<T>>;
+type ScriptedReplies<T> = mpsc::UnboundedReceiver<Result<T, Status>>;
+type RequestStreamSender<T> = oneshot::Sender<Streaming<T>>;
 
 /// A fake peer that passes each incoming stream to the test, and sends the replies that the test provides.
 #[derive(Default)]
-pub(in crate::tests) struct Script {
+pub(in crate::tests) struct ScriptedPeer {
     /// Passes lanes to the test as they connect.
     pub(in crate::tests) lanes: Mutex<Option<mpsc::UnboundedSender<ScriptedLane>>>,
-    pub(in crate::tests) snapshots: Mutex<Vec<(Asked<SnapshotFrame>, Answers<SnapshotReply>)>>,
+    pub(in crate::tests) snapshots: Mutex<Vec<(RequestStreamSender<SnapshotFrame>, ScriptedReplies<SnapshotReply>)>>,
     pub(in crate::tests) plugin: Mutex<Vec<PluginFrame>>,
 }
 
 /// A lane that has connected to a `ScriptedPeer`.
 pub(in crate::tests) struct ScriptedLane {
     pub(in crate::tests) frames: Streaming<LaneFrame>,
-    pub(in crate::tests) _answer: mpsc::Sender<Result<LaneWelcome, Status>>,
+    pub(in crate::tests) _reply_sender: mpsc::Sender<Result<LaneWelcome, Status>>,
 }
 
 #[tonic::async_trait]
-impl Peer for Script {
+impl Peer for ScriptedPeer {
     type ExchangeStream = tokio_stream::wrappers::ReceiverStream<Result<LaneWelcome, Status>>;
     type SendSnapshotStream = tokio_stream::wrappers::UnboundedReceiverStream<Result<SnapshotReply, Status>>;
     type EventsStream = BoxStream<'static, Result<EventsReply, Status>>;
@@ -51,7 +51,7 @@ impl Peer for Script {
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let (sender, receiver) = mpsc::channel(1);
         sender.send(Ok(LaneWelcome::default())).await.expect("the channel has capacity");
-        let lane = ScriptedLane { frames: request.into_inner(), _answer: sender };
+        let lane = ScriptedLane { frames: request.into_inner(), _reply_sender: sender };
         match &*self.lanes.lock().expect("not poisoned") {
             Some(lanes) => lanes.send(lane).map_err(|_| Status::unavailable("the test is over"))?,
             None => return Err(Status::unimplemented("no lanes in this test")),
@@ -75,9 +75,9 @@ impl Peer for Script {
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SendSnapshotStream>, Status> {
         let next = self.snapshots.lock().expect("not poisoned").pop();
-        let (asked, answers) = next.ok_or_else(|| Status::unavailable("no more scripted snapshots"))?;
-        let _ = asked.send(request.into_inner());
-        Ok(Response::new(answers.into()))
+        let (request_sender, replies) = next.ok_or_else(|| Status::unavailable("no more scripted snapshots"))?;
+        let _ = request_sender.send(request.into_inner());
+        Ok(Response::new(replies.into()))
     }
 
     async fn push_plugin(

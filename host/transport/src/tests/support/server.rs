@@ -1,6 +1,6 @@
 //! Runs the `Peer` service on a loopback port for tests.
 
-use super::{Recorder, TWO, identity};
+use super::{Recorder, NODE_2, identity};
 use crate::{PeerServer, PeersConfig};
 use quorate_proto::peer::v1::peer_server::{self, Peer};
 use quorate_types::NodeId;
@@ -14,7 +14,7 @@ pub(in crate::tests) struct TestServer {
     pub(in crate::tests) address: String,
     pub(in crate::tests) peer_server: Option<PeerServer>,
     stop: oneshot::Sender<()>,
-    served: JoinHandle<()>,
+    task: JoinHandle<()>,
 }
 
 impl TestServer {
@@ -23,7 +23,7 @@ impl TestServer {
     }
 
     pub(in crate::tests) async fn start_at(address: &str, config: PeersConfig, recorder: &Recorder) -> Self {
-        Self::start_as(TWO, address, config, recorder).await
+        Self::start_as(NODE_2, address, config, recorder).await
     }
 
     /// Starts a server with the identity of `node`.
@@ -44,7 +44,7 @@ impl TestServer {
         let listener = TcpListener::bind(address).await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         let (stop, stopped) = oneshot::channel();
-        let served = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             let incoming = TcpListenerStream::new(listener);
             let stopped = async { stopped.await.unwrap_or(()) };
             Server::builder()
@@ -53,7 +53,7 @@ impl TestServer {
                 .await
                 .expect("served");
         });
-        Self { address, peer_server: None, stop, served }
+        Self { address, peer_server: None, stop, task }
     }
 
     /// Shuts down in the same order as a node: first the peer streams, then the server. The port is free
@@ -63,6 +63,6 @@ impl TestServer {
             peer_server.shutdown().await;
         }
         let _ = self.stop.send(());
-        self.served.await.expect("no panic");
+        self.task.await.expect("no panic");
     }
 }

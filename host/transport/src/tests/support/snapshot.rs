@@ -1,6 +1,6 @@
 //! In-memory snapshot sources and receivers for tests.
 
-use crate::{ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSource};
+use crate::{RESUME_AT_END, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSource};
 use bytes::Bytes;
 use quorate_types::{GroupId, ReplicaId};
 use std::{
@@ -13,8 +13,8 @@ use std::{
 pub(in crate::tests) const CHUNK_BYTES: usize = 4096;
 
 /// Returns test data in which neighboring bytes differ.
-pub(in crate::tests) fn pattern(bytes: usize) -> Bytes {
-    (0..bytes).map(|at| u8::try_from(at * 31 % 251).expect("below 251")).collect()
+pub(in crate::tests) fn test_data(bytes: usize) -> Bytes {
+    (0..bytes).map(|offset| u8::try_from(offset * 31 % 251).expect("below 251")).collect()
 }
 
 /// Returns the test storage's manifest, which is a checksum of all bytes.
@@ -75,12 +75,12 @@ pub(in crate::tests) struct StoreState {
     partial: BTreeMap<(GroupId, ReplicaId), Vec<u8>>,
     pub(in crate::tests) stored: BTreeMap<(GroupId, ReplicaId), (SnapshotOffer, Vec<u8>)>,
     /// The resume offset of each transfer.
-    pub(in crate::tests) begun_at: Vec<u64>,
+    pub(in crate::tests) resume_offsets: Vec<u64>,
     pub(in crate::tests) refusal: Option<SnapshotRefusal>,
     /// Whether to claim that every offered snapshot is already stored.
-    pub(in crate::tests) holds_all: bool,
+    pub(in crate::tests) already_stored: bool,
     /// The number of upcoming snapshots to corrupt before their verification.
-    pub(in crate::tests) damage: usize,
+    pub(in crate::tests) corruptions_left: usize,
     /// Called with the end offset of each written chunk.
     pub(in crate::tests) on_write: Hook<u64>,
     /// Called before a complete snapshot is stored.
@@ -100,25 +100,25 @@ impl SnapshotStore {
         if let Some(refusal) = state.refusal.clone() {
             return Err(refusal);
         }
-        let mut held = state.partial.get(&(offer.group, offer.replica)).map_or(0, Vec::len) as u64;
-        if state.holds_all {
-            held = offer.total_bytes.unwrap_or(ALL_BYTES);
+        let mut resume_offset = state.partial.get(&(offer.group, offer.replica)).map_or(0, Vec::len) as u64;
+        if state.already_stored {
+            resume_offset = offer.total_bytes.unwrap_or(RESUME_AT_END);
         }
-        state.begun_at.push(held);
+        state.resume_offsets.push(resume_offset);
         drop(state);
-        Ok(Box::new(MemoryReceiver { store: self.clone(), offer, held }))
+        Ok(Box::new(MemoryReceiver { store: self.clone(), offer, resume_offset }))
     }
 }
 
 struct MemoryReceiver {
     store: SnapshotStore,
     offer: SnapshotOffer,
-    held: u64,
+    resume_offset: u64,
 }
 
 impl SnapshotReceiver for MemoryReceiver {
     fn received_bytes(&self) -> u64 {
-        self.held
+        self.resume_offset
     }
 
     fn write(&mut self, offset: u64, chunk: &Bytes) -> Result<(), SnapshotRefusal> {
@@ -138,13 +138,13 @@ impl SnapshotReceiver for MemoryReceiver {
         if let Some(on_finish) = &mut state.on_finish {
             on_finish(());
         }
-        if state.holds_all {
+        if state.already_stored {
             return Ok(());
         }
         let key = (self.offer.group, self.offer.replica);
         let mut bytes = state.partial.remove(&key).unwrap_or_default();
-        if state.damage > 0 {
-            state.damage -= 1;
+        if state.corruptions_left > 0 {
+            state.corruptions_left -= 1;
             bytes.push(0);
         }
         if manifest_of(&bytes) != self.offer.manifest {

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 /// A node's current problems. Usually empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Troubles {
+pub struct NodeProblems {
     /// Why the node is unavailable, or `None` if it is available.
     pub failure: Option<NodeFailure>,
     /// The groups that the node leads and whose snapshots fail.
-    pub snapshots: Vec<SnapshotFailure>,
+    pub snapshot_failures: Vec<SnapshotFailure>,
 }
 
 /// The reason that a node is unavailable.
@@ -30,12 +30,12 @@ pub enum NodeFailure {
 pub struct SnapshotFailure {
     pub group: GroupId,
     pub replica: ReplicaId,
-    pub why: String,
+    pub cause: String,
     /// When the failures began, in milliseconds since the Unix epoch.
     pub since_ms: u64,
 }
 
-impl Troubles {
+impl NodeProblems {
     /// Returns whether there are no problems.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -51,10 +51,10 @@ impl Troubles {
         let snapshots = request.snapshots.into_iter().map(|failure| SnapshotFailure {
             group: GroupId(failure.group),
             replica: ReplicaId(failure.replica),
-            why: failure.why,
+            cause: failure.why,
             since_ms: failure.since_ms,
         });
-        Self { failure, snapshots: snapshots.collect() }
+        Self { failure, snapshot_failures: snapshots.collect() }
     }
 
     fn to_wire(&self, hello: v1::Hello) -> TroublesRequest {
@@ -67,10 +67,10 @@ impl Troubles {
             };
             v1::NodeFailure { kind: kind.into(), why }
         });
-        let snapshots = self.snapshots.iter().map(|failure| v1::SnapshotFailure {
+        let snapshots = self.snapshot_failures.iter().map(|failure| v1::SnapshotFailure {
             group: failure.group.0,
             replica: failure.replica.0,
-            why: failure.why.clone(),
+            why: failure.cause.clone(),
             since_ms: failure.since_ms,
         });
         TroublesRequest { hello: Some(hello), failure, snapshots: snapshots.collect() }
@@ -82,24 +82,24 @@ impl PeersHandle {
     ///
     /// # Errors
     /// If the node is unreachable, does not reply within `timeout`, or runs a release without this call.
-    pub async fn tell_troubles(
+    pub async fn report_problems(
         &self,
         node: NodeId,
-        troubles: &Troubles,
-        deadline: Duration,
+        problems: &NodeProblems,
+        timeout: Duration,
     ) -> Result<(), CallError> {
         let target = self.inner.target(node)?;
         let call = async {
             let mut client = target.connect(&self.inner.config).await?;
-            let request = troubles.to_wire(self.inner.identity.hello(target.node));
+            let request = problems.to_wire(self.inner.identity.hello(target.node));
             client.tell_troubles(request).await.map_err(|status| target.status_error(&status))?;
             Ok(())
         };
         tokio::select! {
             biased;
             () = self.inner.shutdown.cancelled() => Err(CallError::Closed),
-            () = tokio::time::sleep(deadline) => Err(CallError::TimedOut { node, waited: deadline }),
-            answer = call => answer,
+            () = tokio::time::sleep(timeout) => Err(CallError::TimedOut { node, waited: timeout }),
+            result = call => result,
         }
     }
 }

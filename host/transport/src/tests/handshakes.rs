@@ -1,7 +1,7 @@
 //! Tests of the handshake, and of the refusal of peers.
 
 use super::support::{
-    ONE, Recorder, THREE, TWO, TestServer, config, identity, message, peers, raw_client, soon,
+    NODE_1, Recorder, NODE_3, NODE_2, TestServer, config, identity, message, start_peers, raw_client, with_timeout,
 };
 use crate::{CallError, HandshakeRefusal, Lane, PROTOCOL_VERSION, PeerIdentity, Peers, handshake::decode_refusal};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use quorate_types::{Admission, FolderId, NodeId};
 use std::{sync::Arc, time::Duration};
 use tonic::{Code, Status};
 
-fn lane(hello: Option<Hello>, kind: LaneKind) -> LaneFrame {
+fn hello_frame(hello: Option<Hello>, kind: LaneKind) -> LaneFrame {
     let hello = LaneHello { hello, kind: kind.into(), number: 0 };
     LaneFrame { frame: Some(lane_frame::Frame::Hello(hello)) }
 }
@@ -24,8 +24,8 @@ fn envelope() -> LaneFrame {
     LaneFrame { frame: Some(lane_frame::Frame::Envelope(envelope)) }
 }
 
-fn good() -> Hello {
-    identity(ONE).hello(TWO)
+fn valid_hello() -> Hello {
+    identity(NODE_1).hello(NODE_2)
 }
 
 /// Opens a lane with `frames`, asserts that it is refused and delivers nothing, and returns the status.
@@ -34,53 +34,53 @@ async fn refused_lane(frames: Vec<LaneFrame>) -> Status {
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
     let status =
-        soon("the call returns", client.exchange(futures::stream::iter(frames))).await.expect_err("refused");
-    soon("stopped", server.stop()).await;
+        with_timeout("the call returns", client.exchange(futures::stream::iter(frames))).await.expect_err("refused");
+    with_timeout("stopped", server.stop()).await;
     assert_eq!(two.drain(), []);
     status
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_of_another_cluster_is_refused_and_its_messages_with_it() {
-    let hello = Hello { cluster: "another".to_owned(), ..good() };
-    let status = refused_lane(vec![lane(Some(hello), LaneKind::Control), envelope()]).await;
+async fn lane_from_another_cluster_is_refused() {
+    let hello = Hello { cluster: "another".to_owned(), ..valid_hello() };
+    let status = refused_lane(vec![hello_frame(Some(hello), LaneKind::Control), envelope()]).await;
     assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::WrongCluster { cluster: "test".to_owned() }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_to_another_node_is_refused() {
-    let hello = Hello { to: 3, ..good() };
-    let status = refused_lane(vec![lane(Some(hello), LaneKind::Control), envelope()]).await;
-    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::WrongNode { node: TWO }));
+async fn lane_for_another_node_is_refused() {
+    let hello = Hello { to: 3, ..valid_hello() };
+    let status = refused_lane(vec![hello_frame(Some(hello), LaneKind::Control), envelope()]).await;
+    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::WrongNode { node: NODE_2 }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_of_another_version_is_refused() {
-    let hello = Hello { protocol_version: PROTOCOL_VERSION + 1, ..good() };
-    let status = refused_lane(vec![lane(Some(hello), LaneKind::Control), envelope()]).await;
+async fn lane_with_another_protocol_version_is_refused() {
+    let hello = Hello { protocol_version: PROTOCOL_VERSION + 1, ..valid_hello() };
+    let status = refused_lane(vec![hello_frame(Some(hello), LaneKind::Control), envelope()]).await;
     assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::ProtocolVersion { version: PROTOCOL_VERSION }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_that_does_not_say_who_it_is_is_refused() {
-    for frames in [vec![envelope()], vec![lane(None, LaneKind::Control), envelope()], vec![]] {
+async fn lane_without_hello_is_refused() {
+    for frames in [vec![envelope()], vec![hello_frame(None, LaneKind::Control), envelope()], vec![]] {
         let status = refused_lane(frames).await;
         assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::Missing));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_of_no_kind_is_refused() {
-    let status = refused_lane(vec![lane(Some(good()), LaneKind::Unspecified), envelope()]).await;
+async fn lane_of_unspecified_kind_is_refused() {
+    let status = refused_lane(vec![hello_frame(Some(valid_hello()), LaneKind::Unspecified), envelope()]).await;
     assert_eq!(status.code(), Code::InvalidArgument);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_other_call_asks_for_a_hello_too() {
+async fn snapshot_and_plugin_calls_require_a_valid_hello() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
-    let wrong = Some(Hello { cluster: "another".to_owned(), ..good() });
+    let wrong = Some(Hello { cluster: "another".to_owned(), ..valid_hello() });
     let expected = Some(HandshakeRefusal::WrongCluster { cluster: "test".to_owned() });
 
     let begin = SnapshotBegin { hello: wrong.clone(), ..SnapshotBegin::default() };
@@ -105,133 +105,133 @@ async fn every_other_call_asks_for_a_hello_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_caller_that_has_left_the_cluster_is_refused_with_the_reason() {
+async fn unknown_caller_is_refused_with_the_reason() {
     let two = Recorder::new();
-    *two.behaviour.stranger.lock().expect("not poisoned") = Some((ONE, Admission::Unknown));
+    *two.mock.admission_override.lock().expect("not poisoned") = Some((NODE_1, Admission::Unknown));
     let server = TestServer::start(config(), &two).await;
-    let (peers, _one) = peers(config(), &server.address);
-    let answer = peers.change_catalog(TWO, Bytes::new(), Duration::from_secs(60)).await;
+    let (peers, _one) = start_peers(config(), &server.address);
+    let response = peers.change_catalog(NODE_2, Bytes::new(), Duration::from_secs(60)).await;
     let expected = CallError::Refused {
-        node: TWO,
+        node: NODE_2,
         address: server.address.clone(),
         refused: HandshakeRefusal::UnknownCaller,
     };
-    assert_eq!(answer, Err(expected.clone()));
+    assert_eq!(response, Err(expected.clone()));
     assert!(!expected.outcome_unknown());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_refused_sends_nothing_and_is_told_so() {
+async fn refused_node_delivers_nothing_and_reports_the_loss() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut one = Recorder::new();
-    let stranger = PeerIdentity { cluster: "another".to_owned(), ..identity(ONE) };
-    let addresses = [(TWO, server.address.clone())];
-    let peers = Peers::start(stranger, config(), addresses, Arc::new(one.inbound())).expect("an address");
-    peers.send(TWO, Lane::Control, message(1, 1));
-    assert_eq!(one.next_unreachable().await, TWO);
+    let foreign = PeerIdentity { cluster: "another".to_owned(), ..identity(NODE_1) };
+    let addresses = [(NODE_2, server.address.clone())];
+    let peers = Peers::start(foreign, config(), addresses, Arc::new(one.inbound())).expect("an address");
+    peers.send(NODE_2, Lane::Control, message(1, 1));
+    assert_eq!(one.next_unreachable().await, NODE_2);
     assert!(!peers.status()[0].is_connected());
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_comes_with_another_data_folder_is_told_so_and_not_listened_to() {
+async fn caller_with_another_data_directory_is_excluded() {
     let mut two = Recorder::new();
-    *two.behaviour.folder.lock().expect("not poisoned") = Some((ONE, FolderId(7)));
+    *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, FolderId(7)));
     let server = TestServer::start(config(), &two).await;
-    let (peers, mut one) = peers(config(), &server.address);
-    peers.send(TWO, Lane::Control, message(1, 1));
-    assert_eq!(one.next_disowned().await, (TWO, Admission::OtherFolder));
-    let answer = peers.change_catalog(TWO, Bytes::new(), Duration::from_secs(60)).await;
+    let (peers, mut one) = start_peers(config(), &server.address);
+    peers.send(NODE_2, Lane::Control, message(1, 1));
+    assert_eq!(one.next_exclusion().await, (NODE_2, Admission::OtherFolder));
+    let response = peers.change_catalog(NODE_2, Bytes::new(), Duration::from_secs(60)).await;
     assert!(
         matches!(
-            answer,
+            response,
             Err(CallError::Refused { refused: HandshakeRefusal::OtherDirectory { cluster: None }, .. })
         ),
-        "{answer:?}"
+        "{response:?}"
     );
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lane_ends_when_it_turns_out_that_the_caller_lives_in_another_data_folder() {
+async fn open_lane_closes_when_directory_mismatch_is_detected() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
-    let (peers, mut one) = peers(config(), &server.address);
-    peers.send(TWO, Lane::Control, message(1, 1));
+    let (peers, mut one) = start_peers(config(), &server.address);
+    peers.send(NODE_2, Lane::Control, message(1, 1));
     two.next_message().await;
-    *two.behaviour.folder.lock().expect("not poisoned") = Some((ONE, FolderId(7)));
-    peers.send(TWO, Lane::Control, message(1, 2));
-    assert_eq!(one.next_disowned().await, (TWO, Admission::OtherFolder));
+    *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, FolderId(7)));
+    peers.send(NODE_2, Lane::Control, message(1, 2));
+    assert_eq!(one.next_exclusion().await, (NODE_2, Admission::OtherFolder));
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_sent_to_a_node_that_answers_from_another_data_folder() {
+async fn nothing_is_sent_to_peer_with_another_data_directory() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut one = Recorder::new();
-    *one.behaviour.folder.lock().expect("not poisoned") = Some((TWO, FolderId(7)));
-    let addresses = [(TWO, server.address.clone())];
+    *one.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_2, FolderId(7)));
+    let addresses = [(NODE_2, server.address.clone())];
     let peers =
-        Peers::start(identity(ONE), config(), addresses, Arc::new(one.inbound())).expect("an address");
-    peers.send(TWO, Lane::Control, message(1, 1));
-    assert_eq!(one.next_unreachable().await, TWO);
+        Peers::start(identity(NODE_1), config(), addresses, Arc::new(one.inbound())).expect("an address");
+    peers.send(NODE_2, Lane::Control, message(1, 1));
+    assert_eq!(one.next_unreachable().await, NODE_2);
     let status = peers.status().remove(0);
     assert!(!status.is_connected() && status.refusal == Some(Admission::OtherFolder));
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_in_the_name_of_another_node_closes_the_lane() {
+async fn message_with_forged_sender_closes_the_lane() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
-    let hello = Hello { from: 3, ..good() };
-    let frames = futures::stream::iter([lane(Some(hello), LaneKind::Control), envelope()]);
-    let mut answer = client.exchange(frames.chain_pending()).await.expect("welcome").into_inner();
-    answer.message().await.expect("welcome").expect("welcome");
-    let status = soon("the lane is closed", answer.message()).await.expect_err("closed");
+    let hello = Hello { from: 3, ..valid_hello() };
+    let frames = futures::stream::iter([hello_frame(Some(hello), LaneKind::Control), envelope()]);
+    let mut response = client.exchange(frames.chain_pending()).await.expect("welcome").into_inner();
+    response.message().await.expect("welcome").expect("welcome");
+    let status = with_timeout("the lane is closed", response.message()).await.expect_err("closed");
     assert_eq!(status.code(), Code::InvalidArgument);
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_hello_closes_the_lane() {
+async fn second_hello_closes_the_lane() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
-    let hello = || lane(Some(good()), LaneKind::Control);
+    let hello = || hello_frame(Some(valid_hello()), LaneKind::Control);
     let frames = futures::stream::iter([hello(), hello(), envelope()]);
-    let mut answer = client.exchange(frames.chain_pending()).await.expect("welcome").into_inner();
-    answer.message().await.expect("welcome").expect("welcome");
-    let status = soon("the lane is closed", answer.message()).await.expect_err("closed");
+    let mut response = client.exchange(frames.chain_pending()).await.expect("welcome").into_inner();
+    response.message().await.expect("welcome").expect("welcome");
+    let status = with_timeout("the lane is closed", response.message()).await.expect_err("closed");
     assert_eq!(status.code(), Code::InvalidArgument);
     assert_eq!(two.drain(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn this_nodes_own_address_is_passed_over() {
+async fn own_address_is_ignored() {
     let one = Recorder::new();
-    let addresses = [(ONE, "127.0.0.1:1".to_owned())];
+    let addresses = [(NODE_1, "127.0.0.1:1".to_owned())];
     let peers =
-        Peers::start(identity(ONE), config(), addresses, Arc::new(one.inbound())).expect("an address");
+        Peers::start(identity(NODE_1), config(), addresses, Arc::new(one.inbound())).expect("an address");
     assert_eq!(peers.status(), []);
     assert_eq!(peers.address(NodeId(1)), None);
 }
 
 #[tokio::test]
-async fn a_node_tells_the_one_that_is_meant_where_a_call_comes_from_that_it_passes_on() {
+async fn forwarding_metadata_carries_client_address_to_intended_node() {
     let start = |node| {
         let inbound = Arc::new(Recorder::new().inbound());
         Peers::start(identity(node), config(), [], inbound).expect("no address to validate")
     };
-    let (two, connection) = (start(TWO), ConnectionInfo::new(None));
+    let (two, connection) = (start(NODE_2), ConnectionInfo::new(None));
     let from = "127.0.0.9:5".parse().expect("an address");
-    let shown = start(ONE).encode_forwarding(TWO, from);
-    let (greeting, told) = two.verify_forwarding(&shown, &connection).expect("the metadata is valid");
-    assert_eq!((greeting.node, greeting.folder, told), (ONE, identity(ONE).directory, from));
-    assert_eq!(start(THREE).verify_forwarding(&shown, &connection), None, "the metadata is addressed to another node");
+    let metadata = start(NODE_1).encode_forwarding(NODE_2, from);
+    let (handshake, client_address) = two.verify_forwarding(&metadata, &connection).expect("the metadata is valid");
+    assert_eq!((handshake.node, handshake.folder, client_address), (NODE_1, identity(NODE_1).directory, from));
+    assert_eq!(start(NODE_3).verify_forwarding(&metadata, &connection), None, "the metadata is addressed to another node");
     assert_eq!(two.verify_forwarding(b"127.0.0.9:5", &connection), None);
 }
 
