@@ -3,7 +3,7 @@
 use super::{
     ApiError,
     api::Api,
-    asks::{asks, lists},
+    api_request::{asks, lists},
     audit, tenancy, validate,
 };
 use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Tenant, Who};
@@ -18,8 +18,8 @@ asks! {
     v1::CreateTenantRequest => CreateTenant told in cluster;
     v1::ChangeTenantRequest => ChangeTenant told in cluster;
     v1::DeleteTenantRequest => DeleteTenant told in cluster;
-    v1::PauseGroupRequest => PauseGroup told of name, name by may_group;
-    v1::CreateTokenRequest => CreateToken told for tenant, tenant by may_tenant;
+    v1::PauseGroupRequest => PauseGroup told of name, name by authorize_group;
+    v1::CreateTokenRequest => CreateToken told for tenant, tenant by authorize_tenant;
     // The handlers authorize these two, because only the catalog knows which tenant owns a token.
     v1::ChangeTokenRequest => ChangeToken told in cluster;
     v1::RevokeTokenRequest => RevokeToken told in cluster;
@@ -37,19 +37,19 @@ lists! {
 }
 
 /// Whether `tenant` passes a list's tenant filter. An empty filter matches every tenant.
-pub(super) fn is_of(tenant: &str, wanted: &str) -> bool {
-    wanted.is_empty() || tenant == wanted
+pub(super) fn matches_tenant(tenant: &str, filter: &str) -> bool {
+    filter.is_empty() || tenant == filter
 }
 
 /// The resource usage of all tenants: the catalog's records, and the cluster-wide measurements if they are
 /// available.
-struct Held {
+struct TenantUsage {
     state: Arc<CatalogState>,
     used: Option<TenantShares>,
 }
 
-impl Held {
-    async fn now(node: &NodeHandle, deadline: Deadline) -> Result<Self, ApiError> {
+impl TenantUsage {
+    async fn fetch(node: &NodeHandle, deadline: Deadline) -> Result<Self, ApiError> {
         Ok(Self { state: node.tenants.state(deadline).await?, used: node.quotas.cluster_usage(deadline).await })
     }
 
@@ -58,7 +58,7 @@ impl Held {
         Self { state: node.tenants.local_state(), used: node.quotas.cluster_usage(deadline).await }
     }
 
-    fn by(&self, tenant: &Tenant) -> v1::Tenant {
+    fn describe(&self, tenant: &Tenant) -> v1::Tenant {
         let used = self.used.as_ref().map(|used| used.get(&tenant.name).copied().unwrap_or_default());
         tenancy::tenant(tenant, self.state.usage(tenant.name.as_str()), used)
     }
@@ -70,12 +70,12 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::CreateTenantRequest>,
     ) -> Result<Response<v1::CreateTenantResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name = validate::name("name", &request.name)?;
             let tenant =
                 self.node.tenants.change_tenant(AccessChange::CreateTenant { name }, deadline).await?;
-            let held = Held::after_change(&self.node, deadline).await;
-            Ok(v1::CreateTenantResponse { tenant: Some(held.by(&tenant)) })
+            let usage = TenantUsage::after_change(&self.node, deadline).await;
+            Ok(v1::CreateTenantResponse { tenant: Some(usage.describe(&tenant)) })
         })
         .await
     }
@@ -84,11 +84,11 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ListTenantsRequest>,
     ) -> Result<Response<v1::ListTenantsResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
-            let held = Held::now(&self.node, deadline).await?;
-            let tenants = held.state.access().tenants();
-            let tenants = tenants.filter(|tenant| is_of(tenant.name.as_str(), &request.name));
-            Ok(v1::ListTenantsResponse { tenants: tenants.map(|tenant| held.by(tenant)).collect() })
+        self.handle(request, |request, deadline| async move {
+            let usage = TenantUsage::fetch(&self.node, deadline).await?;
+            let tenants = usage.state.access().tenants();
+            let tenants = tenants.filter(|tenant| matches_tenant(tenant.name.as_str(), &request.name));
+            Ok(v1::ListTenantsResponse { tenants: tenants.map(|tenant| usage.describe(tenant)).collect() })
         })
         .await
     }
@@ -97,14 +97,14 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ChangeTenantRequest>,
     ) -> Result<Response<v1::ChangeTenantResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let v1::ChangeTenantRequest { name, shares_plugins, paused, quotas } = request;
             let name: TenantName = validate::name("name", &name)?;
             let quotas = quotas.map(tenancy::quotas).transpose()?;
             let change = AccessChange::ChangeTenant { name, shares_plugins, paused, quotas };
             let tenant = self.node.tenants.change_tenant(change, deadline).await?;
-            let held = Held::after_change(&self.node, deadline).await;
-            Ok(v1::ChangeTenantResponse { tenant: Some(held.by(&tenant)) })
+            let usage = TenantUsage::after_change(&self.node, deadline).await;
+            Ok(v1::ChangeTenantResponse { tenant: Some(usage.describe(&tenant)) })
         })
         .await
     }
@@ -113,7 +113,7 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::DeleteTenantRequest>,
     ) -> Result<Response<v1::DeleteTenantResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name = validate::name("name", &request.name)?;
             self.node.tenants.change(AccessChange::DeleteTenant { name }, deadline).await?;
             Ok(v1::DeleteTenantResponse {})
@@ -125,7 +125,7 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::PauseGroupRequest>,
     ) -> Result<Response<v1::PauseGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let change = AccessChange::PauseGroup { name, paused: request.paused };
             self.node.tenants.change(change, deadline).await?;
@@ -138,13 +138,13 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::CreateTokenRequest>,
     ) -> Result<Response<v1::CreateTokenResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
-            let make = tenancy::token_to_make(request)?;
-            if let Some(lost) = make.replaces {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
+            let spec = tenancy::token_to_make(request)?;
+            if let Some(replaced) = spec.replaces {
                 let state = self.node.tenants.state(deadline).await?;
-                asker.may_token(&state, lost)?;
+                auth.authorize_token(&state, replaced)?;
             }
-            let (token, text) = self.node.tenants.create_token(make, deadline).await?;
+            let (token, text) = self.node.tenants.create_token(spec, deadline).await?;
             Ok(v1::CreateTokenResponse { token: Some(tenancy::token(&token)), text })
         })
         .await
@@ -154,10 +154,10 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ListTokensRequest>,
     ) -> Result<Response<v1::ListTokensResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let state = self.node.tenants.state(deadline).await?;
             let tokens = state.access().tokens().map(tenancy::token);
-            let tokens = tokens.filter(|token| is_of(&token.tenant, &request.tenant)).collect();
+            let tokens = tokens.filter(|token| matches_tenant(&token.tenant, &request.tenant)).collect();
             Ok(v1::ListTokensResponse { tokens })
         })
         .await
@@ -167,10 +167,10 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ChangeTokenRequest>,
     ) -> Result<Response<v1::ChangeTokenResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let token = TokenId(request.id);
             let state = self.node.tenants.state(deadline).await?;
-            let owner = asker.may_token(&state, token)?;
+            let owner = auth.authorize_token(&state, token)?;
             let grant = tenancy::grant(owner.get().clone(), request.role())?;
             let token = self.node.tenants.change_token(token, grant, deadline).await?;
             Ok(v1::ChangeTokenResponse { token: Some(tenancy::token(&token)) })
@@ -182,10 +182,10 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::RevokeTokenRequest>,
     ) -> Result<Response<v1::RevokeTokenResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let token = TokenId(request.id);
             let state = self.node.tenants.state(deadline).await?;
-            asker.may_token(&state, token)?;
+            auth.authorize_token(&state, token)?;
             self.node.tenants.change(AccessChange::RevokeToken { token }, deadline).await?;
             Ok(v1::RevokeTokenResponse {})
         })
@@ -196,16 +196,16 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::GetSecurityRequest>,
     ) -> Result<Response<v1::GetSecurityResponse>, Status> {
-        self.answer(request, |_, _| async move { Ok(tenancy::security(&self.node)) }).await
+        self.handle(request, |_, _| async move { Ok(tenancy::security(&self.node)) }).await
     }
 
     async fn set_security(
         &self,
         request: Request<v1::SetSecurityRequest>,
     ) -> Result<Response<v1::SetSecurityResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let step = tenancy::security_step(request.step())?;
-            if step == SecurityStep::Required && asker.caller().who == Who::Anyone {
+            if step == SecurityStep::Required && auth.caller().who == Who::Anyone {
                 let why = "authenticate with a cluster admin token first; without one, this change could \
                      not be undone";
                 return Err(validate::invalid("step", why));
@@ -221,15 +221,15 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ListAuditRequest>,
     ) -> Result<Response<v1::ListAuditResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let state = self.node.tenants.state(deadline).await?;
-            let view = state.audit_view(asker.caller().who);
+            let view = state.audit_view(auth.caller().who);
             let count = match usize::try_from(request.count) {
                 Ok(0) | Err(_) => usize::MAX,
                 Ok(count) => count,
             };
-            let wanted = |record: &&AuditRecord| view.shows(record) && is_of(&record.tenant, &request.tenant);
-            let latest = state.audit().rev().filter(wanted).take(count);
+            let is_selected = |record: &&AuditRecord| view.shows(record) && matches_tenant(&record.tenant, &request.tenant);
+            let latest = state.audit().rev().filter(is_selected).take(count);
             let mut records: Vec<v1::AuditRecord> = latest.map(tenancy::audit_record).collect();
             records.reverse();
             Ok(v1::ListAuditResponse { records })
@@ -241,8 +241,8 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::GetCallerRequest>,
     ) -> Result<Response<v1::GetCallerResponse>, Status> {
-        self.answer_to(request, |_, _, asker| async move {
-            let token = self.node.authorizer.token_of(&asker.caller());
+        self.handle_with_auth(request, |_, _, auth| async move {
+            let token = self.node.authorizer.token_of(&auth.caller());
             Ok(v1::GetCallerResponse { token: token.as_ref().map(tenancy::token) })
         })
         .await
@@ -252,11 +252,11 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ListRefusalsRequest>,
     ) -> Result<Response<v1::ListRefusalsResponse>, Status> {
-        self.answer_to(request, |request, _, asker| async move {
+        self.handle_with_auth(request, |request, _, auth| async move {
             let mut refusals = self.node.authorizer.audit_log.list().await?;
             let state = self.node.tenants.local_state();
-            let view = state.audit_view(asker.caller().who);
-            refusals.retain(|refusal| view.shows_refusal(refusal) && is_of(&refusal.tenant, &request.tenant));
+            let view = state.audit_view(auth.caller().who);
+            refusals.retain(|refusal| view.shows_refusal(refusal) && matches_tenant(&refusal.tenant, &request.tenant));
             let count = usize::try_from(request.count).ok().filter(|count| *count > 0);
             let surplus = refusals.len().saturating_sub(count.unwrap_or(usize::MAX));
             let refusals = refusals.into_iter().skip(surplus).map(tenancy::refusal).collect();
@@ -271,10 +271,10 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::WatchAuditRequest>,
     ) -> Result<Response<Self::WatchAuditStream>, Status> {
-        self.answer_to(request, |request, _, asker| async move {
-            let (held, ..) = self.node.quotas.admit_watch(&request.tenant, None)?;
-            let gate = self.gate.until(asker.lapse());
-            Ok(ReceiverStream::new(audit::start(self.node.clone(), asker.caller().who, request, gate, held)?))
+        self.handle_with_auth(request, |request, _, auth| async move {
+            let (slot, ..) = self.node.quotas.admit_watch(&request.tenant, None)?;
+            let gate = self.gate.until(auth.revoked());
+            Ok(ReceiverStream::new(audit::start(self.node.clone(), auth.caller().who, request, gate, slot)?))
         })
         .await
     }

@@ -2,8 +2,8 @@
 
 use super::{
     ApiError,
-    asker::Asker,
-    asks::{Act, Asks},
+    auth::AuthContext,
+    api_request::{Act, ApiRequest},
     deadline,
     forks::Forks,
     gate::Gate,
@@ -23,10 +23,10 @@ pub(super) struct Api {
     pub(super) node: NodeHandle,
     pub(super) gate: Gate,
     pub(super) started: Instant,
-    pub(super) leaders: Arc<Leaders>,
+    pub(super) peer_channels: Arc<Leaders>,
     pub(super) forks: Arc<Forks>,
     /// Held while metrics are collected, so that all scrapers together use at most one core.
-    pub(super) scraping: Arc<Mutex<()>>,
+    pub(super) scrape_lock: Arc<Mutex<()>>,
 }
 
 impl Api {
@@ -35,9 +35,9 @@ impl Api {
             node,
             gate: Gate::default(),
             started: Instant::now(),
-            leaders: Arc::default(),
+            peer_channels: Arc::default(),
             forks: Arc::default(),
-            scraping: Arc::default(),
+            scrape_lock: Arc::default(),
         }
     }
 
@@ -46,101 +46,101 @@ impl Api {
     ///
     /// The future is boxed so that the compiler proves it `Send` only once. Proving that for each of a
     /// hundred methods takes minutes.
-    pub(super) fn answer<'a, Asked, Answer, Work>(
+    pub(super) fn handle<'a, Req, Resp, Fut>(
         &'a self,
-        request: Request<Asked>,
-        work: impl FnOnce(Asked, Deadline) -> Work + Send + 'a,
-    ) -> BoxFuture<'a, Result<Response<Answer>, Status>>
+        request: Request<Req>,
+        handler: impl FnOnce(Req, Deadline) -> Fut + Send + 'a,
+    ) -> BoxFuture<'a, Result<Response<Resp>, Status>>
     where
-        Asked: Asks + Send + 'a,
-        Answer: Send + 'a,
-        Work: Future<Output = Result<Answer, ApiError>> + Send + 'a,
+        Req: ApiRequest + Send + 'a,
+        Resp: Send + 'a,
+        Fut: Future<Output = Result<Resp, ApiError>> + Send + 'a,
     {
-        self.answer_to(request, |asked, deadline, _| work(asked, deadline))
+        self.handle_with_auth(request, |message, deadline, _| handler(message, deadline))
     }
 
     /// Like `handle`, but also passes the caller's `AuthContext` to the handler.
-    pub(super) fn answer_to<'a, Asked, Answer, Work>(
+    pub(super) fn handle_with_auth<'a, Req, Resp, Fut>(
         &'a self,
-        request: Request<Asked>,
-        work: impl FnOnce(Asked, Deadline, Asker) -> Work + Send + 'a,
-    ) -> BoxFuture<'a, Result<Response<Answer>, Status>>
+        request: Request<Req>,
+        handler: impl FnOnce(Req, Deadline, AuthContext) -> Fut + Send + 'a,
+    ) -> BoxFuture<'a, Result<Response<Resp>, Status>>
     where
-        Asked: Asks + Send + 'a,
-        Answer: Send + 'a,
-        Work: Future<Output = Result<Answer, ApiError>> + Send + 'a,
+        Req: ApiRequest + Send + 'a,
+        Resp: Send + 'a,
+        Fut: Future<Output = Result<Resp, ApiError>> + Send + 'a,
     {
         Box::pin(async move {
             let mut span =
-                self.node.traces.start_server_span(|| Asked::ACT.method().to_owned(), trace::of_call(request.metadata()));
+                self.node.traces.start_server_span(|| Req::ACTION.method().to_owned(), trace::of_call(request.metadata()));
             let context = span.as_ref().map(|span| span.context().clone());
-            let answered = in_trace(context, self.answer_in_trace(request, work)).await;
-            if let (Some(span), Err(status)) = (&mut span, &answered) {
+            let result = in_trace(context, self.handle_in_trace(request, handler)).await;
+            if let (Some(span), Err(status)) = (&mut span, &result) {
                 span.set_error(status.message());
             }
-            answered
+            result
         })
     }
 
-    async fn answer_in_trace<Asked, Answer, Work>(
+    async fn handle_in_trace<Req, Resp, Fut>(
         &self,
-        request: Request<Asked>,
-        work: impl FnOnce(Asked, Deadline, Asker) -> Work + Send,
-    ) -> Result<Response<Answer>, Status>
+        request: Request<Req>,
+        handler: impl FnOnce(Req, Deadline, AuthContext) -> Fut + Send,
+    ) -> Result<Response<Resp>, Status>
     where
-        Asked: Asks + Send,
-        Work: Future<Output = Result<Answer, ApiError>> + Send,
+        Req: ApiRequest + Send,
+        Fut: Future<Output = Result<Resp, ApiError>> + Send,
     {
-        let _inside = self.gate.enter()?;
-        let deadline = deadline::of(request.metadata(), &self.node.config.current());
-        let asker =
-            Asker::find(&self.node, request.metadata(), request.extensions(), Asked::ACT, deadline).await?;
-        let mut asked = request.into_inner();
-        asked.check(&asker)?;
-        let _permit = self.pace(Asked::ACT, asked.subject(), &asker, deadline).await?;
-        let note = asked.note(&asker);
+        let _in_flight = self.gate.enter()?;
+        let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
+        let auth =
+            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Req::ACTION, deadline).await?;
+        let mut message = request.into_inner();
+        message.authorize(&auth)?;
+        let _permit = self.admit_management(Req::ACTION, message.subject(), &auth, deadline).await?;
+        let audit = message.audit(&auth);
         // Errors are redacted only for operators, who cannot make any other calls.
-        let is_of_operators = matches!(Asked::ACT.needs(), Needs::Operator | Needs::RoleOrOperator(_));
-        let may_redact = is_of_operators.then(|| asker.clone());
-        let caller = asker.caller();
-        let answered = on_behalf_of(caller, work(asked, deadline, asker)).await;
-        if Asked::IS_LIST {
+        let is_operator_action = matches!(Req::ACTION.needs(), Needs::Operator | Needs::RoleOrOperator(_));
+        let redactor = is_operator_action.then(|| auth.clone());
+        let caller = auth.caller();
+        let result = on_behalf_of(caller, handler(message, deadline, auth)).await;
+        if Req::IS_LIST {
             // The list may come from a newer catalog state, in which the caller's tenant was deleted and its
             // name reused.
-            self.node.authorizer.allow(&caller, Asked::ACT, Anything).map_err(ApiError::from)?;
+            self.node.authorizer.allow(&caller, Req::ACTION, Anything).map_err(ApiError::from)?;
         }
-        if let Some(note) = note {
-            note.finish(answered.as_ref().err().map(ApiError::reason));
+        if let Some(audit) = audit {
+            audit.finish(result.as_ref().err().map(ApiError::reason));
         }
-        let answered = answered.map_err(|error| match may_redact {
-            Some(asker) => asker.redact_error(error),
+        let result = result.map_err(|error| match redactor {
+            Some(auth) => auth.redact_error(error),
             None => error,
         });
-        Ok(Response::new(answered?))
+        Ok(Response::new(result?))
     }
 
     /// Waits until the node admits a tenant's management call. Other calls pass immediately.
-    pub(super) async fn pace(
+    pub(super) async fn admit_management(
         &self,
-        act: Act,
+        action: Act,
         subject: &str,
-        asker: &Asker,
+        auth: &AuthContext,
         deadline: Deadline,
     ) -> Result<Option<ManagementPermit<'_>>, ApiError> {
-        let Some(kind) = act.management_kind() else { return Ok(None) };
-        let Some(tenant) = asker.charged_tenant(subject) else { return Ok(None) };
+        let Some(kind) = action.management_kind() else { return Ok(None) };
+        let Some(tenant) = auth.charged_tenant(subject) else { return Ok(None) };
         let permit = tokio::select! {
             biased;
             permit = Box::pin(self.node.quotas.admit_management(tenant.as_str(), kind, deadline)) => permit?,
             error = self.gate.closed() => return Err(error),
         };
         // The token may have been revoked during the wait.
-        asker.may(Anything)?;
+        auth.authorize(Anything)?;
         Ok(Some(permit))
     }
 
     /// Returns the numbers of active uploads and watches.
-    pub(super) fn in_use(&self) -> (usize, usize) {
+    pub(super) fn uploads_and_watches(&self) -> (usize, usize) {
         self.node.quotas.uploads_and_watches()
     }
 }

@@ -1,6 +1,6 @@
 //! Streams catalog changes and this node's local audit records to a `WatchAudit` client.
 
-use super::{ApiError, access::is_of, gate::Gate, tenancy, validate};
+use super::{ApiError, access::matches_tenant, gate::Gate, tenancy, validate};
 use quorate_catalog::{CatalogState, Who};
 use quorate_proto::v1::{self, watch_audit_response::Message};
 use quorate_runtime::{SlotGuard, NodeHandle, watch_ended};
@@ -13,9 +13,9 @@ use tokio::{
 use tonic::Status;
 
 /// The maximum number of messages that are queued for the client.
-const WAITING_MESSAGES_MAX: usize = 64;
+const QUEUED_MESSAGES_MAX: usize = 64;
 /// How often the catalog is polled for new audit records.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The position of a change in the catalog's log: its index and ordinal.
 type AuditPosition = (u64, u32);
@@ -27,24 +27,24 @@ pub(super) fn start(
     reader: Who,
     request: v1::WatchAuditRequest,
     gate: Gate,
-    held: SlotGuard,
+    slot: SlotGuard,
 ) -> Result<mpsc::Receiver<Result<v1::WatchAuditResponse, Status>>, ApiError> {
     let v1::WatchAuditRequest { tenant, after_index, after_ordinal } = request;
     if after_index == 0 && after_ordinal != 0 {
         return Err(validate::invalid("after_ordinal", "requires `after_index`"));
     }
-    let inside = gate.enter()?;
+    let in_flight = gate.enter()?;
     // The catalog emits no events, but its stream ends when this node stops receiving changes.
     let mut catalog = node.requests.watch(GroupId::CATALOG)?;
     let mut refusals = node.authorizer.audit_log.subscribe();
     let mut seen = match after_index {
-        0 => last(&node.tenants.local_state()).unwrap_or_default(),
+        0 => last_position(&node.tenants.local_state()).unwrap_or_default(),
         _ => (after_index, after_ordinal),
     };
-    let (sender, receiver) = mpsc::channel(WAITING_MESSAGES_MAX);
+    let (sender, receiver) = mpsc::channel(QUEUED_MESSAGES_MAX);
     tokio::spawn(async move {
-        let _held = (held, inside);
-        let mut looks = interval(LOOK_INTERVAL);
+        let _guards = (slot, in_flight);
+        let mut poll_timer = interval(POLL_INTERVAL);
         // The first message is empty, and confirms that the watch has started.
         let mut messages = vec![None];
         loop {
@@ -54,9 +54,9 @@ pub(super) fn start(
                 }
             }
             messages = tokio::select! {
-                _ = looks.tick() => changes(&node.tenants.local_state(), reader, &tenant, &mut seen),
+                _ = poll_timer.tick() => changes_after(&node.tenants.local_state(), reader, &tenant, &mut seen),
                 refusal = refusals.recv() => match refusal {
-                    Ok(refusal) if is_of(&refusal.tenant, &tenant)
+                    Ok(refusal) if matches_tenant(&refusal.tenant, &tenant)
                         && node.tenants.local_state().audit_view(reader).shows_refusal(&refusal) => {
                         vec![Some(Message::Refusal(tenancy::refusal(refusal)))]
                     }
@@ -83,13 +83,13 @@ pub(super) fn start(
 }
 
 /// Returns the position of the newest audit record in the catalog.
-fn last(state: &CatalogState) -> Option<AuditPosition> {
+fn last_position(state: &CatalogState) -> Option<AuditPosition> {
     state.audit().next_back().map(|record| (record.position.index, record.position.ordinal))
 }
 
 /// Returns the changes after `seen` that `reader` may see and that match the tenant filter, and advances
 /// `seen`. A `Missed` message comes first if records in between were already dropped.
-fn changes(
+fn changes_after(
     state: &CatalogState,
     reader: Who,
     tenant: &str,
@@ -100,9 +100,9 @@ fn changes(
     let gap = state.audit_has_gap_after(*seen).then_some(Message::Missed(v1::EventsMissed { count: 0 }));
     *seen = (last.position.index, last.position.ordinal);
     let view = state.audit_view(reader);
-    let wanted = records.into_iter().filter(|record| view.shows(record) && is_of(&record.tenant, tenant));
+    let selected = records.into_iter().filter(|record| view.shows(record) && matches_tenant(&record.tenant, tenant));
     gap.into_iter()
-        .chain(wanted.map(|record| Message::Change(tenancy::audit_record(record))))
+        .chain(selected.map(|record| Message::Change(tenancy::audit_record(record))))
         .map(Some)
         .collect()
 }

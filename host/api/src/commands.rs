@@ -1,6 +1,6 @@
 //! Implements the `quorate.v1.Commands` service: commands, sessions, queries and watches.
 
-use super::{api::Api, asks::asks, batch, convert, idempotency, submit_stream, validate, watch};
+use super::{api::Api, api_request::asks, batch, convert, idempotency, submit_stream, validate, watch};
 use quorate_consensus::Command;
 use quorate_proto::v1;
 use quorate_tls::ConnectionInfo;
@@ -26,10 +26,10 @@ impl v1::commands_server::Commands for Api {
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::SubmitResponse>, Status> {
         let key = idempotency::key(request.metadata().as_ref(), &request.get_ref().idempotency_key);
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let command = validate::command(request.command, request.ticket, &key?, request.route)?;
-            let group = asker.may_group("group", &request.group)?;
-            let command = command.with_caller(asker.identity()?);
+            let group = auth.authorize_group("group", &request.group)?;
+            let command = command.with_caller(auth.identity()?);
             Ok(convert::submitted(self.node.routing.submit(&group, command, deadline).await?))
         })
         .await
@@ -39,9 +39,9 @@ impl v1::commands_server::Commands for Api {
         &self,
         request: Request<v1::OpenSessionRequest>,
     ) -> Result<Response<v1::OpenSessionResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let v1::OpenSessionRequest { group, timeout_ms } = request;
-            let group = asker.destination(&group, deadline).await?.for_new_session()?;
+            let group = auth.destination(&group, deadline).await?.for_new_session()?;
             let opened = self.node.requests.open_session(group, timeout_ms, deadline).await?;
             convert::opened_session(opened.outcome)
         })
@@ -52,10 +52,10 @@ impl v1::commands_server::Commands for Api {
         &self,
         request: Request<v1::KeepSessionRequest>,
     ) -> Result<Response<v1::KeepSessionResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let v1::KeepSessionRequest { group, session, answered_below } = request;
             let session = validate::session(session)?;
-            let group = asker.may_group("group", &group)?;
+            let group = auth.authorize_group("group", &group)?;
             self.node
                 .routing
                 .submit(&group, Command::KeepSession { session, answered_below }, deadline)
@@ -69,10 +69,10 @@ impl v1::commands_server::Commands for Api {
         &self,
         request: Request<v1::CloseSessionRequest>,
     ) -> Result<Response<v1::CloseSessionResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let v1::CloseSessionRequest { group, session } = request;
             let session = validate::session(session)?;
-            let group = asker.may_group("group", &group)?;
+            let group = auth.authorize_group("group", &group)?;
             self.node.routing.submit(&group, Command::CloseSession { session }, deadline).await?;
             Ok(v1::CloseSessionResponse {})
         })
@@ -85,11 +85,11 @@ impl v1::commands_server::Commands for Api {
         &self,
         request: Request<Streaming<v1::SubmitStreamRequest>>,
     ) -> Result<Response<Self::SubmitStreamStream>, Status> {
-        self.answer_to(request, |requests, _, asker| async move {
+        self.handle_with_auth(request, |requests, _, auth| async move {
             let in_flight_max = self.node.config.current().stream_in_flight_max;
-            let gate = self.gate.until(asker.lapse());
-            let find = submit_stream::at_node(self.node.clone(), asker);
-            submit_stream::start(find, in_flight_max, &gate, requests)
+            let gate = self.gate.until(auth.revoked());
+            let resolver = submit_stream::node_resolver(self.node.clone(), auth);
+            submit_stream::start(resolver, in_flight_max, &gate, requests)
         })
         .await
     }
@@ -100,14 +100,14 @@ impl v1::commands_server::Commands for Api {
         &self,
         request: Request<Streaming<v1::BatchRequest>>,
     ) -> Result<Response<Self::BatchStream>, Status> {
-        self.answer_to(request, |requests, _, asker| async move { batch::serve(self, asker, requests) }).await
+        self.handle_with_auth(request, |requests, _, auth| async move { batch::serve(self, auth, requests) }).await
     }
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<v1::QueryResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let consistency = validate::consistency(request.consistency, request.max_staleness_ms)?;
-            let group = asker.may_group("group", &request.group)?;
-            let caller = asker.identity()?;
+            let group = auth.authorize_group("group", &request.group)?;
+            let caller = auth.identity()?;
             let route = validate::route(request.route)?;
             let querying = self.node.routing.query(
                 &group,
@@ -126,18 +126,18 @@ impl v1::commands_server::Commands for Api {
     type WatchStream = watch::Responses;
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let seen = watch::last_event(request.metadata())?;
+        let last_event = watch::last_event(request.metadata())?;
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
-        self.answer_to(request, |request, deadline, asker| async move {
-            let name = asker.may_group("group", &request.group)?;
-            let spec = watch::spec(request, seen)?;
-            let (held, tasks, pause) = self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
-            let gate = self.gate.until(asker.lapse());
+        self.handle_with_auth(request, |request, deadline, auth| async move {
+            let name = auth.authorize_group("group", &request.group)?;
+            let spec = watch::spec(request, last_event)?;
+            let (slot, tasks, batch_delay) = self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
+            let gate = self.gate.until(auth.revoked());
             let opened = tokio::select! {
-                opened = self.node.routing.watch(&name, &spec, pause, deadline) => opened?,
+                opened = self.node.routing.watch(&name, &spec, batch_delay, deadline) => opened?,
                 error = gate.closed() => return Err(error),
             };
-            watch::start(&tasks, opened, gate, held)
+            watch::start(&tasks, opened, gate, slot)
         })
         .await
     }

@@ -1,6 +1,6 @@
 //! Implements the `quorate.v1.Consumers` service: named cursors in a group's events.
 
-use super::{ApiError, api::Api, asker::Asker, asks::asks, validate};
+use super::{ApiError, api::Api, auth::AuthContext, api_request::asks, validate};
 use quorate_proto::{
     entry::{ConsumerChange, ConsumerCommand},
     v1,
@@ -11,8 +11,8 @@ use quorate_types::GroupName;
 use tonic::{Request, Response, Status};
 
 asks! {
-    v1::CreateConsumerRequest => CreateConsumer untold of group, group by may_group;
-    v1::DeleteConsumerRequest => DeleteConsumer untold of group, group by may_group;
+    v1::CreateConsumerRequest => CreateConsumer untold of group, group by authorize_group;
+    v1::DeleteConsumerRequest => DeleteConsumer untold of group, group by authorize_group;
     // These are too frequent for the audit log. The handlers authorize the group with
     // `AuthContext::authorize_group`.
     v1::ListConsumersRequest => ListConsumers;
@@ -23,7 +23,7 @@ impl Api {
     /// Returns whether the consumer changed.
     async fn change_consumer(
         &self,
-        asker: &Asker,
+        auth: &AuthContext,
         group: &str,
         name: &str,
         change: ConsumerChange,
@@ -36,7 +36,7 @@ impl Api {
                 "a consumer belongs to all ranges, so name the sharded group",
             ));
         }
-        Ok(match asker.destination(group, deadline).await? {
+        Ok(match auth.destination(group, deadline).await? {
             Destination::Group(group) => self.node.requests.change_consumer(group, command, deadline).await?,
             sharded => {
                 self.node
@@ -49,13 +49,13 @@ impl Api {
 
     async fn acknowledge_cursor(
         &self,
-        asker: &Asker,
+        auth: &AuthContext,
         request: v1::AcknowledgeRequest,
         deadline: Deadline,
     ) -> Result<(), ApiError> {
         let name = validate::parse("name", &request.name)?;
         let single = validate::parse("cursor", &request.cursor);
-        match asker.destination(&request.group, deadline).await? {
+        match auth.destination(&request.group, deadline).await? {
             Destination::Group(group) => {
                 let command = ConsumerCommand { name, change: ConsumerChange::Acknowledge(single?) };
                 self.node.requests.change_consumer(group, command, deadline).await?;
@@ -82,10 +82,10 @@ impl v1::consumers_server::Consumers for Api {
         &self,
         request: Request<v1::CreateConsumerRequest>,
     ) -> Result<Response<v1::CreateConsumerResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let change = ConsumerChange::Create { from_oldest: request.from_oldest };
             let created =
-                self.change_consumer(&asker, &request.group, &request.name, change, deadline).await?;
+                self.change_consumer(&auth, &request.group, &request.name, change, deadline).await?;
             Ok(v1::CreateConsumerResponse { created })
         })
         .await
@@ -95,8 +95,8 @@ impl v1::consumers_server::Consumers for Api {
         &self,
         request: Request<v1::ListConsumersRequest>,
     ) -> Result<Response<v1::ListConsumersResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
-            let group = match asker.destination(&request.group, deadline).await? {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
+            let group = match auth.destination(&request.group, deadline).await? {
                 Destination::Group(group) => group,
                 sharded => {
                     return Ok(totals(self.node.watches.sharded_consumers(sharded.id(), deadline).await?));
@@ -115,8 +115,8 @@ impl v1::consumers_server::Consumers for Api {
         &self,
         request: Request<v1::AcknowledgeRequest>,
     ) -> Result<Response<v1::AcknowledgeResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
-            self.acknowledge_cursor(&asker, request, deadline).await?;
+        self.handle_with_auth(request, |request, deadline, auth| async move {
+            self.acknowledge_cursor(&auth, request, deadline).await?;
             Ok(v1::AcknowledgeResponse {})
         })
         .await
@@ -126,10 +126,10 @@ impl v1::consumers_server::Consumers for Api {
         &self,
         request: Request<v1::DeleteConsumerRequest>,
     ) -> Result<Response<v1::DeleteConsumerResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let change = ConsumerChange::Delete;
             let deleted =
-                self.change_consumer(&asker, &request.group, &request.name, change, deadline).await?;
+                self.change_consumer(&auth, &request.group, &request.name, change, deadline).await?;
             Ok(v1::DeleteConsumerResponse { deleted })
         })
         .await

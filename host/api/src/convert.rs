@@ -67,21 +67,21 @@ pub(super) fn shadow_report(report: ShadowReport) -> v1::VerifyUpgradeResponse {
 }
 
 fn shadow_difference(difference: ShadowDifference) -> v1::UpgradeDifference {
-    let cut = |bytes: Bytes| bytes.slice(..bytes.len().min(SHOWN_BYTES_MAX));
-    let ended = |ended: Outcome| {
-        let ended = match ended {
-            Outcome::Reply(reply) => Outcome::Reply(cut(reply)),
-            Outcome::Rejection(why) => Outcome::Rejection(cut(why)),
+    let truncate = |bytes: Bytes| bytes.slice(..bytes.len().min(SHOWN_BYTES_MAX));
+    let shortened = |shortened: Outcome| {
+        let shortened = match shortened {
+            Outcome::Reply(reply) => Outcome::Reply(truncate(reply)),
+            Outcome::Rejection(why) => Outcome::Rejection(truncate(why)),
             other => other,
         };
-        outcome(ended, 0)
+        outcome(shortened, 0)
     };
     v1::UpgradeDifference {
         index: difference.index,
         ordinal: difference.ordinal,
-        command: difference.command.map(cut),
-        before: difference.before.map(ended),
-        after: difference.after.map(ended),
+        command: difference.command.map(truncate),
+        before: difference.before.map(shortened),
+        after: difference.after.map(shortened),
     }
 }
 
@@ -140,8 +140,8 @@ pub(super) fn watch_message(message: WatchMessage) -> v1::WatchResponse {
         WatchMessage::Started { cursor, retained } => Message::Started(v1::WatchStarted { cursor, retained }),
         WatchMessage::Event { event, cursor, range } => {
             let (id, range) = (event.public_id(range), range.map(|range| range.0));
-            let GroupEvent { position: at, key, topic, payload, .. } = event;
-            Message::Event(v1::Event { position: Some(position(at)), topic, payload, cursor, range, id, key })
+            let GroupEvent { position: event_position, key, topic, payload, .. } = event;
+            Message::Event(v1::Event { position: Some(position(event_position)), topic, payload, cursor, range, id, key })
         }
         WatchMessage::Missed { count } => Message::Missed(v1::EventsMissed { count }),
         WatchMessage::Progress { cursor } => Message::Progress(v1::WatchProgress { cursor }),
@@ -358,9 +358,9 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
         ReplicaRole::Witness => v1::ReplicaRole::Witness,
     };
     let (state, state_reason) = match replica.state {
-        ReplicaState::Starting { reason: why } => (v1::ReplicaState::Starting, why),
+        ReplicaState::Starting { reason } => (v1::ReplicaState::Starting, reason),
         ReplicaState::Running => (v1::ReplicaState::Running, String::new()),
-        ReplicaState::Failed { reason: why } => (v1::ReplicaState::Failed, why),
+        ReplicaState::Failed { reason } => (v1::ReplicaState::Failed, reason),
     };
     v1::ReplicaStatus {
         group: replica.group.0,

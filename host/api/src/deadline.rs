@@ -7,45 +7,45 @@ use tonic::metadata::MetadataMap;
 /// A request reserves a tenth of its timeout for delivering the response, up to `RESPONSE_MARGIN_MAX`. The
 /// node's timeout error must arrive before the client's own deadline, even between busy machines on a slow
 /// network. Otherwise the client never learns the cause.
-const ANSWER_MARGIN_PART: u32 = 10;
-const ANSWER_MARGIN_MAX: Duration = Duration::from_millis(500);
+const RESPONSE_MARGIN_DIVISOR: u32 = 10;
+const RESPONSE_MARGIN_MAX: Duration = Duration::from_millis(500);
 
 /// The longest timeout of a plugin upload. Compiling a large plugin can take longer than `request_max_ms`.
 pub(crate) const UPLOAD_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
 /// Returns the deadline of a request: its `grpc-timeout` within the node's limit, or else the node's default.
-pub(super) fn of(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
-    Deadline::after(allowed(metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()), config))
+pub(super) fn for_request(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
+    Deadline::after(timeout_from_header(metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()), config))
 }
 
 /// Returns the deadline for validating and compiling an upload. The deadline of [`for_request`] applies to
 /// receiving it.
-pub(super) fn of_upload(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
-    let asked = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
+pub(super) fn for_upload(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
+    let requested = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
     Deadline::after(
-        asked.map_or(config.request_timeout_default, |asked| less_margin(asked.min(UPLOAD_TIMEOUT_MAX))),
+        requested.map_or(config.request_timeout_default, |requested| subtract_margin(requested.min(UPLOAD_TIMEOUT_MAX))),
     )
 }
 
 /// Returns the timeout of one request in a stream. A `requested_ms` of 0 selects the node's default.
-pub(super) fn allowed_ms(asked_ms: u32, config: &NodeConfig) -> Duration {
-    match asked_ms {
+pub(super) fn timeout_from_ms(requested_ms: u32, config: &NodeConfig) -> Duration {
+    match requested_ms {
         0 => config.request_timeout_default,
-        asked_ms => within(Duration::from_millis(asked_ms.into()), config),
+        requested_ms => cap_timeout(Duration::from_millis(requested_ms.into()), config),
     }
 }
 
-fn allowed(header: Option<&str>, config: &NodeConfig) -> Duration {
-    header.and_then(parse).map_or(config.request_timeout_default, |asked| within(asked, config))
+fn timeout_from_header(header: Option<&str>, config: &NodeConfig) -> Duration {
+    header.and_then(parse).map_or(config.request_timeout_default, |requested| cap_timeout(requested, config))
 }
 
 /// Limits a requested timeout to the node's maximum, and subtracts the response margin.
-fn within(asked: Duration, config: &NodeConfig) -> Duration {
-    less_margin(asked.min(config.request_timeout_max))
+fn cap_timeout(requested: Duration, config: &NodeConfig) -> Duration {
+    subtract_margin(requested.min(config.request_timeout_max))
 }
 
-fn less_margin(asked: Duration) -> Duration {
-    asked - (asked / ANSWER_MARGIN_PART).min(ANSWER_MARGIN_MAX)
+fn subtract_margin(requested: Duration) -> Duration {
+    requested - (requested / RESPONSE_MARGIN_DIVISOR).min(RESPONSE_MARGIN_MAX)
 }
 
 /// Parses a `grpc-timeout` value: at most eight digits and a unit, as gRPC over HTTP/2 defines it.
@@ -77,12 +77,12 @@ mod tests {
         let (config, mut metadata) =
             (NodeConfig::new("test", NodeId(1), "data".into(), Vec::new()), MetadataMap::new());
         metadata.insert("grpc-timeout", "14M".parse().unwrap());
-        assert!(of(&metadata, &config).remaining() <= config.request_timeout_max);
-        assert!(of_upload(&metadata, &config).remaining() > 2 * config.request_timeout_max);
+        assert!(for_request(&metadata, &config).remaining() <= config.request_timeout_max);
+        assert!(for_upload(&metadata, &config).remaining() > 2 * config.request_timeout_max);
     }
 
     #[test]
-    fn what_grpc_writes_is_read() {
+    fn parses_grpc_timeout_values() {
         assert_eq!(parse("1H"), Some(Duration::from_secs(3600)));
         assert_eq!(parse("2M"), Some(Duration::from_secs(120)));
         assert_eq!(parse("99999999S"), Some(Duration::from_secs(99_999_999)));
@@ -95,14 +95,14 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_gets_at_most_what_the_node_allows_and_its_answer_in_time() {
+    fn timeout_is_capped_and_leaves_a_response_margin() {
         let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
         config.request_timeout_default = Duration::from_secs(3);
         config.request_timeout_max = Duration::from_secs(20);
-        assert_eq!(allowed(None, &config), Duration::from_secs(3));
-        assert_eq!(allowed(Some("nonsense"), &config), Duration::from_secs(3));
-        assert_eq!(allowed(Some("1H"), &config), Duration::from_millis(19_500));
-        assert_eq!(allowed(Some("2S"), &config), Duration::from_millis(1_800));
-        assert_eq!(allowed(Some("100m"), &config), Duration::from_millis(90));
+        assert_eq!(timeout_from_header(None, &config), Duration::from_secs(3));
+        assert_eq!(timeout_from_header(Some("nonsense"), &config), Duration::from_secs(3));
+        assert_eq!(timeout_from_header(Some("1H"), &config), Duration::from_millis(19_500));
+        assert_eq!(timeout_from_header(Some("2S"), &config), Duration::from_millis(1_800));
+        assert_eq!(timeout_from_header(Some("100m"), &config), Duration::from_millis(90));
     }
 }

@@ -30,7 +30,7 @@ pub enum ApiError {
     Fork(#[from] BackupError),
     /// A request field contains an invalid name.
     #[error("{field} is not valid: {error}")]
-    Name {
+    InvalidName {
         /// The request field that contains the name.
         field: &'static str,
         /// The reason why the name is invalid.
@@ -40,16 +40,16 @@ pub enum ApiError {
     #[error("the message exceeds this node's limit of {bytes_max} bytes")]
     MessageTooLarge {
         /// Whether the message was a query, which selects the error reason.
-        query: bool,
+        is_query: bool,
         /// The size limit.
         bytes_max: usize,
     },
     /// A command was not submitted, because an earlier command in its stream failed.
     #[error("the command was not submitted, because an earlier command in the stream failed")]
-    BehindFailure,
+    EarlierCommandFailed,
     /// The connection failed after the request was forwarded to another node, so the outcome is unknown.
     #[error("the outcome of the request is unknown: {why}")]
-    AnswerLost {
+    ResponseLost {
         /// The message of the transport error.
         why: String,
     },
@@ -61,17 +61,17 @@ pub enum ApiError {
     },
     /// The request came from a web page of an untrusted origin, or used a host name that the node does not
     /// recognize.
-    #[error("{what} is not allowed")]
+    #[error("{subject} is not allowed")]
     OriginRefused {
         /// The refused origin or host, such as `host example.com`.
-        what: String,
+        subject: String,
     },
     /// The request arrived without TLS on a node that requires it.
     #[error("this node requires TLS")]
     TlsRequired,
     /// An upload does not match its header.
     #[error("invalid upload: {why}")]
-    UploadBroken {
+    InvalidUpload {
         /// A description of the mismatch.
         why: String,
     },
@@ -90,15 +90,15 @@ impl ApiError {
                 let kind = errors::ALL.iter().find(|kind| error.is(kind) && kind.code.is_some());
                 kind.map_or(errors::FORK_FAILED, |kind| kind)
             }
-            Self::Name { .. } => errors::INVALID_NAME,
-            Self::MessageTooLarge { query: true, .. } => errors::REQUEST_TOO_LARGE,
-            Self::MessageTooLarge { query: false, .. } => errors::COMMAND_TOO_LARGE,
-            Self::BehindFailure => errors::BEHIND_FAILURE,
-            Self::AnswerLost { .. } => errors::OUTCOME_UNKNOWN,
+            Self::InvalidName { .. } => errors::INVALID_NAME,
+            Self::MessageTooLarge { is_query: true, .. } => errors::REQUEST_TOO_LARGE,
+            Self::MessageTooLarge { is_query: false, .. } => errors::COMMAND_TOO_LARGE,
+            Self::EarlierCommandFailed => errors::BEHIND_FAILURE,
+            Self::ResponseLost { .. } => errors::OUTCOME_UNKNOWN,
             Self::NoLeader { .. } => errors::NO_QUORUM,
             Self::OriginRefused { .. } => errors::ORIGIN_REFUSED,
             Self::TlsRequired => errors::TLS_REQUIRED,
-            Self::UploadBroken { .. } => errors::UPLOAD_BROKEN,
+            Self::InvalidUpload { .. } => errors::UPLOAD_BROKEN,
         }
     }
 
@@ -136,7 +136,7 @@ impl ApiError {
 
     /// Whether the request itself is invalid, so that a retry would fail in the same way.
     #[must_use]
-    pub fn is_the_requests_own(&self) -> bool {
+    pub fn is_invalid_request(&self) -> bool {
         self.code() == Code::InvalidArgument
     }
 

@@ -37,14 +37,14 @@ where
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let query = request.uri().path() == QUERY_PATH;
+        let is_query = request.uri().path() == QUERY_PATH;
         self.0
             .call(request)
             .map(move |response| {
                 let response = response?;
                 // Only a response that fails before its first message has the status in its headers.
                 let refused =
-                    Status::from_header_map(response.headers()).and_then(|status| too_large(&status, query));
+                    Status::from_header_map(response.headers()).and_then(|status| too_large(&status, is_query));
                 Ok(refused.map_or(response, |error| Status::from(error).into_http()))
             })
             .boxed()
@@ -52,7 +52,7 @@ where
 }
 
 /// Returns the equivalent `ApiError` if `status` is tonic's refusal of an oversized message.
-pub(super) fn too_large(status: &Status, query: bool) -> Option<ApiError> {
+pub(super) fn too_large(status: &Status, is_query: bool) -> Option<ApiError> {
     (status.code() == Code::OutOfRange && status.details().is_empty())
-        .then_some(ApiError::MessageTooLarge { query, bytes_max: MESSAGE_BYTES_MAX })
+        .then_some(ApiError::MessageTooLarge { is_query, bytes_max: MESSAGE_BYTES_MAX })
 }

@@ -1,7 +1,7 @@
 //! Implements the `quorate.v1.Forks` service. The node runs the same client code as `quorate group fork`,
 //! with the caller's token, so the export and the import are authorized, limited and audited as usual.
 
-use crate::{ApiError, api::Api, asks::asks, monitor::Call, validate};
+use crate::{ApiError, api::Api, api_request::asks, monitor::Call, validate};
 use quorate_backup::{
     BackupError, Progress,
     replay::ReplayOptions,
@@ -27,7 +27,7 @@ use tonic_types::StatusExt;
 const OPERATIONS_MAX: usize = 32;
 
 asks! {
-    v1::ForkGroupRequest => ForkGroup, source by may_group, name by may_group;
+    v1::ForkGroupRequest => ForkGroup, source by authorize_group, name by authorize_group;
 }
 
 /// Receives the result of a fork. Holds `None` while the fork runs.
@@ -36,7 +36,7 @@ type Outcome = watch::Receiver<Option<Result<RestoredGroup, BackupError>>>;
 struct Operation {
     /// The request that waits for this fork.
     request: v1::ForkGroupRequest,
-    who: Who,
+    principal: Who,
     outcome: Outcome,
 }
 
@@ -49,9 +49,9 @@ impl Forks {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn find(&self, who: Who, request: &v1::ForkGroupRequest) -> Option<Outcome> {
+    fn find(&self, principal: Who, request: &v1::ForkGroupRequest) -> Option<Outcome> {
         let operations = self.lock();
-        let found = operations.iter().find(|operation| operation.who == who && operation.request == *request);
+        let found = operations.iter().find(|operation| operation.principal == principal && operation.request == *request);
         found.map(|operation| operation.outcome.clone())
     }
 }
@@ -76,15 +76,15 @@ async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkG
         return call
             .forward(node, &request, call.deadline.remaining())
             .await
-            .map_err(|status| relayed(&status));
+            .map_err(|status| relayed_error(&status));
     }
     let unknown =
         || BackupError::new(errors::FORK_NOT_FOUND, "no fork matches the request and its operation");
     let mut outcome = call.api.forks.find(call.asker.caller().who, &request).ok_or_else(unknown)?;
     let mut response = v1::ForkGroupResponse { operation: request.operation, ..Default::default() };
-    if let Ok(ended) = timeout(call.deadline.remaining() / 2, outcome.wait_for(Option::is_some)).await {
-        let result = ended.ok().and_then(|result| result.clone());
-        let restored = result.unwrap_or_else(|| Err(failed("the fork stopped unexpectedly")))?;
+    if let Ok(finished) = timeout(call.deadline.remaining() / 2, outcome.wait_for(Option::is_some)).await {
+        let result = finished.ok().and_then(|result| result.clone());
+        let restored = result.unwrap_or_else(|| Err(fork_failed("the fork stopped unexpectedly")))?;
         (response.group, response.warnings) = (Some(restored.group), restored.warnings);
     }
     Ok(response)
@@ -104,7 +104,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
         return Err(RequestError::Overloaded { queue: "the fork worker" }.into());
     }
     let (api, token, paused) = (call.api.clone(), call.token.clone(), request.paused);
-    let note = call.asker.note_act(&source);
+    let audit = call.asker.audit(&source);
     let (sender, outcome) = watch::channel(None);
     // A runtime of its own keeps the hashing and the file access on a background thread.
     call.api.node.imports.spawn_fork(move |engine| {
@@ -117,13 +117,13 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
             name,
             RestoreOptions { paused, replay, ..Default::default() },
         );
-        let runtime = Builder::new_current_thread().enable_all().build().map_err(failed);
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(fork_failed);
         let result = runtime.and_then(|runtime| runtime.block_on(copy));
-        note.finish(result.as_ref().err().map(|error| ApiError::from(error.clone()).reason()));
+        audit.finish(result.as_ref().err().map(|error| ApiError::from(error.clone()).reason()));
         sender.send_replace(Some(result));
     })?;
     request.operation = format!("{}-{}", call.here(), call.api.node.authorizer.time_ms());
-    operations.push_front(Operation { request: request.clone(), who: call.asker.caller().who, outcome });
+    operations.push_front(Operation { request: request.clone(), principal: call.asker.caller().who, outcome });
     operations.truncate(OPERATIONS_MAX);
     Ok(())
 }
@@ -138,7 +138,7 @@ async fn copy(
     let client =
         Client::lazy(api.node.nodes.list().into_iter().map(|node| node.address), ClientConfig::default())?;
     if let Some(certificates) = &api.node.certificates {
-        client.replace_authorities(&fs::read(&certificates.settings().authorities).map_err(failed)?)?;
+        client.replace_authorities(&fs::read(&certificates.settings().authorities).map_err(fork_failed)?)?;
     }
     if let Some(token) = token {
         client.replace_token(token)?;
@@ -154,15 +154,15 @@ async fn copy(
     fork.await
 }
 
-fn failed(error: impl Display) -> BackupError {
+fn fork_failed(error: impl Display) -> BackupError {
     BackupError::new(errors::FORK_FAILED, error.to_string())
 }
 
 /// Converts the error that was returned by the node that runs the fork.
-fn relayed(status: &Status) -> ApiError {
+fn relayed_error(status: &Status) -> ApiError {
     let message = status.message().to_owned();
     let Some(mut info) = status.get_details_error_info() else {
-        return ApiError::AnswerLost { why: message };
+        return ApiError::ResponseLost { why: message };
     };
     let [cause, remedy] = [reason::metadata::CAUSE, reason::metadata::CURE]
         .map(|key| info.metadata.remove(key).unwrap_or_default());

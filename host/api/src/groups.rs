@@ -2,7 +2,7 @@
 
 use super::{
     api::Api,
-    asks::{asks, lists},
+    api_request::{asks, lists},
     convert,
     placement::messages,
     validate, verification,
@@ -16,26 +16,26 @@ use quorate_types::{GroupName, NodeId, PluginReference};
 use tonic::{Request, Response, Status};
 
 asks! {
-    v1::CreateGroupRequest => CreateGroup told of name, name by may_group, plugin by may_run, nodes by may_place,
-        witness_nodes by may_place;
-    v1::DescribeGroupRequest => DescribeGroup, name by may_group;
-    v1::DeleteGroupRequest => DeleteGroup told of name, name by may_group;
-    v1::UndeleteGroupRequest => UndeleteGroup told of name, name by may_group;
+    v1::CreateGroupRequest => CreateGroup told of name, name by authorize_group, plugin by authorize_plugin_use, nodes by authorize_nodes,
+        witness_nodes by authorize_nodes;
+    v1::DescribeGroupRequest => DescribeGroup, name by authorize_group;
+    v1::DeleteGroupRequest => DeleteGroup told of name, name by authorize_group;
+    v1::UndeleteGroupRequest => UndeleteGroup told of name, name by authorize_group;
     v1::DeleteRetentionRequest => DeleteRetention told in cluster;
-    v1::SnapshotGroupRequest => SnapshotGroup untold of name, name by may_group;
-    v1::ChangeMembersRequest => ChangeMembers told of name, name by may_group;
-    v1::TransferGroupRequest => TransferGroup untold of name, name by may_group;
-    v1::SetPriorityRequest => SetPriority untold of name, name by may_group;
-    v1::RecoverGroupRequest => RecoverGroup untold of name, name by may_group;
-    v1::UpgradeGroupRequest => UpgradeGroup told of name, name by may_group, plugin by may_run;
-    v1::VerifyUpgradeRequest => VerifyUpgrade untold of name, name by may_group, plugin by may_run;
-    v1::RollbackGroupRequest => RollbackGroup told of name, name by may_group;
-    v1::CancelUpgradeRequest => CancelUpgrade told of name, name by may_group;
-    v1::UnfreezeGroupRequest => UnfreezeGroup untold of name, name by may_group;
-    v1::SetPoisonPolicyRequest => SetPoisonPolicy untold of name, name by may_group;
-    v1::SetCheckpointsRequest => SetCheckpoints told of name, name by may_group;
-    v1::ReconfigureGroupRequest => ReconfigureGroup told of name, name by may_group;
-    v1::SetGroupPlacementRequest => SetGroupPlacement told of name, name by may_group, pinned by may_change_members, replicas by may_change_members;
+    v1::SnapshotGroupRequest => SnapshotGroup untold of name, name by authorize_group;
+    v1::ChangeMembersRequest => ChangeMembers told of name, name by authorize_group;
+    v1::TransferGroupRequest => TransferGroup untold of name, name by authorize_group;
+    v1::SetPriorityRequest => SetPriority untold of name, name by authorize_group;
+    v1::RecoverGroupRequest => RecoverGroup untold of name, name by authorize_group;
+    v1::UpgradeGroupRequest => UpgradeGroup told of name, name by authorize_group, plugin by authorize_plugin_use;
+    v1::VerifyUpgradeRequest => VerifyUpgrade untold of name, name by authorize_group, plugin by authorize_plugin_use;
+    v1::RollbackGroupRequest => RollbackGroup told of name, name by authorize_group;
+    v1::CancelUpgradeRequest => CancelUpgrade told of name, name by authorize_group;
+    v1::UnfreezeGroupRequest => UnfreezeGroup untold of name, name by authorize_group;
+    v1::SetPoisonPolicyRequest => SetPoisonPolicy untold of name, name by authorize_group;
+    v1::SetCheckpointsRequest => SetCheckpoints told of name, name by authorize_group;
+    v1::ReconfigureGroupRequest => ReconfigureGroup told of name, name by authorize_group;
+    v1::SetGroupPlacementRequest => SetGroupPlacement told of name, name by authorize_group, pinned by authorize_members, replicas by authorize_members;
 }
 
 lists! {
@@ -48,7 +48,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::CreateGroupRequest>,
     ) -> Result<Response<v1::CreateGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let create = validate::create_group(&request)?;
             let group = self.node.groups.create(create, deadline).await?;
             let warnings = messages::problems(&self.node.placement.warnings(&group));
@@ -61,7 +61,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let tenant = validate::tenant(&request.tenant)?;
             let mut groups = self.node.groups.list_all(tenant, deadline).await?;
             groups.retain(|group| request.include_detached || group.phase == Phase::Active);
@@ -74,7 +74,7 @@ impl v1::groups_server::Groups for Api {
                 request.page_size,
                 &request.page_token,
             )?;
-            let groups = groups.iter().map(|group| asker.redact_group(convert::group(group))).collect();
+            let groups = groups.iter().map(|group| auth.redact_group(convert::group(group))).collect();
             Ok(v1::ListGroupsResponse { groups, next_page_token })
         })
         .await
@@ -84,15 +84,15 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::DescribeGroupRequest>,
     ) -> Result<Response<v1::DescribeGroupResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let mut view = self.node.groups.describe(&name, deadline).await?;
             let replica = view.local.take().map(|replica| convert::replica(replica, name.to_string()));
             let upgrades = view.upgrades.iter().map(convert::upgrade);
             Ok(v1::DescribeGroupResponse {
-                group: Some(asker.redact_group(convert::group(&view))),
-                replica: replica.map(|replica| asker.redact_replica(replica)),
-                upgrades: upgrades.map(|upgrade| asker.redact_upgrade(upgrade)).collect(),
+                group: Some(auth.redact_group(convert::group(&view))),
+                replica: replica.map(|replica| auth.redact_replica(replica)),
+                upgrades: upgrades.map(|upgrade| auth.redact_upgrade(upgrade)).collect(),
             })
         })
         .await
@@ -102,7 +102,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::DeleteGroupRequest>,
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let (id, until_ms) = self.node.groups.delete(&name, request.purge, deadline).await?;
             Ok(v1::DeleteGroupResponse { id: id.0, retained_until_ms: until_ms.unwrap_or_default() })
@@ -114,7 +114,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::UndeleteGroupRequest>,
     ) -> Result<Response<v1::UndeleteGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let group = self.node.groups.undelete(validate::name("name", &request.name)?, deadline).await?;
             Ok(v1::UndeleteGroupResponse { group: Some(convert::group(&group)) })
         })
@@ -125,7 +125,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::DeleteRetentionRequest>,
     ) -> Result<Response<v1::DeleteRetentionResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             if request.retention_ms > Some(DELETE_RETENTION_MS_MAX) {
                 return Err(validate::invalid("retention_ms", "the period must not exceed 30 days"));
             }
@@ -139,10 +139,10 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::SnapshotGroupRequest>,
     ) -> Result<Response<v1::SnapshotGroupResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
-            let group = asker.resolve(&request.name, deadline).await?;
-            let taken = self.node.requests.snapshot(group, deadline).await?;
-            Ok(v1::SnapshotGroupResponse { index: taken.index, size_bytes: taken.bytes })
+        self.handle_with_auth(request, |request, deadline, auth| async move {
+            let group = auth.resolve(&request.name, deadline).await?;
+            let snapshot = self.node.requests.snapshot(group, deadline).await?;
+            Ok(v1::SnapshotGroupResponse { index: snapshot.index, size_bytes: snapshot.bytes })
         })
         .await
     }
@@ -151,11 +151,11 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::ChangeMembersRequest>,
     ) -> Result<Response<v1::ChangeMembersResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let change = validate::change_members(request)?;
             let group = self.node.members.change(&name, change, deadline).await?;
-            Ok(v1::ChangeMembersResponse { group: Some(asker.redact_group(convert::group(&group))) })
+            Ok(v1::ChangeMembersResponse { group: Some(auth.redact_group(convert::group(&group))) })
         })
         .await
     }
@@ -164,14 +164,14 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::TransferGroupRequest>,
     ) -> Result<Response<v1::TransferGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let to = (request.to_node != 0).then_some(NodeId(request.to_node));
-            let moved = self.node.leadership.transfer(&name, to, deadline).await?;
+            let transfer = self.node.leadership.transfer(&name, to, deadline).await?;
             Ok(v1::TransferGroupResponse {
-                from_node: moved.from.0,
-                leader_node: moved.to.0,
-                term: moved.term,
+                from_node: transfer.from.0,
+                leader_node: transfer.to.0,
+                term: transfer.term,
             })
         })
         .await
@@ -181,7 +181,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::SetPriorityRequest>,
     ) -> Result<Response<v1::SetPriorityResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let v1::SetPriorityRequest { name, node, priority } = request;
             let name: GroupName = validate::name("name", &name)?;
             validate::priority(priority)?;
@@ -195,56 +195,56 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::SetGroupPlacementRequest>,
     ) -> Result<Response<v1::SetGroupPlacementResponse>, Status> {
-        self.answer(request, |request, deadline| self.edit_group_placement(request, deadline)).await
+        self.handle(request, |request, deadline| self.edit_group_placement(request, deadline)).await
     }
 
     async fn ranges(
         &self,
         request: Request<v1::ListRangesRequest>,
     ) -> Result<Response<v1::ListRangesResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| self.list_ranges(request, deadline, asker)).await
+        self.handle_with_auth(request, |request, deadline, auth| self.list_ranges(request, deadline, auth)).await
     }
 
     async fn shard(
         &self,
         request: Request<v1::ShardGroupRequest>,
     ) -> Result<Response<v1::ShardGroupResponse>, Status> {
-        self.answer(request, |request, deadline| self.shard_group(request, deadline)).await
+        self.handle(request, |request, deadline| self.shard_group(request, deadline)).await
     }
 
     async fn split(
         &self,
         request: Request<v1::SplitRangeRequest>,
     ) -> Result<Response<v1::SplitRangeResponse>, Status> {
-        self.answer(request, |request, deadline| self.split_range(request, deadline)).await
+        self.handle(request, |request, deadline| self.split_range(request, deadline)).await
     }
 
     async fn merge(
         &self,
         request: Request<v1::MergeRangesRequest>,
     ) -> Result<Response<v1::MergeRangesResponse>, Status> {
-        self.answer(request, |request, deadline| self.merge_ranges(request, deadline)).await
+        self.handle(request, |request, deadline| self.merge_ranges(request, deadline)).await
     }
 
     async fn stop_resharding(
         &self,
         request: Request<v1::StopReshardingRequest>,
     ) -> Result<Response<v1::StopReshardingResponse>, Status> {
-        self.answer(request, |request, deadline| self.stop_reshardings(request, deadline)).await
+        self.handle(request, |request, deadline| self.stop_reshardings(request, deadline)).await
     }
 
     async fn replace_range(
         &self,
         request: Request<v1::ReplaceRangeRequest>,
     ) -> Result<Response<v1::ReplaceRangeResponse>, Status> {
-        self.answer(request, |request, deadline| self.replace_lost_range(request, deadline)).await
+        self.handle(request, |request, deadline| self.replace_lost_range(request, deadline)).await
     }
 
     async fn recover(
         &self,
         request: Request<v1::RecoverGroupRequest>,
     ) -> Result<Response<v1::RecoverGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let survivors = validate::survivors(&request)?;
             let recovered = self.node.members.recover(&name, &survivors, deadline).await?;
@@ -258,7 +258,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::UpgradeGroupRequest>,
     ) -> Result<Response<v1::UpgradeGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let plugin: PluginReference = validate::name("plugin", &request.plugin)?;
             let group = self.node.versions.upgrade(&name, Some(plugin), deadline).await?;
@@ -271,7 +271,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::VerifyUpgradeRequest>,
     ) -> Result<Response<v1::VerifyUpgradeResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let plugin: PluginReference = validate::name("plugin", &request.plugin)?;
             let probe = Bytes::from_static(DESCRIBE_QUERY);
@@ -285,7 +285,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::RollbackGroupRequest>,
     ) -> Result<Response<v1::RollbackGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let group = self.node.versions.upgrade(&name, None, deadline).await?;
             Ok(v1::RollbackGroupResponse { group: Some(convert::group(&group)) })
@@ -297,7 +297,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::CancelUpgradeRequest>,
     ) -> Result<Response<v1::CancelUpgradeResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let group = self.node.versions.cancel(&name, deadline).await?;
             Ok(v1::CancelUpgradeResponse { group: Some(convert::group(&group)) })
@@ -309,7 +309,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::UnfreezeGroupRequest>,
     ) -> Result<Response<v1::UnfreezeGroupResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             self.node.groups.propose_order(&name, Order::Unfreeze, deadline).await?;
             Ok(v1::UnfreezeGroupResponse {})
@@ -321,10 +321,10 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::SetCheckpointsRequest>,
     ) -> Result<Response<v1::SetCheckpointsResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let v1::SetCheckpointsRequest { name, checkpoints } = request;
             let name: GroupName = validate::name("name", &name)?;
-            let mode = validate::said_checkpoints(checkpoints)?;
+            let mode = validate::required_checkpoints(checkpoints)?;
             let group = self.node.groups.set_checkpoints(&name, mode, deadline).await?;
             Ok(v1::SetCheckpointsResponse { group: Some(convert::group(&group)) })
         })
@@ -335,14 +335,14 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::ReconfigureGroupRequest>,
     ) -> Result<Response<v1::ReconfigureGroupResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let edit = validate::settings_edit(&request)?;
             let group = self.node.versions.reconfigure(&name, edit, deadline).await?;
             let pending = group.upgrades.last().filter(|last| last.edit.is_some() && last.outcome.is_none());
             let number = pending.map_or(0, |pending| pending.number);
             Ok(v1::ReconfigureGroupResponse {
-                group: Some(asker.redact_group(convert::group(&group))),
+                group: Some(auth.redact_group(convert::group(&group))),
                 number,
             })
         })
@@ -353,7 +353,7 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::SetPoisonPolicyRequest>,
     ) -> Result<Response<v1::SetPoisonPolicyResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let v1::SetPoisonPolicyRequest { name, freeze_after_traps } = request;
             let name: GroupName = validate::name("name", &name)?;
             self.node.groups.propose_order(&name, Order::FreezeAfter { traps: freeze_after_traps }, deadline).await?;

@@ -3,8 +3,8 @@
 use super::{
     ApiError, UPLOAD_CHUNK_BYTES_MAX,
     api::Api,
-    asker::Asker,
-    asks::{Asks, asks},
+    auth::AuthContext,
+    api_request::{ApiRequest, asks},
     convert, deadline,
     ranges::requests,
     tenancy, validate,
@@ -24,42 +24,42 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const TOKENS_PER_CHANGE_MAX: usize = 1_000;
 
 asks! {
-    v1::FinishImportRequest => FinishImport told of name, name by may_group;
+    v1::FinishImportRequest => FinishImport told of name, name by authorize_group;
     v1::ImportTokensRequest => ImportTokens told in cluster;
 }
 
-impl Asks for v1::BeginImportRequest {
-    const ACT: Act = Act::BeginImport;
+impl ApiRequest for v1::BeginImportRequest {
+    const ACTION: Act = Act::BeginImport;
 
-    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
-        self.group.get_or_insert_default().check(asker)
+    fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
+        self.group.get_or_insert_default().authorize(auth)
     }
 
     fn subject(&self) -> &str {
-        self.group.as_ref().map_or("", Asks::subject)
+        self.group.as_ref().map_or("", ApiRequest::subject)
     }
 
-    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
-        self.group.as_ref()?.note(asker)
+    fn audit(&self, auth: &AuthContext) -> Option<PendingAuditRecord> {
+        self.group.as_ref()?.audit(auth)
     }
 }
 
-impl Asks for v1::BeginShardedImportRequest {
-    const ACT: Act = Act::BeginShardedImport;
+impl ApiRequest for v1::BeginShardedImportRequest {
+    const ACTION: Act = Act::BeginShardedImport;
 
-    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
+    fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
         if !(1..=RANGES_MAX).contains(&self.ranges.len()) {
             return Err(validate::invalid("ranges", format!("there must be 1 to {RANGES_MAX}")));
         }
-        self.ranges.iter_mut().try_for_each(|range| range.group.get_or_insert_default().check(asker))
+        self.ranges.iter_mut().try_for_each(|range| range.group.get_or_insert_default().authorize(auth))
     }
 
     fn subject(&self) -> &str {
-        self.ranges.first().and_then(|range| range.group.as_ref()).map_or("", Asks::subject)
+        self.ranges.first().and_then(|range| range.group.as_ref()).map_or("", ApiRequest::subject)
     }
 
-    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
-        self.ranges.first()?.group.as_ref()?.note(asker)
+    fn audit(&self, auth: &AuthContext) -> Option<PendingAuditRecord> {
+        self.ranges.first()?.group.as_ref()?.audit(auth)
     }
 }
 
@@ -69,7 +69,7 @@ impl v1::imports_server::Imports for Api {
         &self,
         request: Request<v1::BeginImportRequest>,
     ) -> Result<Response<v1::BeginImportResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let group = self.node.imports.begin(import_group(request)?, deadline).await?;
             let node = group.members.first().map_or(0, |member| member.node.0);
             let previous_plugins = previous_plugins(&group);
@@ -82,7 +82,7 @@ impl v1::imports_server::Imports for Api {
         &self,
         request: Request<v1::BeginShardedImportRequest>,
     ) -> Result<Response<v1::BeginShardedImportResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let v1::BeginShardedImportRequest {
                 partitioning,
                 policy,
@@ -115,15 +115,15 @@ impl v1::imports_server::Imports for Api {
         &self,
         request: Request<Streaming<v1::UploadStateRequest>>,
     ) -> Result<Response<v1::UploadStateResponse>, Status> {
-        let _inside = self.gate.enter()?;
-        let deadline = deadline::of(request.metadata(), &self.node.config.current());
-        let asker =
-            Asker::find(&self.node, request.metadata(), request.extensions(), Act::UploadState, deadline)
+        let _in_flight = self.gate.enter()?;
+        let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
+        let auth =
+            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Act::UploadState, deadline)
                 .await?;
-        let receive = Box::pin(self.receive_state(&asker, request.into_inner()));
+        let receive = Box::pin(self.receive_state(&auth, request.into_inner()));
         tokio::select! {
-            received = on_behalf_of(asker.caller(), receive) => received?,
-            error = asker.lapse() => return Err(error.into()),
+            received = on_behalf_of(auth.caller(), receive) => received?,
+            error = auth.revoked() => return Err(error.into()),
             error = self.gate.closed() => return Err(error.into()),
         }
         Ok(Response::new(v1::UploadStateResponse {}))
@@ -133,7 +133,7 @@ impl v1::imports_server::Imports for Api {
         &self,
         request: Request<v1::FinishImportRequest>,
     ) -> Result<Response<v1::FinishImportResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let progress =
                 self.node.imports.finish(&validate::name("name", &request.name)?, deadline).await?;
             Ok(v1::FinishImportResponse {
@@ -150,7 +150,7 @@ impl v1::imports_server::Imports for Api {
         &self,
         request: Request<v1::ImportTokensRequest>,
     ) -> Result<Response<v1::ImportTokensResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let mut tokens = request.tokens.into_iter().map(token).collect::<Result<Vec<_>, _>>()?;
             tokens.sort_by_key(|token| token.id);
             for tokens in tokens.chunks(TOKENS_PER_CHANGE_MAX) {
@@ -165,13 +165,13 @@ impl v1::imports_server::Imports for Api {
 impl Api {
     async fn receive_state(
         &self,
-        asker: &Asker,
+        auth: &AuthContext,
         mut parts: Streaming<v1::UploadStateRequest>,
     ) -> Result<(), ApiError> {
         let Part::Header(header) = next_part(&mut parts).await? else {
             return Err(validate::invalid("part", "the first message must be the header"));
         };
-        let name: GroupName = asker.may_group("name", &header.name)?.get().clone();
+        let name: GroupName = auth.authorize_group("name", &header.name)?.get().clone();
         let timers: Vec<_> = header.timers.iter().map(|timer| (timer.id, timer.at_ms)).collect();
         let tables = receive_tables(&mut parts, header.tables_bytes);
         let mut upload = self
@@ -221,8 +221,8 @@ fn invalid_tables() -> ApiError {
 
 async fn next_part(parts: &mut Streaming<v1::UploadStateRequest>) -> Result<Part, ApiError> {
     let Ok(message) = tokio::time::timeout(IDLE_TIMEOUT, parts.message()).await else {
-        let what = "the next part of the state".to_owned();
-        return Err(RequestError::DeadlineExceeded { waiting_for: what, waited: IDLE_TIMEOUT }.into());
+        let waiting_for = "the next part of the state".to_owned();
+        return Err(RequestError::DeadlineExceeded { waiting_for, waited: IDLE_TIMEOUT }.into());
     };
     let message = message.map_err(|status| validate::invalid("part", status.message()))?;
     message

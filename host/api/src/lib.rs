@@ -3,8 +3,8 @@
 
 mod access;
 mod api;
-mod asker;
-mod asks;
+mod auth;
+mod api_request;
 mod audit;
 mod backups;
 mod batch;
@@ -18,7 +18,7 @@ mod error_details;
 mod forks;
 mod gate;
 mod groups;
-mod guarded;
+mod auth_guard;
 mod health;
 mod http;
 mod idempotency;

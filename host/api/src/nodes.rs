@@ -2,7 +2,7 @@
 
 use super::{
     api::Api,
-    asks::asks,
+    api_request::asks,
     convert,
     placement::{messages, requests},
     reload::reload,
@@ -30,8 +30,8 @@ asks! {
 /// cluster is unhealthy.
 const CATALOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
-fn certificate_ends_ms(node: &NodeHandle) -> u64 {
-    let end = node.certificates.as_ref().and_then(|own| own.expiry().duration_since(UNIX_EPOCH).ok());
+fn certificate_expiry_ms(node: &NodeHandle) -> u64 {
+    let end = node.certificates.as_ref().and_then(|certificates| certificates.expiry().duration_since(UNIX_EPOCH).ok());
     end.map_or(0, |end| u64::try_from(end.as_millis()).unwrap_or(u64::MAX))
 }
 
@@ -54,7 +54,7 @@ impl Api {
             failure: convert::failure(status.failure),
             next_page_token: String::new(),
             alarms: status.alarms,
-            certificate_ends_ms: certificate_ends_ms(&self.node),
+            certificate_ends_ms: certificate_expiry_ms(&self.node),
         }
     }
 }
@@ -65,11 +65,11 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::ListNodesRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
-        self.answer_to(request, |_, deadline, asker| async move {
+        self.handle_with_auth(request, |_, deadline, auth| async move {
             // Ignore errors, so that an unavailable node still reports its local view.
             let _ = self.node.groups.catch_up_with_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
             let nodes = self.node.nodes.list().into_iter().map(convert::node);
-            let mut nodes: Vec<v1::Node> = nodes.map(|node| asker.redact_node(node)).collect();
+            let mut nodes: Vec<v1::Node> = nodes.map(|node| auth.redact_node(node)).collect();
             nodes.sort_by_key(|node| node.id);
             let cluster_id = self.node.nodes.cluster_id().map(|id| id.to_string()).unwrap_or_default();
             Ok(v1::ListNodesResponse {
@@ -86,7 +86,7 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::ClusterVersionRequest>,
     ) -> Result<Response<v1::ClusterVersionResponse>, Status> {
-        self.answer(request, |_, deadline| async move {
+        self.handle(request, |_, deadline| async move {
             // Operators need this most when the cluster has no quorum.
             let _ = self.node.groups.catch_up_with_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
             Ok(convert::cluster_version(&self.node.nodes.cluster_version()))
@@ -98,7 +98,7 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::FinalizeClusterRequest>,
     ) -> Result<Response<v1::FinalizeClusterResponse>, Status> {
-        self.answer(request, |_, deadline| async move {
+        self.handle(request, |_, deadline| async move {
             let level = self.node.nodes.finalize(deadline).await?;
             Ok(v1::FinalizeClusterResponse { level: level.0, data_format: DIRECTORY_FORMAT })
         })
@@ -109,7 +109,7 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::CatchUpRequest>,
     ) -> Result<Response<v1::CatchUpResponse>, Status> {
-        self.answer(request, |_, _| async move {
+        self.handle(request, |_, _| async move {
             let waits_for = self.node.nodes.catch_up_pending_reason();
             Ok(v1::CatchUpResponse {
                 caught_up: waits_for.is_none(),
@@ -123,14 +123,14 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::ReloadNodeRequest>,
     ) -> Result<Response<v1::ReloadNodeResponse>, Status> {
-        self.answer(request, |_, _| reload(&self.node)).await
+        self.handle(request, |_, _| reload(&self.node)).await
     }
 
     async fn set_use(
         &self,
         request: Request<v1::SetNodeUseRequest>,
     ) -> Result<Response<v1::SetNodeUseResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let status = validate::node_use(request.r#use)?;
             self.node.nodes.set_status(NodeId(request.node), status, deadline).await?;
             Ok(v1::SetNodeUseResponse {})
@@ -142,7 +142,7 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             self.node.placement.change(requests::drain(&request), deadline).await?;
             Ok(v1::DrainNodeResponse {})
         })
@@ -153,14 +153,14 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::SetNodeLabelsRequest>,
     ) -> Result<Response<v1::SetNodeLabelsResponse>, Status> {
-        self.answer(request, |request, deadline| self.edit_labels(request, deadline)).await
+        self.handle(request, |request, deadline| self.edit_labels(request, deadline)).await
     }
 
     async fn remove(
         &self,
         request: Request<v1::RemoveNodeRequest>,
     ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             self.node.nodes.remove(NodeId(request.node), deadline).await?;
             Ok(v1::RemoveNodeResponse {})
         })
@@ -171,11 +171,11 @@ impl v1::nodes_server::Nodes for Api {
         &self,
         request: Request<v1::NodeStatusRequest>,
     ) -> Result<Response<v1::NodeStatusResponse>, Status> {
-        self.answer_to(request, |request, _, asker| async move {
+        self.handle_with_auth(request, |request, _, auth| async move {
             let mut status = self.node.nodes.status().await?;
-            if let Some(own) = asker.only() {
+            if let Some(visible_tenant) = auth.visible_tenant() {
                 let tenant = |group| self.node.groups.name_of(group).map(|name| name.tenant().to_owned());
-                status.replicas.retain(|replica| tenant(replica.group).as_deref() == Some(own.as_str()));
+                status.replicas.retain(|replica| tenant(replica.group).as_deref() == Some(visible_tenant.as_str()));
                 status.alarms.clear();
             }
             status.replicas.sort_by_key(|replica| replica.group);
@@ -185,7 +185,7 @@ impl v1::nodes_server::Nodes for Api {
                 |group| self.node.groups.name_of(group).map_or_else(String::new, |name| name.to_string());
             let replicas = replicas.into_iter().map(|replica| {
                 let name = name(replica.group);
-                asker.redact_replica(convert::replica(replica, name))
+                auth.redact_replica(convert::replica(replica, name))
             });
             Ok(v1::NodeStatusResponse {
                 replicas: replicas.collect(),

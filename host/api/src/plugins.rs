@@ -1,6 +1,6 @@
 //! Implements the `quorate.v1.Plugins` service: uploading, listing and removing plugins.
 
-use super::{ApiError, api::Api, asker::Asker, asks::asks, convert, deadline, upload, validate};
+use super::{ApiError, api::Api, auth::AuthContext, api_request::asks, convert, deadline, upload, validate};
 use quorate_catalog::Act;
 use quorate_proto::v1;
 use quorate_runtime::{RequestError, on_behalf_of};
@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 asks! {
     // The handler filters the list, because a tenant also sees the shared plugins of others.
     v1::ListPluginsRequest => ListPlugins;
-    v1::RemovePluginRequest => RemovePlugin told as reference, reference by may_plugin;
+    v1::RemovePluginRequest => RemovePlugin told as reference, reference by authorize_plugin;
 }
 
 #[tonic::async_trait]
@@ -20,37 +20,37 @@ impl v1::plugins_server::Plugins for Api {
         &self,
         request: Request<Streaming<v1::UploadPluginRequest>>,
     ) -> Result<Response<v1::UploadPluginResponse>, Status> {
-        let _inside = self.gate.enter()?;
-        let deadline = deadline::of(request.metadata(), &self.node.config.current());
-        let compiled_by = deadline::of_upload(request.metadata(), &self.node.config.current());
-        let asker =
-            Asker::find(&self.node, request.metadata(), request.extensions(), Act::UploadPlugin, deadline)
+        let _in_flight = self.gate.enter()?;
+        let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
+        let compile_deadline = deadline::for_upload(request.metadata(), &self.node.config.current());
+        let auth =
+            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Act::UploadPlugin, deadline)
                 .await?;
         let admit = |reference: &PluginReference| {
-            asker.may(reference.clone())?;
+            auth.authorize(reference.clone())?;
             Ok::<_, ApiError>(self.node.quotas.admit_upload(reference.name.tenant())?)
         };
         let receive =
             upload::receive(request.into_inner(), self.node.config.current().plugin_bytes_max, admit);
         let received = tokio::select! {
             received = tokio::time::timeout(deadline.remaining(), receive) => received,
-            error = asker.lapse() => return Err(error.into()),
+            error = auth.revoked() => return Err(error.into()),
         };
-        let (reference, bytes, _held) = match received {
+        let (reference, bytes, _slot) = match received {
             Ok(received) => received?,
             Err(_) => {
-                let what = "the plugin data".to_owned();
+                let waiting_for = "the plugin data".to_owned();
                 let waited = u64::try_from(deadline.elapsed().as_millis()).unwrap_or(u64::MAX);
                 let waited = Duration::from_millis(waited);
-                return Err(ApiError::from(RequestError::DeadlineExceeded { waiting_for: what, waited }).into());
+                return Err(ApiError::from(RequestError::DeadlineExceeded { waiting_for, waited }).into());
             }
         };
         // Authorize again, because the caller may have lost its permission during a long upload.
-        asker.may(reference.clone())?;
-        let note = asker.note_act(&reference).only_on_failure();
-        let upload = self.node.plugins.upload(reference, bytes, compiled_by);
-        let uploaded = on_behalf_of(asker.caller(), upload).await;
-        note.finish(uploaded.as_ref().err().map(RequestError::reason));
+        auth.authorize(reference.clone())?;
+        let audit = auth.audit(&reference).only_on_failure();
+        let upload = self.node.plugins.upload(reference, bytes, compile_deadline);
+        let uploaded = on_behalf_of(auth.caller(), upload).await;
+        audit.finish(uploaded.as_ref().err().map(RequestError::reason));
         let plugin = uploaded.map_err(ApiError::from)?;
         Ok(Response::new(v1::UploadPluginResponse { plugin: Some(convert::plugin(&plugin)) }))
     }
@@ -59,13 +59,13 @@ impl v1::plugins_server::Plugins for Api {
         &self,
         request: Request<v1::RemovePluginRequest>,
     ) -> Result<Response<v1::RemovePluginResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let reference = validate::name("reference", &request.reference)?;
             self.node
                 .plugins
                 .remove(reference, deadline)
                 .await
-                .map_err(|error| asker.redact_foreign_group(error))?;
+                .map_err(|error| auth.redact_foreign_group(error))?;
             Ok(v1::RemovePluginResponse {})
         })
         .await
@@ -75,11 +75,11 @@ impl v1::plugins_server::Plugins for Api {
         &self,
         request: Request<v1::ListPluginsRequest>,
     ) -> Result<Response<v1::ListPluginsResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let tenant = validate::tenant(&request.tenant)?;
             self.node.groups.catch_up_with_catalog(deadline).await?;
             let mut plugins = self.node.plugins.list();
-            plugins.retain(|plugin| self.node.authorizer.is_plugin_visible(&asker.caller(), &plugin.reference));
+            plugins.retain(|plugin| self.node.authorizer.is_plugin_visible(&auth.caller(), &plugin.reference));
             plugins.retain(|plugin| tenant.is_none_or(|tenant| plugin.reference.name.tenant() == tenant));
             let (plugins, next_page_token) = validate::page(
                 plugins,

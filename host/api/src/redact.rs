@@ -1,38 +1,38 @@
 //! Removes from responses the details that the caller may not see. Operators see the status of groups, but no
 //! text from their plugins. Tenants see only the addresses, labels and basic status of nodes.
 
-use super::{ApiError, asker::Asker};
+use super::{ApiError, auth::AuthContext};
 use quorate_catalog::Who;
 use quorate_proto::v1;
 use quorate_runtime::RequestError;
 use quorate_types::GroupId;
 
 /// Replaces text that may have come from a plugin.
-const HIDDEN: &str = "redacted; use one of the tenant's tokens to see this message";
+const REDACTED: &str = "redacted; use one of the tenant's tokens to see this message";
 
-fn hide(text: &mut String) {
+fn redact(text: &mut String) {
     if !text.is_empty() {
-        HIDDEN.clone_into(text);
+        REDACTED.clone_into(text);
     }
 }
 
 /// Redacts the parts of an error that may quote a plugin.
-fn hide_said(error: &mut ApiError) {
+fn redact_plugin_output(error: &mut ApiError) {
     let ApiError::Request(error) = error else { return };
     match error {
-        RequestError::SnapshotFailed { why } | RequestError::ReplicaFailed { why, .. } => hide(why),
+        RequestError::SnapshotFailed { why } | RequestError::ReplicaFailed { why, .. } => redact(why),
         // The text may explain why the plugin cannot load its snapshot. Loading is retried, so the error is
         // not `ReplicaFailed`.
-        RequestError::GroupNotReady { group, why } if *group != GroupId::CATALOG => hide(why),
+        RequestError::GroupNotReady { group, why } if *group != GroupId::CATALOG => redact(why),
         _ => {}
     }
 }
 
-impl Asker {
+impl AuthContext {
     /// Redacts a group's alarms for operators, because they may quote its plugin.
     pub(super) fn redact_group(&self, mut group: v1::Group) -> v1::Group {
         if self.is_operator() {
-            group.alarms.iter_mut().for_each(|alarm| hide(&mut alarm.what));
+            group.alarms.iter_mut().for_each(|alarm| redact(&mut alarm.what));
         }
         group
     }
@@ -40,24 +40,24 @@ impl Asker {
     pub(super) fn redact_replica(&self, mut replica: v1::ReplicaStatus) -> v1::ReplicaStatus {
         // The catalog's replica has an empty group name, and runs no plugin.
         if self.is_operator() && !replica.group_name.is_empty() {
-            hide(&mut replica.state_reason);
-            replica.trapped_timers.iter_mut().for_each(|timer| hide(&mut timer.message));
+            redact(&mut replica.state_reason);
+            replica.trapped_timers.iter_mut().for_each(|timer| redact(&mut timer.message));
         }
         replica
     }
 
-    pub(super) fn redact_resharding(&self, mut ended: v1::FinishedResharding) -> v1::FinishedResharding {
+    pub(super) fn redact_resharding(&self, mut finished: v1::FinishedResharding) -> v1::FinishedResharding {
         if self.is_operator() {
-            hide(&mut ended.failure);
+            redact(&mut finished.failure);
         }
-        ended
+        finished
     }
 
     pub(super) fn redact_upgrade(&self, mut upgrade: v1::Upgrade) -> v1::Upgrade {
         if self.is_operator()
             && let Some(outcome) = &mut upgrade.outcome
         {
-            hide(&mut outcome.failure);
+            redact(&mut outcome.failure);
         }
         upgrade
     }
@@ -66,13 +66,13 @@ impl Asker {
     /// save or load its state.
     pub(super) fn redact_error(&self, mut error: ApiError) -> ApiError {
         if self.is_operator() {
-            hide_said(&mut error);
+            redact_plugin_output(&mut error);
         }
         error
     }
 
     pub(super) fn redact_node(&self, node: v1::Node) -> v1::Node {
-        if self.only().is_none() {
+        if self.visible_tenant().is_none() {
             return node;
         }
         // Tenants need the labels for their placement preferences.
@@ -82,8 +82,8 @@ impl Asker {
 
     /// Hides the name of another tenant's group that uses a shared plugin.
     pub(super) fn redact_foreign_group(&self, mut error: RequestError) -> RequestError {
-        if let (RequestError::PluginInUse { group, .. }, Some(own)) = (&mut error, self.only())
-            && group.split_once('/').is_none_or(|(tenant, _)| tenant != own.as_str())
+        if let (RequestError::PluginInUse { group, .. }, Some(visible_tenant)) = (&mut error, self.visible_tenant())
+            && group.split_once('/').is_none_or(|(tenant, _)| tenant != visible_tenant.as_str())
         {
             "of another tenant".clone_into(group);
         }
@@ -91,7 +91,7 @@ impl Asker {
     }
 
     fn is_operator(&self) -> bool {
-        matches!(self.caller().who, Who::Token(_)) && self.only().is_none() && !self.is_admin()
+        matches!(self.caller().who, Who::Token(_)) && self.visible_tenant().is_none() && !self.is_admin()
     }
 }
 
@@ -100,22 +100,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_error_repeats_to_operators_what_a_plugin_said() {
-        const SAID: &str = "order 7 of ada";
-        let (group, why) = (GroupId(7), || SAID.to_owned());
-        for said in [
+    fn plugin_output_is_redacted_from_errors() {
+        const PLUGIN_OUTPUT: &str = "order 7 of ada";
+        let (group, why) = (GroupId(7), || PLUGIN_OUTPUT.to_owned());
+        for original in [
             RequestError::SnapshotFailed { why: why() },
             RequestError::ReplicaFailed { group, why: why() },
             RequestError::GroupNotReady { group, why: why() },
         ] {
-            let mut error = ApiError::from(said);
-            assert!(error.to_string().contains(SAID), "{error}");
-            hide_said(&mut error);
-            assert!(!error.to_string().contains(SAID), "{error}");
+            let mut error = ApiError::from(original);
+            assert!(error.to_string().contains(PLUGIN_OUTPUT), "{error}");
+            redact_plugin_output(&mut error);
+            assert!(!error.to_string().contains(PLUGIN_OUTPUT), "{error}");
         }
         // The catalog runs no plugin, so its errors are not redacted.
         let mut error = ApiError::from(RequestError::GroupNotReady { group: GroupId::CATALOG, why: why() });
-        hide_said(&mut error);
-        assert!(error.to_string().contains(SAID), "{error}");
+        redact_plugin_output(&mut error);
+        assert!(error.to_string().contains(PLUGIN_OUTPUT), "{error}");
     }
 }

@@ -2,22 +2,22 @@
 
 use super::{
     ApiError,
-    asker::Asker,
-    asks::{Act, Asks},
+    auth::AuthContext,
+    api_request::{Act, ApiRequest},
 };
 use quorate_proto::v1;
 use quorate_runtime::{PendingAuditRecord, KeyChange, NodeHandle, RequestError};
 
-impl Asks for v1::ReloadNodeRequest {
-    const ACT: Act = Act::ReloadNode;
+impl ApiRequest for v1::ReloadNodeRequest {
+    const ACTION: Act = Act::ReloadNode;
 
-    fn check(&mut self, _asker: &Asker) -> Result<(), ApiError> {
+    fn authorize(&mut self, _auth: &AuthContext) -> Result<(), ApiError> {
         Ok(())
     }
 
     /// No catalog entry records a reload, so the node audits it itself.
-    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
-        asker.note_tenant("")
+    fn audit(&self, auth: &AuthContext) -> Option<PendingAuditRecord> {
+        auth.audit_tenant("")
     }
 }
 

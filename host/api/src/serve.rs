@@ -5,7 +5,7 @@ use super::{
     api::Api,
     connections::{self, Acceptor},
     error_details::ErrorDetails,
-    guarded::Guarded,
+    auth_guard::AuthGuard,
     health::Health,
     http::{Door, Http},
     local_socket,
@@ -27,7 +27,7 @@ use tonic::{
 };
 
 /// How long connections may take to close after the last request has finished.
-const HANG_UP_TIMEOUT: Duration = Duration::from_secs(1);
+const CONNECTION_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The error of binding the API's listener.
 #[derive(Debug, thiserror::Error)]
@@ -116,8 +116,8 @@ impl ApiServer {
         let current = reflection().build_v1().expect("the descriptors were compiled into the binary");
         let older = reflection().build_v1alpha().expect("the descriptors were compiled into the binary");
         routes = routes
-            .add_service(Guarded { service: current, node: node.clone() })
-            .add_service(Guarded { service: older, node: node.clone() });
+            .add_service(AuthGuard { service: current, node: node.clone() })
+            .add_service(AuthGuard { service: older, node: node.clone() });
         Self { routes, health: Health::new(reporter), api, node }
     }
 
@@ -148,20 +148,20 @@ impl ApiServer {
     ) {
         let Self { routes, health, api, node } = self;
         let gate = api.gate.clone();
-        let refuses = watch::Sender::new(false);
-        let refused = refuses.subscribe();
+        let refusing_sender = watch::Sender::new(false);
+        let is_refusing = refusing_sender.subscribe();
         let (max, config) = (node.nodes.connections_max(), node.config.clone());
-        let patience = move || config.current().first_request_timeout;
-        let acceptor = Acceptor::new(listener, max, patience, node.certificates.clone(), refuses);
-        let door = Door::new(Http::new(api, routes, health.clone(), acceptor.connections()));
+        let first_request_timeout = move || config.current().first_request_timeout;
+        let acceptor = Acceptor::new(listener, max, first_request_timeout, node.certificates.clone(), refusing_sender);
+        let dispatcher = Door::new(Http::new(api, routes, health.clone(), acceptor.connections()));
         let closed = CancellationToken::new();
         tokio::spawn(closed.clone().run_until_cancelled_owned(local_socket::serve(node.clone())));
-        let serving = connections::serve(acceptor, door, &node, closed.clone());
-        let ending = async {
+        let serving = connections::serve(acceptor, dispatcher, &node, closed.clone());
+        let lifecycle = async {
             tokio::select! {
                 () = stop.cancelled() => {}
-                () = tell_health(&health, &node) => {}
-                () = hand_over_if(refused, &node) => {}
+                () = publish_readiness(&health, &node) => {}
+                () = step_down_while_refusing(is_refusing, &node) => {}
             }
             let (was_ready, delay) = (health.is_ready(), node.config.current().shutdown_delay);
             health.set(false).await;
@@ -177,30 +177,30 @@ impl ApiServer {
             }
             close.await;
             closed.cancel();
-            tokio::time::sleep(HANG_UP_TIMEOUT).await;
+            tokio::time::sleep(CONNECTION_CLOSE_TIMEOUT).await;
         };
         tokio::select! {
             // Poll the lifecycle first, so that readiness is set before the first request is served.
             biased;
             // This finishes first if a client holds its connection open, such as a health watcher.
-            () = ending => {}
+            () = lifecycle => {}
             () = serving => {}
         }
     }
 }
 
 /// Copies each change of the node's readiness to `health`. Never returns.
-async fn tell_health(health: &Health, node: &NodeHandle) {
+async fn publish_readiness(health: &Health, node: &NodeHandle) {
     node.nodes.readiness(&node.config).for_each(|is_ready| health.set(is_ready)).await;
 }
 
 /// Transfers the node's leaderships to other nodes while it keeps refusing connections, and allows it to lead
 /// again afterwards. Never returns.
-async fn hand_over_if(mut refused: watch::Receiver<bool>, node: &NodeHandle) {
-    while refused.wait_for(|refused| *refused).await.is_ok() {
+async fn step_down_while_refusing(mut is_refusing: watch::Receiver<bool>, node: &NodeHandle) {
+    while is_refusing.wait_for(|is_refusing| *is_refusing).await.is_ok() {
         tracing::warn!("client connections are being refused; transferring leadership to other nodes");
         node.leadership.hand_over().await;
-        if refused.wait_for(|refused| !*refused).await.is_err() {
+        if is_refusing.wait_for(|is_refusing| !*is_refusing).await.is_err() {
             break;
         }
         node.leadership.resume();

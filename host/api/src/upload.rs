@@ -22,7 +22,7 @@ pub(super) async fn receive<T>(
     let mut messages = pin!(messages);
     let first = messages.next().await.transpose()?.and_then(|message| message.part);
     let Some(Part::Header(header)) = first else {
-        return Err(broken("the first message must be the header").into());
+        return Err(upload_broken("the first message must be the header").into());
     };
     let reference = validate::name("reference", &header.reference)?;
     let admitted = admit(&reference)?;
@@ -40,41 +40,41 @@ pub(super) async fn receive<T>(
     let mut bytes = BytesMut::new();
     while let Some(message) = messages.next().await.transpose()? {
         let Some(Part::Chunk(chunk)) = message.part else {
-            return Err(broken("every message after the header must be a chunk").into());
+            return Err(upload_broken("every message after the header must be a chunk").into());
         };
         if chunk.is_empty() || chunk.len() > UPLOAD_CHUNK_BYTES_MAX {
-            let why =
+            let cause =
                 format!("a chunk has {} bytes, and must have 1 to {UPLOAD_CHUNK_BYTES_MAX}", chunk.len());
-            return Err(broken(&why).into());
+            return Err(upload_broken(&cause).into());
         }
         if bytes.len() + chunk.len() > size {
-            return Err(broken(&format!("received more than the {size} bytes declared in the header")).into());
+            return Err(upload_broken(&format!("received more than the {size} bytes declared in the header")).into());
         }
         bytes.extend_from_slice(&chunk);
     }
     if bytes.len() < size {
-        let why =
+        let cause =
             format!("the stream ended after {} of the {size} bytes declared in the header", bytes.len());
-        return Err(broken(&why).into());
+        return Err(upload_broken(&cause).into());
     }
     let bytes = bytes.freeze();
-    if let Some(announced) = digest {
+    if let Some(declared) = digest {
         let hashed = bytes.clone();
         // Hashing a large plugin is slow, and would stall the client and peer connections on this thread.
-        let arrived =
+        let actual =
             quorate_runtime::spawn_blocking(move || PluginDigest::of(&hashed)).await.map_err(|error| {
                 ApiError::from(RequestError::Internal { why: format!("failed to hash the plugin: {error}") })
             })?;
-        if arrived != announced {
-            let why = format!("the received data has digest {arrived}, but the header declared {announced}");
-            return Err(broken(&why).into());
+        if actual != declared {
+            let cause = format!("the received data has digest {actual}, but the header declared {declared}");
+            return Err(upload_broken(&cause).into());
         }
     }
     Ok((reference, bytes, admitted))
 }
 
-fn broken(why: &str) -> ApiError {
-    ApiError::UploadBroken { why: why.to_owned() }
+fn upload_broken(cause: &str) -> ApiError {
+    ApiError::InvalidUpload { why: cause.to_owned() }
 }
 
 fn too_large(bytes: u64, bytes_max: usize) -> ApiError {

@@ -22,7 +22,7 @@ pub(super) const PRIORITY_MAX: u32 = 1_000_000;
 
 /// Parses a field as a name of type `T`.
 pub(super) fn name<T: FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
-    text.parse().map_err(|error| ApiError::Name { field, error })
+    text.parse().map_err(|error| ApiError::InvalidName { field, error })
 }
 
 /// Parses a field, or reports it as an invalid argument.
@@ -31,8 +31,8 @@ pub(super) fn parse<T: FromStr<Err: Display>>(field: &'static str, text: &str) -
 }
 
 /// Creates an `InvalidArgument` error.
-pub(super) fn invalid(what: &'static str, why: impl Into<String>) -> ApiError {
-    RequestError::InvalidArgument { argument: what, why: why.into() }.into()
+pub(super) fn invalid(field: &'static str, why: impl Into<String>) -> ApiError {
+    RequestError::InvalidArgument { argument: field, why: why.into() }.into()
 }
 
 /// Validates the tenant filter of a listing. An empty string means all tenants, and returns `None`.
@@ -65,9 +65,9 @@ pub(super) fn page<T>(
     let size = page_size(size)?;
     let mut rest: Vec<T> = all.into_iter().filter(|item| name(item).as_str() > token).collect();
     rest.sort_by_cached_key(&name);
-    let more = rest.len() > size;
+    let has_more = rest.len() > size;
     rest.truncate(size);
-    let next = rest.last().filter(|_| more).map(name).unwrap_or_default();
+    let next = rest.last().filter(|_| has_more).map(name).unwrap_or_default();
     Ok((rest, next))
 }
 
@@ -91,9 +91,9 @@ pub(super) fn page_of_replicas(
             .map_err(|_| invalid("page_token", "expected a page token returned by this method"))?;
         replicas.retain(|replica| replica.group > GroupId(last));
     }
-    let more = replicas.len() > size;
+    let has_more = replicas.len() > size;
     replicas.truncate(size);
-    let next = replicas.last().filter(|_| more).map(|replica| replica.group.to_string()).unwrap_or_default();
+    let next = replicas.last().filter(|_| has_more).map(|replica| replica.group.to_string()).unwrap_or_default();
     Ok((replicas, next))
 }
 
@@ -146,8 +146,8 @@ pub(super) fn priority(priority: u32) -> Result<(), ApiError> {
 }
 
 /// Converts a `NodeUse`, which says whether a node accepts new replicas, to the catalog's node status.
-pub(super) fn node_use(wanted: i32) -> Result<NodeStatus, ApiError> {
-    match v1::NodeUse::try_from(wanted) {
+pub(super) fn node_use(requested: i32) -> Result<NodeStatus, ApiError> {
+    match v1::NodeUse::try_from(requested) {
         Ok(v1::NodeUse::Active) => Ok(NodeStatus::Active),
         Ok(v1::NodeUse::Draining) => Ok(NodeStatus::Draining),
         Ok(v1::NodeUse::Unspecified) | Err(_) => {
@@ -166,8 +166,8 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
     }
     let group = name("name", &request.name)?;
     let plugin = name("plugin", &request.plugin)?;
-    let nodes = named_nodes("nodes", &request.nodes)?;
-    let witness_nodes = named_nodes("witness_nodes", &request.witness_nodes)?;
+    let nodes = node_set("nodes", &request.nodes)?;
+    let witness_nodes = node_set("witness_nodes", &request.witness_nodes)?;
     if !nodes.is_disjoint(&witness_nodes) {
         return Err(invalid(
             "witness_nodes",
@@ -222,9 +222,9 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
     })
 }
 
-fn named_nodes(field: &'static str, numbers: &[u64]) -> Result<BTreeSet<NodeId>, ApiError> {
-    let nodes: BTreeSet<NodeId> = numbers.iter().copied().map(NodeId).collect();
-    if nodes.len() != numbers.len() {
+fn node_set(field: &'static str, ids: &[u64]) -> Result<BTreeSet<NodeId>, ApiError> {
+    let nodes: BTreeSet<NodeId> = ids.iter().copied().map(NodeId).collect();
+    if nodes.len() != ids.len() {
         return Err(invalid(field, "a node is listed twice, but can host only one replica of a group"));
     }
     if nodes.contains(&NodeId(0)) {
@@ -234,7 +234,7 @@ fn named_nodes(field: &'static str, numbers: &[u64]) -> Result<BTreeSet<NodeId>,
 }
 
 /// Validates a checkpoint mode that must be specified, because it is all that the request changes.
-pub(super) fn said_checkpoints(mode: i32) -> Result<CheckpointMode, ApiError> {
+pub(super) fn required_checkpoints(mode: i32) -> Result<CheckpointMode, ApiError> {
     if mode == i32::from(v1::CheckpointMode::Unspecified) {
         return Err(invalid("checkpoints", "a checkpoint mode is required"));
     }
@@ -259,9 +259,9 @@ pub(super) fn change_members(request: v1::ChangeMembersRequest) -> Result<Member
     let roles = |voters: Vec<u64>, learners: Vec<u64>, witnesses: Vec<u64>| -> Vec<(NodeId, MemberRole)> {
         let all =
             [(voters, MemberRole::Voter), (learners, MemberRole::Learner), (witnesses, MemberRole::Witness)];
-        let of_role =
+        let with_role =
             |(nodes, role): (Vec<u64>, MemberRole)| nodes.into_iter().map(move |node| (NodeId(node), role));
-        all.into_iter().flat_map(of_role).collect()
+        all.into_iter().flat_map(with_role).collect()
     };
     let nodes = |nodes: Vec<u64>| -> Vec<NodeId> { nodes.into_iter().map(NodeId).collect() };
     match set {
@@ -337,10 +337,10 @@ pub(super) fn settings_edit(request: &v1::ReconfigureGroupRequest) -> Result<Set
     let execution =
         (request.execution != 0).then(|| ExecutionVersion::try_from(request.execution)).transpose();
     let execution = execution.map_err(|error| invalid("execution", error.to_string()))?;
-    let wanted = request.limits.unwrap_or_default();
-    GroupLimits::from(wanted).validate().map_err(|error| invalid("limits", error.to_string()))?;
+    let requested = request.limits.unwrap_or_default();
+    GroupLimits::from(requested).validate().map_err(|error| invalid("limits", error.to_string()))?;
     macro_rules! by_name {
-        ($($name:ident),*) => { [$(wanted.$name.map(|value| (stringify!($name), value))),*] };
+        ($($name:ident),*) => { [$(requested.$name.map(|value| (stringify!($name), value))),*] };
     }
     let edit = SettingsEdit::new(execution, quorate_types::with_group_limits!(by_name).into_iter().flatten());
     let edit = edit.map_err(|error| invalid("limits", error.to_string()))?;

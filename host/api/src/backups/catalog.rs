@@ -1,7 +1,7 @@
 //! Builds the parts of a catalog export.
 
 use super::messages::membership;
-use crate::{access::is_of, convert, placement, tenancy};
+use crate::{access::matches_tenant, convert, placement, tenancy};
 use bytes::Bytes;
 use quorate_catalog::{CatalogState, Phase, Token, limits::UPGRADES_MAX};
 use quorate_proto::v1::{self, ExportCatalogRequest, ExportCatalogResponse};
@@ -29,7 +29,7 @@ fn records(
     state: &CatalogState,
     request: &ExportCatalogRequest,
 ) -> Vec<ExportCatalogResponse> {
-    let is_selected = |tenant: &str| is_of(tenant, &request.tenant);
+    let is_selected = |tenant: &str| matches_tenant(tenant, &request.tenant);
     let access = state.access();
     let mut tenants = access.tenants().filter(|tenant| is_selected(tenant.name.as_str()));
     let mut plugins = state.plugins().filter(|plugin| is_selected(plugin.reference.name.tenant()));

@@ -5,7 +5,7 @@ mod catalog;
 mod messages;
 mod stream;
 
-use super::{ApiError, api::Api, asker::Asker, asks::Asks, tenancy, validate};
+use super::{ApiError, api::Api, auth::AuthContext, api_request::ApiRequest, tenancy, validate};
 use quorate_catalog::Act;
 use quorate_proto::v1;
 use quorate_runtime::{PendingAuditRecord, backups::TransferKind};
@@ -13,34 +13,34 @@ use quorate_types::{GroupName, PluginDigest, TenantName};
 use stream::Responses;
 use tonic::{Request, Response, Status};
 
-impl Asks for v1::ExportRequest {
-    const ACT: Act = Act::ExportGroup;
+impl ApiRequest for v1::ExportRequest {
+    const ACTION: Act = Act::ExportGroup;
     const IS_LIST: bool = true;
 
-    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
-        asker.may_group("name", &self.name).map(drop)
+    fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
+        auth.authorize_group("name", &self.name).map(drop)
     }
 }
 
-impl Asks for v1::FollowRequest {
-    const ACT: Act = Act::FollowLogs;
+impl ApiRequest for v1::FollowRequest {
+    const ACTION: Act = Act::FollowLogs;
     const IS_LIST: bool = true;
 
     /// The node checks the tenant of each cursor's group.
-    fn check(&mut self, _asker: &Asker) -> Result<(), ApiError> {
+    fn authorize(&mut self, _auth: &AuthContext) -> Result<(), ApiError> {
         Ok(())
     }
 }
 
-impl Asks for v1::ExportCatalogRequest {
-    const ACT: Act = Act::ExportCatalog;
+impl ApiRequest for v1::ExportCatalogRequest {
+    const ACTION: Act = Act::ExportCatalog;
     const IS_LIST: bool = true;
 
-    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
+    fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
         if self.access {
-            asker.may(None::<TenantName>)?;
+            auth.authorize(None::<TenantName>)?;
         }
-        asker.confine(&mut self.tenant)
+        auth.restrict_to_tenant(&mut self.tenant)
     }
 
     fn subject(&self) -> &str {
@@ -49,31 +49,31 @@ impl Asks for v1::ExportCatalogRequest {
 
     /// Audits only exports that set `access`. The others reveal no more than the list calls do, and clients
     /// poll them.
-    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
-        if self.access { asker.note_tenant(&self.tenant) } else { None }
+    fn audit(&self, auth: &AuthContext) -> Option<PendingAuditRecord> {
+        if self.access { auth.audit_tenant(&self.tenant) } else { None }
     }
 }
 
-impl Asks for v1::DownloadPluginRequest {
-    const ACT: Act = Act::DownloadPlugin;
+impl ApiRequest for v1::DownloadPluginRequest {
+    const ACTION: Act = Act::DownloadPlugin;
     const IS_LIST: bool = true;
 
-    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
-        asker.confine(&mut self.tenant)
+    fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
+        auth.restrict_to_tenant(&mut self.tenant)
     }
 
-    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
-        asker.note_tenant(&self.tenant)
+    fn audit(&self, auth: &AuthContext) -> Option<PendingAuditRecord> {
+        auth.audit_tenant(&self.tenant)
     }
 }
 
 impl Api {
     /// Records the start of an export, because a client that cancels it may still have read most of the data.
-    fn audit_export(&self, asker: &Asker, name: &GroupName) {
-        if self.node.backups.audit_names_export(asker.caller().who) {
-            asker.note_act(name).finish(None);
+    fn audit_export(&self, auth: &AuthContext, name: &GroupName) {
+        if self.node.backups.audit_names_export(auth.caller().who) {
+            auth.audit(name).finish(None);
         } else {
-            asker.note_act(&name.tenant().parse::<TenantName>().ok()).finish(None);
+            auth.audit(&name.tenant().parse::<TenantName>().ok()).finish(None);
         }
     }
 }
@@ -89,14 +89,14 @@ impl v1::backups_server::Backups for Api {
         &self,
         request: Request<v1::ExportRequest>,
     ) -> Result<Response<Self::ExportStream>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let backups = &self.node.backups;
             let (name, follower) =
-                (asker.may_group("name", &request.name)?, messages::holder(&request.holder)?);
-            let permit = backups.transfers.admit(TransferKind::Export, asker.only())?;
+                (auth.authorize_group("name", &request.name)?, messages::holder(&request.holder)?);
+            let permit = backups.transfers.admit(TransferKind::Export, auth.visible_tenant())?;
             let parts = backups.export(&name, request.local, follower, deadline).await?;
-            self.audit_export(&asker, name.get());
-            self.stream(&asker, permit, parts, messages::export_response)
+            self.audit_export(&auth, name.get());
+            self.stream(&auth, permit, parts, messages::export_response)
         })
         .await
     }
@@ -105,18 +105,18 @@ impl v1::backups_server::Backups for Api {
         &self,
         request: Request<v1::FollowRequest>,
     ) -> Result<Response<Self::FollowStream>, Status> {
-        self.answer_to(request, |request, _, asker| async move {
+        self.handle_with_auth(request, |request, _, auth| async move {
             let backups = &self.node.backups;
             let (follower, cursors) =
                 (messages::holder(&request.holder)?, messages::cursors(&request.cursors)?);
             let wants_entries = cursors.iter().any(|cursor| cursor.wants_entries);
             let kind = if wants_entries { TransferKind::Follow } else { TransferKind::Positions };
-            let permit = backups.transfers.admit(kind, asker.only())?;
-            let tenant = asker.only().cloned();
-            if wants_entries && backups.audit_records_follow(asker.caller().who) {
-                asker.note_act(&tenant).finish(None);
+            let permit = backups.transfers.admit(kind, auth.visible_tenant())?;
+            let tenant = auth.visible_tenant().cloned();
+            if wants_entries && backups.audit_records_follow(auth.caller().who) {
+                auth.audit(&tenant).finish(None);
             }
-            self.stream(&asker, permit, backups.follow(tenant, follower, cursors), messages::follow_response)
+            self.stream(&auth, permit, backups.follow(tenant, follower, cursors), messages::follow_response)
         })
         .await
     }
@@ -125,9 +125,9 @@ impl v1::backups_server::Backups for Api {
         &self,
         request: Request<v1::ExportCatalogRequest>,
     ) -> Result<Response<Self::ExportCatalogStream>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let backups = &self.node.backups;
-            let permit = backups.transfers.admit(TransferKind::Catalog, asker.only())?;
+            let permit = backups.transfers.admit(TransferKind::Catalog, auth.visible_tenant())?;
             // Read first, so that the export contains every change up to this time.
             let time_ms = self.node.authorizer.time_ms();
             let (cluster, state) = backups.catalog(request.local, deadline).await?;
@@ -141,7 +141,7 @@ impl v1::backups_server::Backups for Api {
                 ..Default::default()
             };
             let parts = catalog::parts(self.node.clone(), state, request, first);
-            self.stream(&asker, permit, parts, std::convert::identity)
+            self.stream(&auth, permit, parts, std::convert::identity)
         })
         .await
     }
@@ -150,14 +150,14 @@ impl v1::backups_server::Backups for Api {
         &self,
         request: Request<v1::DownloadPluginRequest>,
     ) -> Result<Response<Self::DownloadPluginStream>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             let backups = &self.node.backups;
             let tenant: TenantName = validate::name("tenant", &request.tenant)?;
             let digest = PluginDigest::try_from(&request.digest[..])
                 .map_err(|error| validate::invalid("digest", error.to_string()))?;
-            let permit = backups.transfers.admit(TransferKind::Plugin, asker.only())?;
+            let permit = backups.transfers.admit(TransferKind::Plugin, auth.visible_tenant())?;
             let chunks = backups.plugin(&tenant, digest, deadline).await?;
-            self.stream(&asker, permit, chunks, |chunk| v1::DownloadPluginResponse { chunk })
+            self.stream(&auth, permit, chunks, |chunk| v1::DownloadPluginResponse { chunk })
         })
         .await
     }

@@ -1,6 +1,6 @@
 //! Sends a transfer to its client, no faster than the client reads.
 
-use crate::{ApiError, api::Api, asker::Asker};
+use crate::{ApiError, api::Api, auth::AuthContext};
 use futures::{
     StreamExt,
     future::ready,
@@ -25,17 +25,17 @@ impl Api {
     /// Streams `parts` until they end, the client leaves or loses its permission, or the node shuts down.
     pub(super) fn stream<P: 'static, T: Message + 'static>(
         &self,
-        asker: &Asker,
+        auth: &AuthContext,
         permit: TransferPermit,
         parts: Parts<P>,
         convert: fn(P) -> T,
     ) -> Result<Responses<T>, ApiError> {
-        let gate = self.gate.until(asker.lapse());
-        let inside = gate.enter()?;
+        let gate = self.gate.until(auth.revoked());
+        let in_flight = gate.enter()?;
         let transfer = permit.start(Box::new(parts.map(move |part| part.map(convert))), T::encoded_len);
         let (sender, receiver) = mpsc::channel(1);
         let task = tokio::spawn(async move {
-            let _inside = inside;
+            let _in_flight = in_flight;
             tokio::select! {
                 biased;
                 error = gate.closed() => Err(error),

@@ -2,7 +2,7 @@
 //!
 //! Such queries share one quorum confirmation, and are passed between threads as a unit.
 
-use super::answers::queried;
+use super::answers::query_answer;
 use crate::ApiError;
 use bytes::Bytes;
 use quorate_catalog::Allowed;
@@ -12,10 +12,10 @@ use quorate_types::{Caller, GroupName, Route};
 
 /// The maximum number of queries that run as a unit. Larger sets are split, so that several threads can
 /// answer them.
-pub(super) const QUERIES_TOGETHER_MAX: usize = 64;
+pub(super) const QUERY_BATCH_MAX: usize = 64;
 
 /// A non-empty set of queries that run as a unit.
-pub(super) struct Queries {
+pub(super) struct QueryBatch {
     pub(super) group: Allowed<GroupName>,
     pub(super) caller: Option<Caller>,
     pub(super) consistency: Consistency,
@@ -27,23 +27,23 @@ pub(super) struct Queries {
 }
 
 /// The result of one future of a `Batch` stream.
-pub(super) struct Answered {
+pub(super) struct Completion {
     pub(super) answers: Vec<v1::BatchedAnswer>,
     /// The queries that have not run yet, and must be started again.
-    pub(super) rest: Vec<Queries>,
+    pub(super) remaining: Vec<QueryBatch>,
 }
 
-impl From<v1::BatchedAnswer> for Answered {
+impl From<v1::BatchedAnswer> for Completion {
     fn from(answer: v1::BatchedAnswer) -> Self {
-        Self { answers: vec![answer], rest: Vec::new() }
+        Self { answers: vec![answer], remaining: Vec::new() }
     }
 }
 
-impl Queries {
+impl QueryBatch {
     /// Answers the first query, and as many of the following ones as fit into a short time slice.
-    pub(super) async fn ask(mut self, node: NodeHandle) -> Answered {
-        let answered = match node.routing.resolve(&self.group, self.deadline).await {
-            Ok(Destination::Sharded(_)) => return Box::pin(self.ask_ranges(&node)).await,
+    pub(super) async fn run(mut self, node: NodeHandle) -> Completion {
+        let result = match node.routing.resolve(&self.group, self.deadline).await {
+            Ok(Destination::Sharded(_)) => return Box::pin(self.run_sharded(&node)).await,
             Ok(Destination::Group(group)) => {
                 node.requests
                     .queries(
@@ -59,44 +59,44 @@ impl Queries {
             Err(error) => Err(error),
         };
         let sequences = self.sequences.iter().copied();
-        let answers: Vec<_> = match answered {
+        let answers: Vec<_> = match result {
             Ok(answers) => sequences
                 .zip(answers)
                 .map(|(sequence, answer)| {
-                    queried(sequence, answer.map(|answer| (answer, None)).map_err(ApiError::from))
+                    query_answer(sequence, answer.map(|answer| (answer, None)).map_err(ApiError::from))
                 })
                 .collect(),
             Err(error) => {
-                let concerned =
+                let affected =
                     if matches!(error, RequestError::RequestTooLarge { .. }) { 1 } else { usize::MAX };
                 let error = ApiError::from(error);
-                sequences.take(concerned).map(|sequence| queried(sequence, Err(error.clone()))).collect()
+                sequences.take(affected).map(|sequence| query_answer(sequence, Err(error.clone()))).collect()
             }
         };
         let mut rest = self.split_off(answers.len());
         // The queries are evidently slow, so split the remainder to answer both halves concurrently.
         let half = rest.split_off(rest.requests.len() / 2);
-        Answered {
+        Completion {
             answers,
-            rest: [rest, half].into_iter().filter(|rest| !rest.requests.is_empty()).collect(),
+            remaining: [rest, half].into_iter().filter(|rest| !rest.requests.is_empty()).collect(),
         }
     }
 
     /// Routes each query by itself, so that a key that is moving delays no other.
-    async fn ask_ranges(mut self, node: &NodeHandle) -> Answered {
+    async fn run_sharded(mut self, node: &NodeHandle) -> Completion {
         if self.requests.len() > 1 {
-            let rest = (0..self.requests.len()).rev().map(|place| self.split_off(place)).collect();
-            return Answered { answers: Vec::new(), rest };
+            let remaining = (0..self.requests.len()).rev().map(|index| self.split_off(index)).collect();
+            return Completion { answers: Vec::new(), remaining };
         }
         let (request, route, caller) = (self.requests.remove(0), self.routes.remove(0), self.caller.as_ref());
         let outcome =
             node.routing.query(&self.group, request, route, caller, self.consistency, self.deadline).await;
-        queried(self.sequences[0], outcome.map_err(ApiError::from)).into()
+        query_answer(self.sequences[0], outcome.map_err(ApiError::from)).into()
     }
 
-    fn split_off(&mut self, place: usize) -> Self {
-        let (sequences, requests) = (self.sequences.split_off(place), self.requests.split_off(place));
-        let routes = self.routes.split_off(place);
+    fn split_off(&mut self, index: usize) -> Self {
+        let (sequences, requests) = (self.sequences.split_off(index), self.requests.split_off(index));
+        let routes = self.routes.split_off(index);
         Self { group: self.group.clone(), caller: self.caller.clone(), sequences, requests, routes, ..*self }
     }
 }

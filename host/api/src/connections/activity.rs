@@ -11,17 +11,17 @@ use std::{
 };
 
 /// The origin of the clock that all connections share.
-static BEGUN: LazyLock<Instant> = LazyLock::new(Instant::now);
+static CLOCK_ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 fn now_ms() -> u64 {
-    u64::try_from(BEGUN.elapsed().as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(CLOCK_ORIGIN.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The state of a connection that is shared with the acceptor, which uses it to evict idle connections.
 pub(super) struct Activity {
     /// The time of the last traffic other than keep-alive pings.
     last_ms: AtomicU64,
-    has_spoken: AtomicBool,
+    is_established: AtomicBool,
     is_closed: AtomicBool,
     /// The waker of the task that reads from the connection.
     reader: AtomicWaker,
@@ -31,7 +31,7 @@ impl Default for Activity {
     fn default() -> Self {
         Self {
             last_ms: AtomicU64::new(now_ms()),
-            has_spoken: AtomicBool::new(false),
+            is_established: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
             reader: AtomicWaker::new(),
         }
@@ -39,7 +39,7 @@ impl Default for Activity {
 }
 
 impl Activity {
-    pub(super) fn note(&self) {
+    pub(super) fn record_traffic(&self) {
         self.last_ms.store(now_ms(), Ordering::Relaxed);
     }
 
@@ -48,17 +48,17 @@ impl Activity {
         self.last_ms.load(Ordering::Relaxed)
     }
 
-    pub(super) fn silence(&self) -> Duration {
+    pub(super) fn idle_time(&self) -> Duration {
         Duration::from_millis(now_ms().saturating_sub(self.last_ms()))
     }
 
     /// Whether the client has sent the HTTP/2 preface or a complete HTTP/1 request head.
-    pub(super) fn has_spoken(&self) -> bool {
-        self.has_spoken.load(Ordering::Relaxed)
+    pub(super) fn is_established(&self) -> bool {
+        self.is_established.load(Ordering::Relaxed)
     }
 
-    pub(super) fn speaks(&self) {
-        self.has_spoken.store(true, Ordering::Relaxed);
+    pub(super) fn mark_established(&self) {
+        self.is_established.store(true, Ordering::Relaxed);
     }
 
     /// Makes the connection's next read or write fail, and wakes its task.

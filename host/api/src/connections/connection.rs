@@ -3,10 +3,10 @@
 use super::{
     Connections,
     activity::Activity,
-    beginning::Beginning,
+    preamble::PreambleScanner,
     closing::{Closing, LastResponse},
-    gathering::Gathering,
-    layer::Layer,
+    coalescing::WriteCoalescer,
+    maybe_tls::MaybeTlsStream,
 };
 use quorate_tls::ConnectionInfo;
 use std::{
@@ -27,16 +27,16 @@ const PING_BYTES: usize = 17;
 
 /// An accepted connection. Dropping it frees its slot.
 pub(crate) struct Connection {
-    stream: Layer,
+    stream: MaybeTlsStream,
     info: ConnectionInfo,
     activity: Arc<Activity>,
     /// The scanner and the deadline for the HTTP/2 preface or the first request head. `None` once that has
     /// arrived.
-    beginning: Option<(Beginning, Pin<Box<Sleep>>)>,
-    gathering: Gathering,
+    preamble: Option<(PreambleScanner, Pin<Box<Sleep>>)>,
+    coalescer: WriteCoalescer,
     closing: Closing,
     connections: Arc<Connections>,
-    number: u64,
+    id: u64,
 }
 
 impl Connection {
@@ -45,24 +45,24 @@ impl Connection {
         info: ConnectionInfo,
         activity: Arc<Activity>,
         connections: Arc<Connections>,
-        number: u64,
+        id: u64,
     ) -> Self {
         // Responses are small and latency-sensitive.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
-        let beginning = Some((Beginning::default(), Box::pin(sleep((connections.patience)()))));
-        let stream = Layer::new(stream, connections.certificates.clone(), info.clone());
-        let gathering = Gathering::default();
+        let preamble = Some((PreambleScanner::default(), Box::pin(sleep((connections.first_request_timeout)()))));
+        let stream = MaybeTlsStream::new(stream, connections.certificates.clone(), info.clone());
+        let coalescer = WriteCoalescer::default();
         Self {
             stream,
             info,
             activity,
-            beginning,
-            gathering,
+            preamble,
+            coalescer,
             closing: Closing::default(),
             connections,
-            number,
+            id,
         }
     }
 
@@ -81,19 +81,19 @@ impl Connection {
         if self.activity.poll_closed(context) { Err(ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
-    fn moved(&self, bytes: usize) {
+    fn record_transfer(&self, bytes: usize) {
         if bytes > PING_BYTES {
-            self.activity.note();
+            self.activity.record_traffic();
         }
     }
 
-    fn heard(&mut self, bytes: &[u8]) {
-        self.moved(bytes.len());
-        if let Some((beginning, _)) = &mut self.beginning
-            && beginning.hear(bytes)
+    fn record_read(&mut self, bytes: &[u8]) {
+        self.record_transfer(bytes.len());
+        if let Some((preamble, _)) = &mut self.preamble
+            && preamble.scan(bytes)
         {
-            self.beginning = None;
-            self.activity.speaks();
+            self.preamble = None;
+            self.activity.mark_established();
         }
     }
 }
@@ -109,10 +109,10 @@ impl AsyncRead for Connection {
         let before = buffer.filled().len();
         let read = Pin::new(&mut this.stream).poll_read(context, buffer);
         match &read {
-            Poll::Ready(Ok(())) => this.heard(&buffer.filled()[before..]),
+            Poll::Ready(Ok(())) => this.record_read(&buffer.filled()[before..]),
             Poll::Ready(Err(_)) => {}
             Poll::Pending => {
-                if let Some((_, deadline)) = &mut this.beginning
+                if let Some((_, deadline)) = &mut this.preamble
                     && deadline.as_mut().poll(context).is_ready()
                 {
                     return Poll::Ready(Err(ErrorKind::TimedOut.into()));
@@ -127,10 +127,10 @@ impl AsyncWrite for Connection {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         this.check_evicted(context)?;
-        ready!(this.gathering.poll_turn(context, Instant::now(), bytes.len()));
+        ready!(this.coalescer.poll_ready(context, Instant::now(), bytes.len()));
         let written = Pin::new(&mut this.stream).poll_write(context, bytes);
         if let Poll::Ready(Ok(bytes)) = written {
-            this.moved(bytes);
+            this.record_transfer(bytes);
         }
         written
     }
@@ -143,10 +143,10 @@ impl AsyncWrite for Connection {
         let this = self.get_mut();
         this.check_evicted(context)?;
         let bytes = parts.iter().map(|part| part.len()).sum();
-        ready!(this.gathering.poll_turn(context, Instant::now(), bytes));
+        ready!(this.coalescer.poll_ready(context, Instant::now(), bytes));
         let written = Pin::new(&mut this.stream).poll_write_vectored(context, parts);
         if let Poll::Ready(Ok(bytes)) = written {
-            this.moved(bytes);
+            this.record_transfer(bytes);
         }
         written
     }
@@ -155,7 +155,7 @@ impl AsyncWrite for Connection {
         // The HTTP/2 library asks once, before its first write, to choose the size below which it copies
         // frames into a shared buffer: 256 bytes with vectored writes, and 1,024 without. Answering `false`
         // then coalesces more frames.
-        self.gathering.has_written() && self.stream.is_write_vectored()
+        self.coalescer.has_written() && self.stream.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -180,6 +180,6 @@ impl AsyncWrite for Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.connections.remove(self.number);
+        self.connections.remove(self.id);
     }
 }

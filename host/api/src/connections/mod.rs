@@ -4,11 +4,11 @@
 //! has been idle longest.
 
 mod activity;
-mod beginning;
+mod preamble;
 mod closing;
 mod connection;
-mod gathering;
-mod layer;
+mod coalescing;
+mod maybe_tls;
 mod protocol;
 #[cfg(test)]
 mod tests;
@@ -32,40 +32,40 @@ use tokio::{
 };
 
 /// An established connection can be evicted only after it has been idle for this long.
-const SILENT_MIN: Duration = Duration::from_secs(30);
+const EVICTION_IDLE_MIN: Duration = Duration::from_secs(30);
 /// The backoff after `accept` fails.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The minimum interval between log lines about refused or evicted connections.
-const TELL_INTERVAL: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// After refusing connections for this long, the node transfers its leaderships, so that other nodes serve
 /// the clients.
-const REFUSED_MIN: Duration = Duration::from_secs(5);
+const SUSTAINED_REFUSAL: Duration = Duration::from_secs(5);
 
 /// The registry of open connections.
 pub(super) struct Connections {
     max: usize,
     /// Returns how long a client may take to send the HTTP/2 preface or its first request head.
-    patience: Box<dyn Fn() -> Duration + Send + Sync>,
+    first_request_timeout: Box<dyn Fn() -> Duration + Send + Sync>,
     /// The node's certificates, or `None` if TLS is disabled.
     certificates: Option<Arc<Certificates>>,
-    open: Mutex<Open>,
+    open: Mutex<OpenConnections>,
 }
 
 #[derive(Default)]
-struct Open {
-    next: u64,
-    connections: BTreeMap<u64, Known>,
+struct OpenConnections {
+    next_id: u64,
+    connections: BTreeMap<u64, ConnectionEntry>,
 }
 
 /// The registry's entry for an open connection.
-struct Known {
+struct ConnectionEntry {
     activity: Arc<Activity>,
     info: ConnectionInfo,
 }
 
 /// The numbers of connections without TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct PlainConnections {
+pub(super) struct PlaintextCounts {
     /// Connections from peers.
     pub(super) nodes: usize,
     /// Connections from clients.
@@ -73,7 +73,7 @@ pub(super) struct PlainConnections {
 }
 
 impl Connections {
-    fn lock(&self) -> MutexGuard<'_, Open> {
+    fn lock(&self) -> MutexGuard<'_, OpenConnections> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -82,16 +82,16 @@ impl Connections {
     fn admit(self: &Arc<Self>, stream: TcpStream) -> Option<(Connection, bool)> {
         let mut open = self.lock();
         let is_full = open.connections.len() >= self.max;
-        if is_full && !open.make_room() {
+        if is_full && !open.evict_idle() {
             return None;
         }
-        let number = open.next;
-        open.next += 1;
+        let id = open.next_id;
+        open.next_id += 1;
         let activity = Arc::<Activity>::default();
         let info = ConnectionInfo::new(stream.peer_addr().ok());
-        open.connections.insert(number, Known { activity: activity.clone(), info: info.clone() });
+        open.connections.insert(id, ConnectionEntry { activity: activity.clone(), info: info.clone() });
         drop(open);
-        Some((Connection::new(stream, info, activity, self.clone(), number), is_full))
+        Some((Connection::new(stream, info, activity, self.clone(), id), is_full))
     }
 
     /// The number of open connections.
@@ -100,11 +100,11 @@ impl Connections {
     }
 
     /// Counts the established connections that do not use TLS.
-    pub(super) fn plain(&self) -> PlainConnections {
-        let mut plain = PlainConnections::default();
+    pub(super) fn count_plaintext(&self) -> PlaintextCounts {
+        let mut plain = PlaintextCounts::default();
         let open = self.lock();
-        for known in open.connections.values().filter(|known| known.activity.has_spoken()) {
-            match (known.info.is_plain(), known.info.is_of_node()) {
+        for entry in open.connections.values().filter(|entry| entry.activity.is_established()) {
+            match (entry.info.is_plain(), entry.info.is_of_node()) {
                 (true, true) => plain.nodes += 1,
                 (true, false) => plain.clients += 1,
                 (false, _) => {}
@@ -113,24 +113,24 @@ impl Connections {
         plain
     }
 
-    fn remove(&self, number: u64) {
-        self.lock().connections.remove(&number);
+    fn remove(&self, id: u64) {
+        self.lock().connections.remove(&id);
     }
 }
 
-impl Open {
+impl OpenConnections {
     /// Closes the least valuable connection: preferably one that has not sent a request yet, and otherwise
     /// the one that has been idle longest. Returns `false` if all connections are in use.
-    fn make_room(&mut self) -> bool {
-        let silent = |activity: &Activity| !activity.has_spoken() || activity.silence() >= SILENT_MIN;
-        let longest = self.connections.iter().map(|(number, known)| (*number, &known.activity));
-        let longest = longest.filter(|(_, activity)| silent(activity));
+    fn evict_idle(&mut self) -> bool {
+        let is_evictable = |activity: &Activity| !activity.is_established() || activity.idle_time() >= EVICTION_IDLE_MIN;
+        let candidates = self.connections.iter().map(|(id, entry)| (*id, &entry.activity));
+        let candidates = candidates.filter(|(_, activity)| is_evictable(activity));
         // Ties go to the oldest connection, because the newest has had no time to send anything.
-        let longest =
-            longest.min_by_key(|(number, activity)| (activity.has_spoken(), activity.last_ms(), *number));
-        let Some((number, _)) = longest else { return false };
-        if let Some(known) = self.connections.remove(&number) {
-            known.activity.close();
+        let candidates =
+            candidates.min_by_key(|(id, activity)| (activity.is_established(), activity.last_ms(), *id));
+        let Some((id, _)) = candidates else { return false };
+        if let Some(entry) = self.connections.remove(&id) {
+            entry.activity.close();
         }
         true
     }
@@ -141,24 +141,24 @@ pub(super) struct Acceptor {
     listener: TcpListener,
     connections: Arc<Connections>,
     /// Signals whether connections have been refused for at least `SUSTAINED_REFUSAL`.
-    refuses: watch::Sender<bool>,
+    is_refusing: watch::Sender<bool>,
     refused_since: Option<Instant>,
-    refused: u64,
-    closed: u64,
-    told: Option<Instant>,
+    refused_since_log: u64,
+    evicted_since_log: u64,
+    last_logged: Option<Instant>,
 }
 
 impl Acceptor {
     pub(super) fn new(
         listener: TcpListener,
         max: usize,
-        patience: impl Fn() -> Duration + Send + Sync + 'static,
+        first_request_timeout: impl Fn() -> Duration + Send + Sync + 'static,
         certificates: Option<Arc<Certificates>>,
-        refuses: watch::Sender<bool>,
+        is_refusing: watch::Sender<bool>,
     ) -> Self {
         let open = Mutex::default();
-        let connections = Arc::new(Connections { max, patience: Box::new(patience), certificates, open });
-        Self { listener, connections, refuses, refused_since: None, refused: 0, closed: 0, told: None }
+        let connections = Arc::new(Connections { max, first_request_timeout: Box::new(first_request_timeout), certificates, open });
+        Self { listener, connections, is_refusing, refused_since: None, refused_since_log: 0, evicted_since_log: 0, last_logged: None }
     }
 
     /// The registry of the connections that this acceptor has admitted.
@@ -171,44 +171,44 @@ impl Acceptor {
         loop {
             match self.listener.accept().await {
                 Ok((stream, _)) => match self.connections.admit(stream) {
-                    Some((connection, made_room)) => {
+                    Some((connection, has_evicted)) => {
                         self.refused_since = None;
-                        self.refuses.send_if_modified(mem::take);
-                        if made_room {
-                            self.closed += 1;
-                            self.tell("connection limit exceeded");
+                        self.is_refusing.send_if_modified(mem::take);
+                        if has_evicted {
+                            self.evicted_since_log += 1;
+                            self.log_refusals("connection limit exceeded");
                         }
                         return connection;
                     }
                     None => self.refuse("all connection slots are in use"),
                 },
                 // The client disconnected before it was accepted.
-                Err(error) if is_of_client(&error) => {}
+                Err(error) if is_client_error(&error) => {}
                 Err(error) => {
                     // The process may be out of file descriptors, so free one that an idle connection holds.
-                    self.connections.lock().make_room();
+                    self.connections.lock().evict_idle();
                     self.refuse(&error.to_string());
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
 
     fn refuse(&mut self, why: &str) {
-        self.refused += 1;
+        self.refused_since_log += 1;
         let since = *self.refused_since.get_or_insert_with(Instant::now);
-        if since.elapsed() >= REFUSED_MIN {
-            self.refuses.send_if_modified(|refuses| !mem::replace(refuses, true));
+        if since.elapsed() >= SUSTAINED_REFUSAL {
+            self.is_refusing.send_if_modified(|is_refusing| !mem::replace(is_refusing, true));
         }
-        self.tell(why);
+        self.log_refusals(why);
     }
 
-    fn tell(&mut self, why: &str) {
-        if self.told.is_some_and(|told| told.elapsed() < TELL_INTERVAL) {
+    fn log_refusals(&mut self, why: &str) {
+        if self.last_logged.is_some_and(|last_logged| last_logged.elapsed() < LOG_INTERVAL) {
             return;
         }
-        self.told = Some(Instant::now());
-        let (refused, closed) = (mem::take(&mut self.refused), mem::take(&mut self.closed));
+        self.last_logged = Some(Instant::now());
+        let (refused, closed) = (mem::take(&mut self.refused_since_log), mem::take(&mut self.evicted_since_log));
         let (open, max) = (self.connections.lock().connections.len(), self.connections.max);
         tracing::warn!(
             open,
@@ -221,7 +221,7 @@ impl Acceptor {
     }
 }
 
-fn is_of_client(error: &io::Error) -> bool {
+fn is_client_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         ErrorKind::ConnectionAborted

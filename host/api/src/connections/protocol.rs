@@ -37,9 +37,9 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
-struct Streams(ConnectionTasks);
+struct StreamExecutor(ConnectionTasks);
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
         self.0.spawn(stream);
     }
@@ -47,24 +47,24 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
 
 /// Serves connections until `shutdown` is canceled. Then closes the listener, and returns once all
 /// connections have finished their requests in flight.
-pub(crate) async fn serve(mut acceptor: Acceptor, door: Door, node: &NodeHandle, hang_up: CancellationToken) {
-    let open = GracefulShutdown::new();
-    while let Some(connection) = hang_up.run_until_cancelled(acceptor.accept()).await {
+pub(crate) async fn serve(mut acceptor: Acceptor, dispatcher: Door, node: &NodeHandle, shutdown: CancellationToken) {
+    let graceful = GracefulShutdown::new();
+    while let Some(connection) = shutdown.run_until_cancelled(acceptor.accept()).await {
         let tasks = node.quotas.connection_tasks(connection.info());
-        speak(connection, door.clone(), &tasks, &open, node.config.current().http_idle_timeout);
+        spawn_connection(connection, dispatcher.clone(), &tasks, &graceful, node.config.current().http_idle_timeout);
     }
     drop(acceptor);
-    open.shutdown().await;
+    graceful.shutdown().await;
 }
 
-fn speak(
+fn spawn_connection(
     connection: Connection,
-    door: Door,
+    dispatcher: Door,
     tasks: &ConnectionTasks,
-    open: &GracefulShutdown,
+    graceful: &GracefulShutdown,
     idle_timeout: Duration,
 ) {
-    let mut builder = Builder::new(Streams(tasks.clone()));
+    let mut builder = Builder::new(StreamExecutor(tasks.clone()));
     builder
         .http2()
         .timer(TokioTimer::new())
@@ -80,12 +80,12 @@ fn speak(
     builder.http1().timer(TokioTimer::new()).header_read_timeout(idle_timeout).half_close(true);
     let last_response = connection.last_response();
     let info = connection.info().clone();
-    let answer = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(info.clone());
         let (is_head, has_body) = (request.method() == Method::HEAD, !request.body().is_end_stream());
         let http1 = (request.version() < Version::HTTP_2).then(|| last_response.clone());
-        door.clone().call(request).map_ok(move |mut response| {
+        dispatcher.clone().call(request).map_ok(move |mut response| {
             match http1 {
                 Some(last_response) => last_response.record(has_body, &mut response),
                 None if is_head => remove_body(&mut response),
@@ -94,9 +94,9 @@ fn speak(
             response
         })
     });
-    let served = open.watch(builder.serve_connection(TokioIo::new(connection), answer).into_owned());
+    let serving = graceful.watch(builder.serve_connection(TokioIo::new(connection), service).into_owned());
     tasks.spawn(async move {
-        if let Err(error) = served.await {
+        if let Err(error) = serving.await {
             tracing::debug!(%error, "connection failed");
         }
     });

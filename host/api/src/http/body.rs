@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use tonic::{body::Body, codegen::Body as _};
 
 /// Reads the body of a command or query, which must fit into a gRPC message and arrive before the deadline.
-pub(super) async fn read_message(body: Body, query: bool, deadline: Deadline) -> Result<Bytes, Refused> {
-    let too_large = || Refused::from(ApiError::MessageTooLarge { query, bytes_max: MESSAGE_BYTES_MAX });
+pub(super) async fn read_message(body: Body, is_query: bool, deadline: Deadline) -> Result<Bytes, Refused> {
+    let too_large = || Refused::from(ApiError::MessageTooLarge { is_query, bytes_max: MESSAGE_BYTES_MAX });
     read(body, MESSAGE_BYTES_MAX, deadline, too_large).await
 }
 
@@ -27,8 +27,8 @@ pub(super) async fn read(
         Err(_) => {
             let waited =
                 Duration::from_millis(u64::try_from(deadline.elapsed().as_millis()).unwrap_or(u64::MAX));
-            let what = "the request body".to_owned();
-            Err(ApiError::from(RequestError::DeadlineExceeded { waiting_for: what, waited }).into())
+            let waiting_for = "the request body".to_owned();
+            Err(ApiError::from(RequestError::DeadlineExceeded { waiting_for, waited }).into())
         }
     }
 }
@@ -38,11 +38,11 @@ async fn receive(
     bytes_max: usize,
     too_large: impl Fn() -> Refused,
 ) -> Result<Bytes, Refused> {
-    let announced = usize::try_from(body.size_hint().exact().unwrap_or_default()).unwrap_or(usize::MAX);
-    if announced > bytes_max {
+    let content_length = usize::try_from(body.size_hint().exact().unwrap_or_default()).unwrap_or(usize::MAX);
+    if content_length > bytes_max {
         return Err(too_large());
     }
-    let mut bytes = BytesMut::with_capacity(announced);
+    let mut bytes = BytesMut::with_capacity(content_length);
     while let Some(frame) = body.frame().await.transpose()? {
         let Ok(data) = frame.into_data() else { continue };
         if bytes.len() + data.len() > bytes_max {

@@ -1,7 +1,7 @@
 //! Forwards HTTP requests to the group's leader on behalf of the caller, and retries them where that is safe.
 
 use super::{Http, caller::Caller, raw::Callee, refused::Refused};
-use crate::{ApiError, api::Api, asker::CALLED_FROM};
+use crate::{ApiError, api::Api, auth::FORWARDED_CLIENT_KEY};
 use bytes::Bytes;
 use quorate_client::never_processed;
 use quorate_proto::reason;
@@ -88,7 +88,7 @@ impl Leaders {
 impl Api {
     /// The shared connection to another node's API; `None` if the address is invalid.
     pub(crate) fn channel_to(&self, node: NodeId, address: &str) -> Option<Channel> {
-        self.leaders
+        self.peer_channels
             .channel(&Leader { node, address: address.to_owned() }, self.node.certificates.as_ref())
             .ok()
     }
@@ -137,7 +137,7 @@ fn lost(status: &Status) -> Option<Refused> {
     match status.get_details_error_info() {
         Some(info) => (info.reason == reason::OUTCOME_UNKNOWN).then(|| status.clone().into()),
         None if never_processed(status) => None,
-        None => Some(ApiError::AnswerLost { why: status.message().to_owned() }.into()),
+        None => Some(ApiError::ResponseLost { why: status.message().to_owned() }.into()),
     }
 }
 
@@ -197,7 +197,7 @@ impl Http {
             }
             let leader = match next {
                 Next::Answer => return Err(unknown.unwrap_or_else(|| status.into())),
-                Next::Lost => return Err(ApiError::AnswerLost { why: status.message().to_owned() }.into()),
+                Next::Lost => return Err(ApiError::ResponseLost { why: status.message().to_owned() }.into()),
                 Next::At(leader) => match &caller.redirect {
                     Some(asked) => {
                         let scheme = if caller.is_encrypted() { "https" } else { "http" };
@@ -239,7 +239,7 @@ impl Http {
         let mut request = caller.call(message);
         if let Some(from) = caller.address() {
             let shown = MetadataValue::from_bytes(&self.node.nodes.forwarding_header(to, from));
-            request.metadata_mut().insert_bin(CALLED_FROM, shown);
+            request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, shown);
         }
         request
     }

@@ -4,7 +4,7 @@
 mod answer;
 mod audit;
 mod body;
-mod browsers;
+mod cors;
 mod caller;
 mod commands;
 mod console;
@@ -34,7 +34,7 @@ pub(super) use raw::Callee;
 
 use super::{
     api::Api,
-    asker::Asker,
+    auth::AuthContext,
     connections::{Connections, lingers_after},
     health::Health,
     trace,
@@ -99,7 +99,7 @@ impl Http {
     async fn find_asker(&self, parts: &Parts, act: Act) -> Result<(), Refused> {
         let caller = Caller::of(parts, &self.node.config, None)?;
         let call = caller.call(());
-        Asker::find(&self.node, call.metadata(), call.extensions(), act, caller.deadline).await?;
+        AuthContext::authenticate(&self.node, call.metadata(), call.extensions(), act, caller.deadline).await?;
         Ok(())
     }
 
@@ -123,7 +123,7 @@ impl Http {
         if let Some(remainder) = remainder.filter(|_| lingers_after(answer.status())) {
             remainder.discard().await;
         }
-        self.show(origin.as_ref(), &mut answer);
+        self.add_cors_headers(origin.as_ref(), &mut answer);
         if parts.version < Version::HTTP_2 && !self.health.is_ready() {
             // A TCP load balancer can move a client to another node only when the client reconnects.
             answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -141,7 +141,7 @@ impl Http {
             let why = format!("no route matches {}; /openapi.json lists all routes", parts.uri.path());
             return Err(Refused::request(StatusCode::NOT_FOUND, "the path", why));
         };
-        if let Some(answer) = self.may_send(&parts.method, &parts.headers) {
+        if let Some(answer) = self.preflight_response(&parts.method, &parts.headers) {
             return Ok(answer);
         }
         let method = resource.method();

@@ -4,7 +4,7 @@ use super::{
     Call,
     paging::{Search, page},
 };
-use crate::{ApiError, access::is_of, asks::Act, tenancy};
+use crate::{ApiError, access::matches_tenant, api_request::Act, tenancy};
 use quorate_proto::v1::{self, access_server::Access};
 
 /// The number of each node's newest local records that a search covers.
@@ -17,7 +17,7 @@ pub(super) async fn tenants(
     let (state, usage) = (call.catalog().await?, call.usage().await);
     let (_permit, search) = (call.admit().await?, Search::new(&request.contains));
     let all = state.access().tenants().map(|tenant| (tenant.name.to_string(), tenant));
-    let matches = all.filter(|(name, _)| is_of(name, &request.tenant) && search.finds([name]));
+    let matches = all.filter(|(name, _)| matches_tenant(name, &request.tenant) && search.finds([name]));
     let (tenants, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     let tenants = tenants.into_iter().map(|tenant| {
         let share = usage.as_ref().map(|usage| usage.get(&tenant.name).copied().unwrap_or_default());
@@ -38,7 +38,7 @@ pub(super) async fn tokens(
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
     let _permit = call.admit().await?;
     let matches = (state.access().tokens().map(tenancy::token))
-        .filter(|token| is_of(&token.tenant, &request.tenant) && search.finds([&token.name, &token.tenant]))
+        .filter(|token| matches_tenant(&token.tenant, &request.tenant) && search.finds([&token.name, &token.tenant]))
         .map(|token| (format!("{:016x}", token.id), token));
     let (tokens, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     Ok(v1::SearchTokensResponse { tokens, next_page_token, total, coverage: Some(call.coverage()) })
@@ -56,7 +56,7 @@ pub(super) async fn audit(
     let view = state.audit_view(call.asker.caller().who);
     let matches = state
         .audit()
-        .filter(|record| view.shows(record) && is_of(&record.tenant, &request.tenant))
+        .filter(|record| view.shows(record) && matches_tenant(&record.tenant, &request.tenant))
         .map(tenancy::audit_record)
         .filter(|record| search.finds([&record.actor, &record.from, &record.tenant, &record.change]))
         .map(|record| (format!("{:016x}{:08x}", !record.index, !record.ordinal), record));

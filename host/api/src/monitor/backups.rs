@@ -1,7 +1,7 @@
 //! Records completed backups, and lists their ages.
 
 use super::{Call, paging::page};
-use crate::{ApiError, BACKUP_TIME_MS_MAX, access::is_of, validate};
+use crate::{ApiError, BACKUP_TIME_MS_MAX, access::matches_tenant, validate};
 use quorate_catalog::{BackupRecord, BackupScope, CatalogState};
 use quorate_proto::v1;
 
@@ -13,7 +13,7 @@ pub(super) fn visible<'a>(
     state: &'a CatalogState,
     tenant: &'a str,
 ) -> impl Iterator<Item = &'a BackupRecord> {
-    state.backups().filter(move |record| record.scope.tenant().is_none_or(|owner| is_of(owner, tenant)))
+    state.backups().filter(move |record| record.scope.tenant().is_none_or(|owner| matches_tenant(owner, tenant)))
 }
 
 pub(super) async fn list(
@@ -38,7 +38,7 @@ pub(super) async fn record(
     mut call: Call,
     request: v1::RecordBackupRequest,
 ) -> Result<v1::RecordBackupResponse, ApiError> {
-    let scope = call.asker.may(validate::name::<BackupScope>("scope", &request.scope)?)?.get().clone();
+    let scope = call.asker.authorize(validate::name::<BackupScope>("scope", &request.scope)?)?.get().clone();
     for (field, value) in
         [("archived_until_ms", request.archived_until_ms), ("overdue_after_ms", request.overdue_after_ms)]
     {
@@ -49,10 +49,10 @@ pub(super) async fn record(
     // A one-off backup must not hide a dead backup service, or shorten the interval that a live one has
     // announced.
     let is_single = request.archived_until_ms > 0 && request.overdue_after_ms == 0 && !request.continuous;
-    let is_of_service = |known: &BackupRecord| {
+    let is_from_service = |known: &BackupRecord| {
         known.scope == scope && (known.is_continuous || known.overdue_after_ms != OVERDUE_AFTER_MS_DEFAULT)
     };
-    if is_single && call.catalog().await?.backups().any(is_of_service) {
+    if is_single && call.catalog().await?.backups().any(is_from_service) {
         return Ok(v1::RecordBackupResponse {});
     }
     let record = BackupRecord {
@@ -66,10 +66,10 @@ pub(super) async fn record(
         is_continuous: request.continuous,
     };
     // Removing a record silences its warning, so it is audited.
-    let note = (record.archived_until_ms == 0).then(|| call.asker.note_act(&record.scope));
+    let audit = (record.archived_until_ms == 0).then(|| call.asker.audit(&record.scope));
     let result = call.api.node.monitor.record_backup(record, call.deadline).await.map_err(ApiError::from);
-    if let Some(note) = note {
-        note.finish(result.as_ref().err().map(ApiError::reason));
+    if let Some(audit) = audit {
+        audit.finish(result.as_ref().err().map(ApiError::reason));
     }
     result.map(|()| v1::RecordBackupResponse {})
 }

@@ -4,8 +4,8 @@
 use crate::{
     ApiError,
     api::Api,
-    asker::{Asker, CALLED_FROM, shown},
-    asks::{Act, Asks},
+    auth::{AuthContext, FORWARDED_CLIENT_KEY, bearer_token},
+    api_request::{Act, ApiRequest},
     http::Callee,
     validate,
 };
@@ -31,7 +31,7 @@ type Method<Asked, Answer> = fn(&Api, Request<Asked>) -> BoxFuture<'_, Result<Re
 /// An authorized call.
 pub(crate) struct Call {
     pub(crate) api: Api,
-    pub(crate) asker: Asker,
+    pub(crate) asker: AuthContext,
     pub(crate) deadline: Deadline,
     pub(crate) token: Option<String>,
     extensions: Extensions,
@@ -49,13 +49,13 @@ impl Call {
         handler: fn(Self, Asked) -> Work,
     ) -> BoxFuture<'a, Result<Response<Answer>, Status>>
     where
-        Asked: Asks + Send + 'a,
+        Asked: ApiRequest + Send + 'a,
         Answer: Send + 'a,
         Work: Future<Output = Result<Answer, ApiError>> + Send + 'a,
     {
         let (token, extensions) =
-            (shown(request.metadata()).map(str::to_owned), request.extensions().clone());
-        api.answer_to(request, move |asked, deadline, asker| {
+            (bearer_token(request.metadata()).map(str::to_owned), request.extensions().clone());
+        api.handle_with_auth(request, move |asked, deadline, asker| {
             let (subject, is_stale) = (asked.subject().to_owned(), !api.node.nodes.reaches_catalog_leader());
             let api = api.clone();
             handler(
@@ -83,7 +83,7 @@ impl Call {
         let state = self.api.node.tenants.local_state();
         // In a newer state than the one that authorized the call, the caller's tenant may have been deleted
         // and its name reused.
-        self.asker.may(Anything)?;
+        self.asker.authorize(Anything)?;
         Ok(state)
     }
 
@@ -109,7 +109,7 @@ impl Call {
     /// Charges the local work to the caller's tenant. The permit must not be held while other nodes are called, because
     /// two nodes would wait for each other's.
     pub(super) async fn admit(&self) -> Result<Option<ManagementPermit<'_>>, ApiError> {
-        self.api.pace(Act::NodeReport, &self.subject, &self.asker, self.deadline).await
+        self.api.admit_management(Act::NodeReport, &self.subject, &self.asker, self.deadline).await
     }
 
     pub(super) fn coverage(&self) -> v1::Coverage {
@@ -131,7 +131,7 @@ impl Call {
     }
 
     /// Calls all `nodes` concurrently, and records those that fail as missing. `local` serves this node's request.
-    pub(super) async fn gather<Asked: Asks + Message, Answer: Message + Default>(
+    pub(super) async fn gather<Asked: ApiRequest + Message, Answer: Message + Default>(
         &mut self,
         nodes: &[NodeView],
         message: impl Fn(NodeId) -> Asked,
@@ -161,7 +161,7 @@ impl Call {
     }
 
     /// Calls another node on behalf of the client.
-    pub(crate) async fn forward<Asked: Asks + Message, Answer: Message + Default>(
+    pub(crate) async fn forward<Asked: ApiRequest + Message, Answer: Message + Default>(
         &self,
         node: &NodeView,
         message: &Asked,
@@ -172,9 +172,9 @@ impl Call {
         let mut request = self.request(message.encode_to_vec().into(), wait);
         if let Some(from) = self.asker.caller().from {
             let origin = MetadataValue::from_bytes(&self.api.node.nodes.forwarding_header(node.id, from));
-            request.metadata_mut().insert_bin(CALLED_FROM, origin);
+            request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, origin);
         }
-        let path = format!("/{}", Asked::ACT.method()).parse().expect("a method's name is a valid path");
+        let path = format!("/{}", Asked::ACTION.method()).parse().expect("a method's name is a valid path");
         let response = Callee::There(channel).ask(request, path).await?;
         Answer::decode(response).map_err(|error| Status::internal(error.to_string()))
     }

@@ -5,7 +5,7 @@ use super::{
     paging::{Search, count, page},
     survey::Survey,
 };
-use crate::{ApiError, access::is_of, convert, validate};
+use crate::{ApiError, access::matches_tenant, convert, validate};
 use quorate_catalog::{CatalogState, Group, catalog_group};
 use quorate_proto::v1::{self, groups_server::Groups};
 use quorate_runtime::{
@@ -72,11 +72,11 @@ pub(super) async fn search(
     if request.node != 0 && state.node(NodeId(request.node)).is_none() {
         return Err(RequestError::NodeNotFound { node: NodeId(request.node) }.into());
     }
-    let observations = Survey::take(&mut call, &request.tenant, false).await.observations();
+    let observations = Survey::collect(&mut call, &request.tenant, false).await.observations();
     let _permit = call.admit().await?;
     let (mut matches, mut troubled) = (Vec::new(), 0);
     for row in Row::all(&state, request.ranges) {
-        let is_selected = is_of(row.record.name.tenant(), &request.tenant)
+        let is_selected = matches_tenant(row.record.name.tenant(), &request.tenant)
             && row.record.phase.is_active() != request.detached
             && row.parts.iter().any(|part| is_plugin(&part.plugin))
             && (request.node == 0
@@ -84,9 +84,9 @@ pub(super) async fn search(
         let name = is_selected.then(|| row.record.name.to_string());
         let Some(name) = name.filter(|name| search.finds([name])) else { continue };
         let status = row.status(&observations);
-        let is_troubled = !request.detached && status.health != Health::Healthy;
-        troubled += u32::from(is_troubled);
-        if is_troubled || !request.troubled {
+        let is_unhealthy = !request.detached && status.health != Health::Healthy;
+        troubled += u32::from(is_unhealthy);
+        if is_unhealthy || !request.troubled {
             matches.push((name, (row, status)));
         }
     }
@@ -107,11 +107,11 @@ fn summary(group: v1::Group, status: &GroupStatus, ranges: usize) -> v1::GroupSu
         Health::Degraded => v1::GroupHealth::Degraded,
         Health::Unavailable => v1::GroupHealth::Unavailable,
     };
-    let troubles: BTreeSet<_> = status.issues.iter().map(|trouble| trouble.kind()).collect();
+    let issues: BTreeSet<_> = status.issues.iter().map(|issue| issue.kind()).collect();
     v1::GroupSummary {
         group: Some(v1::Group { leader_node: convert::node_or_zero(status.leader), ..group }),
         health: health.into(),
-        troubles: troubles.into_iter().map(str::to_owned).collect(),
+        troubles: issues.into_iter().map(str::to_owned).collect(),
         state_bytes: status.state_bytes,
         ranges: count(ranges),
     }
@@ -139,7 +139,7 @@ pub(super) async fn consumers(
     request: v1::SearchConsumersRequest,
 ) -> Result<v1::SearchConsumersResponse, ApiError> {
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
-    let survey = Survey::take(&mut call, &request.tenant, true).await;
+    let survey = Survey::collect(&mut call, &request.tenant, true).await;
     let _permit = call.admit().await?;
     let mut newest = BTreeMap::new();
     for replica in survey.reports.values().flat_map(|report| &report.replicas) {
@@ -170,7 +170,7 @@ pub(super) async fn plugins(
 ) -> Result<v1::SearchPluginsResponse, ApiError> {
     validate::tenant(&request.tenant)?;
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
-    let (_permit, own) = (call.admit().await?, call.asker.only());
+    let (_permit, own) = (call.admit().await?, call.asker.visible_tenant());
     let mut users = BTreeMap::<_, u32>::new();
     for Row { record, .. } in Row::all(&state, false) {
         if record.phase.is_active() && own.is_none_or(|own| own.as_str() == record.name.tenant()) {
@@ -179,7 +179,7 @@ pub(super) async fn plugins(
     }
     let matches = state
         .plugins()
-        .filter(|plugin| is_of(plugin.reference.name.tenant(), &request.tenant))
+        .filter(|plugin| matches_tenant(plugin.reference.name.tenant(), &request.tenant))
         .filter(|plugin| own.is_none_or(|own| state.shows_plugin(own, &plugin.reference)))
         .map(|plugin| (plugin.reference.to_string(), plugin))
         .filter(|(reference, _)| search.finds([reference]));

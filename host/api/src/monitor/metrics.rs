@@ -9,7 +9,7 @@ use quorate_runtime::{
 };
 use quorate_types::NodeId;
 
-pub(super) async fn of_nodes(
+pub(super) async fn node_metrics(
     mut call: Call,
     request: v1::GetMetricsRequest,
 ) -> Result<v1::GetMetricsResponse, ApiError> {
@@ -18,7 +18,7 @@ pub(super) async fn of_nodes(
         return Err(validate::invalid("names", format!("at most {METRIC_NAMES_MAX} are allowed")));
     }
     let nodes = if node == call.here().0 {
-        let _one_at_a_time = call.api.scraping.lock().await;
+        let _one_at_a_time = call.api.scrape_lock.lock().await;
         let select = move |mut families: Vec<Family>| {
             families.retain(|family| names.is_empty() || names.iter().any(|name| name == family.name));
             families
@@ -34,7 +34,7 @@ pub(super) async fn of_nodes(
     Ok(v1::GetMetricsResponse { nodes, coverage: Some(call.coverage()) })
 }
 
-pub(super) async fn of_group(
+pub(super) async fn group_metrics(
     mut call: Call,
     request: v1::GetGroupMetricsRequest,
 ) -> Result<v1::GetGroupMetricsResponse, ApiError> {

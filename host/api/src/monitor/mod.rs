@@ -16,17 +16,17 @@ pub(crate) use call::Call;
 
 use crate::{
     api::Api,
-    asks::{asks, lists},
+    api_request::{asks, lists},
 };
 use quorate_proto::v1;
 use tonic::{Request, Response, Status};
 
 asks! {
     v1::MonitorNodesRequest => MonitorNodes;
-    v1::ListReplicasRequest => ListReplicas, name by may_group;
+    v1::ListReplicasRequest => ListReplicas, name by authorize_group;
     v1::GetMetricsRequest => GetMetrics;
-    v1::GetGroupMetricsRequest => GetGroupMetrics, name by may_group;
-    v1::GetGroupLogsRequest => GetGroupLogs, name by may_group;
+    v1::GetGroupMetricsRequest => GetGroupMetrics, name by authorize_group;
+    v1::GetGroupLogsRequest => GetGroupLogs, name by authorize_group;
     // A tenant also sees the shared plugins of others.
     v1::SearchPluginsRequest => SearchPlugins;
     v1::GetPermissionsRequest => GetPermissions;
@@ -62,8 +62,8 @@ service! {
     nodes(MonitorNodesRequest) -> MonitorNodesResponse = survey::nodes;
     groups(SearchGroupsRequest) -> SearchGroupsResponse = groups::search;
     replicas(ListReplicasRequest) -> ListReplicasResponse = groups::replicas;
-    metrics(GetMetricsRequest) -> GetMetricsResponse = metrics::of_nodes;
-    group_metrics(GetGroupMetricsRequest) -> GetGroupMetricsResponse = metrics::of_group;
+    metrics(GetMetricsRequest) -> GetMetricsResponse = metrics::node_metrics;
+    group_metrics(GetGroupMetricsRequest) -> GetGroupMetricsResponse = metrics::group_metrics;
     logs(GetGroupLogsRequest) -> GetGroupLogsResponse = logs::recent;
     consumers(SearchConsumersRequest) -> SearchConsumersResponse = groups::consumers;
     backups(ListBackupsRequest) -> ListBackupsResponse = backups::list;

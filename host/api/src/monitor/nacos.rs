@@ -4,7 +4,7 @@
 //! needs no plugin data, and therefore works for operators and with every version of the plugin.
 
 use super::survey::Survey;
-use crate::access::is_of;
+use crate::access::matches_tenant;
 use quorate_catalog::{CatalogState, Group};
 use quorate_runtime::monitor::{Condition, Observations};
 use quorate_types::GroupName;
@@ -31,7 +31,7 @@ pub(super) fn missing_gateways<'a>(
         })
     };
     let mut conditions = BTreeMap::new();
-    for group in state.groups().filter(|group| is_of(group.name.tenant(), tenant)) {
+    for group in state.groups().filter(|group| matches_tenant(group.name.tenant(), tenant)) {
         if is_registry(state, group) && !state.is_paused(&group.name) && is_idle(group) {
             conditions.entry(group.name.tenant()).or_insert(Condition::NacosGatewayMissing(&group.name));
         }

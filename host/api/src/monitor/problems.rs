@@ -5,7 +5,7 @@ use super::{
     paging::{count, page},
     survey::Survey,
 };
-use crate::{ApiError, access::is_of, convert};
+use crate::{ApiError, access::matches_tenant, convert};
 use quorate_proto::v1;
 use quorate_runtime::{
     NodeView,
@@ -18,10 +18,10 @@ pub(super) async fn list(
     request: v1::ListProblemsRequest,
 ) -> Result<v1::ListProblemsResponse, ApiError> {
     let (state, usage) = (call.catalog().await?, call.usage().await.unwrap_or_default());
-    let survey = Survey::take(&mut call, &request.tenant, false).await;
+    let survey = Survey::collect(&mut call, &request.tenant, false).await;
     let _permit = call.admit().await?;
     let (coverage, observations) = (call.coverage(), survey.observations());
-    let sees_cluster = call.asker.only().is_none();
+    let sees_cluster = call.asker.visible_tenant().is_none();
 
     let mut conditions = Vec::new();
     conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.here())));
@@ -30,13 +30,13 @@ pub(super) async fn list(
     conditions.extend(
         scopes.filter(|scope| state.is_backup_overdue(scope, coverage.time_ms)).map(Condition::BackupOverdue),
     );
-    for tenant in state.access().tenants().filter(|tenant| is_of(tenant.name.as_str(), &request.tenant)) {
+    for tenant in state.access().tenants().filter(|tenant| matches_tenant(tenant.name.as_str(), &request.tenant)) {
         let (name, share) = (tenant.name.as_str(), usage.get(&tenant.name).copied().unwrap_or_default());
         conditions.extend(quota_conditions(name, &tenant.quotas, state.usage(name), share));
     }
-    for group in state.groups().filter(|group| is_of(group.name.tenant(), &request.tenant)) {
-        let troubles = observations.status(group).issues;
-        conditions.extend(troubles.into_iter().map(|trouble| Condition::Group(&group.name, trouble)));
+    for group in state.groups().filter(|group| matches_tenant(group.name.tenant(), &request.tenant)) {
+        let issues = observations.status(group).issues;
+        conditions.extend(issues.into_iter().map(|issue| Condition::Group(&group.name, issue)));
     }
     conditions.extend(nacos::missing_gateways(
         &state,
@@ -47,7 +47,7 @@ pub(super) async fn list(
     ));
     let mut problems: Vec<_> = conditions.into_iter().filter_map(Condition::problem).collect();
     for node in &survey.nodes {
-        problems.extend(of_node(node, survey.reports.get(&node.id), sees_cluster));
+        problems.extend(node_problems(node, survey.reports.get(&node.id), sees_cluster));
     }
 
     let critical = count(problems.iter().filter(|problem| problem.is_critical).count());
@@ -59,7 +59,7 @@ pub(super) async fn list(
 
 /// Returns the problems of one node. Without `with_details`, as for tenants, it reports only that the node is
 /// unreachable.
-fn of_node(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_details: bool) -> Vec<Problem> {
+fn node_problems(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_details: bool) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Some(failure) = node.failure.as_ref().filter(|_| with_details) {
         let (message, remedy) = (&failure.to_string(), &failure.remedy());

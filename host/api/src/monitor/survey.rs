@@ -1,7 +1,7 @@
 //! Builds this node's status report, and collects the reports of all nodes.
 
 use super::{Call, paging::count};
-use crate::{ApiError, asks::Act, convert, validate};
+use crate::{ApiError, api_request::Act, convert, validate};
 use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_replica::ports::ConsumerStatus;
 use quorate_runtime::{
@@ -18,7 +18,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) async fn take(call: &mut Call, tenant: &str, consumers: bool) -> Self {
+    pub(super) async fn collect(call: &mut Call, tenant: &str, consumers: bool) -> Self {
         let nodes = call.api.node.nodes.list();
         let request = |_| v1::NodeReportRequest { tenant: tenant.to_owned(), consumers };
         let reports = call.gather(&nodes, request, |api, request| api.report(request)).await;
@@ -40,7 +40,7 @@ pub(super) async fn nodes(
     _: v1::MonitorNodesRequest,
 ) -> Result<v1::MonitorNodesResponse, ApiError> {
     call.catalog().await?;
-    let Survey { mut nodes, mut reports } = Survey::take(&mut call, "", false).await;
+    let Survey { mut nodes, mut reports } = Survey::collect(&mut call, "", false).await;
     nodes.sort_by_key(|node| node.id);
     let nodes = nodes.into_iter().map(|node| {
         let v1::NodeReportResponse { status, replicas, .. } = reports.remove(&node.id).unwrap_or_default();
@@ -63,7 +63,7 @@ pub(super) async fn report(
     let mut response = v1::NodeReportResponse { replicas: replicas.collect(), ..Default::default() };
     if node.authorizer.is_allowed(&call.asker.caller(), Act::NodeStatus) {
         let status = response.status.insert(call.api.node_status(node.nodes.summary()));
-        match call.asker.only() {
+        match call.asker.visible_tenant() {
             Some(_) => status.alarms.clear(),
             None => response.certificate_alarms = node.monitor.certificate_alarms(),
         }

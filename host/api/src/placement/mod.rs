@@ -6,7 +6,7 @@ pub(super) mod requests;
 
 pub use plans::{drain_move, rebalance_plan};
 
-use super::{ApiError, api::Api, asks::asks, validate};
+use super::{ApiError, api::Api, api_request::asks, validate};
 use quorate_catalog::{CatalogState, PlacementChange};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, RequestError, placement::Inspection};
@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 
 asks! {
     v1::PlanPlacementRequest => PlanPlacement;
-    v1::ExplainPlacementRequest => ExplainPlacement, name by may_group;
+    v1::ExplainPlacementRequest => ExplainPlacement, name by authorize_group;
     v1::PlacementHistoryRequest => PlacementHistory;
     v1::SetPlacementRequest => SetPlacement told in cluster;
 }
@@ -28,7 +28,7 @@ impl v1::placement_server::Placement for Api {
         &self,
         request: Request<v1::PlanPlacementRequest>,
     ) -> Result<Response<v1::PlanPlacementResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let scope = requests::scope(request)?;
             Ok(self.node.placement.inspect(deadline, |inspection| plan(inspection, scope)).await??)
         })
@@ -39,13 +39,13 @@ impl v1::placement_server::Placement for Api {
         &self,
         request: Request<v1::ExplainPlacementRequest>,
     ) -> Result<Response<v1::ExplainPlacementResponse>, Status> {
-        self.answer_to(request, |request, deadline, asker| async move {
+        self.handle_with_auth(request, |request, deadline, auth| async move {
             // Clients rely on `NOT_FINALIZED` taking precedence over `GROUP_NOT_FOUND`.
             self.node.placement.current(deadline).await?;
             let name = validate::name("name", &request.name)?;
             let group = self.node.placement.find_group(&name, deadline).await?;
             // The name may belong to a re-created tenant by now.
-            asker.may(name.clone())?;
+            auth.authorize(name.clone())?;
             let explain = move |inspection: &Inspection| plans::explanation(inspection, group, &name);
             let explanation = self.node.placement.inspect(deadline, explain).await?;
             Ok(explanation.ok_or(RequestError::GroupNotFound { name: request.name })?)
@@ -57,7 +57,7 @@ impl v1::placement_server::Placement for Api {
         &self,
         request: Request<v1::PlacementHistoryRequest>,
     ) -> Result<Response<v1::PlacementHistoryResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let count = requests::history_count(request.count)?;
             let catalog = self.node.placement.current(deadline).await?;
             let group = match request.group.as_str() {
@@ -76,7 +76,7 @@ impl v1::placement_server::Placement for Api {
         &self,
         request: Request<v1::SetPlacementRequest>,
     ) -> Result<Response<v1::SetPlacementResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.handle(request, |request, deadline| async move {
             let catalog = self.catalog_after(requests::control(&request)?, deadline).await?;
             Ok(v1::SetPlacementResponse { status: Some(messages::status(&catalog)) })
         })

@@ -3,18 +3,18 @@
 pub(crate) mod messages;
 pub(crate) mod requests;
 
-use crate::{ApiError, api::Api, asker::Asker, asks::asks, validate};
+use crate::{ApiError, api::Api, auth::AuthContext, api_request::asks, validate};
 use quorate_catalog::ShardedGroup;
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, RangesView};
 
 asks! {
-    v1::ListRangesRequest => ListRanges, name by may_group;
-    v1::ShardGroupRequest => ShardGroup told of name, name by may_group;
-    v1::SplitRangeRequest => SplitGroup told of name, name by may_group;
-    v1::MergeRangesRequest => MergeGroup told of name, name by may_group;
-    v1::StopReshardingRequest => StopResharding told of name, name by may_group;
-    v1::ReplaceRangeRequest => ReplaceRange told of name, name by may_group;
+    v1::ListRangesRequest => ListRanges, name by authorize_group;
+    v1::ShardGroupRequest => ShardGroup told of name, name by authorize_group;
+    v1::SplitRangeRequest => SplitGroup told of name, name by authorize_group;
+    v1::MergeRangesRequest => MergeGroup told of name, name by authorize_group;
+    v1::StopReshardingRequest => StopResharding told of name, name by authorize_group;
+    v1::ReplaceRangeRequest => ReplaceRange told of name, name by authorize_group;
 }
 
 impl Api {
@@ -22,7 +22,7 @@ impl Api {
         &self,
         request: v1::ListRangesRequest,
         deadline: Deadline,
-        asker: Asker,
+        auth: AuthContext,
     ) -> Result<v1::ListRangesResponse, ApiError> {
         let (name, route) = (validate::name("name", &request.name)?, validate::route(request.route)?);
         let size = validate::page_size(request.page_size)?;
@@ -53,7 +53,7 @@ impl Api {
             ..messages::resharding(&name, &view.resharding)
         });
         let finished =
-            sharded.finished.iter().map(|ended| asker.redact_resharding(messages::finished(&name, ended)));
+            sharded.finished.iter().map(|ended| auth.redact_resharding(messages::finished(&name, ended)));
         Ok(v1::ListRangesResponse {
             sharding: Some(messages::sharding(&sharded)),
             ranges: ranges.collect(),

@@ -44,14 +44,14 @@ fn examples() -> Vec<ApiError> {
     let name = "no".parse::<quorate_types::GroupName>().expect_err("the name is invalid");
     let mut examples: Vec<ApiError> = requests.into_iter().map(ApiError::from).collect();
     examples.extend([
-        ApiError::Name { field: "name", error: name },
-        ApiError::MessageTooLarge { query: true, bytes_max: 1 },
-        ApiError::MessageTooLarge { query: false, bytes_max: 1 },
-        ApiError::BehindFailure,
-        ApiError::AnswerLost { why: text() },
+        ApiError::InvalidName { field: "name", error: name },
+        ApiError::MessageTooLarge { is_query: true, bytes_max: 1 },
+        ApiError::MessageTooLarge { is_query: false, bytes_max: 1 },
+        ApiError::EarlierCommandFailed,
+        ApiError::ResponseLost { why: text() },
         ApiError::NoLeader { waited: Duration::from_secs(1) },
-        ApiError::OriginRefused { what: text() },
-        ApiError::UploadBroken { why: text() },
+        ApiError::OriginRefused { subject: text() },
+        ApiError::InvalidUpload { why: text() },
     ]);
     examples
 }

@@ -4,7 +4,7 @@ use super::{
     batches,
     served::{PATIENCE, Served, serve, serve_with},
 };
-use crate::asker::CALLED_FROM;
+use crate::auth::FORWARDED_CLIENT_KEY;
 use prost::Message;
 use quorate_catalog::Act;
 use quorate_end_to_end::{plain_http::ask, wait};
@@ -120,7 +120,7 @@ impl Secured {
         let hello = Hello { cluster, from: 9, to: 1, protocol_version: 1, folder: 7, ..Hello::default() };
         let shown = PassedOn { hello: Some(hello), from: "10.0.0.9:1".to_owned() }.encode_to_vec();
         let mut request = Request::new(v1::ListNodesRequest::default());
-        request.metadata_mut().insert_bin(CALLED_FROM, MetadataValue::from_bytes(&shown));
+        request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, MetadataValue::from_bytes(&shown));
         NodesClient::new(self.served.channel.clone()).list(request).await.expect("a list");
         let security = self.access().get_security(with_token(v1::GetSecurityRequest {}, &self.admin)).await;
         let clients = security.expect("an answer").into_inner().clients;

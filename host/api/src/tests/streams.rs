@@ -3,7 +3,7 @@
 use crate::{
     ApiError,
     gate::Gate,
-    submit_stream::{self, Find, Placed, Submit},
+    submit_stream::{self, GroupResolver, StreamCommand, Submitter},
 };
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
@@ -28,32 +28,32 @@ use tonic_types::StatusExt;
 
 /// A fake of the group `acme/there`, which records each command and echoes it.
 #[derive(Clone, Default)]
-struct Group {
-    handed_on: Arc<Mutex<Vec<Bytes>>>,
+struct FakeGroup {
+    accepted: Arc<Mutex<Vec<Bytes>>>,
     /// The number of commands in each submitted batch.
-    together: Arc<Mutex<Vec<usize>>>,
-    gate: Arc<Notify>,
+    batch_sizes: Arc<Mutex<Vec<usize>>>,
+    release: Arc<Notify>,
 }
 
 /// One stream's handle to the fake group.
-struct Found {
-    group: Group,
+struct FakeSubmitter {
+    group: FakeGroup,
     unanswered: FuturesUnordered<BoxFuture<'static, submit_stream::Outcome>>,
 }
 
-impl Submit for Found {
-    fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<submit_stream::Outcome> {
-        self.group.together.lock().expect("the lock is not poisoned").push(commands.len());
+impl Submitter for FakeSubmitter {
+    fn submit_batch(&mut self, commands: Vec<StreamCommand>) -> Vec<submit_stream::Outcome> {
+        self.group.batch_sizes.lock().expect("the lock is not poisoned").push(commands.len());
         let mut refused: Vec<submit_stream::Outcome> = Vec::new();
-        for Placed { place, command, .. } in commands {
+        for StreamCommand { offset, command, .. } in commands {
             let Command::Apply { bytes, .. } = command else { panic!("these tests use no sessions") };
             // Like a real group, refuse the rest of the batch once the inbox is full.
             let is_full = refused
                 .iter()
-                .any(|(_, outcome)| outcome.as_ref().is_err_and(|error| !error.is_the_requests_own()));
+                .any(|(_, outcome)| outcome.as_ref().is_err_and(|error| !error.is_invalid_request()));
             let (group, bytes) = (self.group.clone(), if is_full { Bytes::from("full") } else { bytes });
             let mut outcome =
-                async move { (place, group.submit(bytes).await.map_err(ApiError::from)) }.boxed();
+                async move { (offset, group.submit(bytes).await.map_err(ApiError::from)) }.boxed();
             match (&mut outcome).now_or_never() {
                 Some(outcome) => refused.push(outcome),
                 None => self.unanswered.push(outcome),
@@ -67,21 +67,21 @@ impl Submit for Found {
     }
 }
 
-impl Group {
+impl FakeGroup {
     /// Returns the commands that the group accepted, in order.
-    fn handed_on(&self) -> MutexGuard<'_, Vec<Bytes>> {
-        self.handed_on.lock().expect("the lock is not poisoned")
+    fn accepted(&self) -> MutexGuard<'_, Vec<Bytes>> {
+        self.accepted.lock().expect("the lock is not poisoned")
     }
 
     /// Answers the pending `hold…` commands.
-    fn open_the_gate(&self) {
-        self.gate.notify_waiters();
+    fn release_held(&self) {
+        self.release.notify_waiters();
     }
 
-    fn find(self) -> Find {
+    fn into_finder(self) -> GroupResolver {
         Box::new(move |name: GroupName| {
-            let submit: Box<dyn Submit> =
-                Box::new(Found { group: self, unanswered: FuturesUnordered::new() });
+            let submit: Box<dyn Submitter> =
+                Box::new(FakeSubmitter { group: self, unanswered: FuturesUnordered::new() });
             let found = match name.name() {
                 "there" => Ok(submit),
                 _ => Err(ApiError::from(RequestError::GroupNotFound { name: name.to_string() })),
@@ -97,10 +97,10 @@ impl Group {
         match &command[..] {
             b"full" => return Err(RequestError::Overloaded { queue: "the inbox" }),
             b"large" => return Err(RequestError::CommandTooLarge { group, bytes: 2, bytes_max: 1 }),
-            _ => self.handed_on().push(command.clone()),
+            _ => self.accepted().push(command.clone()),
         }
         if command.starts_with(b"hold") {
-            self.gate.notified().await;
+            self.release.notified().await;
         } else {
             // Like a real group, never answer in the poll that submits the command.
             tokio::task::yield_now().await;
@@ -114,20 +114,20 @@ impl Group {
 }
 
 struct Client {
-    group: Group,
+    group: FakeGroup,
     requests: Option<mpsc::UnboundedSender<Result<SubmitStreamRequest, Status>>>,
-    answers: submit_stream::Responses,
+    responses: submit_stream::Responses,
     gate: Gate,
     sequence: u64,
 }
 
 impl Client {
     fn connect(in_flight_max: usize) -> Self {
-        let (group, gate) = (Group::default(), Gate::default());
+        let (group, gate) = (FakeGroup::default(), Gate::default());
         let (requests, stream) = mpsc::unbounded_channel();
         let stream = UnboundedReceiverStream::new(stream);
-        let answers = submit_stream::start(group.clone().find(), in_flight_max, &gate, stream).expect("open");
-        Self { group, requests: Some(requests), answers, gate, sequence: 0 }
+        let responses = submit_stream::start(group.clone().into_finder(), in_flight_max, &gate, stream).expect("open");
+        Self { group, requests: Some(requests), responses, gate, sequence: 0 }
     }
 
     fn send(&mut self, command: &str) {
@@ -147,12 +147,12 @@ impl Client {
 
     /// Closes the request stream and reads the remaining responses. Returns the sequence number and the reply
     /// or error reason of each, and the stream's final status.
-    async fn rest(&mut self) -> (Vec<(u64, String)>, Result<(), Status>) {
+    async fn finish(&mut self) -> (Vec<(u64, String)>, Result<(), Status>) {
         self.requests = None;
         let mut answers = Vec::new();
         loop {
-            match self.answers.next().await {
-                Some(Ok(answer)) => answers.push(told(answer)),
+            match self.responses.next().await {
+                Some(Ok(answer)) => answers.push(summarize(answer)),
                 Some(Err(status)) => return (answers, Err(status)),
                 None => return (answers, Ok(())),
             }
@@ -160,18 +160,18 @@ impl Client {
     }
 
     /// Yields until the group has accepted `count` commands, and checks that no more follow.
-    async fn until_handed_on(&self, count: usize) {
-        while self.group.handed_on().len() < count {
+    async fn wait_until_accepted(&self, count: usize) {
+        while self.group.accepted().len() < count {
             tokio::task::yield_now().await;
         }
         for _ in 0..20 {
             tokio::task::yield_now().await;
         }
-        assert_eq!(self.group.handed_on().len(), count);
+        assert_eq!(self.group.accepted().len(), count);
     }
 }
 
-fn told(answer: SubmitStreamResponse) -> (u64, String) {
+fn summarize(answer: SubmitStreamResponse) -> (u64, String) {
     use quorate_proto::v1::outcome::Result as Outcome;
     let text = match answer.result.expect("a result") {
         Answer::Applied(applied) => match applied.outcome.and_then(|outcome| outcome.result) {
@@ -188,104 +188,104 @@ fn expected(answers: &[(u64, &str)]) -> Vec<(u64, String)> {
 }
 
 #[tokio::test]
-async fn commands_are_handed_on_and_answered_in_order_without_waiting_for_each_other() {
+async fn commands_are_pipelined_and_answered_in_order() {
     let mut client = Client::connect(10);
     for command in ["hold a", "b", "c"] {
         client.send(command);
     }
-    client.until_handed_on(3).await;
-    client.group.open_the_gate();
-    let (answers, end) = client.rest().await;
+    client.wait_until_accepted(3).await;
+    client.group.release_held();
+    let (answers, end) = client.finish().await;
     assert!(end.is_ok());
     assert_eq!(answers, expected(&[(1, "hold a"), (2, "b"), (3, "c")]));
-    assert_eq!(*client.group.handed_on(), ["hold a", "b", "c"]);
-    assert_eq!(*client.group.together.lock().expect("the lock is not poisoned"), [3], "queued commands are submitted as one batch");
+    assert_eq!(*client.group.accepted(), ["hold a", "b", "c"]);
+    assert_eq!(*client.group.batch_sizes.lock().expect("the lock is not poisoned"), [3], "queued commands are submitted as one batch");
 }
 
 #[tokio::test]
-async fn no_more_are_in_flight_than_allowed() {
+async fn in_flight_limit_is_enforced() {
     let mut client = Client::connect(2);
     for command in ["hold 1", "hold 2", "hold 3"] {
         client.send(command);
     }
-    client.until_handed_on(2).await;
-    client.group.open_the_gate();
-    client.until_handed_on(3).await;
-    client.group.open_the_gate();
-    assert_eq!(client.rest().await.0.len(), 3);
+    client.wait_until_accepted(2).await;
+    client.group.release_held();
+    client.wait_until_accepted(3).await;
+    client.group.release_held();
+    assert_eq!(client.finish().await.0.len(), 3);
 }
 
 #[tokio::test]
-async fn nothing_is_handed_on_behind_a_command_that_was_refused() {
+async fn commands_after_a_refusal_are_not_submitted() {
     let mut client = Client::connect(10);
     for command in ["a", "full", "b", "c"] {
         client.send(command);
     }
-    let (answers, end) = client.rest().await;
+    let (answers, end) = client.finish().await;
     assert!(end.is_ok());
-    let behind = reason::BEHIND_FAILURE;
-    assert_eq!(answers, expected(&[(1, "a"), (2, reason::OVERLOADED), (3, behind), (4, behind)]));
-    assert_eq!(*client.group.handed_on(), ["a"]);
+    let skipped = reason::BEHIND_FAILURE;
+    assert_eq!(answers, expected(&[(1, "a"), (2, reason::OVERLOADED), (3, skipped), (4, skipped)]));
+    assert_eq!(*client.group.accepted(), ["a"]);
 }
 
 #[tokio::test]
-async fn what_was_on_its_way_when_one_failed_is_answered_and_nothing_follows() {
+async fn failure_answers_in_flight_commands_and_submits_no_more() {
     let mut client = Client::connect(2);
     for command in ["hold lost", "hold b", "c"] {
         client.send(command);
     }
-    client.until_handed_on(2).await;
-    client.group.open_the_gate();
-    let (answers, _) = client.rest().await;
+    client.wait_until_accepted(2).await;
+    client.group.release_held();
+    let (answers, _) = client.finish().await;
     assert_eq!(
         answers,
         expected(&[(1, reason::OUTCOME_UNKNOWN), (2, "hold b"), (3, reason::BEHIND_FAILURE)])
     );
-    assert_eq!(*client.group.handed_on(), ["hold lost", "hold b"]);
+    assert_eq!(*client.group.accepted(), ["hold lost", "hold b"]);
 }
 
 #[tokio::test]
-async fn a_command_that_is_wrong_itself_does_not_stop_those_behind_it() {
+async fn invalid_command_does_not_block_later_ones() {
     let mut client = Client::connect(10);
     client.send("large");
     client.send_to("acme/other", "a");
     client.send_to("", "b");
-    let (answers, _) = client.rest().await;
+    let (answers, _) = client.finish().await;
     assert_eq!(answers, expected(&[(1, reason::COMMAND_TOO_LARGE), (2, reason::INVALID_ARGUMENT), (3, "b")]));
 }
 
 #[tokio::test]
-async fn a_stream_of_an_unknown_group_ends_with_the_reason() {
+async fn unknown_group_ends_stream_with_not_found() {
     let mut client = Client::connect(10);
     client.send_to("acme/nowhere", "a");
-    let (answers, end) = client.rest().await;
+    let (answers, end) = client.finish().await;
     assert!(answers.is_empty());
     let info = end.expect_err("the stream fails").get_details_error_info().expect("an ErrorInfo");
     assert_eq!(info.reason, reason::GROUP_NOT_FOUND);
 }
 
 #[tokio::test]
-async fn a_stream_that_breaks_answers_what_was_handed_on_first() {
+async fn broken_stream_answers_submitted_commands_first() {
     let mut client = Client::connect(10);
     client.send("hold a");
-    client.until_handed_on(1).await;
+    client.wait_until_accepted(1).await;
     let broken = Err(Status::data_loss("torn"));
     client.requests.as_ref().expect("open").send(broken).expect("the stream is read");
-    client.group.open_the_gate();
-    let (answers, end) = client.rest().await;
+    client.group.release_held();
+    let (answers, end) = client.finish().await;
     assert_eq!(answers, expected(&[(1, "hold a")]));
     assert_eq!(end.expect_err("broken").message(), "torn");
 }
 
 #[tokio::test]
-async fn a_node_that_stops_answers_what_is_in_flight_and_says_so() {
+async fn shutdown_answers_in_flight_commands_then_ends_stream() {
     let mut client = Client::connect(10);
     client.send("hold a");
-    client.until_handed_on(1).await;
+    client.wait_until_accepted(1).await;
     client.gate.close();
-    client.group.open_the_gate();
+    client.group.release_held();
     let requests = client.requests.take();
-    let (answers, end) = client.rest().await;
+    let (answers, end) = client.finish().await;
     drop(requests);
     assert_eq!(answers, expected(&[(1, "hold a")]));
     let info = end.expect_err("the stream fails").get_details_error_info().expect("an ErrorInfo");
@@ -295,12 +295,12 @@ async fn a_node_that_stops_answers_what_is_in_flight_and_says_so() {
 }
 
 #[tokio::test]
-async fn who_reads_no_answers_keeps_no_stream_that_has_to_end() {
+async fn unread_responses_do_not_block_shutdown() {
     /// The number of responses that a stream buffers while the client does not read.
-    const ROOM: usize = 256;
+    const RESPONSE_BUFFER: usize = 256;
     let mut client = Client::connect(10);
-    (0..2 * ROOM).for_each(|_| client.send("a"));
-    while client.group.handed_on().len() <= ROOM {
+    (0..2 * RESPONSE_BUFFER).for_each(|_| client.send("a"));
+    while client.group.accepted().len() <= RESPONSE_BUFFER {
         tokio::task::yield_now().await;
     }
     client.gate.close();
@@ -308,11 +308,11 @@ async fn who_reads_no_answers_keeps_no_stream_that_has_to_end() {
 }
 
 #[tokio::test]
-async fn a_client_that_goes_ends_its_stream() {
+async fn client_disconnect_ends_stream() {
     let mut client = Client::connect(10);
     client.send("hold a");
-    client.until_handed_on(1).await;
-    drop(client.answers);
+    client.wait_until_accepted(1).await;
+    drop(client.responses);
     let requests = client.requests.take().expect("open");
     poll_fn(|context| {
         let mut closed = Box::pin(requests.closed());

@@ -15,10 +15,10 @@ use tonic::codegen::http::{StatusCode, request::Parts};
 impl Http {
     pub(super) async fn scrape(&self, parts: &Parts) -> Result<Answer, Refused> {
         self.find_asker(parts, Act::ReadMetrics).await?;
-        let _one_at_a_time = self.api.scraping.lock().await;
-        let own = self.families();
+        let _one_at_a_time = self.api.scrape_lock.lock().await;
+        let api_metrics = self.api_metrics();
         let write = |mut families: Vec<Family>| {
-            families.extend(own);
+            families.extend(api_metrics);
             encode::encode(families)
         };
         Ok(match self.node.write_metrics(write).await {
@@ -28,10 +28,10 @@ impl Http {
     }
 
     /// Returns the metrics of the API layer itself.
-    fn families(&self) -> [Family; 6] {
-        let (uploads, watches) = self.api.in_use();
-        let plain = self.connections.plain();
-        let by = |whose: &str| vec![("by", whose.to_owned())];
+    fn api_metrics(&self) -> [Family; 6] {
+        let (uploads, watches) = self.api.uploads_and_watches();
+        let plain = self.connections.count_plaintext();
+        let labels = |source: &str| vec![("by", source.to_owned())];
         [
             Family::gauge(
                 "quorate_connections",
@@ -46,7 +46,7 @@ impl Http {
             Family::gauges(
                 "quorate_plain_connections",
                 "Open connections without TLS, from other nodes and from clients.",
-                [(by("nodes"), plain.nodes), (by("clients"), plain.clients)],
+                [(labels("nodes"), plain.nodes), (labels("clients"), plain.clients)],
             ),
             Family::gauge(
                 "quorate_tokens_required",

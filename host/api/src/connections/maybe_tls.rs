@@ -14,24 +14,24 @@ use tokio::{
 };
 
 /// The record type that starts every TLS connection. No HTTP request starts with this byte.
-const HANDSHAKE: u8 = 0x16;
+const TLS_HANDSHAKE_RECORD: u8 = 0x16;
 
-type Handshake = Pin<Box<dyn Future<Output = io::Result<Secured>> + Send>>;
+type Handshake = Pin<Box<dyn Future<Output = io::Result<TlsConnection>> + Send>>;
 
 /// A TCP stream that performs a TLS handshake if the client starts one.
-pub(super) enum Layer {
+pub(super) enum MaybeTlsStream {
     /// Waiting for the first byte.
-    Silent(TcpStream, Arc<Certificates>, ConnectionInfo),
+    Detecting(TcpStream, Arc<Certificates>, ConnectionInfo),
     /// The TLS handshake is in progress.
-    Agreeing(Handshake),
+    Handshaking(Handshake),
     Plain(TcpStream),
-    Secured(Box<Secured>),
+    Tls(Box<TlsConnection>),
     /// The TLS handshake failed.
-    Broken,
+    Failed,
 }
 
 /// An established TLS connection. A peer's connection is closed when its CA is no longer trusted.
-pub(super) struct Secured {
+pub(super) struct TlsConnection {
     stream: ServerStream,
     certificates: Arc<Certificates>,
     info: ConnectionInfo,
@@ -39,7 +39,7 @@ pub(super) struct Secured {
     version: u64,
 }
 
-impl Secured {
+impl TlsConnection {
     async fn accept(
         stream: TcpStream,
         certificates: Arc<Certificates>,
@@ -50,7 +50,7 @@ impl Secured {
         Ok(Self { stream, certificates, info, version })
     }
 
-    fn check(&mut self) -> io::Result<()> {
+    fn check_trust(&mut self) -> io::Result<()> {
         let version = self.certificates.version();
         if version != self.version {
             if !self.certificates.believes(&self.info) {
@@ -64,65 +64,65 @@ impl Secured {
     }
 }
 
-impl Layer {
+impl MaybeTlsStream {
     pub(super) fn new(
         stream: TcpStream,
         certificates: Option<Arc<Certificates>>,
         info: ConnectionInfo,
     ) -> Self {
         match certificates {
-            Some(certificates) => Self::Silent(stream, certificates, info),
+            Some(certificates) => Self::Detecting(stream, certificates, info),
             None => Self::Plain(stream),
         }
     }
 
     /// Completes the protocol detection and the handshake, and returns the stream that carries HTTP.
-    fn poll_known(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Duplex>>> {
+    fn poll_stream(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Duplex>>> {
         loop {
             match self {
-                Self::Silent(stream, ..) => {
+                Self::Detecting(stream, ..) => {
                     let mut first = [0];
                     ready!(stream.poll_peek(context, &mut ReadBuf::new(&mut first)))?;
-                    let Self::Silent(stream, certificates, info) = mem::replace(self, Self::Broken) else {
+                    let Self::Detecting(stream, certificates, info) = mem::replace(self, Self::Failed) else {
                         continue;
                     };
                     *self = match first {
-                        [HANDSHAKE] => Self::Agreeing(Box::pin(Secured::accept(stream, certificates, info))),
+                        [TLS_HANDSHAKE_RECORD] => Self::Handshaking(Box::pin(TlsConnection::accept(stream, certificates, info))),
                         _ => Self::Plain(stream),
                     };
                 }
-                Self::Agreeing(handshake) => {
-                    let agreed = ready!(handshake.as_mut().poll(context));
-                    *self = Self::Broken;
-                    *self = Self::Secured(Box::new(agreed?));
+                Self::Handshaking(handshake) => {
+                    let result = ready!(handshake.as_mut().poll(context));
+                    *self = Self::Failed;
+                    *self = Self::Tls(Box::new(result?));
                 }
-                Self::Plain(_) | Self::Secured(_) | Self::Broken => break,
+                Self::Plain(_) | Self::Tls(_) | Self::Failed => break,
             }
         }
         Poll::Ready(match self {
             Self::Plain(stream) => Ok(Pin::new(stream)),
-            Self::Secured(secured) => match secured.check() {
-                Ok(()) => Ok(Pin::new(&mut secured.stream)),
+            Self::Tls(tls) => match tls.check_trust() {
+                Ok(()) => Ok(Pin::new(&mut tls.stream)),
                 Err(error) => Err(error),
             },
-            Self::Silent(..) | Self::Agreeing(_) | Self::Broken => Err(ErrorKind::ConnectionAborted.into()),
+            Self::Detecting(..) | Self::Handshaking(_) | Self::Failed => Err(ErrorKind::ConnectionAborted.into()),
         })
     }
 }
 
-impl AsyncRead for Layer {
+impl AsyncRead for MaybeTlsStream {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.get_mut().poll_known(context))?.poll_read(context, buffer)
+        ready!(self.get_mut().poll_stream(context))?.poll_read(context, buffer)
     }
 }
 
-impl AsyncWrite for Layer {
+impl AsyncWrite for MaybeTlsStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        ready!(self.get_mut().poll_known(context))?.poll_write(context, bytes)
+        ready!(self.get_mut().poll_stream(context))?.poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
@@ -130,7 +130,7 @@ impl AsyncWrite for Layer {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.get_mut().poll_known(context))?.poll_write_vectored(context, parts)
+        ready!(self.get_mut().poll_stream(context))?.poll_write_vectored(context, parts)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -139,15 +139,15 @@ impl AsyncWrite for Layer {
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.get_mut().poll_known(context))?.poll_flush(context)
+        ready!(self.get_mut().poll_stream(context))?.poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             // No TLS session exists yet, so there is no `close_notify` to send.
-            Self::Silent(stream, ..) => Pin::new(stream).poll_shutdown(context),
-            Self::Agreeing(_) | Self::Broken => Poll::Ready(Ok(())),
-            known => ready!(known.poll_known(context))?.poll_shutdown(context),
+            Self::Detecting(stream, ..) => Pin::new(stream).poll_shutdown(context),
+            Self::Handshaking(_) | Self::Failed => Poll::Ready(Ok(())),
+            established => ready!(established.poll_stream(context))?.poll_shutdown(context),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Adds token authentication to third-party gRPC services, such as reflection.
 
-use super::asker::Asker;
+use super::auth::AuthContext;
 use futures::{FutureExt, future::BoxFuture};
 use quorate_catalog::Act;
 use quorate_runtime::{Deadline, NodeHandle};
@@ -19,16 +19,16 @@ use tonic::{
 
 /// Wraps a service so that only authorized callers reach it.
 #[derive(Clone)]
-pub(super) struct Guarded<S> {
+pub(super) struct AuthGuard<S> {
     pub(super) service: S,
     pub(super) node: NodeHandle,
 }
 
-impl<S: NamedService> NamedService for Guarded<S> {
+impl<S: NamedService> NamedService for AuthGuard<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S> Service<http::Request<Body>> for Guarded<S>
+impl<S> Service<http::Request<Body>> for AuthGuard<S>
 where
     S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>
         + Clone
@@ -49,12 +49,12 @@ where
         let copy = self.service.clone();
         let (mut service, node) = (mem::replace(&mut self.service, copy), self.node.clone());
         async move {
-            let Some(act) = Act::of_path(request.uri().path()) else {
+            let Some(action) = Act::of_path(request.uri().path()) else {
                 return Ok(Status::unimplemented("unknown method").into_http());
             };
             let metadata = MetadataMap::from_headers(request.headers().clone());
             let deadline = Deadline::after(node.config.current().request_timeout_default);
-            match Asker::find(&node, &metadata, request.extensions(), act, deadline).await {
+            match AuthContext::authenticate(&node, &metadata, request.extensions(), action, deadline).await {
                 Ok(_) => service.call(request).await,
                 Err(error) => Ok(Status::from(error).into_http()),
             }

@@ -18,49 +18,49 @@ use tonic::codegen::http::{
 
 /// The methods that an allowed origin may use. The next two constants are the response headers that it may
 /// read, and the seconds for which a preflight response may be cached.
-const METHODS: &str = "GET, POST, PUT, DELETE";
-const READABLE: &str = "quorate-outcome, quorate-trap, quorate-index, quorate-ordinal, quorate-time-ms, \
+const ALLOWED_METHODS: &str = "GET, POST, PUT, DELETE";
+const EXPOSED_HEADERS: &str = "quorate-outcome, quorate-trap, quorate-index, quorate-ordinal, quorate-time-ms, \
     quorate-repeated, quorate-range, quorate-reason, retry-after";
-const ASKED_AGAIN: &str = "600";
+const PREFLIGHT_MAX_AGE_SECONDS: &str = "600";
 
 /// Returns the host and port that the client addressed.
-fn called<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
+fn requested_host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     uri.authority().map(Authority::as_str).or_else(|| headers.get(HOST)?.to_str().ok())
 }
 
 /// Whether `origin` has the same host and port as the request.
-fn is_same(origin: &str, called: Option<&str>) -> bool {
-    let of_page = origin.split_once("://").map(|(_, authority)| authority);
-    of_page.is_some() && of_page == called
+fn matches_host(origin: &str, host: Option<&str>) -> bool {
+    let origin_host = origin.split_once("://").map(|(_, authority)| authority);
+    origin_host.is_some() && origin_host == host
 }
 
 impl Http {
     /// Refuses requests from web pages of origins that are not allowed, and requests for host names that are
     /// not the cluster's.
     pub(super) fn check_origin(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
-        let refuse = |what: String| Err(ApiError::OriginRefused { what }.into());
-        let called = called(uri, headers);
+        let refuse = |subject: String| Err(ApiError::OriginRefused { subject }.into());
+        let host = requested_host(uri, headers);
         if let Some(origin) = headers.get(ORIGIN) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
             // Behind a proxy that rewrites `Host`, only the browser can tell. A page cannot set this header.
             let is_same_origin = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin")
-                && origin.split_once("://").is_some_and(|(_, authority)| self.is_own(authority));
-            if !self.lets_in(&origin) && !is_same(&origin, called) && !is_same_origin {
+                && origin.split_once("://").is_some_and(|(_, authority)| self.is_known_host(authority));
+            if !self.is_allowed_origin(&origin) && !matches_host(&origin, host) && !is_same_origin {
                 return refuse(format!("origin {origin}"));
             }
         }
-        match called {
-            Some(called) if !self.is_own(called) => refuse(format!("host {called}")),
+        match host {
+            Some(host) if !self.is_known_host(host) => refuse(format!("host {host}")),
             _ => Ok(()),
         }
     }
 
-    fn lets_in(&self, origin: &str) -> bool {
+    fn is_allowed_origin(&self, origin: &str) -> bool {
         self.node.config.current().http_origins.iter().any(|known| known == origin)
     }
 
-    fn is_own(&self, called: &str) -> bool {
-        let Ok(authority) = called.parse::<Authority>() else { return false };
+    fn is_known_host(&self, host_and_port: &str) -> bool {
+        let Ok(authority) = host_and_port.parse::<Authority>() else { return false };
         let host = authority.host().trim_matches(['[', ']']);
         // DNS rebinding needs a host name, so IP addresses are safe.
         host.parse::<IpAddr>().is_ok()
@@ -70,28 +70,28 @@ impl Http {
     }
 
     /// Returns the response to a CORS preflight request, or `None` for any other request.
-    pub(super) fn may_send(&self, method: &Method, headers: &HeaderMap) -> Option<Answer> {
-        let asks = *method == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
-        let mut answer = asks.then(|| Response::new(tonic::body::Body::empty()))?;
-        *answer.status_mut() = StatusCode::NO_CONTENT;
-        let allowed = answer.headers_mut();
-        allowed.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
-        allowed.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(ASKED_AGAIN));
-        if let Some(wanted) = headers.get(ACCESS_CONTROL_REQUEST_HEADERS) {
-            allowed.insert(ACCESS_CONTROL_ALLOW_HEADERS, wanted.clone());
+    pub(super) fn preflight_response(&self, method: &Method, headers: &HeaderMap) -> Option<Answer> {
+        let is_preflight = *method == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+        let mut response = is_preflight.then(|| Response::new(tonic::body::Body::empty()))?;
+        *response.status_mut() = StatusCode::NO_CONTENT;
+        let allowed = response.headers_mut();
+        allowed.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(ALLOWED_METHODS));
+        allowed.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(PREFLIGHT_MAX_AGE_SECONDS));
+        if let Some(requested) = headers.get(ACCESS_CONTROL_REQUEST_HEADERS) {
+            allowed.insert(ACCESS_CONTROL_ALLOW_HEADERS, requested.clone());
         }
-        Some(answer)
+        Some(response)
     }
 
     /// Adds the CORS headers to a response if its origin is allowed.
-    pub(super) fn show(&self, origin: Option<&HeaderValue>, answer: &mut Answer) {
-        let Some(origin) = origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.lets_in(origin)))
+    pub(super) fn add_cors_headers(&self, origin: Option<&HeaderValue>, response: &mut Answer) {
+        let Some(origin) = origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.is_allowed_origin(origin)))
         else {
             return;
         };
-        let headers = answer.headers_mut();
+        let headers = response.headers_mut();
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-        headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(READABLE));
+        headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
         headers.append(VARY, HeaderValue::from_static("origin"));
     }
 }

@@ -10,59 +10,59 @@ use tonic::{codegen::http::Extensions, metadata::MetadataMap};
 
 /// The only accepted scheme in the `authorization` metadata. Other schemes, and tokens that are not in
 /// Quorate's format, count as no token, so that a cluster that requires no tokens keeps ignoring them.
-const SCHEME: &str = "bearer ";
+const BEARER_PREFIX: &str = "bearer ";
 
 /// The metadata key under which a forwarding node passes on the client's address.
-pub(super) const CALLED_FROM: &str = "quorate-called-from-bin";
+pub(super) const FORWARDED_CLIENT_KEY: &str = "quorate-called-from-bin";
 
 /// An authenticated caller, and the action that it requests. Creating one checks that the caller's role
 /// permits the action. Access to a specific object is checked with the `authorize` methods.
 #[derive(Clone)]
-pub(super) struct Asker {
+pub(super) struct AuthContext {
     node: NodeHandle,
     caller: Caller,
-    act: Act,
+    action: Act,
     /// The only tenant that the caller may see, or `None` if it may see all tenants.
-    only: Option<TenantName>,
+    visible_tenant: Option<TenantName>,
 }
 
 /// Returns the Quorate token in the `authorization` metadata, if there is one.
-pub(super) fn shown(metadata: &MetadataMap) -> Option<&str> {
+pub(super) fn bearer_token(metadata: &MetadataMap) -> Option<&str> {
     let value = metadata.get("authorization")?.to_str().ok()?;
-    let (scheme, token) = value.split_at_checked(SCHEME.len())?;
-    (scheme.eq_ignore_ascii_case(SCHEME) && TokenText::is_meant(token.trim())).then(|| token.trim())
+    let (scheme, token) = value.split_at_checked(BEARER_PREFIX.len())?;
+    (scheme.eq_ignore_ascii_case(BEARER_PREFIX) && TokenText::is_meant(token.trim())).then(|| token.trim())
 }
 
 /// Returns the client's address: the one that a forwarding node or a trusted proxy reported, or else the
 /// connection's.
-fn address(node: &NodeHandle, metadata: &MetadataMap, extensions: &Extensions) -> Option<SocketAddr> {
+fn client_address(node: &NodeHandle, metadata: &MetadataMap, extensions: &Extensions) -> Option<SocketAddr> {
     let connection = extensions.get::<ConnectionInfo>()?;
-    let shown = metadata.get_bin(CALLED_FROM).and_then(|shown| shown.to_bytes().ok());
-    shown
-        .and_then(|shown| node.nodes.forwarded_client_address(&shown, connection))
+    let forwarded = metadata.get_bin(FORWARDED_CLIENT_KEY).and_then(|forwarded| forwarded.to_bytes().ok());
+    forwarded
+        .and_then(|forwarded| node.nodes.forwarded_client_address(&forwarded, connection))
         .or_else(|| proxies::client_address(extensions))
 }
 
-impl Asker {
+impl AuthContext {
     /// Authenticates the caller, and checks that its role permits `action` on at least some object.
-    pub(super) async fn find(
+    pub(super) async fn authenticate(
         node: &NodeHandle,
         metadata: &MetadataMap,
         extensions: &Extensions,
-        act: Act,
+        action: Act,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
-        let from = address(node, metadata, extensions);
-        let caller = node.authorizer.identify(shown(metadata), from, act, deadline).await?;
-        node.authorizer.allow(&caller, act, Anything)?;
-        let only = node.authorizer.visible_tenant(&caller)?;
+        let from = client_address(node, metadata, extensions);
+        let caller = node.authorizer.identify(bearer_token(metadata), from, action, deadline).await?;
+        node.authorizer.allow(&caller, action, Anything)?;
+        let visible_tenant = node.authorizer.visible_tenant(&caller)?;
         // The connections of forwarding nodes and trusted proxies are shared between tenants.
-        if let (Some(tenant), Some(connection)) = (&only, extensions.get::<ConnectionInfo>())
+        if let (Some(tenant), Some(connection)) = (&visible_tenant, extensions.get::<ConnectionInfo>())
             && connection.from == caller.from
         {
             node.quotas.count_connection(tenant, connection)?;
         }
-        Ok(Self { node: node.clone(), caller, act, only })
+        Ok(Self { node: node.clone(), caller, action, visible_tenant })
     }
 
     pub(super) fn caller(&self) -> Caller {
@@ -75,8 +75,8 @@ impl Asker {
     }
 
     /// The only tenant that the caller may see, or `None` if it may see all tenants.
-    pub(super) fn only(&self) -> Option<&TenantName> {
-        self.only.as_ref()
+    pub(super) fn visible_tenant(&self) -> Option<&TenantName> {
+        self.visible_tenant.as_ref()
     }
 
     /// The tenant that is charged for a management call: that of the token or, without a token, that of `subject`.
@@ -85,7 +85,7 @@ impl Asker {
         if self.caller.who == Who::Anyone {
             subject.split('/').next()?.parse().ok()
         } else {
-            self.only.clone()
+            self.visible_tenant.clone()
         }
     }
 
@@ -95,46 +95,46 @@ impl Asker {
     }
 
     /// Checks that the caller may currently perform the call's action on `target`.
-    pub(super) fn may<T: Named>(&self, on: T) -> Result<Allowed<T>, ApiError> {
-        self.may_do(self.act, on)
+    pub(super) fn authorize<T: Named>(&self, target: T) -> Result<Allowed<T>, ApiError> {
+        self.authorize_action(self.action, target)
     }
 
     /// Like `authorize`, with an explicit action, for calls that involve several actions.
-    pub(super) fn may_do<T: Named>(&self, act: Act, on: T) -> Result<Allowed<T>, ApiError> {
-        Ok(self.node.authorizer.allow(&self.caller, act, on)?)
+    pub(super) fn authorize_action<T: Named>(&self, action: Act, target: T) -> Result<Allowed<T>, ApiError> {
+        Ok(self.node.authorizer.allow(&self.caller, action, target)?)
     }
 
     /// Parses the group name in a request field, and authorizes the call's action on that group.
-    pub(super) fn may_group(&self, field: &'static str, text: &str) -> Result<Allowed<GroupName>, ApiError> {
-        self.may(validate::name::<GroupName>(field, text)?)
+    pub(super) fn authorize_group(&self, field: &'static str, text: &str) -> Result<Allowed<GroupName>, ApiError> {
+        self.authorize(validate::name::<GroupName>(field, text)?)
     }
 
     /// Parses the plugin reference in a request field, and authorizes the call's action on that plugin.
-    pub(super) fn may_plugin(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
-        self.may(validate::name::<PluginReference>(field, text)?).map(drop)
+    pub(super) fn authorize_plugin(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
+        self.authorize(validate::name::<PluginReference>(field, text)?).map(drop)
     }
 
     /// Parses the tenant name in a request field, and authorizes the call's action on that tenant. An empty
     /// name means the cluster.
-    pub(super) fn may_tenant(&self, _field: &'static str, text: &str) -> Result<(), ApiError> {
-        self.may(tenancy::tenant_name(text)?).map(drop)
+    pub(super) fn authorize_tenant(&self, _field: &'static str, text: &str) -> Result<(), ApiError> {
+        self.authorize(tenancy::tenant_name(text)?).map(drop)
     }
 
     /// Authorizes the call's action on a token, and returns the token's tenant. A caller of another tenant
     /// gets `TokenNotFound`, so that it cannot discover foreign tokens.
-    pub(super) fn may_token(
+    pub(super) fn authorize_token(
         &self,
         state: &CatalogState,
         token: TokenId,
     ) -> Result<Allowed<Option<TenantName>>, ApiError> {
         let owner = state.access().token(token).map(|found| found.grant.tenant().cloned());
         match owner {
-            Some(owner) if self.only.is_none() || owner == self.only => self.may(owner),
+            Some(owner) if self.visible_tenant.is_none() || owner == self.visible_tenant => self.authorize(owner),
             _ => {
-                if self.only.is_some() {
+                if self.visible_tenant.is_some() {
                     // Audits the denial without the token's owner, because the tenant can read its own
                     // denials.
-                    let _ = self.may(None::<TenantName>);
+                    let _ = self.authorize(None::<TenantName>);
                 }
                 Err(RequestError::TokenNotFound { token }.into())
             }
@@ -142,50 +142,50 @@ impl Asker {
     }
 
     /// Checks that the caller may use the plugin in a request field for a group.
-    pub(super) fn may_run(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
+    pub(super) fn authorize_plugin_use(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
         let plugin: PluginReference = validate::name(field, text)?;
-        Ok(self.node.authorizer.allow_plugin(&self.caller, self.act, &plugin)?)
+        Ok(self.node.authorizer.allow_plugin(&self.caller, self.action, &plugin)?)
     }
 
     /// Checks that a tenant's caller that names specific nodes has the permission to change members.
-    pub(super) fn may_place(&self, _field: &'static str, nodes: &[u64]) -> Result<(), ApiError> {
-        if !nodes.is_empty() && self.only.is_some() {
+    pub(super) fn authorize_nodes(&self, _field: &'static str, nodes: &[u64]) -> Result<(), ApiError> {
+        if !nodes.is_empty() && self.visible_tenant.is_some() {
             self.node.authorizer.allow(&self.caller, Act::ChangeMembers, Anything)?;
         }
         Ok(())
     }
 
     /// A pin or a number of replicas overrides the choice of nodes, so it needs the permission to change members.
-    pub(super) fn may_change_members<T>(
+    pub(super) fn authorize_members<T>(
         &self,
         _field: &'static str,
         value: &Option<T>,
     ) -> Result<(), ApiError> {
         if value.is_some() {
-            self.may_do(Act::ChangeMembers, Anything)?;
+            self.authorize_action(Act::ChangeMembers, Anything)?;
         }
         Ok(())
     }
 
     /// Starts an audit record of the call's action on `target`.
-    pub(super) fn note_act(&self, on: &impl Named) -> PendingAuditRecord {
-        self.node.authorizer.audit_action(&self.caller, self.act, on)
+    pub(super) fn audit(&self, target: &impl Named) -> PendingAuditRecord {
+        self.node.authorizer.audit_action(&self.caller, self.action, target)
     }
 
     /// Starts an audit record for the named group. Returns `None` if the name is invalid.
-    pub(super) fn note_group(&self, name: &str) -> Option<PendingAuditRecord> {
-        Some(self.note_act(&name.parse::<GroupName>().ok()?))
+    pub(super) fn audit_group(&self, name: &str) -> Option<PendingAuditRecord> {
+        Some(self.audit(&name.parse::<GroupName>().ok()?))
     }
 
     /// Starts an audit record for the named tenant, or for the cluster if the name is empty. Returns `None`
     /// if the name is invalid.
-    pub(super) fn note_tenant(&self, name: &str) -> Option<PendingAuditRecord> {
-        Some(self.note_act(&tenancy::tenant_name(name).ok()?))
+    pub(super) fn audit_tenant(&self, name: &str) -> Option<PendingAuditRecord> {
+        Some(self.audit(&tenancy::tenant_name(name).ok()?))
     }
 
     /// The group, range or sharded group that a request names.
     pub(super) async fn destination(&self, text: &str, deadline: Deadline) -> Result<Destination, ApiError> {
-        Ok(self.node.routing.resolve(&self.may_group("group", text)?, deadline).await?)
+        Ok(self.node.routing.resolve(&self.authorize_group("group", text)?, deadline).await?)
     }
 
     /// The ID of the group or range that a request names. Refuses the name of a sharded group.
@@ -200,19 +200,19 @@ impl Asker {
 
     /// Restricts a list's tenant filter to the caller's tenant, unless the caller may see all tenants. Fails
     /// if the filter names another tenant.
-    pub(super) fn confine(&self, tenant: &mut String) -> Result<(), ApiError> {
+    pub(super) fn restrict_to_tenant(&self, tenant: &mut String) -> Result<(), ApiError> {
         validate::tenant(tenant)?;
-        let Some(own) = &self.only else { return Ok(()) };
+        let Some(own) = &self.visible_tenant else { return Ok(()) };
         if tenant.is_empty() {
             *tenant = own.to_string();
         }
-        self.may(tenancy::tenant_name(tenant)?).map(drop)
+        self.authorize(tenancy::tenant_name(tenant)?).map(drop)
     }
 
     /// Resolves with the error once the caller loses the permission for this call, so that a stream can end.
-    pub(super) fn lapse(&self) -> impl Future<Output = ApiError> + Send + use<> {
-        let Self { node, caller, act, .. } = self.clone();
-        async move { ApiError::from(node.authorizer.wait_until_unauthorized(caller, act).await) }
+    pub(super) fn revoked(&self) -> impl Future<Output = ApiError> + Send + use<> {
+        let Self { node, caller, action, .. } = self.clone();
+        async move { ApiError::from(node.authorizer.wait_until_unauthorized(caller, action).await) }
     }
 }
 
@@ -221,17 +221,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_bearer_shows_a_token() {
+    fn only_quorate_bearer_tokens_are_recognized() {
         let read = |value: &'static str| {
             let mut metadata = MetadataMap::new();
             metadata.insert("authorization", value.parse().expect("a valid header value"));
-            shown(&metadata).map(str::to_owned)
+            bearer_token(&metadata).map(str::to_owned)
         };
         assert_eq!(read("Bearer quorate_1"), Some("quorate_1".to_owned()));
         assert_eq!(read("bearer  quorate_1"), Some("quorate_1".to_owned()));
         for other in ["Basic YTpi", "Bearer", "Bearer eyJhbGciOiJIUzI1NiJ9"] {
             assert_eq!(read(other), None, "{other}");
         }
-        assert_eq!(shown(&MetadataMap::new()), None);
+        assert_eq!(bearer_token(&MetadataMap::new()), None);
     }
 }

@@ -8,23 +8,23 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Scans the first bytes of a connection for the end of the HTTP/2 preface, or else for the empty line that
 /// ends an HTTP/1 request head.
 #[derive(Default)]
-pub(super) struct Beginning {
-    bytes: usize,
+pub(super) struct PreambleScanner {
+    scanned_bytes: usize,
     is_http1: bool,
     is_line_empty: bool,
 }
 
-impl Beginning {
+impl PreambleScanner {
     /// Scans the next bytes, and returns whether the preface or request head is complete.
-    pub(super) fn hear(&mut self, bytes: &[u8]) -> bool {
-        bytes.iter().any(|byte| self.ends_with(*byte))
+    pub(super) fn scan(&mut self, bytes: &[u8]) -> bool {
+        bytes.iter().any(|byte| self.scan_byte(*byte))
     }
 
-    fn ends_with(&mut self, byte: u8) -> bool {
-        self.is_http1 |= PREFACE.get(self.bytes) != Some(&byte);
-        self.bytes += 1;
+    fn scan_byte(&mut self, byte: u8) -> bool {
+        self.is_http1 |= PREFACE.get(self.scanned_bytes) != Some(&byte);
+        self.scanned_bytes += 1;
         if !self.is_http1 {
-            return self.bytes == PREFACE.len();
+            return self.scanned_bytes == PREFACE.len();
         }
         match byte {
             b'\n' => mem::replace(&mut self.is_line_empty, true),

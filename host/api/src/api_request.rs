@@ -3,20 +3,20 @@
 //! Each service declares its messages with the macros of this module. `Api::handle` accepts only declared
 //! messages, so a handler cannot run without authorization.
 
-use super::{ApiError, asker::Asker};
+use super::{ApiError, auth::AuthContext};
 use quorate_runtime::PendingAuditRecord;
 
 pub(super) use quorate_catalog::Act;
 
 /// A request message with its authorization and audit rules.
-pub(super) trait Asks {
+pub(super) trait ApiRequest {
     /// The action that the caller's role must permit.
-    const ACT: Act;
+    const ACTION: Act;
     /// Whether the response lists objects that are selected by the name of their tenant.
     const IS_LIST: bool = false;
 
     /// Checks that the caller may perform the action on the objects that the message names.
-    fn check(&mut self, asker: &Asker) -> Result<(), ApiError>;
+    fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError>;
 
     /// The group, plugin or tenant that the message changes or lists. Empty if there is none.
     fn subject(&self) -> &str {
@@ -25,7 +25,7 @@ pub(super) trait Asks {
 
     /// Starts the call's audit record. Returns `None` if the call is not audited, typically because it
     /// changes nothing.
-    fn note(&self, _asker: &Asker) -> Option<PendingAuditRecord> {
+    fn audit(&self, _auth: &AuthContext) -> Option<PendingAuditRecord> {
         None
     }
 }
@@ -43,10 +43,10 @@ macro_rules! asks {
             $(untold of $untold:ident)? $(told of $group:ident)? $(told for $tenant:ident)? $(told as $plugin:ident)? $(told in $all:ident)?
             $(, $field:ident by $check:ident)*;
     )+) => {
-        $(impl $crate::asks::Asks for $message {
-            const ACT: $crate::asks::Act = $crate::asks::Act::$act;
+        $(impl $crate::api_request::ApiRequest for $message {
+            const ACTION: $crate::api_request::Act = $crate::api_request::Act::$act;
 
-            fn check(&mut self, _asker: &$crate::asker::Asker) -> Result<(), $crate::ApiError> {
+            fn authorize(&mut self, _asker: &$crate::auth::AuthContext) -> Result<(), $crate::ApiError> {
                 $(_asker.$check(stringify!($field), &self.$field)?;)*
                 Ok(())
             }
@@ -56,25 +56,25 @@ macro_rules! asks {
             $(fn subject(&self) -> &str { &self.$tenant })?
             $(fn subject(&self) -> &str { &self.$plugin })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
-                asker.note_group(&self.$untold)
+            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
+                auth.audit_group(&self.$untold)
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
-                asker.note_group(&self.$group).map(quorate_runtime::PendingAuditRecord::only_on_failure)
+            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
+                auth.audit_group(&self.$group).map(quorate_runtime::PendingAuditRecord::only_on_failure)
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
-                asker.note_tenant(&self.$tenant).map(quorate_runtime::PendingAuditRecord::only_on_failure)
+            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
+                auth.audit_tenant(&self.$tenant).map(quorate_runtime::PendingAuditRecord::only_on_failure)
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
+            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
                 let plugin: quorate_types::PluginReference = self.$plugin.parse().ok()?;
-                Some(asker.note_act(&plugin).only_on_failure())
+                Some(auth.audit(&plugin).only_on_failure())
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
-                let $all = asker.note_tenant("");
+            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
+                let $all = auth.audit_tenant("");
                 $all.map(quorate_runtime::PendingAuditRecord::only_on_failure)
             })?
         })+
@@ -85,12 +85,12 @@ macro_rules! asks {
 /// the tenant filter, which is restricted to the caller's tenant.
 macro_rules! lists {
     ($($message:ty => $act:ident, $field:ident;)+) => {
-        $(impl $crate::asks::Asks for $message {
-            const ACT: $crate::asks::Act = $crate::asks::Act::$act;
+        $(impl $crate::api_request::ApiRequest for $message {
+            const ACTION: $crate::api_request::Act = $crate::api_request::Act::$act;
             const IS_LIST: bool = true;
 
-            fn check(&mut self, asker: &$crate::asker::Asker) -> Result<(), $crate::ApiError> {
-                asker.confine(&mut self.$field)
+            fn authorize(&mut self, auth: &$crate::auth::AuthContext) -> Result<(), $crate::ApiError> {
+                auth.restrict_to_tenant(&mut self.$field)
             }
 
             fn subject(&self) -> &str {
