@@ -273,7 +273,7 @@ impl v1::access_server::Access for Api {
     ) -> Result<Response<Self::WatchAuditStream>, Status> {
         self.handle_with_auth(request, |request, _, auth| async move {
             let (slot, ..) = self.node.quotas.admit_watch(&request.tenant, None)?;
-            let gate = self.gate.until(auth.revoked());
+            let gate = self.gate.with_revocation(auth.revoked());
             Ok(ReceiverStream::new(audit::start(self.node.clone(), auth.caller().who, request, gate, slot)?))
         })
         .await

@@ -6,8 +6,8 @@ use super::{
     api_request::{Act, ApiRequest},
     deadline,
     forks::Forks,
-    gate::Gate,
-    http::Leaders,
+    gate::ShutdownGate,
+    http::PeerChannels,
     trace,
 };
 use futures::future::BoxFuture;
@@ -21,9 +21,9 @@ use tonic::{Request, Response, Status};
 #[derive(Clone)]
 pub(super) struct Api {
     pub(super) node: NodeHandle,
-    pub(super) gate: Gate,
+    pub(super) gate: ShutdownGate,
     pub(super) started: Instant,
-    pub(super) peer_channels: Arc<Leaders>,
+    pub(super) peer_channels: Arc<PeerChannels>,
     pub(super) forks: Arc<Forks>,
     /// Held while metrics are collected, so that all scrapers together use at most one core.
     pub(super) scrape_lock: Arc<Mutex<()>>,
@@ -33,7 +33,7 @@ impl Api {
     pub(super) fn new(node: NodeHandle) -> Self {
         Self {
             node,
-            gate: Gate::default(),
+            gate: ShutdownGate::default(),
             started: Instant::now(),
             peer_channels: Arc::default(),
             forks: Arc::default(),

@@ -1,6 +1,6 @@
 //! Streams catalog changes and this node's local audit records to a `WatchAudit` client.
 
-use super::{ApiError, access::matches_tenant, gate::Gate, tenancy, validate};
+use super::{ApiError, access::matches_tenant, gate::ShutdownGate, tenancy, validate};
 use quorate_catalog::{CatalogState, Who};
 use quorate_proto::v1::{self, watch_audit_response::Message};
 use quorate_runtime::{SlotGuard, NodeHandle, watch_ended};
@@ -26,7 +26,7 @@ pub(super) fn start(
     node: NodeHandle,
     reader: Who,
     request: v1::WatchAuditRequest,
-    gate: Gate,
+    gate: ShutdownGate,
     slot: SlotGuard,
 ) -> Result<mpsc::Receiver<Result<v1::WatchAuditResponse, Status>>, ApiError> {
     let v1::WatchAuditRequest { tenant, after_index, after_ordinal } = request;

@@ -87,7 +87,7 @@ impl v1::commands_server::Commands for Api {
     ) -> Result<Response<Self::SubmitStreamStream>, Status> {
         self.handle_with_auth(request, |requests, _, auth| async move {
             let in_flight_max = self.node.config.current().stream_in_flight_max;
-            let gate = self.gate.until(auth.revoked());
+            let gate = self.gate.with_revocation(auth.revoked());
             let resolver = submit_stream::node_resolver(self.node.clone(), auth);
             submit_stream::start(resolver, in_flight_max, &gate, requests)
         })
@@ -132,7 +132,7 @@ impl v1::commands_server::Commands for Api {
             let name = auth.authorize_group("group", &request.group)?;
             let spec = watch::spec(request, last_event)?;
             let (slot, tasks, batch_delay) = self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
-            let gate = self.gate.until(auth.revoked());
+            let gate = self.gate.with_revocation(auth.revoked());
             let opened = tokio::select! {
                 opened = self.node.routing.watch(&name, &spec, batch_delay, deadline) => opened?,
                 error = gate.closed() => return Err(error),

@@ -72,7 +72,7 @@ async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkG
     }
     let owner = request.operation.split_once('-').and_then(|(node, _)| node.parse().ok());
     let nodes = call.api.node.nodes.list();
-    if let Some(node) = nodes.iter().find(|node| Some(node.id.0) == owner && node.id != call.here()) {
+    if let Some(node) = nodes.iter().find(|node| Some(node.id.0) == owner && node.id != call.local_node()) {
         return call
             .forward(node, &request, call.deadline.remaining())
             .await
@@ -80,7 +80,7 @@ async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkG
     }
     let unknown =
         || BackupError::new(errors::FORK_NOT_FOUND, "no fork matches the request and its operation");
-    let mut outcome = call.api.forks.find(call.asker.caller().who, &request).ok_or_else(unknown)?;
+    let mut outcome = call.api.forks.find(call.auth.caller().who, &request).ok_or_else(unknown)?;
     let mut response = v1::ForkGroupResponse { operation: request.operation, ..Default::default() };
     if let Ok(finished) = timeout(call.deadline.remaining() / 2, outcome.wait_for(Option::is_some)).await {
         let result = finished.ok().and_then(|result| result.clone());
@@ -104,7 +104,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
         return Err(RequestError::Overloaded { queue: "the fork worker" }.into());
     }
     let (api, token, paused) = (call.api.clone(), call.token.clone(), request.paused);
-    let audit = call.asker.audit(&source);
+    let audit = call.auth.audit(&source);
     let (sender, outcome) = watch::channel(None);
     // A runtime of its own keeps the hashing and the file access on a background thread.
     call.api.node.imports.spawn_fork(move |engine| {
@@ -122,8 +122,8 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
         audit.finish(result.as_ref().err().map(|error| ApiError::from(error.clone()).reason()));
         sender.send_replace(Some(result));
     })?;
-    request.operation = format!("{}-{}", call.here(), call.api.node.authorizer.time_ms());
-    operations.push_front(Operation { request: request.clone(), principal: call.asker.caller().who, outcome });
+    request.operation = format!("{}-{}", call.local_node(), call.api.node.authorizer.time_ms());
+    operations.push_front(Operation { request: request.clone(), principal: call.auth.caller().who, outcome });
     operations.truncate(OPERATIONS_MAX);
     Ok(())
 }

@@ -15,18 +15,18 @@ use tokio_util::{
 use tonic::Status;
 
 /// How long a closing stream waits for its client to read, before it drops the final message.
-pub(super) const UNREAD_MAX: Duration = Duration::from_secs(1);
+pub(super) const FINAL_SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Admits requests until shutdown begins, and tracks those in flight so that the node can wait for them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Gate {
+pub(super) struct ShutdownGate {
     closed: CancellationToken,
-    inside: TaskTracker,
+    in_flight: TaskTracker,
     /// Set only in the gate of a single stream: resolves when the stream's caller loses its permission.
-    lapse: Option<Shared<BoxFuture<'static, ApiError>>>,
+    revocation: Option<Shared<BoxFuture<'static, ApiError>>>,
 }
 
-impl Gate {
+impl ShutdownGate {
     /// Admits a request, which counts as in flight until the returned token is dropped.
     ///
     /// # Errors
@@ -34,7 +34,7 @@ impl Gate {
     pub(super) fn enter(&self) -> Result<TaskTrackerToken, ApiError> {
         // Take the token before the check, so that a request that races with `close` is either refused or
         // waited for.
-        let token = self.inside.token();
+        let token = self.in_flight.token();
         if self.closed.is_cancelled() {
             return Err(RequestError::ShuttingDown.into());
         }
@@ -42,22 +42,22 @@ impl Gate {
     }
 
     /// Returns a copy of the gate for one stream, which also closes when `revocation` resolves.
-    pub(super) fn until(&self, lapse: impl Future<Output = ApiError> + Send + 'static) -> Self {
-        Self { lapse: Some(lapse.boxed().shared()), ..self.clone() }
+    pub(super) fn with_revocation(&self, revocation: impl Future<Output = ApiError> + Send + 'static) -> Self {
+        Self { revocation: Some(revocation.boxed().shared()), ..self.clone() }
     }
 
     /// Resolves with the reason when a stream must end: the node is shutting down, or the caller lost its
     /// permission.
     pub(super) async fn closed(&self) -> ApiError {
-        let lapse = async {
-            match &self.lapse {
-                Some(lapse) => lapse.clone().await,
+        let revocation = async {
+            match &self.revocation {
+                Some(revocation) => revocation.clone().await,
                 None => pending().await,
             }
         };
         tokio::select! {
             () = self.closed.cancelled() => RequestError::ShuttingDown.into(),
-            error = lapse => error,
+            error = revocation => error,
         }
     }
 
@@ -77,18 +77,18 @@ impl Gate {
             Err(error) => error,
         };
         // A failure means that the client has disconnected or stopped reading.
-        let _ = timeout(UNREAD_MAX, stream.send(Err(error.into()))).await;
+        let _ = timeout(FINAL_SEND_TIMEOUT, stream.send(Err(error.into()))).await;
         false
     }
 
     /// Refuses all further requests, and signals streams to end.
     pub(super) fn close(&self) {
         self.closed.cancel();
-        self.inside.close();
+        self.in_flight.close();
     }
 
     /// Waits up to `limit` for the requests in flight to finish, and returns whether they did.
-    pub(super) async fn empty(&self, patience: Duration) -> bool {
-        timeout(patience, self.inside.wait()).await.is_ok()
+    pub(super) async fn drain(&self, limit: Duration) -> bool {
+        timeout(limit, self.in_flight.wait()).await.is_ok()
     }
 }

@@ -24,14 +24,14 @@ pub const LOCAL_SOCKET: &str = "local.sock";
 /// it instead of creating a token.
 pub const LOCAL_RELOAD: &[u8] = b"\0reload";
 /// The status bytes with which a response starts.
-const DONE: u8 = 0;
-const REFUSED: u8 = 1;
+const STATUS_OK: u8 = 0;
+const STATUS_ERROR: u8 = 1;
 /// The maximum size of a request.
 const REQUEST_BYTES_MAX: u64 = 4096;
 /// The timeout for reading a request, and the backoff after `accept` fails.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The user ID of root.
-const ROOT: u32 = 0;
+const ROOT_UID: u32 = 0;
 
 /// Serves the socket's clients one at a time. Returns only if the socket cannot be bound.
 pub(super) async fn serve(node: NodeHandle) {
@@ -52,22 +52,22 @@ pub(super) async fn serve(node: NodeHandle) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                if let Err(error) = answer(&node, stream, owner).await {
+                if let Err(error) = handle_client(&node, stream, owner).await {
                     tracing::warn!(%error, "local socket request failed");
                 }
             }
             Err(error) => {
                 tracing::warn!(%error, "failed to accept local socket connection");
-                tokio::time::sleep(PATIENCE).await;
+                tokio::time::sleep(REQUEST_TIMEOUT).await;
             }
         }
     }
 }
 
-async fn answer(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Result<()> {
+async fn handle_client(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Result<()> {
     // Check the client's user ID, rather than rely on the permissions of the socket file.
     let user = stream.peer_cred()?.uid();
-    if user != owner && user != ROOT {
+    if user != owner && user != ROOT_UID {
         return Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
             format!("permission denied for user {user}"),
@@ -75,41 +75,41 @@ async fn answer(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Re
     }
     let mut request = Vec::new();
     let (read, mut write) = stream.split();
-    timeout(PATIENCE, read.take(REQUEST_BYTES_MAX).read_to_end(&mut request)).await??;
+    timeout(REQUEST_TIMEOUT, read.take(REQUEST_BYTES_MAX).read_to_end(&mut request)).await??;
     let response = match request.as_slice() {
         LOCAL_RELOAD => reload_audited(node).await.map(|reloaded| reloaded.encode_to_vec()),
-        request => make_token(node, request).await.map(|made| made.encode_to_vec()),
+        request => create_token(node, request).await.map(|created| created.encode_to_vec()),
     };
-    let answer = match response {
-        Ok(response) => [&[DONE], response.as_slice()].concat(),
-        Err(error) => [&[REFUSED], error.to_failure().encode_to_vec().as_slice()].concat(),
+    let encoded = match response {
+        Ok(response) => [&[STATUS_OK], response.as_slice()].concat(),
+        Err(error) => [&[STATUS_ERROR], error.to_failure().encode_to_vec().as_slice()].concat(),
     };
-    write.write_all(&answer).await?;
+    write.write_all(&encoded).await?;
     write.shutdown().await
 }
 
 async fn reload_audited(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
-    let note =
+    let audit =
         node.authorizer.audit_action(&Caller { who: Who::Local, from: None }, Act::ReloadNode, &None::<TenantName>);
     let reloaded = reload(node).await;
-    note.finish(reloaded.as_ref().err().map(ApiError::reason));
+    audit.finish(reloaded.as_ref().err().map(ApiError::reason));
     reloaded
 }
 
-async fn make_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateTokenResponse, ApiError> {
+async fn create_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateTokenResponse, ApiError> {
     let request = v1::CreateTokenRequest::decode(request)
         .map_err(|error| validate::invalid("the request", error.to_string()))?;
     let deadline = Deadline::after(node.config.current().request_timeout_default);
-    let mut make = tenancy::token_to_make(request)?;
-    if make.replaces.is_none() && make.grant == Grant::Admin {
-        make.replaces = lost_token(node, deadline).await?;
+    let mut spec = tenancy::token_to_make(request)?;
+    if spec.replaces.is_none() && spec.grant == Grant::Admin {
+        spec.replaces = lost_token(node, deadline).await?;
     }
     let caller = Caller { who: Who::Local, from: None };
-    let owner = make.grant.tenant().cloned();
-    let note = node.authorizer.audit_action(&caller, Act::CreateToken, &owner).only_on_failure();
-    let made = on_behalf_of(caller, node.tenants.create_token(make, deadline)).await;
-    note.finish(made.as_ref().err().map(RequestError::reason));
-    let (token, text) = made?;
+    let owner = spec.grant.tenant().cloned();
+    let audit = node.authorizer.audit_action(&caller, Act::CreateToken, &owner).only_on_failure();
+    let created = on_behalf_of(caller, node.tenants.create_token(spec, deadline)).await;
+    audit.finish(created.as_ref().err().map(RequestError::reason));
+    let (token, text) = created?;
     Ok(v1::CreateTokenResponse { token: Some(tenancy::token(&token)), text })
 }
 

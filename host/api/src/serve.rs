@@ -7,7 +7,7 @@ use super::{
     error_details::ErrorDetails,
     auth_guard::AuthGuard,
     health::Health,
-    http::{Door, Http},
+    http::{Dispatcher, HttpApi},
     local_socket,
 };
 use futures::StreamExt;
@@ -153,7 +153,7 @@ impl ApiServer {
         let (max, config) = (node.nodes.connections_max(), node.config.clone());
         let first_request_timeout = move || config.current().first_request_timeout;
         let acceptor = Acceptor::new(listener, max, first_request_timeout, node.certificates.clone(), refusing_sender);
-        let dispatcher = Door::new(Http::new(api, routes, health.clone(), acceptor.connections()));
+        let dispatcher = Dispatcher::new(HttpApi::new(api, routes, health.clone(), acceptor.connections()));
         let closed = CancellationToken::new();
         tokio::spawn(closed.clone().run_until_cancelled_owned(local_socket::serve(node.clone())));
         let serving = connections::serve(acceptor, dispatcher, &node, closed.clone());
@@ -170,7 +170,7 @@ impl ApiServer {
                 tokio::time::sleep(delay).await;
             }
             gate.close();
-            if !gate.empty(shutdown_timeout).await {
+            if !gate.drain(shutdown_timeout).await {
                 tracing::warn!(
                     "aborting in-flight requests after the shutdown timeout of {shutdown_timeout:?}"
                 );

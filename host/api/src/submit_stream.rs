@@ -5,7 +5,7 @@ use super::{
     ApiError,
     auth::AuthContext,
     convert, deadline, error_details,
-    gate::{Gate, UNREAD_MAX},
+    gate::{ShutdownGate, FINAL_SEND_TIMEOUT},
     validate,
 };
 use futures::{
@@ -139,7 +139,7 @@ impl Submitter for NodeSubmitter {
 pub(super) fn start(
     resolve: GroupResolver,
     in_flight_max: usize,
-    gate: &Gate,
+    gate: &ShutdownGate,
     requests: impl Stream<Item = Result<v1::SubmitStreamRequest, Status>> + Send + 'static,
 ) -> Result<Responses, ApiError> {
     let (in_flight, gate) = (gate.enter()?, gate.clone());
@@ -168,10 +168,10 @@ pub(super) fn start(
 
 /// Queues responses, and returns whether that succeeded. A client that does not read cannot prevent the
 /// stream from ending.
-async fn send(answers: &ResponseSender, responses: Vec<ResponseResult>, gate: &Gate) -> bool {
+async fn send(answers: &ResponseSender, responses: Vec<ResponseResult>, gate: &ShutdownGate) -> bool {
     let timed_out = async {
         gate.closed().await;
-        sleep(UNREAD_MAX).await;
+        sleep(FINAL_SEND_TIMEOUT).await;
     };
     tokio::select! {
         biased;
@@ -185,7 +185,7 @@ async fn send(answers: &ResponseSender, responses: Vec<ResponseResult>, gate: &G
 async fn serve(
     resolve: GroupResolver,
     in_flight_max: usize,
-    gate: &Gate,
+    gate: &ShutdownGate,
     requests: impl Stream<Item = Result<v1::SubmitStreamRequest, Status>>,
     answers: &ResponseSender,
 ) -> Result<(), Status> {

@@ -1,6 +1,6 @@
 //! `Commands.Watch`: validates the request, and streams the messages.
 
-use super::{ApiError, WATCH_TOPICS_MAX, convert, gate::Gate, validate};
+use super::{ApiError, WATCH_TOPICS_MAX, convert, gate::ShutdownGate, validate};
 use futures::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
@@ -92,13 +92,13 @@ pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchStart>) -> Resul
 pub(super) fn start(
     tasks: &ConnectionTasks,
     mut watch: Watch,
-    gate: Gate,
-    held: impl Send + 'static,
+    gate: ShutdownGate,
+    guard: impl Send + 'static,
 ) -> Result<Responses, ApiError> {
-    let inside = gate.enter()?;
+    let gate_guard = gate.enter()?;
     let (sender, receiver) = mpsc::channel(1);
     tasks.spawn(async move {
-        let _held = (held, inside);
+        let _guards = (guard, gate_guard);
         loop {
             let next = tokio::select! {
                 next = watch.next() => next.map_err(ApiError::from),

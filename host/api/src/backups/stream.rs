@@ -30,7 +30,7 @@ impl Api {
         parts: Parts<P>,
         convert: fn(P) -> T,
     ) -> Result<Responses<T>, ApiError> {
-        let gate = self.gate.until(auth.revoked());
+        let gate = self.gate.with_revocation(auth.revoked());
         let in_flight = gate.enter()?;
         let transfer = permit.start(Box::new(parts.map(move |part| part.map(convert))), T::encoded_len);
         let (sender, receiver) = mpsc::channel(1);

@@ -38,7 +38,7 @@ pub(super) fn serve(
     auth: AuthContext,
     requests: Streaming<v1::BatchRequest>,
 ) -> Result<Responses, ApiError> {
-    let (in_flight, gate) = (api.gate.enter()?, api.gate.until(auth.revoked()));
+    let (in_flight, gate) = (api.gate.enter()?, api.gate.with_revocation(auth.revoked()));
     let stream = BatchStream {
         node: api.node.clone(),
         auth,

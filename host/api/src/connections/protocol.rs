@@ -2,7 +2,7 @@
 //! the runtime on which a connection's tasks run.
 
 use super::{Acceptor, connection::Connection};
-use crate::http::Door;
+use crate::http::Dispatcher;
 use futures::TryFutureExt;
 use hyper::{
     Method, Request, Response, Version, body::Incoming, header::CONTENT_LENGTH, rt::Executor,
@@ -47,7 +47,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
 
 /// Serves connections until `shutdown` is canceled. Then closes the listener, and returns once all
 /// connections have finished their requests in flight.
-pub(crate) async fn serve(mut acceptor: Acceptor, dispatcher: Door, node: &NodeHandle, shutdown: CancellationToken) {
+pub(crate) async fn serve(mut acceptor: Acceptor, dispatcher: Dispatcher, node: &NodeHandle, shutdown: CancellationToken) {
     let graceful = GracefulShutdown::new();
     while let Some(connection) = shutdown.run_until_cancelled(acceptor.accept()).await {
         let tasks = node.quotas.connection_tasks(connection.info());
@@ -59,7 +59,7 @@ pub(crate) async fn serve(mut acceptor: Acceptor, dispatcher: Door, node: &NodeH
 
 fn spawn_connection(
     connection: Connection,
-    dispatcher: Door,
+    dispatcher: Dispatcher,
     tasks: &ConnectionTasks,
     graceful: &GracefulShutdown,
     idle_timeout: Duration,

@@ -1,15 +1,15 @@
 //! Streams the audit log as server-sent events.
 
 use super::{
-    Http,
-    answer::Answer,
-    caller::Caller,
-    events::{event, last_seen, streamed},
-    leaders::Repeat,
+    HttpApi,
+    response::HttpResponse,
+    caller::HttpCaller,
+    events::{format_event, last_event_id, stream_response},
+    forwarding::RetryPolicy,
     methods::METHODS,
     query_string,
     raw::Callee,
-    refused::Refused,
+    error::HttpError,
 };
 use bytes::Bytes;
 use prost::{DecodeError, Message};
@@ -17,36 +17,36 @@ use quorate_proto::v1::{WatchAuditRequest, WatchAuditResponse, watch_audit_respo
 use tonic::codegen::http::{StatusCode, request::Parts, uri::PathAndQuery};
 
 /// Parses the event ID of a change, `INDEX.ORDINAL`, which is its position in the catalog's log.
-pub(super) fn change(id: &str) -> Option<(u64, u32)> {
+pub(super) fn parse_change_id(id: &str) -> Option<(u64, u32)> {
     let (index, ordinal) = id.split_once('.')?;
     Some((index.parse().ok()?, ordinal.parse().ok()?))
 }
 
 /// Renders an encoded `WatchAuditResponse` as a server-sent event.
-fn of_audit(message: Bytes) -> Result<String, DecodeError> {
+fn render_event(message: Bytes) -> Result<String, DecodeError> {
     Ok(match WatchAuditResponse::decode(message)?.message {
         Some(watch_audit_response::Message::Change(record)) => {
             let id = format!("{}.{}", record.index, record.ordinal);
-            event("change", Some(id), &METHODS.json("quorate.v1.AuditRecord", &record))
+            format_event("change", Some(id), &METHODS.message_to_json("quorate.v1.AuditRecord", &record))
         }
         Some(watch_audit_response::Message::Refusal(refusal)) => {
-            event("refusal", None, &METHODS.json("quorate.v1.Refusal", &refusal))
+            format_event("refusal", None, &METHODS.message_to_json("quorate.v1.Refusal", &refusal))
         }
         Some(watch_audit_response::Message::Missed(missed)) => {
-            event("missed", None, &METHODS.json("quorate.v1.EventsMissed", &missed))
+            format_event("missed", None, &METHODS.message_to_json("quorate.v1.EventsMissed", &missed))
         }
         None => ": the watch has begun\n\n".to_owned(),
     })
 }
 
-impl Http {
-    pub(super) async fn watch_audit(&self, parts: &Parts) -> Result<Answer, Refused> {
-        let caller = Caller::of(parts, &self.node.config, None)?;
-        let (after_index, after_ordinal) = last_seen(&parts.headers, change)?.unwrap_or_default();
+impl HttpApi {
+    pub(super) async fn watch_audit(&self, parts: &Parts) -> Result<HttpResponse, HttpError> {
+        let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
+        let (after_index, after_ordinal) = last_event_id(&parts.headers, parse_change_id)?.unwrap_or_default();
         let mut tenant = String::new();
         for (name, value) in query_string(parts) {
             if name != "tenant" {
-                return Err(Refused::request(
+                return Err(HttpError::invalid(
                     StatusCode::BAD_REQUEST,
                     "the query string",
                     "the only supported parameter is `tenant`",
@@ -56,8 +56,8 @@ impl Http {
         }
         let message = WatchAuditRequest { tenant, after_index, after_ordinal }.encode_to_vec();
         let path = PathAndQuery::from_static("/quorate.v1.Access/WatchAudit");
-        let watch = |callee: Callee, request| callee.watch(request, path.clone());
-        let messages = self.follow(&caller, Repeat::Harmless, message.into(), watch).await?;
-        Ok(streamed(messages, of_audit))
+        let watch = |callee: Callee, request| callee.server_streaming(request, path.clone());
+        let messages = self.follow_leader(&caller, RetryPolicy::Idempotent, message.into(), watch).await?;
+        Ok(stream_response(messages, render_event))
     }
 }

@@ -1,6 +1,6 @@
 //! Reads request bodies within size and time limits.
 
-use super::refused::Refused;
+use super::error::HttpError;
 use crate::{ApiError, MESSAGE_BYTES_MAX};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use tonic::{body::Body, codegen::Body as _};
 
 /// Reads the body of a command or query, which must fit into a gRPC message and arrive before the deadline.
-pub(super) async fn read_message(body: Body, is_query: bool, deadline: Deadline) -> Result<Bytes, Refused> {
-    let too_large = || Refused::from(ApiError::MessageTooLarge { is_query, bytes_max: MESSAGE_BYTES_MAX });
+pub(super) async fn read_message(body: Body, is_query: bool, deadline: Deadline) -> Result<Bytes, HttpError> {
+    let too_large = || HttpError::from(ApiError::MessageTooLarge { is_query, bytes_max: MESSAGE_BYTES_MAX });
     read(body, MESSAGE_BYTES_MAX, deadline, too_large).await
 }
 
@@ -20,8 +20,8 @@ pub(super) async fn read(
     body: Body,
     bytes_max: usize,
     deadline: Deadline,
-    too_large: impl Fn() -> Refused,
-) -> Result<Bytes, Refused> {
+    too_large: impl Fn() -> HttpError,
+) -> Result<Bytes, HttpError> {
     match timeout(deadline.remaining(), receive(body, bytes_max, too_large)).await {
         Ok(received) => received,
         Err(_) => {
@@ -36,8 +36,8 @@ pub(super) async fn read(
 async fn receive(
     mut body: Body,
     bytes_max: usize,
-    too_large: impl Fn() -> Refused,
-) -> Result<Bytes, Refused> {
+    too_large: impl Fn() -> HttpError,
+) -> Result<Bytes, HttpError> {
     let content_length = usize::try_from(body.size_hint().exact().unwrap_or_default()).unwrap_or(usize::MAX);
     if content_length > bytes_max {
         return Err(too_large());

@@ -1,8 +1,8 @@
 //! Serves the web console's static files. They are public: the console gets its data from the API, with the user's token.
 
 use super::{
-    answer::{Answer, answer, text},
-    refused::Refused,
+    response::{HttpResponse, build_response, text_response},
+    error::HttpError,
 };
 use std::{
     hash::{DefaultHasher, Hasher},
@@ -28,23 +28,23 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
 /// Redirects `/console` to `/console/`. The location is relative, so it keeps a proxy's path prefix.
-pub(super) fn redirect() -> Answer {
-    let mut response = text(StatusCode::PERMANENT_REDIRECT, "");
+pub(super) fn redirect() -> HttpResponse {
+    let mut response = text_response(StatusCode::PERMANENT_REDIRECT, "");
     response.headers_mut().insert(LOCATION, HeaderValue::from_static("console/"));
     response
 }
 
 /// Responds with the named file, or with the page itself if the name is empty.
-pub(super) fn file(name: &str, request: &HeaderMap) -> Result<Answer, Refused> {
+pub(super) fn file(name: &str, request: &HeaderMap) -> Result<HttpResponse, HttpError> {
     let name = if name.is_empty() { "index.html" } else { name };
     let find = |name: &str| FILES.iter().position(|(known, _)| *known == name);
     let Some((plain, content_type)) = find(name).zip(content_type(name)) else {
-        return Err(Refused::request(StatusCode::NOT_FOUND, "the path", "the console has no such file"));
+        return Err(HttpError::invalid(StatusCode::NOT_FOUND, "the path", "the console has no such file"));
     };
     let compressed = find(&format!("{name}.gz")).filter(|_| accepts_gzip(request));
     let index = compressed.unwrap_or(plain);
     let tag = entity_tag(index);
-    let mut response = answer(StatusCode::OK, content_type, FILES[index].1);
+    let mut response = build_response(StatusCode::OK, content_type, FILES[index].1);
     if list(request, IF_NONE_MATCH).any(|known| known == "*" || known.trim_start_matches("W/") == tag) {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         *response.body_mut() = Body::empty();

@@ -3,7 +3,7 @@
 //! Any web page can make a browser send requests to any address that it reaches, including localhost. A page
 //! can also point its own host name at that address.
 
-use super::{Http, answer::Answer, refused::Refused};
+use super::{HttpApi, response::HttpResponse, error::HttpError};
 use crate::ApiError;
 use std::net::IpAddr;
 use tonic::codegen::http::{
@@ -34,10 +34,10 @@ fn matches_host(origin: &str, host: Option<&str>) -> bool {
     origin_host.is_some() && origin_host == host
 }
 
-impl Http {
+impl HttpApi {
     /// Refuses requests from web pages of origins that are not allowed, and requests for host names that are
     /// not the cluster's.
-    pub(super) fn check_origin(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
+    pub(super) fn check_origin(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), HttpError> {
         let refuse = |subject: String| Err(ApiError::OriginRefused { subject }.into());
         let host = requested_host(uri, headers);
         if let Some(origin) = headers.get(ORIGIN) {
@@ -70,7 +70,7 @@ impl Http {
     }
 
     /// Returns the response to a CORS preflight request, or `None` for any other request.
-    pub(super) fn preflight_response(&self, method: &Method, headers: &HeaderMap) -> Option<Answer> {
+    pub(super) fn preflight_response(&self, method: &Method, headers: &HeaderMap) -> Option<HttpResponse> {
         let is_preflight = *method == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
         let mut response = is_preflight.then(|| Response::new(tonic::body::Body::empty()))?;
         *response.status_mut() = StatusCode::NO_CONTENT;
@@ -84,7 +84,7 @@ impl Http {
     }
 
     /// Adds the CORS headers to a response if its origin is allowed.
-    pub(super) fn add_cors_headers(&self, origin: Option<&HeaderValue>, response: &mut Answer) {
+    pub(super) fn add_cors_headers(&self, origin: Option<&HeaderValue>, response: &mut HttpResponse) {
         let Some(origin) = origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.is_allowed_origin(origin)))
         else {
             return;

@@ -1,7 +1,7 @@
 //! Encodes streams as server-sent events, for clients such as a browser's `EventSource` and
 //! `curl --no-buffer`.
 
-use super::{answer::Answer, refused::Refused};
+use super::{response::HttpResponse, error::HttpError};
 use crate::watch::LAST_EVENT_ID;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
@@ -19,10 +19,10 @@ use tonic::{
 
 /// The interval of keep-alive comments on an idle stream. Proxies commonly close connections that are idle
 /// for a minute.
-pub(crate) const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const EVENT_STREAM: &str = "text/event-stream";
 /// A server-sent events comment line, which clients ignore.
-const COMMENT: &str = ": keep-alive\n\n";
+const KEEP_ALIVE_COMMENT: &str = ": keep-alive\n\n";
 /// Response headers that stop proxies from caching, buffering or compressing the stream.
 const HEADERS: [(&str, &str); 3] = [
     ("content-type", EVENT_STREAM),
@@ -31,67 +31,67 @@ const HEADERS: [(&str, &str); 3] = [
 ];
 
 /// Formats one event. Compact JSON contains no line breaks, so one `data` line is enough.
-pub(super) fn event(kind: &str, id: Option<String>, data: &Value) -> String {
+pub(super) fn format_event(kind: &str, id: Option<String>, data: &Value) -> String {
     let id = id.map(|id| format!("id: {id}\n")).unwrap_or_default();
     format!("event: {kind}\n{id}data: {data}\n\n")
 }
 
 /// Renders each message with `render`, and inserts a comment whenever no message arrives for `keep_alive`. An
 /// error becomes a final `ended` event.
-pub(crate) fn events(
+pub(crate) fn render_events(
     messages: impl Stream<Item = Result<Bytes, Status>> + Send + Unpin + 'static,
-    tell: impl FnMut(Bytes) -> Result<String, DecodeError> + Send + 'static,
-    sign_of_life: Duration,
+    render: impl FnMut(Bytes) -> Result<String, DecodeError> + Send + 'static,
+    keep_alive: Duration,
 ) -> impl Stream<Item = String> + Send {
-    stream::unfold(Some((messages, tell)), move |state| async move {
-        let (mut messages, mut tell) = state?;
-        let Ok(next) = timeout(sign_of_life, messages.next()).await else {
-            return Some((COMMENT.to_owned(), Some((messages, tell))));
+    stream::unfold(Some((messages, render)), move |state| async move {
+        let (mut messages, mut render) = state?;
+        let Ok(next) = timeout(keep_alive, messages.next()).await else {
+            return Some((KEEP_ALIVE_COMMENT.to_owned(), Some((messages, render))));
         };
-        let told =
-            next?.and_then(|message| tell(message).map_err(|error| Status::internal(error.to_string())));
-        Some(match told {
-            Ok(text) => (text, Some((messages, tell))),
+        let rendered =
+            next?.and_then(|message| render(message).map_err(|error| Status::internal(error.to_string())));
+        Some(match rendered {
+            Ok(text) => (text, Some((messages, render))),
             // An `EventSource` then reconnects with the ID of the last event that it received.
-            Err(status) => (event("ended", None, &Refused::from(status).to_json()), None),
+            Err(status) => (format_event("ended", None, &HttpError::from(status).to_json()), None),
         })
     })
 }
 
 /// Builds the response that streams `messages` as server-sent events.
-pub(super) fn streamed(
+pub(super) fn stream_response(
     messages: Streaming<Bytes>,
-    tell: impl FnMut(Bytes) -> Result<String, DecodeError> + Send + 'static,
-) -> Answer {
-    told(events(messages, tell, SIGN_OF_LIFE))
+    render: impl FnMut(Bytes) -> Result<String, DecodeError> + Send + 'static,
+) -> HttpResponse {
+    event_stream_response(render_events(messages, render, KEEP_ALIVE_INTERVAL))
 }
 
 /// Whether the client behaves like a browser's `EventSource`, which reconnects after a stream ends, but never
 /// after an error status.
-pub(super) fn comes_back(parts: &Parts) -> bool {
+pub(super) fn is_event_source(parts: &Parts) -> bool {
     parts.method == Method::GET && parts.headers.get(ACCEPT).is_some_and(|accepted| accepted == EVENT_STREAM)
 }
 
 /// Builds a stream with only an `ended` event, which carries the error.
-pub(super) fn ended(refused: &Refused) -> Answer {
-    told(stream::iter([event("ended", None, &refused.to_json())]))
+pub(super) fn ended_response(error: &HttpError) -> HttpResponse {
+    event_stream_response(stream::iter([format_event("ended", None, &error.to_json())]))
 }
 
-fn told(events: impl Stream<Item = String> + Send + 'static) -> Answer {
+fn event_stream_response(events: impl Stream<Item = String> + Send + 'static) -> HttpResponse {
     let frames = events.map(|event| Ok::<_, Infallible>(Frame::data(Bytes::from(event))));
-    let mut answer = Response::new(Body::new(StreamBody::new(frames)));
+    let mut response = Response::new(Body::new(StreamBody::new(frames)));
     for (name, value) in HEADERS {
-        answer.headers_mut().insert(name, HeaderValue::from_static(value));
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
-    answer
+    response
 }
 
 /// Parses the `Last-Event-ID` header of a reconnecting client. Returns `None` if the header is absent.
-pub(super) fn last_seen<T>(
+pub(super) fn last_event_id<T>(
     headers: &HeaderMap,
-    read: impl FnOnce(&str) -> Option<T>,
-) -> Result<Option<T>, Refused> {
+    parse: impl FnOnce(&str) -> Option<T>,
+) -> Result<Option<T>, HttpError> {
     let Some(id) = headers.get(LAST_EVENT_ID) else { return Ok(None) };
-    let wrong = || Refused::request(StatusCode::BAD_REQUEST, LAST_EVENT_ID, "expected an event ID");
-    id.to_str().ok().and_then(read).map(Some).ok_or_else(wrong)
+    let invalid = || HttpError::invalid(StatusCode::BAD_REQUEST, LAST_EVENT_ID, "expected an event ID");
+    id.to_str().ok().and_then(parse).map(Some).ok_or_else(invalid)
 }

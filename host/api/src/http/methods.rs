@@ -2,12 +2,12 @@
 //! descriptors that are compiled into the binary.
 
 use super::{
-    Http,
-    answer::{Answer, JSON, answer},
+    HttpApi,
+    response::{HttpResponse, JSON, build_response},
     body,
-    caller::Caller,
-    leaders::Repeat,
-    refused::Refused,
+    caller::HttpCaller,
+    forwarding::RetryPolicy,
+    error::HttpError,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -33,10 +33,10 @@ pub(crate) struct Methods {
 
 /// Decoded on first use, because the descriptors take more than 1 MiB of memory and many nodes never serve
 /// JSON.
-pub(crate) static METHODS: LazyLock<Methods> = LazyLock::new(Methods::read);
+pub(crate) static METHODS: LazyLock<Methods> = LazyLock::new(Methods::load);
 
 impl Methods {
-    fn read() -> Self {
+    fn load() -> Self {
         let pool =
             DescriptorPool::decode(v1::FILE_DESCRIPTOR_SET).expect("the compiled-in descriptors are valid");
         let methods: Vec<MethodDescriptor> =
@@ -56,7 +56,7 @@ impl Methods {
     }
 
     /// Converts a message of the named protobuf type to JSON. Returns `null` if the conversion fails.
-    pub(super) fn json(&self, name: &str, message: &impl Message) -> Value {
+    pub(super) fn message_to_json(&self, name: &str, message: &impl Message) -> Value {
         let descriptor = self.pool.get_message_by_name(name);
         let bytes = Bytes::from(message.encode_to_vec());
         descriptor.and_then(|descriptor| to_json(descriptor, bytes).ok()).unwrap_or_default()
@@ -75,7 +75,7 @@ pub(super) fn to_json(descriptor: MessageDescriptor, message: Bytes) -> Result<V
     serde_json::to_value(&message).map_err(|error| error.to_string())
 }
 
-pub(super) fn of_json(
+pub(super) fn from_json(
     descriptor: MessageDescriptor,
     json: &[u8],
 ) -> Result<DynamicMessage, serde_json::Error> {
@@ -88,40 +88,40 @@ pub(super) fn of_json(
     Ok(message)
 }
 
-impl Http {
+impl HttpApi {
     /// Calls a gRPC method with the JSON body of a request, and responds with JSON.
-    pub(super) async fn call(
+    pub(super) async fn call_method(
         &self,
         method: &MethodDescriptor,
         parts: &Parts,
         body: Body,
-    ) -> Result<Answer, Refused> {
+    ) -> Result<HttpResponse, HttpError> {
         if !accepts_json(method) {
             let why = "imports and streaming methods require gRPC; see /openapi.json for the HTTP routes for \
                 commands, events and plugins";
-            return Err(Refused::request(StatusCode::NOT_IMPLEMENTED, "the method", why));
+            return Err(HttpError::invalid(StatusCode::NOT_IMPLEMENTED, "the method", why));
         }
         let is_json = |content: &str| {
             content.split(';').next().is_some_and(|content| content.trim().eq_ignore_ascii_case(JSON))
         };
         if !parts.headers.get(CONTENT_TYPE).and_then(|content| content.to_str().ok()).is_some_and(is_json) {
             let why = "this route requires JSON with `Content-Type: application/json`";
-            return Err(Refused::request(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why));
+            return Err(HttpError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why));
         }
-        let caller = Caller::of(parts, &self.node.config, None)?;
+        let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
         let too_large = || {
             let why = format!("exceeds the limit of {JSON_BYTES_MAX} bytes");
-            Refused::request(StatusCode::PAYLOAD_TOO_LARGE, "the body", why)
+            HttpError::invalid(StatusCode::PAYLOAD_TOO_LARGE, "the body", why)
         };
         let json = body::read(body, JSON_BYTES_MAX, caller.deadline, too_large).await?;
-        let message = of_json(method.input(), &json)
-            .map_err(|error| Refused::request(StatusCode::BAD_REQUEST, "the body", error.to_string()))?;
+        let message = from_json(method.input(), &json)
+            .map_err(|error| HttpError::invalid(StatusCode::BAD_REQUEST, "the body", error.to_string()))?;
         drop(json);
         let path = PathAndQuery::try_from(parts.uri.path())
-            .map_err(|error| Refused::request(StatusCode::BAD_REQUEST, "the path", error.to_string()))?;
-        let answered = self.ask(&caller, Repeat::Never, &path, message.encode_to_vec().into()).await?;
-        let json = to_json(method.output(), answered)
-            .map_err(|error| Refused::request(StatusCode::INTERNAL_SERVER_ERROR, "the response", error))?;
-        Ok(answer(StatusCode::OK, JSON, json.to_string()))
+            .map_err(|error| HttpError::invalid(StatusCode::BAD_REQUEST, "the path", error.to_string()))?;
+        let response = self.call_leader(&caller, RetryPolicy::Never, &path, message.encode_to_vec().into()).await?;
+        let json = to_json(method.output(), response)
+            .map_err(|error| HttpError::invalid(StatusCode::INTERNAL_SERVER_ERROR, "the response", error))?;
+        Ok(build_response(StatusCode::OK, JSON, json.to_string()))
     }
 }

@@ -1,26 +1,26 @@
 //! The HTTP API, served on the same port as gRPC. Requests are translated into calls of the gRPC services on
 //! behalf of the caller, so authorization and validation are implemented only once.
 
-mod answer;
+mod response;
 mod audit;
 mod body;
 mod cors;
 mod caller;
 mod commands;
 mod console;
-mod counted;
-mod door;
-mod encrypted;
+mod metered;
+mod dispatcher;
+mod require_tls;
 pub(super) mod events;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod leaders;
+mod forwarding;
 pub(super) mod methods;
 mod metrics;
 mod openapi;
 mod parameters;
 mod raw;
-mod refused;
+mod error;
 mod remainder;
 mod resource;
 mod route;
@@ -28,8 +28,8 @@ mod typed_route;
 mod uploads;
 mod watch;
 
-pub(super) use door::Door;
-pub(super) use leaders::Leaders;
+pub(super) use dispatcher::Dispatcher;
+pub(super) use forwarding::PeerChannels;
 pub(super) use raw::Callee;
 
 use super::{
@@ -39,16 +39,16 @@ use super::{
     health::Health,
     trace,
 };
-use answer::{Answer, JSON, answer, text};
+use response::{HttpResponse, JSON, build_response, text_response};
 use bytes::Bytes;
-use caller::Caller;
-use counted::Counted;
+use caller::HttpCaller;
+use metered::MeteredRoutes;
 use methods::METHODS;
 use percent_encoding::percent_decode_str;
 use quorate_catalog::Act;
 use quorate_runtime::{NodeHandle, Span};
 use quorate_types::SecurityStep;
-use refused::Refused;
+use error::HttpError;
 use remainder::Remainder;
 use resource::Resource;
 use std::sync::{Arc, OnceLock};
@@ -66,111 +66,111 @@ use tonic::{
 pub(crate) const HEADER_BYTES_MAX: usize = 16 * 1024;
 
 /// Handles all HTTP requests that are not gRPC.
-pub(super) struct Http {
+pub(super) struct HttpApi {
     node: NodeHandle,
     api: Api,
-    grpc: Counted,
+    grpc: MeteredRoutes,
     /// The lazily built OpenAPI documents, indexed by whether the cluster requires tokens.
-    documents: [OnceLock<Bytes>; 2],
+    openapi_documents: [OnceLock<Bytes>; 2],
     health: Health,
     connections: Arc<Connections>,
     descriptions: typed_route::Descriptions,
 }
 
-impl Http {
+impl HttpApi {
     pub(super) fn new(api: Api, routes: Routes, health: Health, connections: Arc<Connections>) -> Self {
-        let grpc = Counted::new(routes, api.node.clone());
+        let grpc = MeteredRoutes::new(routes, api.node.clone());
         Self {
             node: api.node.clone(),
             api,
             grpc,
-            documents: Default::default(),
+            openapi_documents: Default::default(),
             health,
             connections,
             descriptions: typed_route::Descriptions::default(),
         }
     }
 
-    fn asks_for_tokens(&self) -> bool {
+    fn requires_tokens(&self) -> bool {
         self.node.authorizer.security().step == SecurityStep::Required
     }
 
     /// Checks that the caller's role permits `action`, before the request body is read.
-    async fn find_asker(&self, parts: &Parts, act: Act) -> Result<(), Refused> {
-        let caller = Caller::of(parts, &self.node.config, None)?;
-        let call = caller.call(());
-        AuthContext::authenticate(&self.node, call.metadata(), call.extensions(), act, caller.deadline).await?;
+    async fn authenticate(&self, parts: &Parts, action: Act) -> Result<(), HttpError> {
+        let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
+        let call = caller.grpc_request(());
+        AuthContext::authenticate(&self.node, call.metadata(), call.extensions(), action, caller.deadline).await?;
         Ok(())
     }
 
-    async fn answer(&self, request: Request<Body>) -> Answer {
+    async fn handle(&self, request: Request<Body>) -> HttpResponse {
         let (mut parts, mut body) = request.into_parts();
-        let remainder = (parts.version == Version::HTTP_2).then(|| Remainder::of(&mut body));
+        let remainder = (parts.version == Version::HTTP_2).then(|| Remainder::capture(&mut body));
         let origin = parts.headers.get(ORIGIN).cloned();
-        let mut answer = match self.answer_or_refuse(&mut parts, body).await {
-            Ok(answer) => answer,
-            Err(refused) => {
-                if refused.is_own {
-                    self.node.metrics.record_refusal(&refused.reason());
+        let mut response = match self.try_handle(&mut parts, body).await {
+            Ok(response) => response,
+            Err(error) => {
+                if error.is_from_http_layer {
+                    self.node.metrics.record_refusal(&error.reason());
                 }
-                if refused.may_pass() && events::comes_back(&parts) {
-                    events::ended(&refused)
+                if error.is_transient() && events::is_event_source(&parts) {
+                    events::ended_response(&error)
                 } else {
-                    refused.into_answer()
+                    error.into_response()
                 }
             }
         };
-        if let Some(remainder) = remainder.filter(|_| lingers_after(answer.status())) {
+        if let Some(remainder) = remainder.filter(|_| lingers_after(response.status())) {
             remainder.discard().await;
         }
-        self.add_cors_headers(origin.as_ref(), &mut answer);
+        self.add_cors_headers(origin.as_ref(), &mut response);
         if parts.version < Version::HTTP_2 && !self.health.is_ready() {
             // A TCP load balancer can move a client to another node only when the client reconnects.
-            answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        answer
+        response
     }
 
-    async fn answer_or_refuse(&self, parts: &mut Parts, body: Body) -> Result<Answer, Refused> {
-        check_size(&parts.headers)?;
-        let resource = Resource::of(&parts.uri);
-        if !resource.as_ref().is_some_and(Resource::is_for_watchers) {
+    async fn try_handle(&self, parts: &mut Parts, body: Body) -> Result<HttpResponse, HttpError> {
+        check_header_size(&parts.headers)?;
+        let resource = Resource::from_uri(&parts.uri);
+        if !resource.as_ref().is_some_and(Resource::is_monitoring) {
             self.check_origin(&parts.uri, &parts.headers)?;
         }
         let Some(resource) = resource else {
             let why = format!("no route matches {}; /openapi.json lists all routes", parts.uri.path());
-            return Err(Refused::request(StatusCode::NOT_FOUND, "the path", why));
+            return Err(HttpError::invalid(StatusCode::NOT_FOUND, "the path", why));
         };
-        if let Some(answer) = self.preflight_response(&parts.method, &parts.headers) {
-            return Ok(answer);
+        if let Some(response) = self.preflight_response(&parts.method, &parts.headers) {
+            return Ok(response);
         }
         let method = resource.method();
         if parts.method == Method::OPTIONS {
-            let mut answer = Answer::new(Body::empty());
-            *answer.status_mut() = StatusCode::NO_CONTENT;
-            return Ok(allowing(&method, answer));
+            let mut response = HttpResponse::new(Body::empty());
+            *response.status_mut() = StatusCode::NO_CONTENT;
+            return Ok(with_allow_header(&method, response));
         }
         let is_head = parts.method == Method::HEAD && method == Method::GET;
         if parts.method != method && !is_head {
-            return Ok(not_allowed(&method));
+            return Ok(method_not_allowed(&method));
         }
         check_encoding(&parts.headers)?;
-        if let Some(act) = resource.act().filter(|_| self.asks_for_tokens()) {
-            self.find_asker(parts, act).await?;
+        if let Some(action) = resource.action().filter(|_| self.requires_tokens()) {
+            self.authenticate(parts, action).await?;
         }
         parameters::check_http(&resource, parts)?;
-        let mut span = self.begin(&resource, parts);
-        let answered = self.answer_for(resource, parts, body).await;
-        if let (Some(span), Err(refused)) = (&mut span, &answered) {
-            span.set_error(&refused.reason());
+        let mut span = self.start_span(&resource, parts);
+        let result = self.dispatch(resource, parts, body).await;
+        if let (Some(span), Err(error)) = (&mut span, &result) {
+            span.set_error(&error.reason());
         }
-        answered
+        result
     }
 
     /// Starts the request's span, and writes its context to the headers so that the resulting calls become
     /// its children.
-    fn begin(&self, resource: &Resource, parts: &mut Parts) -> Option<Span> {
-        if resource.is_for_watchers() {
+    fn start_span(&self, resource: &Resource, parts: &mut Parts) -> Option<Span> {
+        if resource.is_monitoring() {
             return None;
         }
         let name = || format!("{} {}", resource.method(), resource.path());
@@ -180,22 +180,22 @@ impl Http {
     }
 
     /// Rare routes are boxed, because every request allocates and copies a future of the largest route's size.
-    async fn answer_for(&self, resource: Resource, parts: &Parts, body: Body) -> Result<Answer, Refused> {
+    async fn dispatch(&self, resource: Resource, parts: &Parts, body: Body) -> Result<HttpResponse, HttpError> {
         match resource {
-            Resource::Alive => Ok(told(self.node.nodes.is_alive())),
-            Resource::Ready => {
+            Resource::Liveness => Ok(probe_response(self.node.nodes.is_alive())),
+            Resource::Readiness => {
                 let must_catch_up =
                     query_string(parts).iter().any(|(name, value)| name == "caught-up" && value != "false");
-                Ok(told(self.health.is_ready() && !(must_catch_up && self.node.nodes.catch_up_pending_reason().is_some())))
+                Ok(probe_response(self.health.is_ready() && !(must_catch_up && self.node.nodes.catch_up_pending_reason().is_some())))
             }
             Resource::Console { file: None } => Ok(console::redirect()),
             Resource::Console { file: Some(name) } => console::file(&name, &parts.headers),
             Resource::Metrics => Box::pin(self.scrape(parts)).await,
-            Resource::Description => {
-                let asks_for_tokens = self.asks_for_tokens();
-                let document = || openapi::document(&METHODS, asks_for_tokens).to_string().into();
-                let document = self.documents[usize::from(asks_for_tokens)].get_or_init(document);
-                Ok(answer(StatusCode::OK, JSON, document.clone()))
+            Resource::OpenApi => {
+                let requires_tokens = self.requires_tokens();
+                let document = || openapi::document(&METHODS, requires_tokens).to_string().into();
+                let document = self.openapi_documents[usize::from(requires_tokens)].get_or_init(document);
+                Ok(build_response(StatusCode::OK, JSON, document.clone()))
             }
             Resource::Commands { group } => self.submit(group, parts, body).await,
             Resource::Queries { group } => self.query(group, parts, body).await,
@@ -204,28 +204,28 @@ impl Http {
             Resource::Sessions { group } => Box::pin(self.open_session(group, parts, body)).await,
             Resource::Session { group, id } => Box::pin(self.close_session(group, &id, parts)).await,
             Resource::Plugin { reference } => Box::pin(self.upload(reference, parts, body)).await,
-            Resource::Method(method) => Box::pin(self.call(method, parts, body)).await,
+            Resource::Method(method) => Box::pin(self.call_method(method, parts, body)).await,
         }
     }
 }
 
-fn check_size(headers: &HeaderMap) -> Result<(), Refused> {
+fn check_header_size(headers: &HeaderMap) -> Result<(), HttpError> {
     let bytes: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
     if bytes <= HEADER_BYTES_MAX {
         return Ok(());
     }
     let why = format!("its size of {bytes} bytes exceeds the limit of {HEADER_BYTES_MAX}");
-    Err(Refused::request(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "the header section", why))
+    Err(HttpError::invalid(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "the header section", why))
 }
 
 /// Refuses an encoded or compressed body, because the plugin would receive the bytes undecoded.
-fn check_encoding(headers: &HeaderMap) -> Result<(), Refused> {
+fn check_encoding(headers: &HeaderMap) -> Result<(), HttpError> {
     // hyper removes a final `chunked`, and passes any coding before it through.
     let mut codings = headers.get_all(TRANSFER_ENCODING).into_iter();
     if codings.next().is_some_and(|first| !first.as_bytes().eq_ignore_ascii_case(b"chunked"))
         || codings.next().is_some()
     {
-        return Err(Refused::request(
+        return Err(HttpError::invalid(
             StatusCode::NOT_IMPLEMENTED,
             "transfer-encoding",
             "only `chunked` is supported",
@@ -239,34 +239,34 @@ fn check_encoding(headers: &HeaderMap) -> Result<(), Refused> {
         return Ok(());
     }
     let why = "compression is not supported; send the body without `Content-Encoding`";
-    Err(Refused::request(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why))
+    Err(HttpError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why))
 }
 
 /// Builds the response to a health probe, which reveals nothing but the result.
-pub(super) fn told(is_so: bool) -> Answer {
-    if is_so { text(StatusCode::OK, "ok\n") } else { text(StatusCode::SERVICE_UNAVAILABLE, "not ok\n") }
+pub(super) fn probe_response(is_ok: bool) -> HttpResponse {
+    if is_ok { text_response(StatusCode::OK, "ok\n") } else { text_response(StatusCode::SERVICE_UNAVAILABLE, "not ok\n") }
 }
 
-fn not_allowed(method: &Method) -> Answer {
+fn method_not_allowed(method: &Method) -> HttpResponse {
     let why = format!("this route requires {method}");
-    allowing(method, Refused::request(StatusCode::METHOD_NOT_ALLOWED, "the method", why).into_answer())
+    with_allow_header(method, HttpError::invalid(StatusCode::METHOD_NOT_ALLOWED, "the method", why).into_response())
 }
 
 /// Adds the `Allow` header for a route that requires `method`.
-fn allowing(method: &Method, mut answer: Answer) -> Answer {
+fn with_allow_header(method: &Method, mut response: HttpResponse) -> HttpResponse {
     let head = if *method == Method::GET { ", HEAD" } else { "" };
     if let Ok(methods) = HeaderValue::try_from(format!("{method}{head}, OPTIONS")) {
-        answer.headers_mut().insert(ALLOW, methods);
+        response.headers_mut().insert(ALLOW, methods);
     }
-    answer
+    response
 }
 
 /// Returns the decoded names and values of the query string.
 fn query_string(parts: &Parts) -> Vec<(String, String)> {
-    let read = |text: &str| percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
+    let decode = |text: &str| percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
     let pairs = parts.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     pairs
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-        .map(|(name, value)| (read(name), read(value)))
+        .map(|(name, value)| (decode(name), decode(value)))
         .collect()
 }

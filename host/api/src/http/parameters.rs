@@ -1,10 +1,10 @@
 //! Refuses headers and query parameters that a route would otherwise ignore.
 
 use super::{
-    caller::{REDIRECT, TIMEOUT},
-    commands::{ANSWERED_BELOW, TICKET},
+    caller::{REDIRECT_HEADER, TIMEOUT_HEADER},
+    commands::{ANSWERED_BELOW_HEADER, TICKET_HEADER},
     query_string,
-    refused::Refused,
+    error::HttpError,
     resource::Resource,
 };
 use crate::{deadline, idempotency::IDEMPOTENCY_KEY};
@@ -14,21 +14,21 @@ use std::collections::BTreeSet;
 use tonic::codegen::http::{HeaderMap, Method, StatusCode, request::Parts};
 
 /// Headers of which only one value can take effect.
-const SINGLE_VALUED: [&str; 5] = [TICKET, ANSWERED_BELOW, TIMEOUT, REDIRECT, "last-event-id"];
+const SINGLE_VALUED: [&str; 5] = [TICKET_HEADER, ANSWERED_BELOW_HEADER, TIMEOUT_HEADER, REDIRECT_HEADER, "last-event-id"];
 /// An ignored ticket or key would make the client believe that a retry is safe.
 const TICKET_UNSUPPORTED: &str =
     "only /v1/groups/TENANT/GROUP/commands accepts this header; `Submit` has a `ticket` field instead";
 const KEY_UNSUPPORTED: &str = "only /v1/groups/TENANT/GROUP/commands and gRPC's `Submit` accept this header; \
     commands in JSON and in streams have an `idempotency_key` field instead";
 
-fn refuse(what: &'static str, why: impl Into<String>) -> Result<(), Refused> {
-    Err(Refused::request(StatusCode::BAD_REQUEST, what, why))
+fn refuse(field: &'static str, why: impl Into<String>) -> Result<(), HttpError> {
+    Err(HttpError::invalid(StatusCode::BAD_REQUEST, field, why))
 }
 
 /// Checks an HTTP request. Routes that have query parameters check the names and values themselves.
-pub(super) fn check_http(resource: &Resource, parts: &Parts) -> Result<(), Refused> {
+pub(super) fn check_http(resource: &Resource, parts: &Parts) -> Result<(), HttpError> {
     // Monitoring tools add parameters of their own, and a failed probe would take the node out of service.
-    if resource.is_for_watchers() {
+    if resource.is_monitoring() {
         return Ok(());
     }
     check_headers(resource, &parts.headers)?;
@@ -51,7 +51,7 @@ pub(super) fn check_http(resource: &Resource, parts: &Parts) -> Result<(), Refus
     Ok(())
 }
 
-fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), Refused> {
+fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), HttpError> {
     for name in SINGLE_VALUED {
         let mut values = headers.get_all(name).into_iter();
         if values.next().is_some_and(|first| values.any(|other| other != first)) {
@@ -62,19 +62,19 @@ fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), Refused
         return refuse(IDEMPOTENCY_KEY, KEY_UNSUPPORTED);
     }
     let is_idempotent = resource.method() != Method::POST || matches!(resource, Resource::Queries { .. });
-    match (headers.contains_key(TICKET), headers.contains_key(ANSWERED_BELOW)) {
+    match (headers.contains_key(TICKET_HEADER), headers.contains_key(ANSWERED_BELOW_HEADER)) {
         (true, _) if !is_idempotent && !matches!(resource, Resource::Commands { .. }) => {
-            refuse(TICKET, TICKET_UNSUPPORTED)
+            refuse(TICKET_HEADER, TICKET_UNSUPPORTED)
         }
-        (false, true) => refuse(ANSWERED_BELOW, "requires `Quorate-Ticket`"),
+        (false, true) => refuse(ANSWERED_BELOW_HEADER, "requires `Quorate-Ticket`"),
         _ => Ok(()),
     }
 }
 
 /// Checks the metadata of a gRPC call.
-pub(super) fn check_grpc(path: &str, headers: &HeaderMap) -> Result<(), Refused> {
-    if headers.contains_key(TICKET) {
-        return refuse(TICKET, TICKET_UNSUPPORTED);
+pub(super) fn check_grpc(path: &str, headers: &HeaderMap) -> Result<(), HttpError> {
+    if headers.contains_key(TICKET_HEADER) {
+        return refuse(TICKET_HEADER, TICKET_UNSUPPORTED);
     }
     if headers.contains_key(IDEMPOTENCY_KEY) && Act::of_path(path) != Some(Act::Submit) {
         return refuse(IDEMPOTENCY_KEY, KEY_UNSUPPORTED);

@@ -1,6 +1,6 @@
 //! Makes gRPC calls with messages that are already encoded, on this node or on another.
 
-use super::counted::Counted;
+use super::metered::MeteredRoutes;
 use crate::MESSAGE_BYTES_MAX;
 use bytes::{Buf, BufMut, Bytes};
 use futures::Stream;
@@ -14,7 +14,7 @@ use tonic::{
 };
 
 /// A generous allowance for the fields around the largest response payload.
-const FRAME_BYTES: usize = 1024 * 1024;
+const RESPONSE_OVERHEAD_BYTES: usize = 1024 * 1024;
 /// The initial size of a call's buffers. tonic's default of 8 KiB is too large for the allocator's fast path.
 const BUFFER_BYTES: usize = 512;
 /// Encoded messages of a stream are sent once they reach this size, which is tonic's default.
@@ -22,9 +22,9 @@ const YIELD_BYTES: usize = 32 * 1024;
 
 /// A codec that passes encoded messages through unchanged.
 #[derive(Clone, Copy)]
-struct Raw;
+struct RawCodec;
 
-impl Codec for Raw {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
     type Encoder = Self;
@@ -39,7 +39,7 @@ impl Codec for Raw {
     }
 }
 
-impl Encoder for Raw {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -53,7 +53,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -70,65 +70,65 @@ impl Decoder for Raw {
 #[derive(Clone)]
 pub(crate) enum Callee {
     /// This node's services, called in-process.
-    Here(Counted),
+    Local(MeteredRoutes),
     /// Another node, called over the network.
-    There(Channel),
+    Remote(Channel),
 }
 
 impl Callee {
     /// Makes a unary call.
-    pub(crate) async fn ask(self, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status> {
+    pub(crate) async fn unary(self, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status> {
         match self {
-            Self::Here(service) => ask(service, request, path).await,
-            Self::There(channel) => Box::pin(ask(channel, request, path)).await,
+            Self::Local(service) => unary(service, request, path).await,
+            Self::Remote(channel) => Box::pin(unary(channel, request, path)).await,
         }
     }
 
     /// Makes a server-streaming call.
-    pub(super) async fn watch(
+    pub(super) async fn server_streaming(
         self,
         request: Request<Bytes>,
         path: PathAndQuery,
     ) -> Result<Streaming<Bytes>, Status> {
         match self {
-            Self::Here(service) => watch(service, request, path).await,
-            Self::There(channel) => watch(channel, request, path).await,
+            Self::Local(service) => server_streaming(service, request, path).await,
+            Self::Remote(channel) => server_streaming(channel, request, path).await,
         }
     }
 }
 
-async fn ready<S>(service: S) -> Result<Grpc<S>, Status>
+async fn ready_client<S>(service: S) -> Result<Grpc<S>, Status>
 where
     S: GrpcService<Body>,
 {
-    let mut grpc = Grpc::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX + FRAME_BYTES);
+    let mut grpc = Grpc::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX + RESPONSE_OVERHEAD_BYTES);
     grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
     Ok(grpc)
 }
 
-async fn ask<S>(service: S, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status>
+async fn unary<S>(service: S, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status>
 where
     S: GrpcService<Body>,
     S::ResponseBody: HttpBody + Send + 'static,
     <S::ResponseBody as HttpBody>::Error: Into<StdError>,
 {
-    Ok(ready(service).await?.unary(request, path, Raw).await?.into_inner())
+    Ok(ready_client(service).await?.unary(request, path, RawCodec).await?.into_inner())
 }
 
-async fn watch<S>(service: S, request: Request<Bytes>, path: PathAndQuery) -> Result<Streaming<Bytes>, Status>
+async fn server_streaming<S>(service: S, request: Request<Bytes>, path: PathAndQuery) -> Result<Streaming<Bytes>, Status>
 where
     S: GrpcService<Body>,
     S::ResponseBody: HttpBody + Send + 'static,
     <S::ResponseBody as HttpBody>::Error: Into<StdError>,
 {
-    Ok(ready(service).await?.server_streaming(request, path, Raw).await?.into_inner())
+    Ok(ready_client(service).await?.server_streaming(request, path, RawCodec).await?.into_inner())
 }
 
 /// Makes a client-streaming call to this node's services.
-pub(super) async fn send(
-    service: Counted,
+pub(super) async fn client_streaming(
+    service: MeteredRoutes,
     request: Request<impl Stream<Item = Bytes> + Send + 'static>,
     path: PathAndQuery,
 ) -> Result<Bytes, Status> {
-    Ok(ready(service).await?.client_streaming(request, path, Raw).await?.into_inner())
+    Ok(ready_client(service).await?.client_streaming(request, path, RawCodec).await?.into_inner())
 }

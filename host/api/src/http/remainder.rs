@@ -20,7 +20,7 @@ pub(super) struct Remainder(oneshot::Receiver<Body>);
 
 impl Remainder {
     /// Wraps `body` so that dropping it preserves the unread part.
-    pub(super) fn of(body: &mut Body) -> Self {
+    pub(super) fn capture(body: &mut Body) -> Self {
         let (sender, receiver) = oneshot::channel();
         *body = Body::new(ReturnedOnDrop { body: mem::take(body), owner: Some(sender) });
         Self(receiver)

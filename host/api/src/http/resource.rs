@@ -9,10 +9,10 @@ use tonic::codegen::http::{Method, Uri};
 /// The target of an HTTP request, with the parameters from its path.
 #[derive(Debug)]
 pub(super) enum Resource {
-    Alive,
-    Ready,
+    Liveness,
+    Readiness,
     Metrics,
-    Description,
+    OpenApi,
     Console { file: Option<String> },
     Commands { group: String },
     Queries { group: String },
@@ -25,7 +25,7 @@ pub(super) enum Resource {
 }
 
 impl Resource {
-    pub(super) fn of(uri: &Uri) -> Option<Self> {
+    pub(super) fn from_uri(uri: &Uri) -> Option<Self> {
         let segments: Vec<_> = uri
             .path()
             .split('/')
@@ -34,16 +34,16 @@ impl Resource {
             .collect();
         let segments: Vec<&str> = segments.iter().map(AsRef::as_ref).collect();
         Some(match segments[..] {
-            ["healthz"] => Self::Alive,
-            ["readyz"] => Self::Ready,
+            ["healthz"] => Self::Liveness,
+            ["readyz"] => Self::Readiness,
             ["metrics"] => Self::Metrics,
-            ["openapi.json"] => Self::Description,
+            ["openapi.json"] => Self::OpenApi,
             ["console"] => Self::Console { file: None },
             ["console", file] => Self::Console { file: Some(file.to_owned()) },
             ["v1", "audit"] => Self::Audit,
-            ["v1", "groups", tenant, name, what] => {
+            ["v1", "groups", tenant, name, kind] => {
                 let group = format!("{tenant}/{name}");
-                match what {
+                match kind {
                     "commands" => Self::Commands { group },
                     "queries" => Self::Queries { group },
                     "events" => Self::Events { group },
@@ -62,10 +62,10 @@ impl Resource {
     /// The HTTP method that the resource requires.
     pub(super) fn method(&self) -> Method {
         match self {
-            Self::Alive
-            | Self::Ready
+            Self::Liveness
+            | Self::Readiness
             | Self::Metrics
-            | Self::Description
+            | Self::OpenApi
             | Self::Console { .. }
             | Self::Events { .. }
             | Self::Audit => Method::GET,
@@ -80,10 +80,10 @@ impl Resource {
     /// The path template, with placeholders for the parameters.
     pub(super) fn path(&self) -> String {
         let path = match self {
-            Self::Alive => "/healthz",
-            Self::Ready => "/readyz",
+            Self::Liveness => "/healthz",
+            Self::Readiness => "/readyz",
             Self::Metrics => "/metrics",
-            Self::Description => "/openapi.json",
+            Self::OpenApi => "/openapi.json",
             Self::Commands { .. } => "/v1/groups/{tenant}/{group}/commands",
             Self::Queries { .. } => "/v1/groups/{tenant}/{group}/queries",
             Self::Events { .. } => "/v1/groups/{tenant}/{group}/events",
@@ -100,9 +100,9 @@ impl Resource {
     }
 
     /// The action to authorize, or `None` if the resource is public or its handler authorizes the caller.
-    pub(super) fn act(&self) -> Option<Act> {
+    pub(super) fn action(&self) -> Option<Act> {
         match self {
-            Self::Alive | Self::Ready | Self::Metrics | Self::Description | Self::Console { .. } => None,
+            Self::Liveness | Self::Readiness | Self::Metrics | Self::OpenApi | Self::Console { .. } => None,
             Self::Commands { .. } => Some(Act::Submit),
             Self::Queries { .. } => Some(Act::Query),
             Self::Events { .. } => Some(Act::Watch),
@@ -116,7 +116,7 @@ impl Resource {
 
     /// Whether the resource is for probes and metrics scrapers. These skip the origin check, because their
     /// clients may use any host name and a web page can read nothing from them.
-    pub(super) fn is_for_watchers(&self) -> bool {
-        matches!(self, Self::Alive | Self::Ready | Self::Metrics)
+    pub(super) fn is_monitoring(&self) -> bool {
+        matches!(self, Self::Liveness | Self::Readiness | Self::Metrics)
     }
 }

@@ -1,11 +1,11 @@
 //! Derives the routing key of a typed plugin's request, as generated clients do. See `docs/reference/typed.md`.
 
 use super::{
-    Http,
-    caller::Caller,
-    commands::{QUERY, decode},
-    leaders::Repeat,
-    refused::Refused,
+    HttpApi,
+    caller::HttpCaller,
+    commands::{QUERY_PATH, decode},
+    forwarding::RetryPolicy,
+    error::HttpError,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -42,15 +42,15 @@ impl Descriptions {
     }
 }
 
-impl Http {
+impl HttpApi {
     /// Returns the route of a command with an idempotency key. The route selects the key's record, so it must be the
     /// same whether or not the group needs it.
-    pub(super) async fn route_of_keyed(
+    pub(super) async fn route_for_keyed_command(
         &self,
-        caller: &Caller,
+        caller: &HttpCaller,
         group: &str,
         request: &[u8],
-    ) -> Result<Option<v1::Route>, Refused> {
+    ) -> Result<Option<v1::Route>, HttpError> {
         // A node of an earlier release would send a retry without the route, and run the command again.
         let state = self.node.placement.state().filter(|state| state.level() >= Level::RELEASE_0_4);
         if state.is_none() || !is_typed(request) {
@@ -65,11 +65,11 @@ impl Http {
     /// plugin declares routing keys.
     pub(super) async fn declared_route(
         &self,
-        caller: &Caller,
+        caller: &HttpCaller,
         group: &str,
         request: &[u8],
-        refused: Refused,
-    ) -> Result<v1::Route, Refused> {
+        refused: HttpError,
+    ) -> Result<v1::Route, HttpError> {
         if refused.reason() != reason::KEY_REQUIRED || !is_typed(request) {
             return Err(refused);
         }
@@ -78,17 +78,17 @@ impl Http {
 
     async fn derive_route(
         &self,
-        caller: &Caller,
+        caller: &HttpCaller,
         group: &str,
         request: &[u8],
-    ) -> Result<Option<v1::Route>, Refused> {
+    ) -> Result<Option<v1::Route>, HttpError> {
         let id = self
             .node
             .placement
             .state()
             .zip(group.parse().ok())
             .and_then(|(state, name)| state.record_named(&name).map(|record| (record.id, record.digest)));
-        let is_fresh = |(at, _): &Cached| at.elapsed() < DESCRIPTION_LIFETIME;
+        let is_fresh = |(fetched_at, _): &Cached| fetched_at.elapsed() < DESCRIPTION_LIFETIME;
         let cached = id.and_then(|id| self.descriptions.lock().get(&id).cloned()).filter(is_fresh);
         let description = if let Some((_, description)) = cached {
             description
@@ -106,7 +106,7 @@ impl Http {
     }
 
     /// Queries the plugin for its description. Returns `None` if the plugin is not typed.
-    async fn description(&self, caller: &Caller, group: &str) -> Result<Option<Description>, Refused> {
+    async fn description(&self, caller: &HttpCaller, group: &str) -> Result<Option<Description>, HttpError> {
         let query = v1::QueryRequest {
             group: group.to_owned(),
             request: Bytes::from_static(DESCRIBE_QUERY),
@@ -116,15 +116,15 @@ impl Http {
         };
         // Disable redirects, or the client would bounce between this query's range and the range of its key.
         let mut caller = caller.clone();
-        caller.redirect = None;
-        let path = PathAndQuery::from_static(QUERY);
-        let response = self.ask(&caller, Repeat::Harmless, &path, query.encode_to_vec().into()).await?;
+        caller.redirect_path = None;
+        let path = PathAndQuery::from_static(QUERY_PATH);
+        let response = self.call_leader(&caller, RetryPolicy::Idempotent, &path, query.encode_to_vec().into()).await?;
         Ok(match decode::<v1::QueryResponse>(response)?.outcome.and_then(|outcome| outcome.result) {
             Some(Outcome::Reply(json)) => Description::parse(&json).ok(),
             // A busy node must not pass a typed plugin off as a raw one.
             Some(Outcome::Trapped(trap)) if trap.kind() == v1::TrapKind::Watchdog => {
                 let why = "the plugin did not describe itself in time";
-                return Err(Refused::request(StatusCode::SERVICE_UNAVAILABLE, "the routing key", why));
+                return Err(HttpError::invalid(StatusCode::SERVICE_UNAVAILABLE, "the routing key", why));
             }
             _ => None,
         })

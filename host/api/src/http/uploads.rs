@@ -1,12 +1,12 @@
 //! Uploads a plugin from a raw HTTP body, by translating it into the gRPC upload stream.
 
 use super::{
-    Http,
-    answer::{Answer, json},
-    caller::Caller,
+    HttpApi,
+    response::{HttpResponse, json_response},
+    caller::HttpCaller,
     methods::METHODS,
     raw,
-    refused::Refused,
+    error::HttpError,
 };
 use crate::{ApiError, UPLOAD_CHUNK_BYTES_MAX};
 use bytes::Bytes;
@@ -28,46 +28,46 @@ use tonic::{
 
 /// The default timeout of an upload. It is long because a large plugin is validated and compiled before the
 /// response.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const UPLOAD_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
-fn message(part: Part) -> Bytes {
+fn encode_part(part: Part) -> Bytes {
     UploadPluginRequest { part: Some(part) }.encode_to_vec().into()
 }
 
 /// Splits a body into chunk messages within the size limit. A read error ends the stream, and the service
 /// then detects that the upload is too short.
 fn chunks(body: Body) -> impl Stream<Item = Bytes> + Send + 'static {
-    let whole = body.into_data_stream().take_while(|data| future::ready(data.is_ok()));
-    let pieces = |data: Bytes| {
+    let frames = body.into_data_stream().take_while(|data| future::ready(data.is_ok()));
+    let split = |data: Bytes| {
         let starts = (0..data.len()).step_by(UPLOAD_CHUNK_BYTES_MAX);
         stream::iter(
             starts.map(move |start| data.slice(start..data.len().min(start + UPLOAD_CHUNK_BYTES_MAX))),
         )
     };
-    whole
+    frames
         .filter_map(|data| future::ready(data.ok()))
-        .flat_map(pieces)
-        .map(|piece| message(Part::Chunk(piece)))
+        .flat_map(split)
+        .map(|chunk| encode_part(Part::Chunk(chunk)))
 }
 
-impl Http {
+impl HttpApi {
     pub(super) async fn upload(
         &self,
         reference: String,
         parts: &Parts,
         body: Body,
-    ) -> Result<Answer, Refused> {
-        let caller = Caller::of(parts, &self.node.config, Some(TIMEOUT))?;
+    ) -> Result<HttpResponse, HttpError> {
+        let caller = HttpCaller::from_parts(parts, &self.node.config, Some(UPLOAD_TIMEOUT_DEFAULT))?;
         let Some(size_bytes) = body.size_hint().exact() else {
             let why = "the `Content-Length` header is required";
-            return Err(Refused::request(StatusCode::LENGTH_REQUIRED, "the body", why));
+            return Err(HttpError::invalid(StatusCode::LENGTH_REQUIRED, "the body", why));
         };
         let header = UploadPluginHeader { reference, size_bytes, digest: Bytes::new() };
-        let messages = stream::once(future::ready(message(Part::Header(header)))).chain(chunks(body));
+        let messages = stream::once(future::ready(encode_part(Part::Header(header)))).chain(chunks(body));
         let path = PathAndQuery::from_static("/quorate.v1.Plugins/Upload");
-        let answered = raw::send(self.grpc.clone(), caller.call(messages), path).await?;
-        let published = UploadPluginResponse::decode(answered)
+        let response = raw::client_streaming(self.grpc.clone(), caller.grpc_request(messages), path).await?;
+        let published = UploadPluginResponse::decode(response)
             .map_err(|error| ApiError::from(RequestError::Internal { why: error.to_string() }))?;
-        Ok(json(StatusCode::OK, &METHODS.json("quorate.v1.UploadPluginResponse", &published)))
+        Ok(json_response(StatusCode::OK, &METHODS.message_to_json("quorate.v1.UploadPluginResponse", &published)))
     }
 }

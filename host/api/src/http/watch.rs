@@ -1,15 +1,15 @@
 //! A group's events as server-sent events.
 
 use super::{
-    Http,
-    answer::Answer,
-    caller::Caller,
-    events::{comes_back, event, last_seen, streamed},
-    leaders::Repeat,
+    HttpApi,
+    response::HttpResponse,
+    caller::HttpCaller,
+    events::{is_event_source, format_event, last_event_id, stream_response},
+    forwarding::RetryPolicy,
     methods::METHODS,
     query_string,
     raw::Callee,
-    refused::Refused,
+    error::HttpError,
     route::route,
 };
 use crate::{ApiError, validate, watch::LAST_EVENT_ID};
@@ -23,7 +23,7 @@ use tonic::{
     codegen::http::{request::Parts, uri::PathAndQuery},
 };
 
-const BEGUN: &str = ": the watch has begun\n\n";
+const STARTED_COMMENT: &str = ": the watch has begun\n\n";
 
 /// The request that a query string describes.
 pub(super) fn request(group: String, parts: &Parts) -> Result<v1::WatchRequest, ApiError> {
@@ -71,27 +71,27 @@ impl Renderer {
             Message::Started(mut started) => {
                 let id = self.normalize(&mut started.cursor);
                 if self.has_progress {
-                    event("started", Some(id), &METHODS.json("quorate.v1.WatchStarted", &started))
+                    format_event("started", Some(id), &METHODS.message_to_json("quorate.v1.WatchStarted", &started))
                 } else if self.needs_first_id {
-                    format!("id: {id}\n{BEGUN}")
+                    format!("id: {id}\n{STARTED_COMMENT}")
                 } else {
-                    BEGUN.to_owned()
+                    STARTED_COMMENT.to_owned()
                 }
             }
             Message::Event(mut emitted) => {
                 let v1::Position { index, ordinal, time_ms } = emitted.position.unwrap_or_default();
                 self.previous = Some(EventId::next(self.previous, Position { index, ordinal, time_ms }));
                 let id = self.normalize(&mut emitted.cursor);
-                event("message", Some(id), &METHODS.json("quorate.v1.Event", &emitted))
+                format_event("message", Some(id), &METHODS.message_to_json("quorate.v1.Event", &emitted))
             }
             Message::Missed(missed) => {
                 // The count starts over if a lagging replica repeats the last command.
                 self.previous = None;
-                event("missed", None, &METHODS.json("quorate.v1.EventsMissed", &missed))
+                format_event("missed", None, &METHODS.message_to_json("quorate.v1.EventsMissed", &missed))
             }
             Message::Progress(mut progress) => {
                 let id = self.normalize(&mut progress.cursor);
-                event("progress", Some(id), &METHODS.json("quorate.v1.WatchProgress", &progress))
+                format_event("progress", Some(id), &METHODS.message_to_json("quorate.v1.WatchProgress", &progress))
             }
         }
     }
@@ -110,11 +110,11 @@ impl Renderer {
     }
 }
 
-impl Http {
-    pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<Answer, Refused> {
-        let caller = Caller::of(parts, &self.node.config, None)?;
+impl HttpApi {
+    pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<HttpResponse, HttpError> {
+        let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
         let mut request = request(group, parts)?;
-        let header = last_seen(&parts.headers, |id| WatchStart::after(id).is_ok().then(|| id.to_owned()))?;
+        let header = last_event_id(&parts.headers, |id| WatchStart::after(id).is_ok().then(|| id.to_owned()))?;
         if let (Some(last), Some(start)) = (&header, &mut request.start) {
             // An `EventSource` reconnects with its original URL.
             *start = Start::After(last.clone());
@@ -128,18 +128,18 @@ impl Http {
             if let Some(id) = last.as_ref().and_then(|last| last.parse().ok()) {
                 request.metadata_mut().insert(LAST_EVENT_ID, id);
             }
-            callee.watch(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
+            callee.server_streaming(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
         };
-        let messages = self.follow(&caller, Repeat::Harmless, request.encode_to_vec().into(), watch).await?;
+        let messages = self.follow_leader(&caller, RetryPolicy::Idempotent, request.encode_to_vec().into(), watch).await?;
         let mut renderer = Renderer {
             previous: last.and_then(|last| last.parse().ok()),
-            needs_first_id: comes_back(parts) && header.is_none(),
+            needs_first_id: is_event_source(parts) && header.is_none(),
             has_progress: request.progress,
             has_times: self.node.nodes.level() >= Level::SAFEGUARDS,
         };
-        Ok(streamed(messages, move |bytes| {
+        Ok(stream_response(messages, move |bytes| {
             let message = v1::WatchResponse::decode(bytes)?.message;
-            Ok(message.map_or_else(|| BEGUN.to_owned(), |message| renderer.render(message)))
+            Ok(message.map_or_else(|| STARTED_COMMENT.to_owned(), |message| renderer.render(message)))
         }))
     }
 }

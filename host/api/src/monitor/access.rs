@@ -17,7 +17,7 @@ pub(super) async fn tenants(
     let (state, usage) = (call.catalog().await?, call.usage().await);
     let (_permit, search) = (call.admit().await?, Search::new(&request.contains));
     let all = state.access().tenants().map(|tenant| (tenant.name.to_string(), tenant));
-    let matches = all.filter(|(name, _)| matches_tenant(name, &request.tenant) && search.finds([name]));
+    let matches = all.filter(|(name, _)| matches_tenant(name, &request.tenant) && search.matches([name]));
     let (tenants, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     let tenants = tenants.into_iter().map(|tenant| {
         let share = usage.as_ref().map(|usage| usage.get(&tenant.name).copied().unwrap_or_default());
@@ -38,7 +38,7 @@ pub(super) async fn tokens(
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
     let _permit = call.admit().await?;
     let matches = (state.access().tokens().map(tenancy::token))
-        .filter(|token| matches_tenant(&token.tenant, &request.tenant) && search.finds([&token.name, &token.tenant]))
+        .filter(|token| matches_tenant(&token.tenant, &request.tenant) && search.matches([&token.name, &token.tenant]))
         .map(|token| (format!("{:016x}", token.id), token));
     let (tokens, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     Ok(v1::SearchTokensResponse { tokens, next_page_token, total, coverage: Some(call.coverage()) })
@@ -53,12 +53,12 @@ pub(super) async fn audit(
     }
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
     let _permit = call.admit().await?;
-    let view = state.audit_view(call.asker.caller().who);
+    let view = state.audit_view(call.auth.caller().who);
     let matches = state
         .audit()
         .filter(|record| view.shows(record) && matches_tenant(&record.tenant, &request.tenant))
         .map(tenancy::audit_record)
-        .filter(|record| search.finds([&record.actor, &record.from, &record.tenant, &record.change]))
+        .filter(|record| search.matches([&record.actor, &record.from, &record.tenant, &record.change]))
         .map(|record| (format!("{:016x}{:08x}", !record.index, !record.ordinal), record));
     let (changes, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     Ok(v1::SearchAuditResponse {
@@ -76,12 +76,12 @@ async fn refusals(
 ) -> Result<v1::SearchAuditResponse, ApiError> {
     let (nodes, search) = (call.api.node.nodes.list(), Search::new(&request.contains));
     let list = |_| v1::ListRefusalsRequest { tenant: request.tenant.clone(), count: REFUSALS_MAX };
-    let responses = call.gather(&nodes, list, |api, request| api.list_refusals(request)).await;
+    let responses = call.fan_out(&nodes, list, |api, request| api.list_refusals(request)).await;
     let (_permit, mut matches) = (call.admit().await?, Vec::new());
     for (node, response) in responses {
         for (position, refusal) in response.refusals.into_iter().enumerate() {
             let v1::Refusal { actor, from, tenant, method, on, reason, time_ms, .. } = &refusal;
-            if search.finds([actor, from, tenant, method, on, reason]) {
+            if search.matches([actor, from, tenant, method, on, reason]) {
                 let key = format!("{:016x}-{node}-{:x}", !time_ms, !position);
                 matches.push((key, v1::NodeRefusal { node: node.0, refusal: Some(refusal) }));
             }
@@ -101,7 +101,7 @@ pub(super) async fn permissions(
     call: Call,
     _: v1::GetPermissionsRequest,
 ) -> Result<v1::GetPermissionsResponse, ApiError> {
-    let (node, caller) = (&call.api.node, call.asker.caller());
+    let (node, caller) = (&call.api.node, call.auth.caller());
     let state = node.tenants.local_state();
     let methods = Act::ALL.iter().map(|act| v1::MethodPermission {
         method: act.method().to_owned(),

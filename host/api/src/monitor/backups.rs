@@ -38,7 +38,7 @@ pub(super) async fn record(
     mut call: Call,
     request: v1::RecordBackupRequest,
 ) -> Result<v1::RecordBackupResponse, ApiError> {
-    let scope = call.asker.authorize(validate::name::<BackupScope>("scope", &request.scope)?)?.get().clone();
+    let scope = call.auth.authorize(validate::name::<BackupScope>("scope", &request.scope)?)?.get().clone();
     for (field, value) in
         [("archived_until_ms", request.archived_until_ms), ("overdue_after_ms", request.overdue_after_ms)]
     {
@@ -66,7 +66,7 @@ pub(super) async fn record(
         is_continuous: request.continuous,
     };
     // Removing a record silences its warning, so it is audited.
-    let audit = (record.archived_until_ms == 0).then(|| call.asker.audit(&record.scope));
+    let audit = (record.archived_until_ms == 0).then(|| call.auth.audit(&record.scope));
     let result = call.api.node.monitor.record_backup(record, call.deadline).await.map_err(ApiError::from);
     if let Some(audit) = audit {
         audit.finish(result.as_ref().err().map(ApiError::reason));

@@ -26,12 +26,12 @@ const NODE_WAIT_MAX: Duration = Duration::from_secs(2);
 const CATALOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A unary method of this node's API.
-type Method<Asked, Answer> = fn(&Api, Request<Asked>) -> BoxFuture<'_, Result<Response<Answer>, Status>>;
+type Method<Req, Resp> = fn(&Api, Request<Req>) -> BoxFuture<'_, Result<Response<Resp>, Status>>;
 
 /// An authorized call.
 pub(crate) struct Call {
     pub(crate) api: Api,
-    pub(crate) asker: AuthContext,
+    pub(crate) auth: AuthContext,
     pub(crate) deadline: Deadline,
     pub(crate) token: Option<String>,
     extensions: Extensions,
@@ -43,38 +43,38 @@ pub(crate) struct Call {
 
 impl Call {
     /// Authorizes a request, and passes it to `handler`.
-    pub(crate) fn serve<'a, Asked, Answer, Work>(
+    pub(crate) fn serve<'a, Req, Resp, Fut>(
         api: &'a Api,
-        request: Request<Asked>,
-        handler: fn(Self, Asked) -> Work,
-    ) -> BoxFuture<'a, Result<Response<Answer>, Status>>
+        request: Request<Req>,
+        handler: fn(Self, Req) -> Fut,
+    ) -> BoxFuture<'a, Result<Response<Resp>, Status>>
     where
-        Asked: ApiRequest + Send + 'a,
-        Answer: Send + 'a,
-        Work: Future<Output = Result<Answer, ApiError>> + Send + 'a,
+        Req: ApiRequest + Send + 'a,
+        Resp: Send + 'a,
+        Fut: Future<Output = Result<Resp, ApiError>> + Send + 'a,
     {
         let (token, extensions) =
             (bearer_token(request.metadata()).map(str::to_owned), request.extensions().clone());
-        api.handle_with_auth(request, move |asked, deadline, asker| {
-            let (subject, is_stale) = (asked.subject().to_owned(), !api.node.nodes.reaches_catalog_leader());
+        api.handle_with_auth(request, move |message, deadline, auth| {
+            let (subject, is_stale) = (message.subject().to_owned(), !api.node.nodes.reaches_catalog_leader());
             let api = api.clone();
             handler(
-                Self { api, asker, deadline, token, extensions, subject, is_stale, missing: Vec::new() },
-                asked,
+                Self { api, auth, deadline, token, extensions, subject, is_stale, missing: Vec::new() },
+                message,
             )
         })
     }
 
     /// This node's ID.
-    pub(crate) fn here(&self) -> NodeId {
+    pub(crate) fn local_node(&self) -> NodeId {
         self.api.node.config.current().node
     }
 
     /// Returns the current catalog. If no quorum confirms it, returns this node's copy and marks the response
     /// as stale.
     pub(super) async fn catalog(&mut self) -> Result<Arc<CatalogState>, ApiError> {
-        let patience = self.patience(CATALOG_WAIT_MAX);
-        self.is_stale = self.is_stale || self.api.node.tenants.state(patience).await.is_err();
+        let deadline = self.step_deadline(CATALOG_WAIT_MAX);
+        self.is_stale = self.is_stale || self.api.node.tenants.state(deadline).await.is_err();
         self.local_catalog()
     }
 
@@ -83,7 +83,7 @@ impl Call {
         let state = self.api.node.tenants.local_state();
         // In a newer state than the one that authorized the call, the caller's tenant may have been deleted
         // and its name reused.
-        self.asker.authorize(Anything)?;
+        self.auth.authorize(Anything)?;
         Ok(state)
     }
 
@@ -103,18 +103,18 @@ impl Call {
 
     /// The tenants' usage, which the catalog's leader tracks.
     pub(super) async fn usage(&self) -> Option<TenantShares> {
-        if self.is_stale { None } else { self.api.node.quotas.cluster_usage(self.patience(CATALOG_WAIT_MAX)).await }
+        if self.is_stale { None } else { self.api.node.quotas.cluster_usage(self.step_deadline(CATALOG_WAIT_MAX)).await }
     }
 
     /// Charges the local work to the caller's tenant. The permit must not be held while other nodes are called, because
     /// two nodes would wait for each other's.
     pub(super) async fn admit(&self) -> Result<Option<ManagementPermit<'_>>, ApiError> {
-        self.api.admit_management(Act::NodeReport, &self.subject, &self.asker, self.deadline).await
+        self.api.admit_management(Act::NodeReport, &self.subject, &self.auth, self.deadline).await
     }
 
     pub(super) fn coverage(&self) -> v1::Coverage {
         let time_ms = self.api.node.authorizer.time_ms();
-        v1::Coverage { node: self.here().0, time_ms, stale: self.is_stale, missing: self.missing.clone() }
+        v1::Coverage { node: self.local_node().0, time_ms, stale: self.is_stale, missing: self.missing.clone() }
     }
 
     /// The node with this ID or, for 0, the nodes that hold one of `groups`. Without groups, 0 selects all nodes.
@@ -131,18 +131,18 @@ impl Call {
     }
 
     /// Calls all `nodes` concurrently, and records those that fail as missing. `local` serves this node's request.
-    pub(super) async fn gather<Asked: ApiRequest + Message, Answer: Message + Default>(
+    pub(super) async fn fan_out<Req: ApiRequest + Message, Resp: Message + Default>(
         &mut self,
         nodes: &[NodeView],
-        message: impl Fn(NodeId) -> Asked,
-        local: Method<Asked, Answer>,
-    ) -> BTreeMap<NodeId, Answer> {
-        let (call, wait) = (&*self, self.patience(NODE_WAIT_MAX).remaining());
+        message: impl Fn(NodeId) -> Req,
+        local: Method<Req, Resp>,
+    ) -> BTreeMap<NodeId, Resp> {
+        let (call, wait) = (&*self, self.step_deadline(NODE_WAIT_MAX).remaining());
         let mut calls = Vec::new();
         for node in nodes {
             let message = message(node.id);
             calls.push(timeout(wait, async move {
-                if node.id != call.here() {
+                if node.id != call.local_node() {
                     return call.forward(node, &message, wait).await;
                 }
                 let mut request = call.request(message, wait);
@@ -161,22 +161,22 @@ impl Call {
     }
 
     /// Calls another node on behalf of the client.
-    pub(crate) async fn forward<Asked: ApiRequest + Message, Answer: Message + Default>(
+    pub(crate) async fn forward<Req: ApiRequest + Message, Resp: Message + Default>(
         &self,
         node: &NodeView,
-        message: &Asked,
+        message: &Req,
         wait: Duration,
-    ) -> Result<Answer, Status> {
+    ) -> Result<Resp, Status> {
         let channel = self.api.channel_to(node.id, &node.address).filter(|_| node.reachable);
         let channel = channel.ok_or_else(|| Status::unavailable("the node is unreachable"))?;
         let mut request = self.request(message.encode_to_vec().into(), wait);
-        if let Some(from) = self.asker.caller().from {
+        if let Some(from) = self.auth.caller().from {
             let origin = MetadataValue::from_bytes(&self.api.node.nodes.forwarding_header(node.id, from));
             request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, origin);
         }
-        let path = format!("/{}", Asked::ACTION.method()).parse().expect("a method's name is a valid path");
-        let response = Callee::There(channel).ask(request, path).await?;
-        Answer::decode(response).map_err(|error| Status::internal(error.to_string()))
+        let path = format!("/{}", Req::ACTION.method()).parse().expect("a method's name is a valid path");
+        let response = Callee::Remote(channel).unary(request, path).await?;
+        Resp::decode(response).map_err(|error| Status::internal(error.to_string()))
     }
 
     fn request<T>(&self, message: T, wait: Duration) -> Request<T> {
@@ -190,7 +190,7 @@ impl Call {
 
     /// Returns the deadline of one step: at most `max`, and at most half of the remaining time, so that a
     /// partial response still arrives.
-    fn patience(&self, max: Duration) -> Deadline {
+    fn step_deadline(&self, max: Duration) -> Deadline {
         Deadline::after(max.min(self.deadline.remaining() / 2))
     }
 }

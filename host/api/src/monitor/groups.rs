@@ -82,7 +82,7 @@ pub(super) async fn search(
             && (request.node == 0
                 || row.parts.iter().any(|part| part.replica_on(NodeId(request.node)).is_some()));
         let name = is_selected.then(|| row.record.name.to_string());
-        let Some(name) = name.filter(|name| search.finds([name])) else { continue };
+        let Some(name) = name.filter(|name| search.matches([name])) else { continue };
         let status = row.status(&observations);
         let is_unhealthy = !request.detached && status.health != Health::Healthy;
         troubled += u32::from(is_unhealthy);
@@ -94,7 +94,7 @@ pub(super) async fn search(
     let views = call.api.node.monitor.group_views(rows.iter().map(|(row, _)| row.record));
     let groups = (rows.iter().zip(&views))
         .map(|((row, status), view)| {
-            summary(call.asker.redact_group(convert::group(view)), status, row.ranges)
+            summary(call.auth.redact_group(convert::group(view)), status, row.ranges)
         })
         .collect();
     Ok(v1::SearchGroupsResponse { groups, next_page_token, total, coverage: Some(call.coverage()), troubled })
@@ -129,7 +129,7 @@ pub(super) async fn replicas(
     }
     let (nodes, describe) =
         (call.nodes(0, &groups)?, |_| v1::DescribeGroupRequest { name: request.name.clone() });
-    let responses = call.gather(&nodes, describe, |api, request| api.describe(request)).await;
+    let responses = call.fan_out(&nodes, describe, |api, request| api.describe(request)).await;
     let replicas = responses.into_values().filter_map(|response| response.replica).collect();
     Ok(v1::ListReplicasResponse { replicas, coverage: Some(call.coverage()) })
 }
@@ -152,7 +152,7 @@ pub(super) async fn consumers(
     for (id, replica) in newest.into_iter().filter(|(_, replica)| !replica.consumers.is_empty()) {
         let Some(group) = state.group(id).filter(|group| group.phase.is_active()) else { continue };
         let group = group.name.logical().to_string();
-        for part in replica.consumers.iter().filter(|part| search.finds([&group, &part.name])) {
+        for part in replica.consumers.iter().filter(|part| search.matches([&group, &part.name])) {
             let lag = lags.entry(format!("{group} {}", part.name)).or_default();
             (lag.group, lag.name) = (group.clone(), part.name.clone());
             lag.pending_events += part.pending_events;
@@ -170,7 +170,7 @@ pub(super) async fn plugins(
 ) -> Result<v1::SearchPluginsResponse, ApiError> {
     validate::tenant(&request.tenant)?;
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
-    let (_permit, own) = (call.admit().await?, call.asker.visible_tenant());
+    let (_permit, own) = (call.admit().await?, call.auth.visible_tenant());
     let mut users = BTreeMap::<_, u32>::new();
     for Row { record, .. } in Row::all(&state, false) {
         if record.phase.is_active() && own.is_none_or(|own| own.as_str() == record.name.tenant()) {
@@ -182,7 +182,7 @@ pub(super) async fn plugins(
         .filter(|plugin| matches_tenant(plugin.reference.name.tenant(), &request.tenant))
         .filter(|plugin| own.is_none_or(|own| state.shows_plugin(own, &plugin.reference)))
         .map(|plugin| (plugin.reference.to_string(), plugin))
-        .filter(|(reference, _)| search.finds([reference]));
+        .filter(|(reference, _)| search.matches([reference]));
     let (plugins, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     let plugins = plugins.into_iter().map(|plugin| v1::PluginSummary {
         plugin: Some(convert::plugin(plugin)),

@@ -19,13 +19,13 @@ pub(super) async fn recent(
         _ => return Err(validate::invalid("count", format!("must be at most {PAGE_SIZE_MAX}"))),
     };
     let groups = call.groups_named(&request.name).await?;
-    let mut records = if request.node == call.here().0 {
+    let mut records = if request.node == call.local_node().0 {
         let _permit = call.admit().await?;
         groups.iter().flat_map(|group| local(&call, group, request.traps)).collect()
     } else {
         let nodes = call.nodes(request.node, &groups)?;
         let request = |NodeId(node)| v1::GetGroupLogsRequest { node, ..request.clone() };
-        let responses = call.gather(&nodes, request, |api, request| api.logs(request)).await;
+        let responses = call.fan_out(&nodes, request, |api, request| api.logs(request)).await;
         merge(responses.into_values().flat_map(|response| response.records))
     };
     records.sort_by_key(|record| (record.time_ms, record.index));
@@ -34,7 +34,7 @@ pub(super) async fn recent(
 }
 
 fn local(call: &Call, group: &Group, only_traps: bool) -> Vec<v1::LogRecord> {
-    let (node, records) = (call.here().0, call.api.node.monitor.logs(group.id));
+    let (node, records) = (call.local_node().0, call.api.node.monitor.logs(group.id));
     let to_wire = |LogRecord { time_ms, index, level, message }| {
         let level = match level {
             Some(LogLevel::Trace) => "trace",

@@ -17,7 +17,7 @@ pub(super) async fn node_metrics(
     if names.len() > METRIC_NAMES_MAX {
         return Err(validate::invalid("names", format!("at most {METRIC_NAMES_MAX} are allowed")));
     }
-    let nodes = if node == call.here().0 {
+    let nodes = if node == call.local_node().0 {
         let _one_at_a_time = call.api.scrape_lock.lock().await;
         let select = move |mut families: Vec<Family>| {
             families.retain(|family| names.is_empty() || names.iter().any(|name| name == family.name));
@@ -28,7 +28,7 @@ pub(super) async fn node_metrics(
     } else {
         let (nodes, request) =
             (call.nodes(node, &[])?, |NodeId(node)| v1::GetMetricsRequest { node, names: names.clone() });
-        let responses = call.gather(&nodes, request, |api, request| api.metrics(request)).await;
+        let responses = call.fan_out(&nodes, request, |api, request| api.metrics(request)).await;
         responses.into_values().flat_map(|response| response.nodes).collect()
     };
     Ok(v1::GetMetricsResponse { nodes, coverage: Some(call.coverage()) })
@@ -39,13 +39,13 @@ pub(super) async fn group_metrics(
     request: v1::GetGroupMetricsRequest,
 ) -> Result<v1::GetGroupMetricsResponse, ApiError> {
     let groups = call.groups_named(&request.name).await?;
-    let nodes = if request.node == call.here().0 {
+    let nodes = if request.node == call.local_node().0 {
         let _permit = call.admit().await?;
         vec![to_wire(&call, call.api.node.monitor.group_metrics(groups.iter().map(|group| group.id)))]
     } else {
         let nodes = call.nodes(request.node, &groups)?;
         let request = |NodeId(node)| v1::GetGroupMetricsRequest { node, ..request.clone() };
-        let responses = call.gather(&nodes, request, |api, request| api.group_metrics(request)).await;
+        let responses = call.fan_out(&nodes, request, |api, request| api.group_metrics(request)).await;
         responses.into_values().flat_map(|response| response.nodes).collect()
     };
     Ok(v1::GetGroupMetricsResponse { nodes, coverage: Some(call.coverage()) })
@@ -54,7 +54,7 @@ pub(super) async fn group_metrics(
 fn to_wire(call: &Call, families: Vec<Family>) -> v1::NodeMetrics {
     let all = |Family { name, samples, .. }| samples.into_iter().map(move |sample| series(name, sample));
     let series = families.into_iter().flat_map(all).collect();
-    v1::NodeMetrics { node: call.here().0, time_ms: call.api.node.authorizer.time_ms(), series }
+    v1::NodeMetrics { node: call.local_node().0, time_ms: call.api.node.authorizer.time_ms(), series }
 }
 
 fn series(name: &str, sample: Sample) -> v1::MetricSeries {

@@ -10,7 +10,7 @@ impl Search {
         Self(text.to_lowercase())
     }
 
-    pub(super) fn finds<const N: usize>(&self, fields: [&str; N]) -> bool {
+    pub(super) fn matches<const N: usize>(&self, fields: [&str; N]) -> bool {
         self.0.is_empty() || fields.iter().any(|field| field.to_lowercase().contains(&self.0))
     }
 }

@@ -21,10 +21,10 @@ pub(super) async fn list(
     let survey = Survey::collect(&mut call, &request.tenant, false).await;
     let _permit = call.admit().await?;
     let (coverage, observations) = (call.coverage(), survey.observations());
-    let sees_cluster = call.asker.visible_tenant().is_none();
+    let sees_cluster = call.auth.visible_tenant().is_none();
 
     let mut conditions = Vec::new();
-    conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.here())));
+    conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.local_node())));
     conditions.extend((sees_cluster && state.level() < Level::READ).then_some(Condition::Unfinalized));
     let scopes = backups::visible(&state, &request.tenant).map(|record| &record.scope);
     conditions.extend(

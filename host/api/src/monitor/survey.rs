@@ -21,7 +21,7 @@ impl Survey {
     pub(super) async fn collect(call: &mut Call, tenant: &str, consumers: bool) -> Self {
         let nodes = call.api.node.nodes.list();
         let request = |_| v1::NodeReportRequest { tenant: tenant.to_owned(), consumers };
-        let reports = call.gather(&nodes, request, |api, request| api.report(request)).await;
+        let reports = call.fan_out(&nodes, request, |api, request| api.report(request)).await;
         Self { nodes, reports }
     }
 
@@ -45,7 +45,7 @@ pub(super) async fn nodes(
     let nodes = nodes.into_iter().map(|node| {
         let v1::NodeReportResponse { status, replicas, .. } = reports.remove(&node.id).unwrap_or_default();
         let leaders = count(replicas.iter().filter(|replica| replica.leader_node == node.id.0).count());
-        v1::NodeSummary { node: Some(call.asker.redact_node(convert::node(node))), status, leaders }
+        v1::NodeSummary { node: Some(call.auth.redact_node(convert::node(node))), status, leaders }
     });
     Ok(v1::MonitorNodesResponse { nodes: nodes.collect(), coverage: Some(call.coverage()) })
 }
@@ -61,9 +61,9 @@ pub(super) async fn report(
         to_wire(*group, report, node.monitor.applied_time_ms(*group), consumers)
     });
     let mut response = v1::NodeReportResponse { replicas: replicas.collect(), ..Default::default() };
-    if node.authorizer.is_allowed(&call.asker.caller(), Act::NodeStatus) {
+    if node.authorizer.is_allowed(&call.auth.caller(), Act::NodeStatus) {
         let status = response.status.insert(call.api.node_status(node.nodes.summary()));
-        match call.asker.visible_tenant() {
+        match call.auth.visible_tenant() {
             Some(_) => status.alarms.clear(),
             None => response.certificate_alarms = node.monitor.certificate_alarms(),
         }

@@ -12,7 +12,7 @@ use quorate_types::{
 };
 
 /// The default number of concurrent moves of a drain.
-const DRAIN_AT_ONCE_DEFAULT: u32 = 4;
+const DRAIN_CONCURRENCY_DEFAULT: u32 = 4;
 /// The default limit on the transfers of a rebalance.
 const REBALANCE_TRANSFERS_DEFAULT: usize = 64;
 
@@ -82,8 +82,8 @@ fn settings_edit(settings: &v1::PlacementSettings) -> Result<PlacementSettingsEd
 }
 
 pub(crate) fn drain(request: &v1::DrainNodeRequest) -> PlacementChange {
-    let at_once = if request.at_once == 0 { DRAIN_AT_ONCE_DEFAULT } else { request.at_once };
-    PlacementChange::Drain { node: NodeId(request.node), at_once }
+    let concurrent_moves_max = if request.at_once == 0 { DRAIN_CONCURRENCY_DEFAULT } else { request.at_once };
+    PlacementChange::Drain { node: NodeId(request.node), at_once: concurrent_moves_max }
 }
 
 /// Parses a change of a node's labels. Returns `None` for a request that changes nothing.

@@ -55,13 +55,13 @@ pub(crate) fn sharding(options: &v1::ShardingOptions) -> Result<Sharding, ApiErr
         return Err(invalid("sharding", format!("a group has at most {RANGES_MAX} ranges, got {count}")));
     }
     let partitioning = partitioning(options.partitioning)?;
-    let borders = match partitioning {
+    let boundaries = match partitioning {
         Partitioning::Ordered if options.ranges == 0 => borders(options.split_at.clone())?,
         Partitioning::Hashed if options.split_at.is_empty() => Sharding::hashed_boundaries(options.ranges),
         Partitioning::Ordered => return Err(invalid("ranges", "requires hashed partitioning")),
         Partitioning::Hashed => return Err(invalid("split_at", "requires ordered partitioning")),
     };
-    Ok(Sharding { partitioning, boundaries: borders, policy: policy(options.policy)?.applied_to(RangePolicy::default()) })
+    Ok(Sharding { partitioning, boundaries, policy: policy(options.policy)?.applied_to(RangePolicy::default()) })
 }
 
 fn borders(mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, ApiError> {

@@ -4,7 +4,7 @@ use super::{
     rights::reason_of,
     served::{serve, serve_with},
 };
-use crate::{health::Health, http::told};
+use crate::{health::Health, http::probe_response};
 use quorate_end_to_end::plain_http::ask;
 use quorate_proto::{
     reason,
@@ -18,50 +18,50 @@ use tonic_health::pb::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_says_that_it_is_alive_and_ready_and_nothing_else() {
-    let served = serve(&[]).await;
+async fn probes_answer_ok_and_allow_only_get_and_head() {
+    let server = serve(&[]).await;
     for path in ["/healthz", "/readyz"] {
-        let told = ask(&served.address, &format!("GET {path}"), "", b"").await;
-        assert_eq!((told.status, told.body.as_str()), (200, "ok\n"), "{path}");
-        let told = ask(&served.address, &format!("HEAD {path}"), "", b"").await;
-        assert_eq!((told.status, told.body.as_str()), (200, ""), "{path}");
-        let told = ask(&served.address, &format!("POST {path}"), "", b"x").await;
-        assert_eq!((told.status, told.header("allow")), (405, Some("get, head, options")), "{path}");
-        let told = ask(&served.address, &format!("OPTIONS {path}"), "", b"").await;
-        assert_eq!((told.status, told.header("allow")), (204, Some("get, head, options")), "{path}");
+        let response = ask(&server.address, &format!("GET {path}"), "", b"").await;
+        assert_eq!((response.status, response.body.as_str()), (200, "ok\n"), "{path}");
+        let response = ask(&server.address, &format!("HEAD {path}"), "", b"").await;
+        assert_eq!((response.status, response.body.as_str()), (200, ""), "{path}");
+        let response = ask(&server.address, &format!("POST {path}"), "", b"x").await;
+        assert_eq!((response.status, response.header("allow")), (405, Some("get, head, options")), "{path}");
+        let response = ask(&server.address, &format!("OPTIONS {path}"), "", b"").await;
+        assert_eq!((response.status, response.header("allow")), (204, Some("get, head, options")), "{path}");
     }
-    assert_eq!(ask(&served.address, "GET /nothing", "", b"").await.status, 404);
+    assert_eq!(ask(&server.address, "GET /nothing", "", b"").await.status, 404);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_refuses_requests_for_its_limit_or_a_quota_is_alive_and_ready() {
-    let served = serve_with(&["acme/there"], |config| config.watchers_max = 1).await;
+async fn node_stays_ready_when_limits_or_quotas_refuse_requests() {
+    let server = serve_with(&["acme/there"], |config| config.watchers_max = 1).await;
     let watch = async || {
         let request = WatchRequest { group: "acme/there".to_owned(), ..Default::default() };
-        CommandsClient::new(served.channel.clone()).watch(request).await
+        CommandsClient::new(server.channel.clone()).watch(request).await
     };
-    let answers_while = async |why: &str| {
+    let assert_healthy_when_refused = async |expected_reason: &str| {
         let refused = watch().await.map(drop).expect_err("the limit is one watch");
-        assert_eq!(reason_of(&refused), why, "{refused:?}");
+        assert_eq!(reason_of(&refused), expected_reason, "{refused:?}");
         for path in ["/healthz", "/readyz"] {
-            let told = ask(&served.address, &format!("GET {path}"), "", b"").await;
-            assert_eq!((told.status, told.body.as_str()), (200, "ok\n"), "{path}: {why}");
+            let response = ask(&server.address, &format!("GET {path}"), "", b"").await;
+            assert_eq!((response.status, response.body.as_str()), (200, "ok\n"), "{path}: {expected_reason}");
         }
     };
     let _only = watch().await.expect("the first watch is within the limit");
-    answers_while(reason::OVERLOADED).await;
+    assert_healthy_when_refused(reason::OVERLOADED).await;
 
-    let mut access = AccessClient::new(served.channel.clone());
+    let mut access = AccessClient::new(server.channel.clone());
     let name = "acme".to_owned();
     access.create_tenant(CreateTenantRequest { name: name.clone() }).await.expect("created");
     let quotas = Some(Quotas { watches_max: Some(1), ..Quotas::default() });
     let request = ChangeTenantRequest { name, quotas, ..ChangeTenantRequest::default() };
     access.change_tenant(request).await.expect("changed");
-    answers_while(reason::QUOTA_EXCEEDED).await;
+    assert_healthy_when_refused(reason::QUOTA_EXCEEDED).await;
 }
 
 #[tokio::test]
-async fn both_health_services_say_the_same() {
+async fn grpc_and_http_readiness_agree() {
     let (reporter, service) = tonic_health::server::health_reporter();
     let health = Health::new(reporter);
     assert!(!health.is_ready(), "a node is not ready initially");
@@ -71,6 +71,6 @@ async fn both_health_services_say_the_same() {
         let request = HealthCheckRequest::default();
         let status = client.check(request).await.expect("an answer").into_inner().status();
         assert_eq!(status == ServingStatus::Serving, is_ready);
-        assert_eq!((health.is_ready(), told(is_ready).status() == 200), (is_ready, is_ready));
+        assert_eq!((health.is_ready(), probe_response(is_ready).status() == 200), (is_ready, is_ready));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     ApiError,
-    gate::Gate,
+    gate::ShutdownGate,
     submit_stream::{self, GroupResolver, StreamCommand, Submitter},
 };
 use bytes::Bytes;
@@ -117,13 +117,13 @@ struct Client {
     group: FakeGroup,
     requests: Option<mpsc::UnboundedSender<Result<SubmitStreamRequest, Status>>>,
     responses: submit_stream::Responses,
-    gate: Gate,
+    gate: ShutdownGate,
     sequence: u64,
 }
 
 impl Client {
     fn connect(in_flight_max: usize) -> Self {
-        let (group, gate) = (FakeGroup::default(), Gate::default());
+        let (group, gate) = (FakeGroup::default(), ShutdownGate::default());
         let (requests, stream) = mpsc::unbounded_channel();
         let stream = UnboundedReceiverStream::new(stream);
         let responses = submit_stream::start(group.clone().into_finder(), in_flight_max, &gate, stream).expect("open");
@@ -290,7 +290,7 @@ async fn shutdown_answers_in_flight_commands_then_ends_stream() {
     assert_eq!(answers, expected(&[(1, "hold a")]));
     let info = end.expect_err("the stream fails").get_details_error_info().expect("an ErrorInfo");
     assert_eq!(info.reason, reason::SHUTTING_DOWN);
-    assert!(client.gate.empty(Duration::from_secs(60)).await);
+    assert!(client.gate.drain(Duration::from_secs(60)).await);
     assert!(client.gate.enter().is_err());
 }
 
@@ -304,7 +304,7 @@ async fn unread_responses_do_not_block_shutdown() {
         tokio::task::yield_now().await;
     }
     client.gate.close();
-    assert!(client.gate.empty(Duration::from_secs(60)).await, "the stream is still blocked on its full response buffer");
+    assert!(client.gate.drain(Duration::from_secs(60)).await, "the stream is still blocked on its full response buffer");
 }
 
 #[tokio::test]

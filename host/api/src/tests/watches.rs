@@ -1,6 +1,6 @@
 //! Tests of watch streams that are served from a group's in-memory event buffer.
 
-use crate::{gate::Gate, watch};
+use crate::{gate::ShutdownGate, watch};
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_proto::v1::{EventsMissed, WatchStarted, watch_response::Message};
@@ -25,10 +25,10 @@ fn started() -> Message {
 }
 
 /// Starts a live watch that has no earlier events to catch up on.
-fn start(events: EventReceiver, topics: Topics, gate: Gate, held: impl Send + 'static) -> watch::Responses {
+fn start(events: EventReceiver, topics: Topics, gate: ShutdownGate, guard: impl Send + 'static) -> watch::Responses {
     let tasks = ConnectionTasks::on(Handle::current());
     let spec = WatchSpec { topics, ..WatchSpec::default() };
-    watch::start(&tasks, Watch::live(GroupId(7), &spec, None, Some(Vec::new()), events), gate, held)
+    watch::start(&tasks, Watch::live(GroupId(7), &spec, None, Some(Vec::new()), events), gate, guard)
         .expect("open")
 }
 
@@ -38,11 +38,11 @@ fn event(position: Position, topic: &str) -> GroupEvent {
 }
 
 #[tokio::test]
-async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
+async fn watcher_receives_its_topics_and_missed_count() {
     let (events, receiver) = channel(4);
     let topics = watch::topics(vec!["wanted".to_owned()]).expect("a valid filter");
     let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("a free permit");
-    let mut messages = start(receiver, topics, Gate::default(), permit);
+    let mut messages = start(receiver, topics, ShutdownGate::default(), permit);
     let mut next = async || messages.next().await.expect("the stream is open").expect("no error").message;
     assert_eq!(next().await, Some(started()));
     let emit = |topic: &str, index: u64| {
@@ -63,10 +63,10 @@ async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
 }
 
 #[tokio::test]
-async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
+async fn pending_events_are_batched_in_order() {
     const EVENTS: u64 = 200;
     let (events, receiver) = channel(256);
-    let messages = start(receiver, Topics::default(), Gate::default(), ());
+    let messages = start(receiver, Topics::default(), ShutdownGate::default(), ());
     for index in 1..=EVENTS {
         let position = Position { index, ..Position::default() };
         let event = event(position, "x");
@@ -74,8 +74,8 @@ async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
     }
     drop(events);
     let (mut indexes, mut wakes) = (Vec::new(), 0);
-    let mut together = messages.ready_chunks(256);
-    while let Some(messages) = together.next().await {
+    let mut batches = messages.ready_chunks(256);
+    while let Some(messages) = batches.next().await {
         wakes += 1;
         for message in messages {
             match message.map(|message| message.message) {
@@ -90,17 +90,17 @@ async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
 }
 
 #[tokio::test]
-async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
+async fn unread_watch_ends_when_its_gate_closes() {
     const EVENTS: usize = 256;
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
     let (events, receiver) = channel(EVENTS);
-    let ((held, released), (revoke, revoked)) = (oneshot::channel::<()>(), oneshot::channel::<()>());
-    let gate = Gate::default().until(async {
+    let ((guard, released), (revoke, revoked)) = (oneshot::channel::<()>(), oneshot::channel::<()>());
+    let gate = ShutdownGate::default().with_revocation(async {
         // Dropping the sender is the signal.
         let _ = revoked.await;
         RequestError::ShuttingDown.into()
     });
-    let _unread = start(receiver, Topics::default(), gate, held);
+    let _unread = start(receiver, Topics::default(), gate, guard);
     for _ in 0..EVENTS {
         let event = event(Position::default(), "x");
         events.send(WatchItem::Event(event)).expect("the watch is subscribed");
@@ -108,6 +108,6 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
     // Let the watch block on its full channel.
     tokio::time::sleep(Duration::from_millis(50)).await;
     drop(revoke);
-    let ended = timeout(PATIENCE, released).await.expect("the watch drops its guard");
+    let ended = timeout(TIMEOUT, released).await.expect("the watch drops its guard");
     assert!(ended.is_err(), "the guard is dropped without sending");
 }

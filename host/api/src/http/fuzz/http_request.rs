@@ -2,7 +2,7 @@
 //! body.
 
 use crate::http::{
-    methods::{METHODS, of_json, to_json},
+    methods::{METHODS, from_json, to_json},
     query_string,
     resource::Resource,
     watch,
@@ -40,7 +40,7 @@ pub fn run(input: &[u8]) -> bool {
     let mut lines = input.splitn(2, |byte| *byte == b'\n');
     let Some(parts) = lines.next().and_then(head) else { return false };
     check_query(&parts);
-    let Some(resource) = Resource::of(&parts.uri) else { return false };
+    let Some(resource) = Resource::from_uri(&parts.uri) else { return false };
     check_route(&resource, parts.uri.path());
     match resource {
         Resource::Method(method) => check_json(&method.input(), lines.next().unwrap_or_default()),
@@ -64,7 +64,7 @@ fn check_query(parts: &Parts) {
 /// The path must match the route's template, and the route must carry exactly the path's parameters.
 fn check_route(resource: &Resource, path: &str) {
     let template = resource.path();
-    assert_eq!(resource.act().is_none(), OPEN_ROUTES.contains(&template.as_str()), "{template}");
+    assert_eq!(resource.action().is_none(), OPEN_ROUTES.contains(&template.as_str()), "{template}");
     assert_eq!(path.split('/').count(), template.split('/').count());
     let mut parameters = Vec::new();
     for (segment, expected) in path.split('/').zip(template.split('/')) {
@@ -99,7 +99,7 @@ fn check_watch(group: String, parts: &Parts) -> bool {
 
 fn check_json(descriptor: &MessageDescriptor, body: &[u8]) -> bool {
     let normalize = |body: &[u8]| {
-        let message = of_json(descriptor.clone(), body).ok()?.encode_to_vec();
+        let message = from_json(descriptor.clone(), body).ok()?.encode_to_vec();
         Some(to_json(descriptor.clone(), message.into()).expect("it was just encoded"))
     };
     let Some(json) = normalize(body) else { return false };

@@ -2,7 +2,7 @@
 //! input is given to every parser.
 
 use crate::{
-    http::{audit, commands, events::last_seen},
+    http::{audit, commands, events::last_event_id},
     idempotency,
 };
 use quorate_runtime::{EventId, WatchCursor};
@@ -91,7 +91,7 @@ fn check_headers(text: &str, answered_below: Option<&str>) -> Option<bool> {
         headers.insert("quorate-answered-below", HeaderValue::from_str(below).ok()?);
     }
 
-    let ticket = commands::ticket(&headers).ok().map(|ticket| {
+    let ticket = commands::parse_ticket(&headers).ok().map(|ticket| {
         let ticket = ticket.expect("a ticket is never ignored");
         let session = ticket.session.unwrap_or_default();
         vec![session.term, session.number, ticket.sequence, ticket.answered_below]
@@ -102,7 +102,7 @@ fn check_headers(text: &str, answered_below: Option<&str>) -> Option<bool> {
     });
     assert_eq!(ticket, expected);
 
-    let change = last_seen(&headers, audit::change).ok().map(|id| id.expect("an ID is never ignored"));
+    let change = last_event_id(&headers, audit::parse_change_id).ok().map(|id| id.expect("an ID is never ignored"));
     assert_eq!(change.map(|(index, ordinal)| vec![index, u64::from(ordinal)]), numbers(text, &[U64, U32]));
 
     let event_fields =

@@ -3,18 +3,18 @@
 mod encode;
 
 use super::{
-    Http,
-    answer::{Answer, answer, text},
-    refused::Refused,
+    HttpApi,
+    response::{HttpResponse, build_response, text_response},
+    error::HttpError,
 };
 use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 use quorate_catalog::Act;
 use quorate_runtime::metrics::Family;
 use tonic::codegen::http::{StatusCode, request::Parts};
 
-impl Http {
-    pub(super) async fn scrape(&self, parts: &Parts) -> Result<Answer, Refused> {
-        self.find_asker(parts, Act::ReadMetrics).await?;
+impl HttpApi {
+    pub(super) async fn scrape(&self, parts: &Parts) -> Result<HttpResponse, HttpError> {
+        self.authenticate(parts, Act::ReadMetrics).await?;
         let _one_at_a_time = self.api.scrape_lock.lock().await;
         let api_metrics = self.api_metrics();
         let write = |mut families: Vec<Family>| {
@@ -22,8 +22,8 @@ impl Http {
             encode::encode(families)
         };
         Ok(match self.node.write_metrics(write).await {
-            Some(Ok(metrics)) => answer(StatusCode::OK, CONTENT_TYPE, metrics),
-            _ => text(StatusCode::INTERNAL_SERVER_ERROR, "failed to encode metrics\n"),
+            Some(Ok(metrics)) => build_response(StatusCode::OK, CONTENT_TYPE, metrics),
+            _ => text_response(StatusCode::INTERNAL_SERVER_ERROR, "failed to encode metrics\n"),
         })
     }
 
@@ -51,7 +51,7 @@ impl Http {
             Family::gauge(
                 "quorate_tokens_required",
                 "1 if clients must authenticate with a token, 0 if the node accepts clients without one.",
-                u64::from(self.asks_for_tokens()),
+                u64::from(self.requires_tokens()),
             ),
             Family::gauge("quorate_watches", "Open event watches.", watches),
             Family::gauge("quorate_uploads", "Plugin uploads in progress.", uploads),

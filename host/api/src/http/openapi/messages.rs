@@ -1,6 +1,6 @@
 //! Derives the JSON Schemas of messages from the protobuf descriptors.
 
-use super::fields::{self, Rule};
+use super::fields::{self, Constraints};
 use crate::http::methods::{Methods, accepts_json};
 use prost_reflect::{
     EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, MethodDescriptor,
@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// Messages that the raw HTTP routes return, and that no JSON method refers to.
-const ANSWERS_OF_PATHS: [&str; 3] =
+const RAW_ROUTE_RESPONSES: [&str; 3] =
     ["quorate.v1.Event", "quorate.v1.EventsMissed", "quorate.v1.UploadPluginResponse"];
 
 /// Whether a schema describes a request or a response. Responses have one canonical encoding, while requests
@@ -17,19 +17,19 @@ const ANSWERS_OF_PATHS: [&str; 3] =
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Direction {
     Request,
-    Answer,
+    Response,
 }
 
 type ByName = BTreeMap<String, MessageDescriptor>;
 
 /// All messages that appear in the HTTP API.
 pub(super) struct Messages {
-    asked: ByName,
-    answered: ByName,
+    requests: ByName,
+    responses: ByName,
 }
 
 /// Returns these messages and all that are nested in them, except map entries.
-fn with_inner(mut messages: Vec<MessageDescriptor>) -> ByName {
+fn with_nested(mut messages: Vec<MessageDescriptor>) -> ByName {
     let mut found = ByName::new();
     while let Some(message) = messages.pop() {
         if found.insert(message.full_name().to_owned(), message.clone()).is_none() {
@@ -50,11 +50,11 @@ pub(super) fn comment(path: &[i32], file: &FileDescriptor) -> String {
     comment.lines().map(str::trim).collect::<Vec<_>>().join(" ").trim().to_owned()
 }
 
-fn names(of: &EnumDescriptor) -> Vec<String> {
-    of.values().map(|value| value.name().to_owned()).collect()
+fn value_names(descriptor: &EnumDescriptor) -> Vec<String> {
+    descriptor.values().map(|value| value.name().to_owned()).collect()
 }
 
-fn number(range: &RangeInclusive<u64>) -> Value {
+fn integer_schema(range: &RangeInclusive<u64>) -> Value {
     json!({ "type": "integer", "minimum": range.start(), "maximum": range.end() })
 }
 
@@ -65,26 +65,26 @@ fn or_null(mut schema: Value) -> Value {
     }
     match schema.get_mut("type") {
         Some(Value::Array(types)) => types.push("null".into()),
-        Some(one) => *one = json!([one.take(), "null"]),
+        Some(single) => *single = json!([single.take(), "null"]),
         None => return json!({ "anyOf": [schema, { "type": "null" }] }),
     }
     schema
 }
 
 impl Messages {
-    pub(super) fn of(methods: &Methods) -> Self {
+    pub(super) fn new(methods: &Methods) -> Self {
         let unary = || methods.all().map(|(_, method)| method).filter(|method| accepts_json(method));
-        let of_paths = ANSWERS_OF_PATHS.iter().filter_map(|name| methods.pool.get_message_by_name(name));
+        let raw_responses = RAW_ROUTE_RESPONSES.iter().filter_map(|name| methods.pool.get_message_by_name(name));
         Self {
-            asked: with_inner(unary().map(MethodDescriptor::input).collect()),
-            answered: with_inner(unary().map(MethodDescriptor::output).chain(of_paths).collect()),
+            requests: with_nested(unary().map(MethodDescriptor::input).collect()),
+            responses: with_nested(unary().map(MethodDescriptor::output).chain(raw_responses).collect()),
         }
     }
 
     /// Returns the name of a message's schema. A message that is used in both directions has a separate
     /// request schema.
     fn name(&self, message: &str, direction: Direction) -> String {
-        let is_both = self.asked.contains_key(message) && self.answered.contains_key(message);
+        let is_both = self.requests.contains_key(message) && self.responses.contains_key(message);
         if is_both && direction == Direction::Request {
             format!("{message}-Input")
         } else {
@@ -96,11 +96,11 @@ impl Messages {
         json!({ "$ref": format!("#/components/schemas/{}", self.name(message.full_name(), direction)) })
     }
 
-    fn answered_kind(&self, kind: &Kind) -> Value {
+    fn response_type_schema(&self, kind: &Kind) -> Value {
         match kind {
             Kind::Double | Kind::Float => json!({ "type": "number" }),
             Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => json!({ "type": "integer", "format": "int32" }),
-            Kind::Uint32 | Kind::Fixed32 => number(&(0..=u32::MAX.into())),
+            Kind::Uint32 | Kind::Fixed32 => integer_schema(&(0..=u32::MAX.into())),
             // Responses encode 64-bit integers as strings, because JavaScript numbers cannot represent them
             // all.
             Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
@@ -110,43 +110,43 @@ impl Messages {
             Kind::Bool => json!({ "type": "boolean" }),
             Kind::String => json!({ "type": "string" }),
             Kind::Bytes => json!({ "type": "string", "format": "byte" }),
-            Kind::Message(message) => self.reference(message, Direction::Answer),
-            Kind::Enum(of) => json!({ "type": "string", "enum": names(of) }),
+            Kind::Message(message) => self.reference(message, Direction::Response),
+            Kind::Enum(descriptor) => json!({ "type": "string", "enum": value_names(descriptor) }),
         }
     }
 
-    fn asked_kind(&self, kind: &Kind, rule: &Rule) -> Value {
+    fn request_type_schema(&self, kind: &Kind, constraints: &Constraints) -> Value {
         match kind {
-            Kind::Uint32 | Kind::Fixed32 => number(rule.range.as_ref().unwrap_or(&(0..=u32::MAX.into()))),
-            Kind::Uint64 | Kind::Fixed64 => match &rule.range {
-                Some(range) => number(range),
+            Kind::Uint32 | Kind::Fixed32 => integer_schema(constraints.range.as_ref().unwrap_or(&(0..=u32::MAX.into()))),
+            Kind::Uint64 | Kind::Fixed64 => match &constraints.range {
+                Some(range) => integer_schema(range),
                 None => {
                     json!({ "type": ["integer", "string"], "minimum": 0, "maximum": u64::MAX, "pattern": "^[0-9]{1,19}$" })
                 }
             },
             // The first value means "unspecified", which a required field must not be.
-            Kind::Enum(of) if rule.is_required => json!({ "type": "string", "enum": names(of)[1..] }),
+            Kind::Enum(descriptor) if constraints.is_required => json!({ "type": "string", "enum": value_names(descriptor)[1..] }),
             Kind::Message(message) => self.reference(message, Direction::Request),
-            other => self.answered_kind(other),
+            other => self.response_type_schema(other),
         }
     }
 
-    fn field(&self, field: &FieldDescriptor, direction: Direction, rule: &Rule) -> Value {
-        let of_kind = |kind: &Kind| match direction {
-            Direction::Request => self.asked_kind(kind, rule),
-            Direction::Answer => self.answered_kind(kind),
+    fn field(&self, field: &FieldDescriptor, direction: Direction, constraints: &Constraints) -> Value {
+        let type_schema = |kind: &Kind| match direction {
+            Direction::Request => self.request_type_schema(kind, constraints),
+            Direction::Response => self.response_type_schema(kind),
         };
         let mut schema = match field.kind() {
             Kind::Message(entry) if field.is_map() => {
-                json!({ "type": "object", "additionalProperties": of_kind(&entry.map_entry_value_field().kind()) })
+                json!({ "type": "object", "additionalProperties": type_schema(&entry.map_entry_value_field().kind()) })
             }
-            kind if field.is_list() => json!({ "type": "array", "items": of_kind(&kind) }),
-            kind => of_kind(&kind),
+            kind if field.is_list() => json!({ "type": "array", "items": type_schema(&kind) }),
+            kind => type_schema(&kind),
         };
-        if let (Some(Value::Object(more)), Some(schema)) = (&rule.more, schema.as_object_mut()) {
-            schema.extend(more.clone());
+        if let (Some(Value::Object(keywords)), Some(schema)) = (&constraints.keywords, schema.as_object_mut()) {
+            schema.extend(keywords.clone());
         }
-        if direction == Direction::Request && !rule.is_required {
+        if direction == Direction::Request && !constraints.is_required {
             schema = or_null(schema);
         }
         schema["description"] = comment(field.path(), &field.parent_message().parent_file()).into();
@@ -156,14 +156,14 @@ impl Messages {
     fn schema(&self, message: &MessageDescriptor, direction: Direction) -> Value {
         let mut required = Vec::new();
         let fields = message.fields().map(|field| {
-            let rule = match direction {
-                Direction::Request => fields::rule(message.name(), field.name()),
-                Direction::Answer => Rule::default(),
+            let constraints = match direction {
+                Direction::Request => fields::constraints(message.name(), field.name()),
+                Direction::Response => Constraints::default(),
             };
-            if rule.is_required {
+            if constraints.is_required {
                 required.push(field.json_name().to_owned());
             }
-            (field.json_name().to_owned(), self.field(&field, direction, &rule))
+            (field.json_name().to_owned(), self.field(&field, direction, &constraints))
         });
         let properties: Map<String, Value> = fields.collect();
         let mut schema = json!({
@@ -186,9 +186,9 @@ impl Messages {
             };
             messages.iter().map(schema).collect::<Vec<_>>()
         };
-        all(&self.answered, Direction::Answer)
+        all(&self.responses, Direction::Response)
             .into_iter()
-            .chain(all(&self.asked, Direction::Request))
+            .chain(all(&self.requests, Direction::Request))
             .collect()
     }
 }

@@ -18,18 +18,18 @@ fn content(schema: &Value) -> Value {
 
 fn operation(method: &MethodDescriptor, messages: &Messages) -> Value {
     let service = method.parent_service();
-    let (asked, answered) = (
+    let (request, response) = (
         messages.reference(&method.input(), Direction::Request),
-        messages.reference(&method.output(), Direction::Answer),
+        messages.reference(&method.output(), Direction::Response),
     );
     json!({
         "post": {
             "operationId": format!("{}.{}", service.name(), method.name()),
             "tags": [service.name()],
             "description": comment(method.path(), &method.parent_file()),
-            "requestBody": { "required": true, "content": content(&asked) },
+            "requestBody": { "required": true, "content": content(&request) },
             "responses": {
-                "200": { "description": "Done", "content": content(&answered) },
+                "200": { "description": "Done", "content": content(&response) },
                 "default": { "$ref": "#/components/responses/Error" },
             },
         },
@@ -37,14 +37,14 @@ fn operation(method: &MethodDescriptor, messages: &Messages) -> Value {
 }
 
 /// Builds the OpenAPI document. Its security section depends on whether the cluster requires tokens.
-pub(super) fn document(methods: &Methods, asks_for_tokens: bool) -> Value {
-    let messages = Messages::of(methods);
+pub(super) fn document(methods: &Methods, requires_tokens: bool) -> Value {
+    let messages = Messages::new(methods);
     let mut paths = paths::operations();
     for (path, method) in methods.all().filter(|(_, method)| accepts_json(method)) {
         paths.insert(path.clone(), operation(method, &messages));
     }
     let token = json!({ "token": [] });
-    let security = if asks_for_tokens { json!([token]) } else { json!([{}, token]) };
+    let security = if requires_tokens { json!([token]) } else { json!([{}, token]) };
     let text = || json!({ "type": "string" });
     json!({
         "openapi": VERSION,
@@ -82,17 +82,17 @@ mod tests {
     use crate::http::resource::Resource;
 
     #[test]
-    fn the_document_has_every_path_that_there_is_and_no_other() {
+    fn document_paths_match_the_served_routes() {
         let methods = &*METHODS;
         let document = document(methods, false);
         let paths = document["paths"].as_object().expect("paths");
         for (path, operations) in paths {
             let uri = path.replace(['{', '}'], "").parse().expect("a path");
-            let resource = Resource::of(&uri).unwrap_or_else(|| panic!("no route matches {path}"));
+            let resource = Resource::from_uri(&uri).unwrap_or_else(|| panic!("no route matches {path}"));
             assert_eq!(resource.path(), *path);
             let method = resource.method().as_str().to_lowercase();
-            let told: Vec<&String> = operations.as_object().expect("operations").keys().collect();
-            assert_eq!(told, [&method], "{path}");
+            let documented: Vec<&String> = operations.as_object().expect("operations").keys().collect();
+            assert_eq!(documented, [&method], "{path}");
         }
         let unary = methods.all().filter(|(_, method)| accepts_json(method));
         assert!(
@@ -109,11 +109,11 @@ mod tests {
     }
 
     #[test]
-    fn every_schema_that_is_named_is_there() {
+    fn every_schema_reference_resolves() {
         let text = document(&METHODS, true).to_string();
         let document: Value = serde_json::from_str(&text).expect("valid JSON");
-        for named in text.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next()) {
-            assert!(document.pointer(named).is_some(), "{named}");
+        for reference in text.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next()) {
+            assert!(document.pointer(reference).is_some(), "{reference}");
         }
     }
 }

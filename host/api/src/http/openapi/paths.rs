@@ -6,17 +6,17 @@ use quorate_types::ROUTING_KEY_BYTES_MAX;
 use serde_json::{Map, Value, json};
 
 /// The patterns of a session ID and of a ticket.
-const SESSION: &str = r"^[0-9]{1,20}\.[0-9]{1,20}$";
-const TICKET: &str = r"^[0-9]{1,20}\.[0-9]{1,20}\.[1-9][0-9]{0,18}$";
+const SESSION_PATTERN: &str = r"^[0-9]{1,20}\.[0-9]{1,20}$";
+const TICKET_PATTERN: &str = r"^[0-9]{1,20}\.[0-9]{1,20}\.[1-9][0-9]{0,18}$";
 
 /// Returns the OpenAPI operations by path. A test checks them against the served routes.
 pub(super) fn operations() -> Map<String, Value> {
-    let part = |name: &str| json!({ "name": name, "in": "path", "required": true, "schema": fields::name() });
-    let said = |place: &str, name: &str, text: &str, schema: Value| json!({ "name": name, "in": place, "description": text, "schema": schema });
+    let path_parameter = |name: &str| json!({ "name": name, "in": "path", "required": true, "schema": fields::name() });
+    let parameter = |location: &str, name: &str, text: &str, schema: Value| json!({ "name": name, "in": location, "description": text, "schema": schema });
     let group =
         || json!({ "name": "group", "in": "path", "required": true, "schema": fields::group_or_range() });
     let key = || {
-        said(
+        parameter(
             "query",
             "key",
             "The routing key as UTF-8 text, which selects the range of a sharded group",
@@ -24,7 +24,7 @@ pub(super) fn operations() -> Map<String, Value> {
         )
     };
     let key_hex = || {
-        said(
+        parameter(
             "query",
             "key_hex",
             "The routing key in hexadecimal, instead of `key`",
@@ -32,7 +32,7 @@ pub(super) fn operations() -> Map<String, Value> {
         )
     };
     let before = || {
-        said(
+        parameter(
             "query",
             "before",
             "Select the range that owns the keys directly below the routing key",
@@ -52,7 +52,7 @@ pub(super) fn operations() -> Map<String, Value> {
             "default": error(),
         })
     };
-    let told = || json!({ "text/plain": { "schema": { "type": "string" } } });
+    let plain_text = || json!({ "text/plain": { "schema": { "type": "string" } } });
     let stream = || {
         let content = json!({ "text/event-stream": { "schema": { "type": "string" } } });
         json!({ "200": { "description": "A stream of server-sent events", "content": content }, "default": error() })
@@ -64,16 +64,16 @@ pub(super) fn operations() -> Map<String, Value> {
                 "operationId": "submit",
                 "description": "Submits the body as a command. Retry automatically only with an `Idempotency-Key` or a `Quorate-Ticket`: after a timeout, a broken connection or a proxy's error, the command may have been applied.",
                 "parameters": [
-                    part("tenant"),
+                    path_parameter("tenant"),
                     group(),
                     key(),
                     key_hex(),
                     before(),
-                    said("header", "Idempotency-Key",
+                    parameter("header", "Idempotency-Key",
                         "Identifies the command, bare or as a quoted string. For the group's `idempotency_retention_ms`, a retry receives the first outcome. Cannot be combined with `Quorate-Ticket`", fields::key_header()),
-                    said("header", "Quorate-Ticket",
-                        "The session ID and a sequence number, such as 5.17.1. The command is applied at most once. An error on a retry, including SESSION_EXPIRED, leaves the outcome of earlier attempts unknown", json!({ "type": "string", "pattern": TICKET })),
-                    said("header", "Quorate-Answered-Below",
+                    parameter("header", "Quorate-Ticket",
+                        "The session ID and a sequence number, such as 5.17.1. The command is applied at most once. An error on a retry, including SESSION_EXPIRED, leaves the outcome of earlier attempts unknown", json!({ "type": "string", "pattern": TICKET_PATTERN })),
+                    parameter("header", "Quorate-Answered-Below",
                         "The lowest sequence number that may still be retried; by default, that of the ticket. Requires `Quorate-Ticket`", number(0, u64::MAX)),
                 ],
                 "requestBody": { "required": true, "content": bytes() },
@@ -86,14 +86,14 @@ pub(super) fn operations() -> Map<String, Value> {
                 "operationId": "query",
                 "description": "Sends the body to the plugin as a read-only query.",
                 "parameters": [
-                    part("tenant"),
+                    path_parameter("tenant"),
                     group(),
                     key(),
                     key_hex(),
                     before(),
-                    said("query", "consistency",
+                    parameter("query", "consistency",
                         "The read consistency; linearizable by default", json!({ "type": "string", "enum": ["linearizable", "lease", "bounded", "local"] })),
-                    said("query", "max_staleness_ms",
+                    parameter("query", "max_staleness_ms",
                         "The maximum staleness in milliseconds, for bounded consistency", number(1, validate::STALENESS_MS_MAX)),
                 ],
                 "requestBody": { "required": true, "content": bytes() },
@@ -106,23 +106,23 @@ pub(super) fn operations() -> Map<String, Value> {
                 "operationId": "watch",
                 "description": "Streams the plugin's events as server-sent events. By default, the stream starts after the newest event. At most one of `after`, `after_index`, `from_oldest` and `consumer` may be given.",
                 "parameters": [
-                    part("tenant"),
+                    path_parameter("tenant"),
                     group(),
-                    said("query", "topic",
+                    parameter("query", "topic",
                         "Return only events with this topic; can be repeated", text()),
-                    said("query", "key",
+                    parameter("query", "key",
                         "Return only events with this routing key, and events without a known key", text()),
                     key_hex(),
-                    said("query", "after", "Start after this cursor, which is the ID of an event", text()),
-                    said("query", "after_index",
+                    parameter("query", "after", "Start after this cursor, which is the ID of an event", text()),
+                    parameter("query", "after_index",
                         "Start after this log index, such as the `Quorate-Index` of a query. Requires retention", number(0, u64::MAX)),
-                    said("query", "from_oldest",
+                    parameter("query", "from_oldest",
                         "Start with the oldest retained event. Requires retention", json!({ "type": "boolean" })),
-                    said("query", "consumer",
+                    parameter("query", "consumer",
                         "Start after the last event that this consumer acknowledged. Requires retention", fields::consumer()),
-                    said("query", "progress",
+                    parameter("query", "progress",
                         "Also send the events `started` and `progress`, which carry cursors", json!({ "type": "boolean" })),
-                    said("header", "Last-Event-ID",
+                    parameter("header", "Last-Event-ID",
                         "The ID of the last event received; the stream resumes after it, regardless of the starting point in the query string", text()),
                 ],
                 "responses": stream(),
@@ -135,8 +135,8 @@ pub(super) fn operations() -> Map<String, Value> {
                 "description": "Streams new audit records as server-sent events: catalog changes, and \
                     actions performed or denied on this node.",
                 "parameters": [
-                    said("query", "tenant", "Return only this tenant's records", fields::name()),
-                    said("header", "Last-Event-ID",
+                    parameter("query", "tenant", "Return only this tenant's records", fields::name()),
+                    parameter("header", "Last-Event-ID",
                         "The ID of the last change received; the stream resumes after it", text()),
                 ],
                 "responses": stream(),
@@ -147,8 +147,8 @@ pub(super) fn operations() -> Map<String, Value> {
             json!({ "post": {
                 "operationId": "openSession",
                 "description": "Opens a session. The session ID is the first part of each `Quorate-Ticket`.",
-                "parameters": [part("tenant"), group(), said("query", "timeout_ms", "The session expires after this many milliseconds without use; 60000 by default", number(0, u64::MAX))],
-                "responses": { "201": { "description": "The session ID", "content": told() }, "default": error() },
+                "parameters": [path_parameter("tenant"), group(), parameter("query", "timeout_ms", "The session expires after this many milliseconds without use; 60000 by default", number(0, u64::MAX))],
+                "responses": { "201": { "description": "The session ID", "content": plain_text() }, "default": error() },
             }}),
         ),
         (
@@ -157,11 +157,11 @@ pub(super) fn operations() -> Map<String, Value> {
                 "operationId": "closeSession",
                 "description": "Closes a session.",
                 "parameters": [
-                    part("tenant"),
+                    path_parameter("tenant"),
                     group(),
-                    json!({ "name": "session", "in": "path", "required": true, "schema": { "type": "string", "pattern": SESSION } }),
+                    json!({ "name": "session", "in": "path", "required": true, "schema": { "type": "string", "pattern": SESSION_PATTERN } }),
                 ],
-                "responses": { "200": { "description": "Closed", "content": told() }, "default": error() },
+                "responses": { "200": { "description": "Closed", "content": plain_text() }, "default": error() },
             }}),
         ),
         (
@@ -170,7 +170,7 @@ pub(super) fn operations() -> Map<String, Value> {
                 "operationId": "uploadPlugin",
                 "description": "Publishes the component in the body as `tenant/name@version`.",
                 "parameters": [
-                    part("tenant"),
+                    path_parameter("tenant"),
                     json!({ "name": "plugin", "in": "path", "required": true, "schema": fields::plugin() }),
                 ],
                 "requestBody": { "required": true, "content": { "application/wasm": { "schema": { "type": "string", "format": "binary" } } } },
@@ -185,7 +185,7 @@ pub(super) fn operations() -> Map<String, Value> {
             json!({ "get": {
                 "operationId": "metrics",
                 "description": "Returns metrics in the Prometheus format.",
-                "responses": { "200": { "description": "The node's metrics", "content": told() }, "default": error() },
+                "responses": { "200": { "description": "The node's metrics", "content": plain_text() }, "default": error() },
             }}),
         ),
         (
@@ -195,8 +195,8 @@ pub(super) fn operations() -> Map<String, Value> {
                 "description": "Liveness probe: fails if the process needs a restart.",
                 "security": [],
                 "responses": {
-                    "200": { "description": "The node is live", "content": told() },
-                    "503": { "description": "The node needs a restart", "content": told() },
+                    "200": { "description": "The node is live", "content": plain_text() },
+                    "503": { "description": "The node needs a restart", "content": plain_text() },
                 },
             }}),
         ),
@@ -213,8 +213,8 @@ pub(super) fn operations() -> Map<String, Value> {
                 }],
                 "security": [],
                 "responses": {
-                    "200": { "description": "The node is ready", "content": told() },
-                    "503": { "description": "The node is not ready", "content": told() },
+                    "200": { "description": "The node is ready", "content": plain_text() },
+                    "503": { "description": "The node is not ready", "content": plain_text() },
                 },
             }}),
         ),

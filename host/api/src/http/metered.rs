@@ -19,18 +19,18 @@ use tonic_types::StatusExt;
 
 /// The gRPC services, wrapped so that their errors are counted in the node's metrics.
 #[derive(Clone)]
-pub(crate) struct Counted {
+pub(crate) struct MeteredRoutes {
     routes: Routes,
     node: NodeHandle,
 }
 
-impl Counted {
+impl MeteredRoutes {
     pub(super) fn new(routes: Routes, node: NodeHandle) -> Self {
         Self { routes: routes.prepare(), node }
     }
 }
 
-impl Service<Request<Body>> for Counted {
+impl Service<Request<Body>> for MeteredRoutes {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
@@ -41,13 +41,13 @@ impl Service<Request<Body>> for Counted {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let node = self.node.clone();
-        let note = move |answer: &Response<Body>| {
+        let count_error = move |response: &Response<Body>| {
             // Only a response that fails before its first message has the status in its headers.
-            let refused = Status::from_header_map(answer.headers());
+            let refused = Status::from_header_map(response.headers());
             if let Some(info) = refused.and_then(|status| status.get_details_error_info()) {
                 node.metrics.record_refusal(&info.reason);
             }
         };
-        self.routes.call(request).map(|answer| answer.inspect(note)).boxed()
+        self.routes.call(request).map(|response| response.inspect(count_error)).boxed()
     }
 }

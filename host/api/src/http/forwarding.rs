@@ -1,6 +1,6 @@
 //! Forwards HTTP requests to the group's leader on behalf of the caller, and retries them where that is safe.
 
-use super::{Http, caller::Caller, raw::Callee, refused::Refused};
+use super::{HttpApi, caller::HttpCaller, raw::Callee, error::HttpError};
 use crate::{ApiError, api::Api, auth::FORWARDED_CLIENT_KEY};
 use bytes::Bytes;
 use quorate_client::never_processed;
@@ -28,18 +28,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The bounds of the backoff before a retry.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(400);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(400);
 /// No further attempt is made if less than this time remains.
-const ATTEMPT_MIN: Duration = Duration::from_millis(50);
+const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(50);
 /// The maximum number of cached connections to other nodes.
-const NODES_MAX: usize = 64;
+const CHANNELS_MAX: usize = 64;
 
 /// Whether a call may be retried when its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Repeat {
+pub(super) enum RetryPolicy {
     /// Repeating the call is harmless, and it does not matter whether an earlier attempt took effect.
-    Harmless,
+    Idempotent,
     /// The call is a command with a ticket or an idempotency key. It takes effect at most once, but an
     /// earlier attempt may have succeeded, which a later error must not hide.
     Deduplicated,
@@ -49,18 +49,18 @@ pub(super) enum Repeat {
 
 /// A cache of connections to other nodes, by node ID and address.
 #[derive(Default)]
-pub(crate) struct Leaders(Mutex<BTreeMap<Leader, Channel>>);
+pub(crate) struct PeerChannels(Mutex<BTreeMap<PeerAddress, Channel>>);
 
 /// The ID and address of a node to which calls are forwarded.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Leader {
+struct PeerAddress {
     node: NodeId,
     address: String,
 }
 
-impl Leaders {
+impl PeerChannels {
     /// Returns a cached or new lazy connection to a node. It uses TLS if this node has certificates.
-    fn channel(&self, leader: &Leader, own: Option<&Arc<Certificates>>) -> Result<Channel, Error> {
+    fn channel(&self, leader: &PeerAddress, certificates: Option<&Arc<Certificates>>) -> Result<Channel, Error> {
         let mut channels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(leader) {
             return Ok(channel.clone());
@@ -72,11 +72,11 @@ impl Leaders {
             .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
-        let channel = match own.cloned() {
-            Some(own) => endpoint.connect_with_connector_lazy(Connector::to_node(own, leader.node)),
+        let channel = match certificates.cloned() {
+            Some(certificates) => endpoint.connect_with_connector_lazy(Connector::to_node(certificates, leader.node)),
             None => endpoint.connect_lazy(),
         };
-        if channels.len() >= NODES_MAX {
+        if channels.len() >= CHANNELS_MAX {
             // Entries go stale when nodes change their addresses, so start over.
             channels.clear();
         }
@@ -89,51 +89,51 @@ impl Api {
     /// The shared connection to another node's API; `None` if the address is invalid.
     pub(crate) fn channel_to(&self, node: NodeId, address: &str) -> Option<Channel> {
         self.peer_channels
-            .channel(&Leader { node, address: address.to_owned() }, self.node.certificates.as_ref())
+            .channel(&PeerAddress { node, address: address.to_owned() }, self.node.certificates.as_ref())
             .ok()
     }
 }
 
 /// The next step after a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
-enum Next {
+enum NextStep {
     /// Retry on this node, which the error names as the leader.
-    At(Leader),
+    RetryAt(PeerAddress),
     /// Retry after a backoff, because no node can serve the call yet or the call is safe to repeat.
-    Again,
+    Retry,
     /// Fail without a retry, because the call may have taken effect.
-    Lost,
+    OutcomeUnknown,
     /// Return the attempt's error to the client.
-    Answer,
+    ReturnError,
 }
 
-impl Next {
-    fn after(status: &Status, was_here: bool, repeat: Repeat) -> Self {
+impl NextStep {
+    fn after(status: &Status, was_local: bool, retry: RetryPolicy) -> Self {
         let Some(info) = status.get_details_error_info() else {
-            return match repeat {
-                _ if was_here => Self::Answer,
-                _ if never_processed(status) => Self::Again,
-                Repeat::Harmless | Repeat::Deduplicated => Self::Again,
-                Repeat::Never => Self::Lost,
+            return match retry {
+                _ if was_local => Self::ReturnError,
+                _ if never_processed(status) => Self::Retry,
+                RetryPolicy::Idempotent | RetryPolicy::Deduplicated => Self::Retry,
+                RetryPolicy::Never => Self::OutcomeUnknown,
             };
         };
-        let said = |name| info.metadata.get(name);
-        let leader = said(reason::metadata::LEADER_NODE).zip(said(reason::metadata::LEADER_ADDRESS));
+        let metadata = |name| info.metadata.get(name);
+        let leader = metadata(reason::metadata::LEADER_NODE).zip(metadata(reason::metadata::LEADER_ADDRESS));
         let leader = leader.and_then(|(node, address)| {
-            Some(Leader { node: NodeId(node.parse().ok()?), address: address.clone() })
+            Some(PeerAddress { node: NodeId(node.parse().ok()?), address: address.clone() })
         });
         match info.reason.as_str() {
-            reason::NOT_LEADER => leader.map_or(Self::Again, Self::At),
-            reason::OUTCOME_UNKNOWN if repeat != Repeat::Never => Self::Again,
+            reason::NOT_LEADER => leader.map_or(Self::Retry, Self::RetryAt),
+            reason::OUTCOME_UNKNOWN if retry != RetryPolicy::Never => Self::Retry,
             // The other node is stopping, so its groups will soon have new leaders.
-            reason::SHUTTING_DOWN if !was_here => Self::Again,
-            _ => Self::Answer,
+            reason::SHUTTING_DOWN if !was_local => Self::Retry,
+            _ => Self::ReturnError,
         }
     }
 }
 
 /// Returns the error to report if a failed attempt may have taken effect, or `None` if it certainly did not.
-fn lost(status: &Status) -> Option<Refused> {
+fn unknown_outcome_error(status: &Status) -> Option<HttpError> {
     match status.get_details_error_info() {
         Some(info) => (info.reason == reason::OUTCOME_UNKNOWN).then(|| status.clone().into()),
         None if never_processed(status) => None,
@@ -143,103 +143,103 @@ fn lost(status: &Status) -> Option<Refused> {
 
 /// Returns the error for a request that ran out of time after the attempt that returned `last`. If the group
 /// had no leader for longer than an election takes, `NO_QUORUM` is more informative than `NOT_LEADER`.
-fn out_of_time(last: Status, waited: Duration, election: Duration) -> Refused {
+fn deadline_error(last: Status, waited: Duration, election_timeout: Duration) -> HttpError {
     let is_leaderless = last.get_details_error_info().is_some_and(|info| {
         info.reason == reason::NOT_LEADER && !info.metadata.contains_key(reason::metadata::LEADER_NODE)
     });
-    if is_leaderless && waited > election { ApiError::NoLeader { waited }.into() } else { last.into() }
+    if is_leaderless && waited > election_timeout { ApiError::NoLeader { waited }.into() } else { last.into() }
 }
 
-impl Http {
+impl HttpApi {
     /// Makes a unary call on this node, and forwards it to the leader if necessary.
-    pub(super) async fn ask(
+    pub(super) async fn call_leader(
         &self,
-        caller: &Caller,
-        repeat: Repeat,
+        caller: &HttpCaller,
+        retry: RetryPolicy,
         path: &PathAndQuery,
         message: Bytes,
-    ) -> Result<Bytes, Refused> {
+    ) -> Result<Bytes, HttpError> {
         // A stopping node also waits for the requests that it has forwarded.
         let _in_flight = self.api.gate.enter().ok();
-        let ask = |callee: Callee, request| callee.ask(request, path.clone());
-        self.follow(caller, repeat, message, ask).await
+        let attempt = |callee: Callee, request| callee.unary(request, path.clone());
+        self.follow_leader(caller, retry, message, attempt).await
     }
 
     /// Runs `attempt` on this node and then follows leader hints, until it gets a final result or the
     /// deadline passes.
-    pub(super) async fn follow<T, F: Future<Output = Result<T, Status>>>(
+    pub(super) async fn follow_leader<T, F: Future<Output = Result<T, Status>>>(
         &self,
-        caller: &Caller,
-        repeat: Repeat,
+        caller: &HttpCaller,
+        retry: RetryPolicy,
         message: Bytes,
         attempt: impl Fn(Callee, Request<Bytes>) -> F,
-    ) -> Result<T, Refused> {
-        let mut pause = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    ) -> Result<T, HttpError> {
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         // The first leader hint is followed immediately. Later ones back off, because stale hints can form a
         // cycle.
         let mut is_first = true;
-        let (mut callee, mut other) = (Callee::Here(self.grpc.clone()), None);
+        let (mut callee, mut remote_node) = (Callee::Local(self.grpc.clone()), None);
         // The error of an attempt that may have taken effect. It overrides later errors, which do not rule
         // that effect out.
         let mut unknown = None;
         loop {
-            let request = match other {
-                Some(node) => self.pass_on(caller, node, message.clone()),
-                None => caller.call(message.clone()),
+            let request = match remote_node {
+                Some(node) => self.forwarded_request(caller, node, message.clone()),
+                None => caller.grpc_request(message.clone()),
             };
             let status = match attempt(callee, request).await {
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(status) => status,
             };
-            let next = Next::after(&status, other.is_none(), repeat);
-            if repeat == Repeat::Deduplicated && next == Next::Again {
-                unknown = lost(&status).or(unknown);
+            let next = NextStep::after(&status, remote_node.is_none(), retry);
+            if retry == RetryPolicy::Deduplicated && next == NextStep::Retry {
+                unknown = unknown_outcome_error(&status).or(unknown);
             }
             let leader = match next {
-                Next::Answer => return Err(unknown.unwrap_or_else(|| status.into())),
-                Next::Lost => return Err(ApiError::ResponseLost { why: status.message().to_owned() }.into()),
-                Next::At(leader) => match &caller.redirect {
-                    Some(asked) => {
+                NextStep::ReturnError => return Err(unknown.unwrap_or_else(|| status.into())),
+                NextStep::OutcomeUnknown => return Err(ApiError::ResponseLost { why: status.message().to_owned() }.into()),
+                NextStep::RetryAt(leader) => match &caller.redirect_path {
+                    Some(path) => {
                         let scheme = if caller.is_encrypted() { "https" } else { "http" };
                         let address = self.node.nodes.client_address(leader.node).unwrap_or(leader.address);
-                        let location = format!("{scheme}://{address}{asked}");
-                        return Err(unknown.unwrap_or_else(|| Refused::elsewhere(status, location)));
+                        let location = format!("{scheme}://{address}{path}");
+                        return Err(unknown.unwrap_or_else(|| HttpError::redirect(status, location)));
                     }
                     None => Some(leader),
                 },
-                Next::Again => None,
+                NextStep::Retry => None,
             };
-            let Some(spare) = caller.deadline.remaining().checked_sub(ATTEMPT_MIN) else {
-                let election = self.node.config.current().election_timeout;
+            let Some(spare) = caller.deadline.remaining().checked_sub(ATTEMPT_TIME_MIN) else {
+                let election_timeout = self.node.config.current().election_timeout;
                 return Err(
-                    unknown.unwrap_or_else(|| out_of_time(status, caller.deadline.elapsed(), election))
+                    unknown.unwrap_or_else(|| deadline_error(status, caller.deadline.elapsed(), election_timeout))
                 );
             };
             if !is_first || leader.is_none() {
                 // Leave enough time for the next attempt, which would otherwise report only a timeout.
-                tokio::time::sleep(pause.wait().min(spare)).await;
+                tokio::time::sleep(backoff.wait().min(spare)).await;
             }
             is_first = false;
-            (callee, other) = self.callee(leader);
+            (callee, remote_node) = self.next_callee(leader);
         }
     }
 
     /// Returns the target of the next attempt, and its node ID if it is another node.
-    fn callee(&self, leader: Option<Leader>) -> (Callee, Option<NodeId>) {
+    fn next_callee(&self, leader: Option<PeerAddress>) -> (Callee, Option<NodeId>) {
         let leader = leader.filter(|leader| leader.node != self.node.config.current().node);
         let found = leader.and_then(|leader| {
             let channel = self.api.channel_to(leader.node, &leader.address);
-            Some((Callee::There(channel?), Some(leader.node)))
+            Some((Callee::Remote(channel?), Some(leader.node)))
         });
-        found.unwrap_or_else(|| (Callee::Here(self.grpc.clone()), None))
+        found.unwrap_or_else(|| (Callee::Local(self.grpc.clone()), None))
     }
 
     /// Builds a request for another node, with the client's address in its metadata.
-    fn pass_on(&self, caller: &Caller, to: NodeId, message: Bytes) -> Request<Bytes> {
-        let mut request = caller.call(message);
+    fn forwarded_request(&self, caller: &HttpCaller, to: NodeId, message: Bytes) -> Request<Bytes> {
+        let mut request = caller.grpc_request(message);
         if let Some(from) = caller.address() {
-            let shown = MetadataValue::from_bytes(&self.node.nodes.forwarding_header(to, from));
-            request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, shown);
+            let value = MetadataValue::from_bytes(&self.node.nodes.forwarding_header(to, from));
+            request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, value);
         }
         request
     }
@@ -257,56 +257,56 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_of_a_node_that_is_gone_without_a_word_ends() {
+    async fn forwarded_stream_ends_when_node_stops_responding() {
         // The kernel accepts connections and data for this listener, but nothing ever responds.
-        let gone = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = gone.local_addr().expect("an address").to_string();
-        let channel = Leaders::default().channel(&Leader { node: NodeId(2), address }, None).expect("valid");
+        let unresponsive = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = unresponsive.local_addr().expect("an address").to_string();
+        let channel = PeerChannels::default().channel(&PeerAddress { node: NodeId(2), address }, None).expect("valid");
         let path = PathAndQuery::from_static("/quorate.v1.Commands/Watch");
-        let watch = Callee::There(channel).watch(Request::new(Bytes::new()), path);
-        let patience = 4 * (KEEP_ALIVE_INTERVAL + KEEP_ALIVE_TIMEOUT);
-        let ended = tokio::time::timeout(patience, watch).await;
+        let watch = Callee::Remote(channel).server_streaming(Request::new(Bytes::new()), path);
+        let limit = 4 * (KEEP_ALIVE_INTERVAL + KEEP_ALIVE_TIMEOUT);
+        let ended = tokio::time::timeout(limit, watch).await;
         assert!(ended.is_ok_and(|watch| watch.is_err()));
     }
 
     #[test]
-    fn a_group_that_nobody_leads_for_long_has_no_majority() {
-        let (group, election) = (GroupId(7), Duration::from_secs(1));
-        let told = |leader, waited| {
-            out_of_time(status(RequestError::NotLeader { group, leader }), waited, election).reason()
+    fn prolonged_leaderless_wait_is_reported_as_no_quorum() {
+        let (group, election_timeout) = (GroupId(7), Duration::from_secs(1));
+        let reason_after = |leader, waited| {
+            deadline_error(status(RequestError::NotLeader { group, leader }), waited, election_timeout).reason()
         };
         let leader = LeaderHint { node: NodeId(2), address: "two:7300".to_owned() };
-        assert_eq!(told(None, election * 2), reason::NO_QUORUM);
-        assert_eq!(told(None, election / 2), reason::NOT_LEADER, "an election may be in progress");
-        assert_eq!(told(Some(leader), election * 2), reason::NOT_LEADER);
+        assert_eq!(reason_after(None, election_timeout * 2), reason::NO_QUORUM);
+        assert_eq!(reason_after(None, election_timeout / 2), reason::NOT_LEADER, "an election may be in progress");
+        assert_eq!(reason_after(Some(leader), election_timeout * 2), reason::NOT_LEADER);
         let other = status(RequestError::ShuttingDown);
-        assert_eq!(out_of_time(other, election * 2, election).reason(), reason::SHUTTING_DOWN);
+        assert_eq!(deadline_error(other, election_timeout * 2, election_timeout).reason(), reason::SHUTTING_DOWN);
     }
 
     #[test]
-    fn only_what_has_no_second_effect_is_asked_again_when_its_answer_is_lost() {
+    fn only_safe_calls_are_retried_after_unknown_outcome() {
         let group = GroupId(7);
         let leader = LeaderHint { node: NodeId(2), address: "two:7300".to_owned() };
         let not_leader = status(RequestError::NotLeader { group, leader: Some(leader) });
         assert_eq!(
-            Next::after(&not_leader, true, Repeat::Never),
-            Next::At(Leader { node: NodeId(2), address: "two:7300".to_owned() })
+            NextStep::after(&not_leader, true, RetryPolicy::Never),
+            NextStep::RetryAt(PeerAddress { node: NodeId(2), address: "two:7300".to_owned() })
         );
-        let nobody = status(RequestError::NotLeader { group, leader: None });
-        assert_eq!(Next::after(&nobody, true, Repeat::Never), Next::Again);
+        let no_leader = status(RequestError::NotLeader { group, leader: None });
+        assert_eq!(NextStep::after(&no_leader, true, RetryPolicy::Never), NextStep::Retry);
         let unknown = status(RequestError::OutcomeUnknown { group, why: "it was lost" });
-        assert_eq!(Next::after(&unknown, true, Repeat::Never), Next::Answer);
-        assert_eq!(Next::after(&unknown, true, Repeat::Harmless), Next::Again);
-        assert_eq!(Next::after(&unknown, true, Repeat::Deduplicated), Next::Again);
+        assert_eq!(NextStep::after(&unknown, true, RetryPolicy::Never), NextStep::ReturnError);
+        assert_eq!(NextStep::after(&unknown, true, RetryPolicy::Idempotent), NextStep::Retry);
+        assert_eq!(NextStep::after(&unknown, true, RetryPolicy::Deduplicated), NextStep::Retry);
         let broken = Status::unavailable("the connection broke");
-        assert_eq!(Next::after(&broken, false, Repeat::Never), Next::Lost);
-        assert_eq!(Next::after(&broken, false, Repeat::Harmless), Next::Again);
-        assert_eq!(Next::after(&broken, false, Repeat::Deduplicated), Next::Again);
-        for (status, is_lost) in [(&unknown, true), (&broken, true), (&nobody, false), (&not_leader, false)] {
-            assert_eq!(lost(status).is_some_and(|refused| refused.is_unknown()), is_lost, "{status:?}");
+        assert_eq!(NextStep::after(&broken, false, RetryPolicy::Never), NextStep::OutcomeUnknown);
+        assert_eq!(NextStep::after(&broken, false, RetryPolicy::Idempotent), NextStep::Retry);
+        assert_eq!(NextStep::after(&broken, false, RetryPolicy::Deduplicated), NextStep::Retry);
+        for (status, is_lost) in [(&unknown, true), (&broken, true), (&no_leader, false), (&not_leader, false)] {
+            assert_eq!(unknown_outcome_error(status).is_some_and(|refused| refused.is_outcome_unknown()), is_lost, "{status:?}");
         }
-        let ending = status(RequestError::ShuttingDown);
-        assert_eq!(Next::after(&ending, true, Repeat::Never), Next::Answer);
-        assert_eq!(Next::after(&ending, false, Repeat::Never), Next::Again);
+        let shutting_down = status(RequestError::ShuttingDown);
+        assert_eq!(NextStep::after(&shutting_down, true, RetryPolicy::Never), NextStep::ReturnError);
+        assert_eq!(NextStep::after(&shutting_down, false, RetryPolicy::Never), NextStep::Retry);
     }
 }

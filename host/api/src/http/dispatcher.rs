@@ -1,6 +1,6 @@
 //! Dispatches each request to the gRPC services or to the HTTP routes, by its content type.
 
-use super::{Http, counted::Counted, parameters};
+use super::{HttpApi, metered::MeteredRoutes, parameters};
 use crate::proxies;
 use futures::{
     FutureExt,
@@ -22,26 +22,26 @@ use tonic::{
     },
 };
 
-const GRPC: &str = "application/grpc";
+const GRPC_CONTENT_TYPE: &str = "application/grpc";
 
 /// The top-level service of a node's port.
 #[derive(Clone)]
-pub(crate) struct Door {
-    grpc: Counted,
-    http: Arc<Http>,
+pub(crate) struct Dispatcher {
+    grpc: MeteredRoutes,
+    http: Arc<HttpApi>,
 }
 
-impl Door {
-    pub(crate) fn new(http: Http) -> Self {
+impl Dispatcher {
+    pub(crate) fn new(http: HttpApi) -> Self {
         Self { grpc: http.grpc.clone(), http: Arc::new(http) }
     }
 }
 
 fn is_grpc(headers: &HeaderMap) -> bool {
-    headers.get(CONTENT_TYPE).is_some_and(|content| content.as_bytes().starts_with(GRPC.as_bytes()))
+    headers.get(CONTENT_TYPE).is_some_and(|content| content.as_bytes().starts_with(GRPC_CONTENT_TYPE.as_bytes()))
 }
 
-impl Service<Request<Body>> for Door {
+impl Service<Request<Body>> for Dispatcher {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
@@ -54,13 +54,13 @@ impl Service<Request<Body>> for Door {
         proxies::identify_client(&mut request, &self.http.node.config);
         let is_grpc = is_grpc(request.headers());
         if let Err(refused) = self.http.check_encryption(request.uri(), request.extensions()) {
-            let answer = if is_grpc { refused.into_grpc() } else { refused.into_answer() };
-            return future::ready(Ok(answer)).boxed();
+            let response = if is_grpc { refused.into_grpc() } else { refused.into_response() };
+            return future::ready(Ok(response)).boxed();
         }
         if is_grpc {
             // Only browsers send an `Origin` header.
-            let is_of_page = request.headers().contains_key(ORIGIN);
-            let refused = is_of_page.then(|| self.http.check_origin(request.uri(), request.headers()));
+            let is_from_browser = request.headers().contains_key(ORIGIN);
+            let refused = is_from_browser.then(|| self.http.check_origin(request.uri(), request.headers()));
             return match refused
                 .unwrap_or(Ok(()))
                 .and_then(|()| parameters::check_grpc(request.uri().path(), request.headers()))
@@ -70,6 +70,6 @@ impl Service<Request<Body>> for Door {
             };
         }
         let http = self.http.clone();
-        async move { Ok(http.answer(request).await) }.boxed()
+        async move { Ok(http.handle(request).await) }.boxed()
     }
 }
