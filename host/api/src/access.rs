@@ -139,7 +139,7 @@ impl v1::access_server::Access for Api {
         request: Request<v1::CreateTokenRequest>,
     ) -> Result<Response<v1::CreateTokenResponse>, Status> {
         self.handle_with_auth(request, |request, deadline, auth| async move {
-            let spec = tenancy::token_to_make(request)?;
+            let spec = tenancy::token_spec(request)?;
             if let Some(replaced) = spec.replaces {
                 let state = self.node.tenants.state(deadline).await?;
                 auth.authorize_token(&state, replaced)?;

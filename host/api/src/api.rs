@@ -72,7 +72,7 @@ impl Api {
     {
         Box::pin(async move {
             let mut span =
-                self.node.traces.start_server_span(|| Req::ACTION.method().to_owned(), trace::of_call(request.metadata()));
+                self.node.traces.start_server_span(|| Req::ACTION.method().to_owned(), trace::from_metadata(request.metadata()));
             let context = span.as_ref().map(|span| span.context().clone());
             let result = in_trace(context, self.handle_in_trace(request, handler)).await;
             if let (Some(span), Err(status)) = (&mut span, &result) {

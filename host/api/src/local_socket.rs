@@ -100,7 +100,7 @@ async fn create_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateTok
     let request = v1::CreateTokenRequest::decode(request)
         .map_err(|error| validate::invalid("the request", error.to_string()))?;
     let deadline = Deadline::after(node.config.current().request_timeout_default);
-    let mut spec = tenancy::token_to_make(request)?;
+    let mut spec = tenancy::token_spec(request)?;
     if spec.replaces.is_none() && spec.grant == Grant::Admin {
         spec.replaces = lost_token(node, deadline).await?;
     }

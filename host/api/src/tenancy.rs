@@ -37,7 +37,7 @@ pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<G
 }
 
 /// Validates a request to create a token.
-pub(super) fn token_to_make(request: v1::CreateTokenRequest) -> Result<TokenSpec, ApiError> {
+pub(super) fn token_spec(request: v1::CreateTokenRequest) -> Result<TokenSpec, ApiError> {
     let role = request.role();
     let v1::CreateTokenRequest { name, tenant, valid_ms, replaces, .. } = request;
     Ok(TokenSpec {
@@ -113,8 +113,8 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
         return Err(validate::invalid("quotas", why));
     }
     if quotas.weight.is_some_and(|weight| !WEIGHTS.contains(&weight)) {
-        let (least, most) = (WEIGHTS.start(), WEIGHTS.end());
-        return Err(validate::invalid("quotas", format!("must be from {least} to {most}")));
+        let (minimum, maximum) = (WEIGHTS.start(), WEIGHTS.end());
+        return Err(validate::invalid("quotas", format!("must be from {minimum} to {maximum}")));
     }
     let mut limits_max = BTreeMap::new();
     for v1::LimitMax { name, max } in quotas.limits_max {
@@ -206,7 +206,7 @@ pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
 }
 
 pub(super) fn refusal(refusal: Refusal) -> v1::Refusal {
-    let Refusal { actor, token, from, tenant, method, on, reason, time_ms, count } = refusal;
+    let Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } = refusal;
     let token = token.map_or(0, |token| token.0);
-    v1::Refusal { time_ms, count, actor, token, from, tenant, method, on, reason }
+    v1::Refusal { time_ms, count, actor, token, from: client_ip, tenant, method, on: target, reason }
 }

@@ -174,8 +174,8 @@ impl HttpApi {
             return None;
         }
         let name = || format!("{} {}", resource.method(), resource.path());
-        let span = self.node.traces.start_server_span(name, trace::of_request(&parts.headers))?;
-        trace::write(span.context(), &mut parts.headers);
+        let span = self.node.traces.start_server_span(name, trace::from_headers(&parts.headers))?;
+        trace::set_headers(span.context(), &mut parts.headers);
         Some(span)
     }
 

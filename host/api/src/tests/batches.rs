@@ -1,8 +1,8 @@
 //! Tests of the `Batch` stream, over a real connection.
 
 use super::{
-    rights::with_token,
-    served::{Served, serve},
+    authorization::with_token,
+    test_server::{TestServer, serve},
 };
 use bytes::Bytes;
 use futures::StreamExt;
@@ -17,20 +17,20 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Status, Streaming};
 use tonic_types::StatusExt;
 
-pub(super) struct Client {
+pub(super) struct BatchClient {
     requests: mpsc::UnboundedSender<v1::BatchRequest>,
     answers: Streaming<v1::BatchResponse>,
 }
 
-impl Client {
-    async fn connect(served: &Served) -> Self {
-        Self::open(served, "").await.expect("a stream")
+impl BatchClient {
+    async fn connect(server: &TestServer) -> Self {
+        Self::open(server, "").await.expect("a stream")
     }
 
     /// Opens a stream with this token.
-    pub(super) async fn open(served: &Served, token: &str) -> Result<Self, Status> {
+    pub(super) async fn open(server: &TestServer, token: &str) -> Result<Self, Status> {
         let (requests, stream) = mpsc::unbounded_channel();
-        let mut client = CommandsClient::new(served.channel.clone());
+        let mut client = CommandsClient::new(server.channel.clone());
         let answers = client.batch(with_token(UnboundedReceiverStream::new(stream), token)).await?;
         Ok(Self { requests, answers: answers.into_inner() })
     }
@@ -47,7 +47,7 @@ impl Client {
         self.requests.send(request).expect("the stream is open");
     }
 
-    pub(super) fn ask(&self, query: v1::BatchedQuery) {
+    pub(super) fn send_query(&self, query: v1::BatchedQuery) {
         let request = v1::BatchRequest { queries: vec![query], ..Default::default() };
         self.requests.send(request).expect("the stream is open");
     }
@@ -59,7 +59,7 @@ impl Client {
             let message = self.answers.message().await.expect("no error").expect("another message");
             assert!(!message.answers.is_empty());
             for answer in message.answers {
-                let before = answers.insert(answer.sequence, told(answer));
+                let before = answers.insert(answer.sequence, reply_or_reason(answer));
                 assert_eq!(before, None, "each request is answered once");
             }
         }
@@ -67,18 +67,18 @@ impl Client {
     }
 
     /// Expects the node to end the stream with an error, and returns it.
-    pub(super) async fn ended(mut self) -> Status {
+    pub(super) async fn final_error(mut self) -> Status {
         self.answers.message().await.expect_err("the stream ends with an error")
     }
 
-    pub(super) async fn end(mut self) -> Result<(), Status> {
+    pub(super) async fn close(mut self) -> Result<(), Status> {
         drop(self.requests);
         assert_eq!(self.answers.message().await?, None);
         Ok(())
     }
 }
 
-fn told(answer: v1::BatchedAnswer) -> String {
+fn reply_or_reason(answer: v1::BatchedAnswer) -> String {
     let outcome = match answer.result.expect("a result") {
         Answer::Applied(applied) => applied.outcome,
         Answer::Queried(queried) => queried.outcome,
@@ -99,9 +99,9 @@ fn expected(answers: &[(u64, &str)]) -> BTreeMap<u64, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_command_and_query_has_an_answer_of_its_own() {
-    let served = serve(&["acme/one", "acme/two"]).await;
-    let mut client = Client::connect(&served).await;
+async fn each_command_and_query_gets_its_own_answer() {
+    let server = serve(&["acme/one", "acme/two"]).await;
+    let mut client = BatchClient::connect(&server).await;
     let groups = [(0, "acme/one"), (1, "acme/two"), (2, "acme/nowhere"), (3, "no name")];
     let too_large = vec![7; 1024 * 1024 + 1];
     let unnumbered = v1::Ticket { session: None, sequence: 0, answered_below: 0 };
@@ -135,56 +135,56 @@ async fn each_command_and_query_has_an_answer_of_its_own() {
             (19, reason::INVALID_ARGUMENT),
         ])
     );
-    client.end().await.expect("the stream ends cleanly");
+    client.close().await.expect("the stream ends cleanly");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_number_stands_for_the_group_that_was_named_last() {
-    let served = serve(&["acme/one"]).await;
-    let mut client = Client::connect(&served).await;
+async fn group_number_refers_to_its_latest_definition() {
+    let server = serve(&["acme/one"]).await;
+    let mut client = BatchClient::connect(&server).await;
     client.send(&[(7, "acme/nowhere")], [command(1, 7, "a")]);
     client.send(&[(7, "acme/one")], [command(2, 7, "b")]);
     assert_eq!(client.answers(2).await, expected(&[(1, reason::GROUP_NOT_FOUND), (2, "b")]));
-    client.end().await.expect("the stream ends cleanly");
+    client.close().await.expect("the stream ends cleanly");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_stream_has_no_room_for_is_refused_and_the_rest_is_applied() {
-    const BEYOND: usize = 10;
-    let served = serve(&["acme/one"]).await;
-    let mut client = Client::connect(&served).await;
-    let all = UNANSWERED_MAX + BEYOND;
+async fn commands_beyond_stream_capacity_are_refused() {
+    const EXCESS: usize = 10;
+    let server = serve(&["acme/one"]).await;
+    let mut client = BatchClient::connect(&server).await;
+    let all = UNANSWERED_MAX + EXCESS;
     client.send(&[(0, "acme/one")], (0..).take(all).map(|sequence| command(sequence, 0, "a")));
     let answers = client.answers(all).await;
-    let refused = answers.values().filter(|told| *told == reason::OVERLOADED).count();
-    let applied = answers.values().filter(|told| *told == "a").count();
-    assert_eq!((refused, applied), (BEYOND, UNANSWERED_MAX));
+    let refused = answers.values().filter(|text| *text == reason::OVERLOADED).count();
+    let applied = answers.values().filter(|text| *text == "a").count();
+    assert_eq!((refused, applied), (EXCESS, UNANSWERED_MAX));
     client.send(&[], [command(1, 0, "again")]);
     assert_eq!(client.answers(1).await, expected(&[(1, "again")]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_stops_ends_the_stream_with_the_reason() {
-    let served = serve(&["acme/one"]).await;
-    let mut client = Client::connect(&served).await;
+async fn shutdown_ends_the_stream_with_a_reason() {
+    let server = serve(&["acme/one"]).await;
+    let mut client = BatchClient::connect(&server).await;
     client.send(&[(0, "acme/one")], [command(1, 0, "a")]);
     client.answers(1).await;
-    served.stop.cancel();
+    server.stop.cancel();
     let status = client.answers.message().await.expect_err("the stream ends with an error");
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::SHUTTING_DOWN);
 }
 
 /// Sends each command in its own frame, as the client libraries of other languages do.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_writes_faster_than_the_group_applies_is_slowed_down_and_not_cut_off() {
+async fn fast_writer_gets_backpressure_instead_of_disconnect() {
     const COMMANDS: u64 = 25_000;
-    let served = serve(&["acme/one"]).await;
+    let server = serve(&["acme/one"]).await;
     let requests = futures::stream::iter(0..COMMANDS).then(|sequence| async move {
         tokio::task::yield_now().await;
         let group = if sequence == 0 { "acme/one".to_owned() } else { String::new() };
         v1::SubmitStreamRequest { group, sequence, command: "a".into(), ..Default::default() }
     });
-    let mut client = CommandsClient::new(served.channel.clone());
+    let mut client = CommandsClient::new(server.channel.clone());
     let mut answers = client.submit_stream(requests).await.expect("a stream").into_inner();
     for sequence in 0..COMMANDS {
         let answer = answers.message().await.expect("the stream is not reset").expect("another response");
@@ -193,11 +193,11 @@ async fn a_client_that_writes_faster_than_the_group_applies_is_slowed_down_and_n
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn queries_that_are_asked_together_have_each_their_own_answer() {
+async fn batched_queries_get_individual_answers() {
     const QUERIES: u64 = 200;
     const TOO_LARGE: [u64; 3] = [0, 70, 71];
-    let served = serve(&["acme/one"]).await;
-    let mut client = Client::connect(&served).await;
+    let server = serve(&["acme/one"]).await;
+    let mut client = BatchClient::connect(&server).await;
     client.send(&[(0, "acme/one")], [command(QUERIES, 0, "a")]);
     client.answers(1).await;
     let query = |sequence: u64| {
@@ -210,15 +210,15 @@ async fn queries_that_are_asked_together_have_each_their_own_answer() {
     };
     let queries = (0..QUERIES).map(query).collect();
     client.requests.send(v1::BatchRequest { queries, ..Default::default() }).expect("the stream is open");
-    let told = |sequence: u64| {
-        let told = if TOO_LARGE.contains(&sequence) {
+    let expected_answer = |sequence: u64| {
+        let expected_answer = if TOO_LARGE.contains(&sequence) {
             reason::REQUEST_TOO_LARGE.into()
         } else {
             sequence.to_string()
         };
-        (sequence, told)
+        (sequence, expected_answer)
     };
-    let expected: BTreeMap<_, _> = (0..QUERIES).map(told).collect();
+    let expected: BTreeMap<_, _> = (0..QUERIES).map(expected_answer).collect();
     assert_eq!(client.answers(expected.len()).await, expected);
-    client.end().await.expect("the stream ends cleanly");
+    client.close().await.expect("the stream ends cleanly");
 }

@@ -1,7 +1,7 @@
 //! Tests a client that writes faster than the node responds, with one HTTP/2 frame for each command, as the
 //! gRPC libraries of some languages do.
 
-use super::served::serve;
+use super::test_server::serve;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -13,7 +13,7 @@ const HEADERS: u8 = 1;
 const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
-const ACKNOWLEDGED: u8 = 1;
+const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 /// Few enough commands that they all fit into the stream's flow-control window.
@@ -24,7 +24,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-async fn read(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
+async fn read_frame(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
     let mut header = [0; 9];
     connection.read_exact(&mut header).await.expect("the connection stays open");
     let [a, b, c, kind, flags, stream @ ..] = header;
@@ -49,7 +49,7 @@ fn headers() -> Vec<u8> {
 }
 
 /// Counts the length-prefixed gRPC messages in `bytes`.
-fn messages(mut bytes: &[u8]) -> usize {
+fn count_messages(mut bytes: &[u8]) -> usize {
     let mut count = 0;
     while let [_, a, b, c, d, rest @ ..] = bytes {
         let length = usize::try_from(u32::from_be_bytes([*a, *b, *c, *d])).expect("the length fits");
@@ -59,17 +59,17 @@ fn messages(mut bytes: &[u8]) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_writes_faster_than_it_is_answered_is_not_cut_off() {
-    let served = serve(&["a/1"]).await;
-    let mut connection = TcpStream::connect(&served.address).await.expect("the client connects");
+async fn many_small_unread_frames_do_not_close_the_connection() {
+    let server = serve(&["a/1"]).await;
+    let mut connection = TcpStream::connect(&server.address).await.expect("the client connects");
     connection.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await.expect("the write succeeds");
-    let (mut is_told, mut has_room) = (false, false);
-    while !is_told || !has_room {
-        let (kind, flags, ..) = read(&mut connection).await;
-        is_told |= kind == SETTINGS && flags != ACKNOWLEDGED;
-        has_room |= kind == WINDOW_UPDATE;
+    let (mut has_settings, mut has_window) = (false, false);
+    while !has_settings || !has_window {
+        let (kind, flags, ..) = read_frame(&mut connection).await;
+        has_settings |= kind == SETTINGS && flags != ACK;
+        has_window |= kind == WINDOW_UPDATE;
     }
-    connection.write_all(&frame(SETTINGS, ACKNOWLEDGED, 0, &[])).await.expect("the write succeeds");
+    connection.write_all(&frame(SETTINGS, ACK, 0, &[])).await.expect("the write succeeds");
     connection.write_all(&frame(HEADERS, END_HEADERS, 1, &headers())).await.expect("the write succeeds");
 
     // The first command binds the stream to its group. The others name another group, so they fail without
@@ -81,19 +81,19 @@ async fn a_client_that_writes_faster_than_it_is_answered_is_not_cut_off() {
     for _ in 0..COMMANDS / 100 {
         connection.write_all(&other.repeat(100)).await.expect("the node applies backpressure instead of closing the connection");
     }
-    let room = (1_u32 << 30).to_be_bytes();
-    let more = [frame(WINDOW_UPDATE, 0, 0, &room), frame(WINDOW_UPDATE, 0, 1, &room)].concat();
-    connection.write_all(&[more, frame(DATA, END_STREAM, 1, &[])].concat()).await.expect("the write succeeds");
+    let increment = (1_u32 << 30).to_be_bytes();
+    let window_updates = [frame(WINDOW_UPDATE, 0, 0, &increment), frame(WINDOW_UPDATE, 0, 1, &increment)].concat();
+    connection.write_all(&[window_updates, frame(DATA, END_STREAM, 1, &[])].concat()).await.expect("the write succeeds");
 
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     loop {
-        let (kind, flags, stream, payload) = read(&mut connection).await;
+        let (kind, flags, stream, payload) = read_frame(&mut connection).await;
         assert_ne!(kind, GOAWAY, "{}", String::from_utf8_lossy(&payload));
         match kind {
-            DATA => answers.extend(payload),
+            DATA => responses.extend(payload),
             HEADERS if stream == 1 && flags & END_STREAM != 0 => break,
             _ => {}
         }
     }
-    assert_eq!(messages(&answers), COMMANDS + 1);
+    assert_eq!(count_messages(&responses), COMMANDS + 1);
 }

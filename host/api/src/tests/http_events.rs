@@ -1,6 +1,6 @@
 //! Tests of server-sent events.
 
-use super::served::{Served, serve, serve_with};
+use super::test_server::{TestServer, serve, serve_with};
 use crate::http::events::{KEEP_ALIVE_INTERVAL, render_events};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -22,12 +22,12 @@ struct Watcher(BufReader<TcpStream>);
 impl Watcher {
     /// Opens a stream, optionally after the event ID `last`, and checks that its headers forbid caching,
     /// buffering and compression.
-    async fn open(server: &Served, path: &str, last: Option<&str>) -> Self {
+    async fn open(server: &TestServer, path: &str, last: Option<&str>) -> Self {
         let last = last.map(|last| format!("last-event-id: {last}\r\n")).unwrap_or_default();
         Self::with_headers(server, path, &last).await
     }
 
-    async fn with_headers(server: &Served, path: &str, headers: &str) -> Self {
+    async fn with_headers(server: &TestServer, path: &str, headers: &str) -> Self {
         let mut stream = TcpStream::connect(&server.address).await.expect("the client connects");
         let host = &server.address;
         let head = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\naccept-encoding: gzip\r\n{headers}\r\n");
@@ -138,7 +138,7 @@ async fn idle_stream_sends_keep_alive_comments() {
 #[tokio::test(flavor = "multi_thread")]
 async fn retained_watch_starts_at_url_position_unless_resuming() {
     let server = serve(&[]).await;
-    server.retaining_group("acme/there", 1 << 20).await;
+    server.create_retaining_group("acme/there", 1 << 20).await;
     let mut browser = Watcher::with_headers(&server, EVENTS_PATH, "accept: text/event-stream\r\n").await;
     let start = browser.line_after("id: ").await;
     let index = server.submit("acme/there", "one").await.unwrap().position.unwrap().index;

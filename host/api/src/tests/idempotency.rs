@@ -4,8 +4,8 @@ use super::{
     batches,
     http::call,
     metrics::{scrape, value},
-    rights::reason_of,
-    served::serve,
+    authorization::reason_of,
+    test_server::serve,
 };
 use quorate_end_to_end::plain_http::ask;
 use quorate_proto::{
@@ -37,8 +37,8 @@ fn with_metadata<T>(message: T) -> Request<T> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_deduplicates_across_all_paths() {
-    let served = serve(&[GROUP]).await;
-    let mut client = CommandsClient::new(served.channel.clone());
+    let server = serve(&[GROUP]).await;
+    let mut client = CommandsClient::new(server.channel.clone());
     let first = client.submit(add(KEY)).await.unwrap().into_inner();
     assert!(!first.repeated);
     let again = client.submit(with_metadata(add(""))).await.unwrap().into_inner();
@@ -49,7 +49,7 @@ async fn a_key_deduplicates_across_all_paths() {
     let mut responses = client.submit_stream(tokio_stream::iter([request])).await.unwrap().into_inner();
     assert_eq!(responses.message().await.unwrap().unwrap().result, Some(Streamed::Applied(again)));
 
-    let mut batch = batches::Client::open(&served, "").await.unwrap();
+    let mut batch = batches::BatchClient::open(&server, "").await.unwrap();
     let keyed = |sequence, command: &'static str| v1::BatchedCommand {
         idempotency_key: KEY.into(),
         ..batches::command(sequence, 1, command)
@@ -59,32 +59,32 @@ async fn a_key_deduplicates_across_all_paths() {
 
     let time_ms = first.position.unwrap().time_ms.to_string();
     for header in [HEADER, "idempotency-key: \"order-7\"\r\n"] {
-        let response = ask(&served.address, COMMANDS, header, b"add").await;
+        let response = ask(&server.address, COMMANDS, header, b"add").await;
         let headers =
             ["quorate-repeated", "quorate-ordinal", "quorate-time-ms"].map(|name| response.header(name));
         assert_eq!(headers, [Some("true"), Some("0"), Some(&time_ms)]);
     }
-    assert_eq!(ask(&served.address, COMMANDS, HEADER, b"other").await.status, 409);
-    let (_, described) = call(&served, "Groups/Describe", r#"{"name": "acme/there"}"#).await;
+    assert_eq!(ask(&server.address, COMMANDS, HEADER, b"other").await.status, 409);
+    let (_, described) = call(&server, "Groups/Describe", r#"{"name": "acme/there"}"#).await;
     assert_eq!(described["replica"]["idempotencyKeys"], "1", "{described}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_cannot_take_effect_is_refused() {
-    let served = serve(&["acme/other"]).await;
-    served.group_with(GROUP, v1::GroupLimits { idempotency_keys_max: Some(1), ..Default::default() }).await;
+    let server = serve(&["acme/other"]).await;
+    server.create_group_with_limits(GROUP, v1::GroupLimits { idempotency_keys_max: Some(1), ..Default::default() }).await;
     let long = "k".repeat(256);
     for key in
         ["", "\"\"", "\"open", "\"a\"b", "ü", &long, "a\r\nidempotency-key: b", "a\r\nquorate-ticket: 1.1.1"]
     {
-        let response = ask(&served.address, COMMANDS, &format!("idempotency-key: {key}\r\n"), b"add").await;
+        let response = ask(&server.address, COMMANDS, &format!("idempotency-key: {key}\r\n"), b"add").await;
         assert_eq!(response.status, 400, "{key}");
     }
     for route in ["POST /quorate.v1.Commands/Submit", "POST /v1/groups/acme/there/sessions"] {
-        let response = ask(&served.address, route, HEADER, b"").await;
+        let response = ask(&server.address, route, HEADER, b"").await;
         assert!(response.status == 400 && response.body.contains("idempotency-key"), "{response:?}");
     }
-    let mut client = CommandsClient::new(served.channel.clone());
+    let mut client = CommandsClient::new(server.channel.clone());
     for status in [
         client.submit(with_metadata(add("different"))).await.unwrap_err(),
         client.submit(add("line\n")).await.unwrap_err(),
@@ -94,5 +94,5 @@ async fn a_key_that_cannot_take_effect_is_refused() {
     }
     client.submit(add("first")).await.unwrap();
     assert_eq!(reason_of(&client.submit(add("second")).await.unwrap_err()), reason::IDEMPOTENCY_KEYS_FULL);
-    assert_eq!(value(&scrape(&served).await, "quorate_groups_idempotency_nearly_full"), Some(1.0));
+    assert_eq!(value(&scrape(&server).await, "quorate_groups_idempotency_nearly_full"), Some(1.0));
 }

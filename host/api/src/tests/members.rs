@@ -9,7 +9,7 @@ use quorate_proto::{
 use quorate_types::{MemberRole, NodeId};
 
 #[test]
-fn a_change_of_members_names_some_or_all_and_not_both() {
+fn member_change_is_either_a_full_set_or_an_edit() {
     let set = || Some(MemberSet { voters: vec![1, 2], learners: vec![3], witnesses: vec![4] });
     let all = change_members(ChangeMembersRequest { set: set(), ..ChangeMembersRequest::default() });
     let expected = [
@@ -30,7 +30,7 @@ fn a_change_of_members_names_some_or_all_and_not_both() {
     let expected = MembersEdit::Some { add, remove: vec![NodeId(1)], promote: vec![NodeId(3)] };
     assert_eq!(change_members(edit.clone()).expect("an edit is valid"), expected);
 
-    for wrong in [ChangeMembersRequest::default(), ChangeMembersRequest { set: set(), ..edit }] {
-        assert_eq!(change_members(wrong).expect_err("exactly one of set and edit is required").reason(), reason::INVALID_ARGUMENT);
+    for invalid in [ChangeMembersRequest::default(), ChangeMembersRequest { set: set(), ..edit }] {
+        assert_eq!(change_members(invalid).expect_err("exactly one of set and edit is required").reason(), reason::INVALID_ARGUMENT);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     batches,
-    served::{Served, serve, serve_with},
+    test_server::{TestServer, serve, serve_with},
 };
 use futures::{StreamExt, stream};
 use quorate_end_to_end::{metrics::taken_labels, plain_http::ask};
@@ -16,14 +16,14 @@ use quorate_proto::{
 use std::{collections::BTreeSet, env, fs, path::Path};
 
 /// The number of groups that a test creates and deletes again.
-const PASSING: u32 = 1_000;
-const PASSING_AT_A_TIME: usize = 16;
+const SHORT_LIVED_GROUPS: u32 = 1_000;
+const CONCURRENT_GROUPS: usize = 16;
 
-pub(super) async fn scrape(served: &Served) -> String {
-    let told = ask(&served.address, "GET /metrics", "", b"").await;
-    assert_eq!(told.status, 200, "{told:?}");
-    assert_eq!(told.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
-    told.body
+pub(super) async fn scrape(server: &TestServer) -> String {
+    let response = ask(&server.address, "GET /metrics", "", b"").await;
+    assert_eq!(response.status, 200, "{response:?}");
+    assert_eq!(response.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
+    response.body
 }
 
 /// Returns the value of a series, given its name and labels exactly as they appear on the page.
@@ -39,9 +39,9 @@ fn series(page: &str) -> BTreeSet<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_scrape_has_every_metric_and_each_known_cause() {
-    let served = serve(&[]).await;
-    let page = scrape(&served).await;
+async fn first_scrape_has_all_series_with_known_labels() {
+    let server = serve(&[]).await;
+    let page = scrape(&server).await;
     for kind in errors::ALL.iter().filter(|kind| kind.code.is_some()) {
         let series = format!("quorate_refusals_total{{reason=\"{}\"}}", kind.reason);
         assert_eq!(value(&page, &series), Some(0.0), "{series}");
@@ -57,43 +57,43 @@ async fn the_first_scrape_has_every_metric_and_each_known_cause() {
     assert!(value(&page, "process_open_fds").is_some_and(|files| files > 3.0));
 }
 
-pub(super) async fn delete(served: &Served, name: &str) {
+pub(super) async fn delete(server: &TestServer, name: &str) {
     let request = DeleteGroupRequest { name: name.to_owned(), purge: false };
-    GroupsClient::new(served.channel.clone()).delete(request).await.expect("deleted");
+    GroupsClient::new(server.channel.clone()).delete(request).await.expect("deleted");
 }
 
 /// Creates a group, sends it a command, a query and a watch, and deletes it.
-async fn pass(served: &Served, group: String) {
-    served.group(&group).await;
-    served.submit(&group, "add").await.expect("an answer");
-    let mut client = CommandsClient::new(served.channel.clone());
+async fn create_use_and_delete(server: &TestServer, group: String) {
+    server.create_group(&group).await;
+    server.submit(&group, "add").await.expect("an answer");
+    let mut client = CommandsClient::new(server.channel.clone());
     let query = QueryRequest { group: group.clone(), request: "get".into(), ..QueryRequest::default() };
     client.query(query).await.expect("an answer");
     let watch = WatchRequest { group: group.clone(), ..Default::default() };
     let mut watch = client.watch(watch).await.expect("a stream").into_inner();
     watch.message().await.expect("no error").expect("the watch has started");
-    delete(served, &group).await;
+    delete(server, &group).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_groups_do_is_counted_until_they_are_deleted() {
-    let served = serve(&["acme/stays"]).await;
+async fn group_series_are_removed_with_their_group() {
+    let server = serve(&["acme/stays"]).await;
     // The placement driver's gauges appear with its first plan.
-    while value(&scrape(&served).await, "quorate_placement_moves_in_flight").is_none() {
+    while value(&scrape(&server).await, "quorate_placement_moves_in_flight").is_none() {
         tokio::task::yield_now().await;
     }
-    let before = scrape(&served).await;
-    served.group("acme/goes").await;
+    let before = scrape(&server).await;
+    server.create_group("acme/goes").await;
     for _ in 0..3 {
-        served.submit("acme/goes", "add").await.expect("an answer");
+        server.submit("acme/goes", "add").await.expect("an answer");
     }
     // Submit through a `Batch` stream, as the Rust client does.
-    let mut client = batches::Client::open(&served, "").await.expect("a stream");
+    let mut client = batches::BatchClient::open(&server, "").await.expect("a stream");
     let command = BatchedCommand { sequence: 1, group: 1, command: "add".into(), ..Default::default() };
     client.send(&[(1, "acme/goes")], [command]);
     client.answers(1).await;
-    served.submit("acme/nowhere", "add").await.expect_err("no such group");
-    let page = scrape(&served).await;
+    server.submit("acme/nowhere", "add").await.expect_err("no such group");
+    let page = scrape(&server).await;
     for (series, expected) in [
         ("quorate_commands_total{outcome=\"reply\"}", 4.0),
         ("quorate_commands_total{outcome=\"trap\"}", 0.0),
@@ -111,12 +111,12 @@ async fn what_groups_do_is_counted_until_they_are_deleted() {
     );
     assert!(taken_labels(&page).is_empty(), "{:?}", taken_labels(&page));
 
-    delete(&served, "acme/goes").await;
-    let passing = (0..PASSING).map(|number| pass(&served, format!("acme/goes-{number}")));
-    stream::iter(passing).buffer_unordered(PASSING_AT_A_TIME).collect::<()>().await;
+    delete(&server, "acme/goes").await;
+    let lifecycles = (0..SHORT_LIVED_GROUPS).map(|number| create_use_and_delete(&server, format!("acme/goes-{number}")));
+    stream::iter(lifecycles).buffer_unordered(CONCURRENT_GROUPS).collect::<()>().await;
     // Replicas are removed shortly after their groups are deleted.
     let after = loop {
-        let page = scrape(&served).await;
+        let page = scrape(&server).await;
         if !page.contains("acme/goes") {
             break page;
         }
@@ -124,11 +124,11 @@ async fn what_groups_do_is_counted_until_they_are_deleted() {
     };
     assert_eq!(series(&after), series(&before));
     let done = value(&after, "quorate_commands_total{outcome=\"reply\"}");
-    assert_eq!(done, Some(f64::from(4 + PASSING)), "node-wide counters include deleted groups");
+    assert_eq!(done, Some(f64::from(4 + SHORT_LIVED_GROUPS)), "node-wide counters include deleted groups");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_more_groups_are_shown_one_by_one_than_is_said() {
+async fn per_group_series_are_limited_by_config() {
     let groups = ["acme/one", "acme/two", "acme/three"];
     let page = scrape(&serve_with(&groups, |config| config.metrics_groups_max = 2).await).await;
     let shown = |group: &&&str| page.contains(&format!("{{tenant=\"acme\",group=\"{group}\"}}"));
@@ -156,13 +156,13 @@ async fn the_page_lists_every_metric() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_command_or_query_is_counted_once_over_either_protocol() {
-    let served = serve(&[]).await;
-    served.submit("acme/nowhere", "add").await.expect_err("no such group");
+    let server = serve(&[]).await;
+    server.submit("acme/nowhere", "add").await.expect_err("no such group");
     for route in ["POST /v1/groups/acme/nowhere/commands", "POST /v1/groups/acme/nowhere/queries"] {
-        assert_eq!(ask(&served.address, route, "", b"add").await.status, 404);
+        assert_eq!(ask(&server.address, route, "", b"add").await.status, 404);
     }
     assert_eq!(
-        value(&scrape(&served).await, "quorate_refusals_total{reason=\"GROUP_NOT_FOUND\"}"),
+        value(&scrape(&server).await, "quorate_refusals_total{reason=\"GROUP_NOT_FOUND\"}"),
         Some(3.0)
     );
 }

@@ -1,27 +1,27 @@
 //! Tests of the placement calls on a real node. They use HTTP, which passes through the gRPC handlers.
 
-use super::rights::Secured;
+use super::authorization::TenantCluster;
 use quorate_end_to_end::plain_http::ask;
 use quorate_proto::{reason, v1::TokenRole};
 use serde_json::{Value, json};
 
-impl Secured {
+impl TenantCluster {
     /// Calls a method with JSON and a token, and returns the response or the error.
     async fn post_as(&self, token: &str, method: &str, request: Value) -> Value {
         let headers = format!("content-type: application/json\r\nauthorization: Bearer {token}\r\n");
         let (line, body) = (format!("POST /quorate.v1.{method}"), request.to_string());
-        serde_json::from_str(&ask(&self.served.address, &line, &headers, body.as_bytes()).await.body)
+        serde_json::from_str(&ask(&self.server.address, &line, &headers, body.as_bytes()).await.body)
             .expect("JSON")
     }
 
     async fn post(&self, method: &str, request: Value) -> Value {
-        self.post_as(&self.admin, method, request).await
+        self.post_as(&self.admin_token, method, request).await
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_and_pauses_change_only_what_the_request_names() {
-    let node = Secured::start(&[]).await;
+    let node = TenantCluster::start(&[]).await;
     let mut settings = json!({
         "mode": "PLACEMENT_MODE_ACT", "deadAfterMs": "70000", "settleMs": "0", "warmUpMs": "2", "cooldownMs": "3",
         "movesMax": 9, "movesPerNodeMax": 5, "transfersPerSecondMax": 6, "diskFillPercent": 70,
@@ -44,8 +44,8 @@ async fn settings_and_pauses_change_only_what_the_request_names() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_sets_preferences_of_its_own_groups_but_no_pin() {
-    let node = Secured::start(&["acme/users"]).await;
-    let token = node.token("acme", TokenRole::Publish).await;
+    let node = TenantCluster::start(&["acme/users"]).await;
+    let token = node.create_token("acme", TokenRole::Publish).await;
     node.require_tokens().await;
     let set = |request| node.post_as(&token, "Groups/SetPlacement", request);
     let unmet = set(json!({ "name": "acme/users", "lead": "zone=a" })).await;
@@ -69,7 +69,7 @@ async fn a_tenant_sets_preferences_of_its_own_groups_but_no_pin() {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_placement_requests_are_refused() {
     use reason::{GROUP_NOT_FOUND, INVALID_ARGUMENT as INVALID, NODE_NOT_FOUND};
-    let node = Secured::start(&["acme/users"]).await;
+    let node = TenantCluster::start(&["acme/users"]).await;
     let many: serde_json::Map<_, _> = (0..1000).map(|key| (format!("key{key}"), json!("a"))).collect();
     for (method, request, expected) in [
         ("Placement/Plan", json!({ "drainNode": 9 }), NODE_NOT_FOUND),

@@ -1,8 +1,8 @@
 //! Tests of the liveness and readiness probes that Kubernetes and load balancers use.
 
 use super::{
-    rights::reason_of,
-    served::{serve, serve_with},
+    authorization::reason_of,
+    test_server::{serve, serve_with},
 };
 use crate::{health::Health, http::probe_response};
 use quorate_end_to_end::plain_http::ask;

@@ -26,14 +26,14 @@ async fn receive(parts: Vec<Part>) -> Result<Bytes, Status> {
     received.await.map(|received| received.1)
 }
 
-async fn refused(parts: Vec<Part>) -> (String, String) {
+async fn expect_refusal(parts: Vec<Part>) -> (String, String) {
     let status = receive(parts).await.expect_err("refused");
     let reason = status.get_details_error_info().expect("an ErrorInfo").reason;
     (reason, status.message().to_owned())
 }
 
 #[tokio::test]
-async fn chunks_are_put_together_in_order() {
+async fn chunks_are_joined_in_order() {
     let digest = PluginDigest::of(b"abcdef");
     let bytes =
         receive(vec![header(6, digest.as_bytes()), chunk(b"abc"), chunk(b"def")]).await.expect("a valid upload");
@@ -42,7 +42,7 @@ async fn chunks_are_put_together_in_order() {
 }
 
 #[tokio::test]
-async fn an_upload_that_is_not_what_its_header_says_is_refused() {
+async fn upload_that_contradicts_its_header_is_refused() {
     for parts in [
         vec![],
         vec![chunk(b"abc")],
@@ -52,22 +52,22 @@ async fn an_upload_that_is_not_what_its_header_says_is_refused() {
         vec![header(3, b""), chunk(b""), chunk(b"abc")],
         vec![header(3, PluginDigest::of(b"abd").as_bytes()), chunk(b"abc")],
     ] {
-        let shown = format!("{parts:?}");
-        assert_eq!(refused(parts).await.0, reason::UPLOAD_BROKEN, "{shown}");
+        let description = format!("{parts:?}");
+        assert_eq!(expect_refusal(parts).await.0, reason::UPLOAD_BROKEN, "{description}");
     }
     let large = Part::Chunk(vec![0; UPLOAD_CHUNK_BYTES_MAX + 1].into());
-    assert_eq!(refused(vec![header(2_000_000, b""), large]).await.0, reason::UPLOAD_BROKEN);
-    assert_eq!(refused(vec![header(3, b"short")]).await.0, reason::INVALID_ARGUMENT);
+    assert_eq!(expect_refusal(vec![header(2_000_000, b""), large]).await.0, reason::UPLOAD_BROKEN);
+    assert_eq!(expect_refusal(vec![header(3, b"short")]).await.0, reason::INVALID_ARGUMENT);
 }
 
 #[tokio::test]
-async fn a_large_plugin_is_not_hashed_where_others_wait() {
+async fn plugin_is_hashed_off_the_async_thread() {
     const CHUNKS: usize = 8;
-    let one = Bytes::from(vec![7; UPLOAD_CHUNK_BYTES_MAX]);
-    let plugin = one.repeat(CHUNKS);
+    let full_chunk = Bytes::from(vec![7; UPLOAD_CHUNK_BYTES_MAX]);
+    let plugin = full_chunk.repeat(CHUNKS);
     let size_bytes = u64::try_from(plugin.len()).expect("the size fits in u64");
-    let begin = header(size_bytes, PluginDigest::of(&plugin).as_bytes());
-    let parts = iter::once(begin).chain(iter::repeat_n(Part::Chunk(one), CHUNKS));
+    let first = header(size_bytes, PluginDigest::of(&plugin).as_bytes());
+    let parts = iter::once(first).chain(iter::repeat_n(Part::Chunk(full_chunk), CHUNKS));
     let messages = parts.map(|part| Ok(UploadPluginRequest { part: Some(part) }));
     let mut receiving = pin!(upload::receive(futures::stream::iter(messages), plugin.len(), |_| Ok(())));
     // All chunks are available, so only the hashing can still be pending.
@@ -76,8 +76,8 @@ async fn a_large_plugin_is_not_hashed_where_others_wait() {
 }
 
 #[tokio::test]
-async fn an_upload_over_the_limit_is_refused_by_its_header_alone() {
-    let (code, text) = refused(vec![header(u64::MAX, b"")]).await;
+async fn oversized_upload_is_refused_from_its_header() {
+    let (code, text) = expect_refusal(vec![header(u64::MAX, b"")]).await;
     assert_eq!(code, reason::PLUGIN_TOO_LARGE);
     assert!(text.contains("2097152"), "{text}");
 }

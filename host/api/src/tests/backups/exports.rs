@@ -10,7 +10,7 @@ const VALUES_TO_STALL: u8 = 24;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stalled_exports_stay_consistent_and_are_limited_in_number() {
-    let (served, client) = start(|config| config.export_bytes_per_second_max = 0).await;
+    let (server, client) = start(|config| config.export_bytes_per_second_max = 0).await;
     let state = fill(&client, VALUES_TO_STALL).await;
     let before = replica(&client, STORE).await;
     let mut stalled = Vec::new();
@@ -19,8 +19,8 @@ async fn stalled_exports_stay_consistent_and_are_limited_in_number() {
     }
     submit(&client, STORE, vec![VALUES_TO_STALL - 1]).await;
     let request = v1::ExportRequest { name: MEMORY.to_owned(), ..Default::default() };
-    let refused = BackupsClient::new(served.channel.clone()).export(request).await.expect_err("one too many");
-    assert_eq!(crate::tests::rights::reason_of(&refused), reason::OVERLOADED);
+    let refused = BackupsClient::new(server.channel.clone()).export(request).await.expect_err("one too many");
+    assert_eq!(crate::tests::authorization::reason_of(&refused), reason::OVERLOADED);
     drop(stalled.pop());
     export(&client, MEMORY, "").await;
 
@@ -28,14 +28,14 @@ async fn stalled_exports_stay_consistent_and_are_limited_in_number() {
     assert!(exported.state == state, "the export differs from the state at its start");
     assert_eq!((exported.end.index, exported.end.digest), (before.applied, before.digest));
 
-    served.stop.cancel();
+    server.stop.cancel();
     let error = finish(stalled.remove(0)).await.err().expect("an interrupted export is an error");
     assert!([reason::SHUTTING_DOWN, reason::UNREACHABLE].contains(&error.reason.as_str()), "{error:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_memory_machine_exports_its_snapshot_and_log_without_a_checkpoint() {
-    let (_served, client) = start(|_| {}).await;
+    let (_server, client) = start(|_| {}).await;
     submit(&client, MEMORY, "first").await;
     let young = export(&client, MEMORY, "").await;
     assert!(!young.description.has_state && young.state.is_empty());
@@ -55,11 +55,11 @@ async fn a_memory_machine_exports_its_snapshot_and_log_without_a_checkpoint() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exports_share_the_rate_limit_and_outlast_the_request_timeout() {
-    let (_served, client) = start(|config| config.export_bytes_per_second_max = 2 << 20).await;
+    let (_server, client) = start(|config| config.export_bytes_per_second_max = 2 << 20).await;
     let state = fill(&client, 8).await;
-    let hasty = client.with_deadline(Duration::from_secs(2));
+    let short_timeout = client.with_deadline(Duration::from_secs(2));
     let export = async || {
-        let begin = async || begin(&hasty, STORE, "").await.map_err(|error| error.message);
+        let begin = async || begin(&short_timeout, STORE, "").await.map_err(|error| error.message);
         finish(quorate_end_to_end::wait::until("the export starts", begin).await)
             .await
             .expect("the export completes")

@@ -5,10 +5,10 @@ use quorate_catalog::Act;
 use quorate_proto::reason;
 
 /// A client with a new backup token, and that token's ID.
-async fn backup_client(served: &Served, tenant: &str) -> (Client, u64) {
+async fn backup_client(server: &TestServer, tenant: &str) -> (Client, u64) {
     let (name, role) = ("backup".to_owned(), v1::TokenRole::Backup.into());
     let request = v1::CreateTokenRequest { name, tenant: tenant.to_owned(), role, ..Default::default() };
-    let client = connect(served);
+    let client = connect(server);
     let created = client.create_token(request).await.expect("a token");
     client.replace_token(&created.text).expect("a valid header");
     (client, created.token.expect("a record").id)
@@ -16,12 +16,12 @@ async fn backup_client(served: &Served, tenant: &str) -> (Client, u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_reads_only_its_own_data() {
-    let (served, admin) = start(|_| {}).await;
+    let (server, admin) = start(|_| {}).await;
     admin.create_tenant("other").await.expect("a tenant");
     let foreign = create(&admin, "other/secret", &Guest::store()).await;
     admin.pause_group(STORE, true).await.expect("paused");
-    let (tenant, _) = backup_client(&served, "acme").await;
-    let (cluster, _) = backup_client(&served, "").await;
+    let (tenant, _) = backup_client(&server, "acme").await;
+    let (cluster, _) = backup_client(&server, "").await;
 
     let denied = begin(&tenant, &foreign.name, "").await.expect_err("the group belongs to another tenant");
     assert_eq!(denied.reason, reason::PERMISSION_DENIED);
@@ -48,8 +48,8 @@ async fn a_tenant_reads_only_its_own_data() {
             reason::PERMISSION_DENIED
         );
     }
-    let counts = |of: &v1::ExportCatalogResponse| {
-        [of.tenants.len(), of.plugins.len(), of.groups.len(), of.tokens.len()]
+    let counts = |item: &v1::ExportCatalogResponse| {
+        [item.tenants.len(), item.plugins.len(), item.groups.len(), item.tokens.len()]
     };
     let part = tenant.export_catalog(request("", false)).await.expect("the tenant's own records");
     assert_eq!((counts(&part), part.audit.is_empty(), part.is_whole_cluster), ([1, 2, 2, 0], true, false));
@@ -60,8 +60,8 @@ async fn a_tenant_reads_only_its_own_data() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exports_are_audited_and_end_with_their_token() {
-    let (served, admin) = start(|config| config.export_bytes_per_second_max = 65_536).await;
-    let (client, token) = backup_client(&served, "acme").await;
+    let (server, admin) = start(|config| config.export_bytes_per_second_max = 65_536).await;
+    let (client, token) = backup_client(&server, "acme").await;
     let cursor = export(&client, MEMORY, "").await.cursor();
     for _ in 0..3 {
         follow(&client, "", cursor.clone()).await;
@@ -69,9 +69,9 @@ async fn exports_are_audited_and_end_with_their_token() {
     fill(&admin, 8).await;
     let running = begin(&client, STORE, "").await.expect("the export starts");
 
-    let records = served.node.authorizer.audit_log.list().await.expect("the audit log");
+    let records = server.node.authorizer.audit_log.list().await.expect("the audit log");
     let count =
-        |act: Act| records.iter().filter(|of| of.method == act.method()).map(|of| of.count).sum::<u64>();
+        |action: Act| records.iter().filter(|item| item.method == action.method()).map(|item| item.count).sum::<u64>();
     assert_eq!([Act::ExportGroup, Act::FollowLogs].map(count), [2, 1]);
 
     admin.revoke_token(token).await.expect("revoked");

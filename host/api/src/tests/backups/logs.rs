@@ -17,7 +17,7 @@ async fn wait_for_compaction(client: &Client, through: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_is_held_until_its_follower_advances_or_exceeds_the_byte_limit() {
-    let (_served, client) = start(|config| config.log_hold_bytes_max = 2 << 20).await;
+    let (_server, client) = start(|config| config.log_hold_bytes_max = 2 << 20).await;
     let base = export(&client, STORE, "archiver").await;
     let last = submit(&client, STORE, "held").await;
     client.snapshot_group(STORE).await.expect("a snapshot");
@@ -38,7 +38,7 @@ async fn a_log_is_held_until_its_follower_advances_or_exceeds_the_byte_limit() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_name_the_plugins_that_they_activate() {
-    let (_served, client) = start(|_| {}).await;
+    let (_server, client) = start(|_| {}).await;
     let base = export(&client, STORE, "archiver").await;
     let next = store_plugin().pages(33).bytes();
     let plugin = client.upload_plugin("acme/store@2", next, |_| {}).await.expect("a plugin");
@@ -58,13 +58,13 @@ async fn entries_name_the_plugins_that_they_activate() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_poll_wakes_no_group_and_invalid_polls_are_refused() {
-    let (_served, client) = start(|config| config.hibernate_after = Some(Duration::from_secs(1))).await;
+    let (_server, client) = start(|config| config.hibernate_after = Some(Duration::from_secs(1))).await;
     let cursor = export(&client, STORE, "").await.cursor();
-    let is_asleep = async || replica(&client, STORE).await.asleep.then_some(()).ok_or("awake".to_owned());
-    wait::until("the group hibernates", is_asleep).await;
+    let is_hibernating = async || replica(&client, STORE).await.asleep.then_some(()).ok_or("awake".to_owned());
+    wait::until("the group hibernates", is_hibernating).await;
     let responses = poll(&client, "archiver", vec![cursor.clone(); 10_000]).await.expect("an answer");
     assert_eq!(responses.iter().filter(|response| response.is_current && response.is_leader).count(), 10_000);
-    assert_eq!(is_asleep().await, Ok(()));
+    assert_eq!(is_hibernating().await, Ok(()));
 
     let unanchored = v1::FollowCursor { stored: None, ..cursor.clone() };
     for (holder, cursors) in
@@ -79,11 +79,11 @@ async fn the_largest_poll_wakes_no_group_and_invalid_polls_are_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn positions_and_the_catalog_do_not_wait_behind_a_backlog_of_entries() {
-    let (served, client) = start(|config| config.export_bytes_per_second_max = 1).await;
+    let (server, client) = start(|config| config.export_bytes_per_second_max = 1).await;
     let cursor = export(&client, STORE, "archiver").await.cursor();
     fill(&client, 6).await;
     let request = v1::FollowRequest { holder: String::new(), cursors: vec![cursor.clone()] };
-    let mut backlog = client.follow_logs_at(&served.address, request).await.expect("the stream starts");
+    let mut backlog = client.follow_logs_at(&server.address, request).await.expect("the stream starts");
     backlog.next().await.expect("the first entries use up the budget for days");
 
     client.export_catalog(v1::ExportCatalogRequest::default()).await.expect("the catalog");

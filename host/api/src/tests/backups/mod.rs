@@ -4,7 +4,7 @@ mod exports;
 mod isolation;
 mod logs;
 
-use super::served::{PATIENCE, Served, serve_with};
+use super::test_server::{TEST_TIMEOUT, TestServer, serve_with};
 use bytes::Bytes;
 use quorate_client::{Client, ClientConfig, ClientError, Export, ExportPart, Outcome};
 use quorate_guests::Guest;
@@ -34,22 +34,22 @@ fn memory_plugin() -> Guest {
 }
 
 /// One node with the groups [`STORE`] and [`MEMORY`]. Each snapshot compacts the whole log.
-async fn start(configure: impl FnOnce(&mut NodeConfig)) -> (Served, Client) {
-    let served = serve_with(&[], |config| {
+async fn start(configure: impl FnOnce(&mut NodeConfig)) -> (TestServer, Client) {
+    let server = serve_with(&[], |config| {
         config.log_margin_entries = 0;
         config.check_interval = None;
         configure(config);
     })
     .await;
-    let client = connect(&served);
+    let client = connect(&server);
     client.create_tenant("acme").await.expect("a tenant");
     create(&client, STORE, &store_plugin()).await;
     create(&client, MEMORY, &memory_plugin()).await;
-    (served, client)
+    (server, client)
 }
 
-fn connect(served: &Served) -> Client {
-    Client::lazy([&served.address], ClientConfig::default()).expect("an address").with_deadline(PATIENCE)
+fn connect(server: &TestServer) -> Client {
+    Client::lazy([&server.address], ClientConfig::default()).expect("an address").with_deadline(TEST_TIMEOUT)
 }
 
 async fn create(client: &Client, name: &str, guest: &Guest) -> v1::Group {

@@ -1,8 +1,8 @@
 //! Tests of a node with TLS.
 
 use super::{
-    rights::reason_of,
-    served::{Served, serve_with},
+    authorization::reason_of,
+    test_server::{TestServer, serve_with},
 };
 use quorate_client::{Client, ClientConfig};
 use quorate_end_to_end::plain_http::ask;
@@ -16,18 +16,18 @@ use std::{fs, time::Duration};
 use tempfile::TempDir;
 
 /// The certificate files of node 1.
-pub(crate) struct Certified {
+pub(crate) struct TestCertificates {
     pub(crate) settings: TlsSettings,
     /// The certificate of the CA that issued the node's certificate, in PEM format.
-    authority: String,
-    _folder: TempDir,
+    ca_certificate: String,
+    _directory: TempDir,
 }
 
 /// Creates a CA and the certificate files of node 1, with the given plaintext policy.
-pub(crate) fn certified(plain: Plain) -> Certified {
-    let folder = TempDir::new().expect("a temporary directory");
-    let file = |name: &str| folder.path().join(name);
-    let (authority, certified) = Authority::create("test").expect("the CA is created");
+pub(crate) fn create_certificates(plain: Plain) -> TestCertificates {
+    let directory = TempDir::new().expect("a temporary directory");
+    let file = |name: &str| directory.path().join(name);
+    let (authority, root) = Authority::create("test").expect("the CA is created");
     let names = vec![node_name("test", NodeId(1)), "127.0.0.1".to_owned()];
     let node = authority.certify(names, Duration::from_secs(3600)).expect("a certificate");
     let settings = TlsSettings {
@@ -40,28 +40,28 @@ pub(crate) fn certified(plain: Plain) -> Certified {
     };
     fs::write(&settings.certificate, &node.certificate).expect("the file is written");
     fs::write(&settings.key, &node.key).expect("the file is written");
-    fs::write(&settings.authorities, &certified.certificate).expect("the file is written");
-    Certified { settings, authority: certified.certificate, _folder: folder }
+    fs::write(&settings.authorities, &root.certificate).expect("the file is written");
+    TestCertificates { settings, ca_certificate: root.certificate, _directory: directory }
 }
 
 /// Starts a node with TLS and the given plaintext policy.
-async fn encrypted(plain: Plain) -> (Served, Certified) {
-    let made = certified(plain);
-    (serve_with(&[], |config| config.tls = Some(made.settings.clone())).await, made)
+async fn serve_tls(plain: Plain) -> (TestServer, TestCertificates) {
+    let certificates = create_certificates(plain);
+    (serve_with(&[], |config| config.tls = Some(certificates.settings.clone())).await, certificates)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_speak_tls_with_nodes_that_they_believe() {
-    let (served, made) = encrypted(Plain::Everybody).await;
+async fn tls_client_connects_only_with_trusted_ca() {
+    let (server, certificates) = serve_tls(Plain::Everybody).await;
     let client = |pem: String| {
-        let address = served.address.clone();
+        let address = server.address.clone();
         async move {
             let config = ClientConfig { deadline: Duration::from_secs(5), ..ClientConfig::default() };
             Client::connect_with_tls([address], config, pem.as_bytes(), None).await
         }
     };
     let nodes =
-        client(made.authority).await.expect("the node's CA is trusted").list_nodes().await.expect("a list").nodes;
+        client(certificates.ca_certificate).await.expect("the node's CA is trusted").list_nodes().await.expect("a list").nodes;
     assert_eq!(nodes.len(), 1);
     let (_, other) = Authority::create("test").expect("the CA is created");
     let refused = client(other.certificate).await.expect_err("the node's CA is not trusted");
@@ -70,9 +70,9 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
         "{refused:?}"
     );
     // The same port still serves clients that have not migrated to TLS.
-    let plain = NodesClient::new(served.channel.clone()).list(ListNodesRequest::default()).await;
+    let plain = NodesClient::new(server.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(plain.expect("a list").into_inner().nodes.len(), 1);
-    let metrics = ask(&served.address, "GET /metrics", "", b"").await.body;
+    let metrics = ask(&server.address, "GET /metrics", "", b"").await.body;
     for series in [
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"node\"} ",
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"authority\"} ",
@@ -86,11 +86,11 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_is_served_in_plain_once_the_node_is_told_so_but_probes_are() {
-    let (served, _made) = encrypted(Plain::Nobody).await;
-    let refused = NodesClient::new(served.channel.clone()).list(ListNodesRequest::default()).await;
+async fn tls_only_node_refuses_plaintext_except_probes() {
+    let (server, _certificates) = serve_tls(Plain::Nobody).await;
+    let refused = NodesClient::new(server.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(reason_of(&refused.expect_err("plaintext is refused")), reason::TLS_REQUIRED);
     for (path, status) in [("/healthz", 200), ("/readyz", 200), ("/metrics", 409), ("/openapi.json", 409)] {
-        assert_eq!(ask(&served.address, &format!("GET {path}"), "", b"").await.status, status, "{path}");
+        assert_eq!(ask(&server.address, &format!("GET {path}"), "", b"").await.status, status, "{path}");
     }
 }

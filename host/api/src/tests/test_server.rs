@@ -16,39 +16,39 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Status, transport::Channel};
 
 /// A timeout that is long enough for the slowest machine. No passing test waits for it.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 const INSTANCES_MAX: u32 = 64;
 
-const PLUGIN: &str = "test/echo@1";
+const ECHO_PLUGIN: &str = "test/echo@1";
 
-pub(super) struct Served {
+pub(super) struct TestServer {
     pub(super) address: String,
     pub(super) channel: Channel,
     pub(super) stop: CancellationToken,
-    pub(super) server: JoinHandle<()>,
+    pub(super) task: JoinHandle<()>,
     pub(super) node: NodeHandle,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 /// Starts a single-node cluster with these groups. Their plugin replies with each command, and emits it as an
 /// event.
-pub(super) async fn serve(groups: &[&str]) -> Served {
+pub(super) async fn serve(groups: &[&str]) -> TestServer {
     serve_with(groups, |_| {}).await
 }
 
 /// Like `serve`, but lets `configure` change the node's configuration first.
-pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut NodeConfig)) -> Served {
+pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut NodeConfig)) -> TestServer {
     let listener = bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
-    let folder = TempDir::new().expect("a temporary directory");
-    let founders = vec![(NodeId(1), address.clone())];
-    let mut config = NodeConfig::new("test", NodeId(1), folder.path().join("data"), founders);
+    let directory = TempDir::new().expect("a temporary directory");
+    let initial_nodes = vec![(NodeId(1), address.clone())];
+    let mut config = NodeConfig::new("test", NodeId(1), directory.path().join("data"), initial_nodes);
     config.consensus_threads = 4;
     config.initial_placement_mode = quorate_types::PlacementMode::Advise;
     // Placement warnings must not depend on how full this machine's disk is.
     config.disk_capacity_bytes = Some(2 << 30);
-    config.request_timeout_default = PATIENCE;
+    config.request_timeout_default = TEST_TIMEOUT;
     // All nodes of a test run are in one process, and each reserves address space for its instances.
     config.plugin_instances_max = INSTANCES_MAX;
     configure(&mut config);
@@ -57,37 +57,37 @@ pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut Node
     let handle = node.handle();
     let stop = CancellationToken::new();
     let stopped = stop.clone();
-    let server = tokio::spawn(async move { api.serve(listener, stopped, PATIENCE, node.shut_down()).await });
+    let task = tokio::spawn(async move { api.serve(listener, stopped, TEST_TIMEOUT, node.shut_down()).await });
     let channel = Channel::from_shared(format!("http://{address}")).expect("an address");
     let channel = channel.connect().await.expect("the client connects");
-    let served = Served { address, channel, stop, server, node: handle, _folder: folder };
+    let server = TestServer { address, channel, stop, task, node: handle, _directory: directory };
     if !groups.is_empty() {
-        served.upload_echo().await;
+        server.upload_echo().await;
     }
     for group in groups {
-        served.group(group).await;
+        server.create_group(group).await;
     }
-    served
+    server
 }
 
-impl Served {
+impl TestServer {
     /// Creates a group that runs the echo plugin.
-    pub(super) async fn group(&self, name: &str) {
-        self.group_with(name, GroupLimits::default()).await;
+    pub(super) async fn create_group(&self, name: &str) {
+        self.create_group_with_limits(name, GroupLimits::default()).await;
     }
 
     /// Creates a group that runs the echo plugin with the given limits.
-    pub(super) async fn group_with(&self, name: &str, limits: GroupLimits) {
-        let (name, plugin, limits) = (name.to_owned(), PLUGIN.to_owned(), Some(limits));
+    pub(super) async fn create_group_with_limits(&self, name: &str, limits: GroupLimits) {
+        let (name, plugin, limits) = (name.to_owned(), ECHO_PLUGIN.to_owned(), Some(limits));
         let request = CreateGroupRequest { name, plugin, limits, ..CreateGroupRequest::default() };
         GroupsClient::new(self.channel.clone()).create(request).await.expect("the group is created");
     }
 
     /// Creates a group that runs the echo plugin, and retains up to `bytes_max` bytes of events.
-    pub(super) async fn retaining_group(&self, name: &str, bytes_max: u64) {
+    pub(super) async fn create_retaining_group(&self, name: &str, bytes_max: u64) {
         self.upload_echo().await;
         let (event_retention_ms, event_retention_bytes_max) = (Some(3_600_000), Some(bytes_max));
-        self.group_with(
+        self.create_group_with_limits(
             name,
             GroupLimits { event_retention_ms, event_retention_bytes_max, ..Default::default() },
         )
@@ -97,7 +97,7 @@ impl Served {
     async fn upload_echo(&self) {
         let emit = "(call $emit (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))";
         let echo = Guest::store().apply(&format!("{emit} (call $ok (local.get $ptr) (local.get $len))"));
-        self.upload(PLUGIN, &echo).await;
+        self.upload(ECHO_PLUGIN, &echo).await;
     }
 
     /// Publishes a plugin.

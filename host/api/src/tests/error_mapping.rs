@@ -57,7 +57,7 @@ fn examples() -> Vec<ApiError> {
 }
 
 #[test]
-fn every_error_has_a_documented_reason_a_cause_and_a_remedy_on_the_wire() {
+fn every_error_has_documented_reason_cause_and_remedy() {
     for error in examples() {
         let status = Status::from(error.clone());
         let info = status.get_details_error_info().expect("an ErrorInfo");
@@ -77,7 +77,7 @@ fn every_error_has_a_documented_reason_a_cause_and_a_remedy_on_the_wire() {
 }
 
 #[test]
-fn the_leader_is_named_in_the_metadata() {
+fn not_leader_metadata_names_the_leader() {
     let leader = LeaderHint { node: NodeId(3), address: "three:7300".to_owned() };
     let status =
         Status::from(ApiError::from(RequestError::NotLeader { group: GroupId(7), leader: Some(leader) }));
@@ -88,18 +88,18 @@ fn the_leader_is_named_in_the_metadata() {
 }
 
 #[test]
-fn an_unknown_outcome_has_a_code_that_no_client_retries_blindly() {
+fn unknown_outcome_has_a_code_that_clients_do_not_retry() {
     let status =
         Status::from(ApiError::from(RequestError::OutcomeUnknown { group: GroupId(7), why: "lost" }));
     assert_eq!(status.code(), Code::Aborted);
 }
 
 #[test]
-fn a_quota_and_its_value_are_named_in_the_metadata() {
+fn quota_error_metadata_names_quota_and_limit() {
     let exceeded =
         RequestError::QuotaExceeded { quota: "groups".to_owned(), max: Some(3), why: "text".to_owned() };
     let metadata = ApiError::from(exceeded).to_failure().metadata;
-    let said = |key: &str| metadata.get(key).map(String::as_str);
-    assert_eq!(said(reason::metadata::QUOTA), Some("groups"));
-    assert_eq!(said(reason::metadata::QUOTA_MAX), Some("3"));
+    let value = |key: &str| metadata.get(key).map(String::as_str);
+    assert_eq!(value(reason::metadata::QUOTA), Some("groups"));
+    assert_eq!(value(reason::metadata::QUOTA_MAX), Some("3"));
 }

@@ -1,6 +1,6 @@
 //! Tests of the whole gRPC server, over a real connection.
 
-use super::served::serve;
+use super::test_server::serve;
 use crate::{MESSAGE_BYTES_MAX, bind};
 use bytes::Bytes;
 use quorate_proto::{
@@ -19,22 +19,22 @@ use tonic_reflection::pb::v1::{
 use tonic_types::StatusExt;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_and_a_query_are_answered() {
-    let served = serve(&["acme/there"]).await;
-    let answer = served.submit("acme/there", "add").await.expect("an answer");
-    assert!(answer.position.is_some_and(|position| position.index > 0 && position.time_ms > 0));
-    let outcome = answer.outcome.expect("an outcome");
+async fn command_and_query_are_answered() {
+    let server = serve(&["acme/there"]).await;
+    let response = server.submit("acme/there", "add").await.expect("an answer");
+    assert!(response.position.is_some_and(|position| position.index > 0 && position.time_ms > 0));
+    let outcome = response.outcome.expect("an outcome");
     assert!(outcome.fuel > 0);
     assert_eq!(outcome.result, Some(v1::outcome::Result::Reply(Bytes::from_static(b"add"))));
 
-    let mut client = CommandsClient::new(served.channel.clone());
+    let mut client = CommandsClient::new(server.channel.clone());
     let request = v1::QueryRequest {
         group: "acme/there".to_owned(),
         request: Bytes::from_static(b"get"),
         ..v1::QueryRequest::default()
     };
-    let answer = client.query(request.clone()).await.expect("an answer").into_inner();
-    let outcome = answer.outcome.and_then(|outcome| outcome.result);
+    let response = client.query(request.clone()).await.expect("an answer").into_inner();
+    let outcome = response.outcome.and_then(|outcome| outcome.result);
     assert_eq!(outcome, Some(v1::outcome::Result::Reply(Bytes::from_static(b"get"))));
     let unknown = v1::QueryRequest { consistency: 99, ..request };
     let status = client.query(unknown).await.expect_err("no such consistency");
@@ -42,9 +42,9 @@ async fn a_command_and_a_query_are_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_error_comes_with_its_reason_cause_and_remedy() {
-    let served = serve(&[]).await;
-    let mut client = CommandsClient::new(served.channel.clone());
+async fn error_has_reason_cause_and_remedy() {
+    let server = serve(&[]).await;
+    let mut client = CommandsClient::new(server.channel.clone());
     let request =
         v1::SubmitRequest { group: "acme/nowhere".to_owned(), command: Bytes::new(), ..Default::default() };
     let status = client.submit(request).await.expect_err("no such group");
@@ -61,20 +61,20 @@ async fn an_error_comes_with_its_reason_cause_and_remedy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_too_large_for_any_call_is_refused_with_a_reason() {
-    let served = serve(&["acme/there"]).await;
-    let mut client = CommandsClient::new(served.channel.clone());
+async fn oversized_message_is_refused_with_a_reason() {
+    let server = serve(&["acme/there"]).await;
+    let mut client = CommandsClient::new(server.channel.clone());
     let large = Bytes::from(vec![0; MESSAGE_BYTES_MAX]);
     let group = || "acme/there".to_owned();
-    let told = |status: &Status| status.get_details_error_info().expect("an ErrorInfo").reason;
+    let reason_of = |status: &Status| status.get_details_error_info().expect("an ErrorInfo").reason;
 
     let request = v1::SubmitRequest { group: group(), command: large.clone(), ..Default::default() };
     let status = client.submit(request).await.expect_err("too large");
-    assert_eq!((status.code(), told(&status)), (Code::InvalidArgument, reason::COMMAND_TOO_LARGE.to_owned()));
+    assert_eq!((status.code(), reason_of(&status)), (Code::InvalidArgument, reason::COMMAND_TOO_LARGE.to_owned()));
 
     let request = v1::QueryRequest { group: group(), request: large.clone(), ..v1::QueryRequest::default() };
     let status = client.query(request).await.expect_err("too large");
-    assert_eq!(told(&status), reason::REQUEST_TOO_LARGE);
+    assert_eq!(reason_of(&status), reason::REQUEST_TOO_LARGE);
 
     let request = |sequence, command| v1::SubmitStreamRequest {
         group: "acme/there".to_owned(),
@@ -83,48 +83,48 @@ async fn a_message_too_large_for_any_call_is_refused_with_a_reason() {
         ..Default::default()
     };
     let requests = [request(1, Bytes::from_static(b"small")), request(2, large)];
-    let mut answers =
+    let mut responses =
         client.submit_stream(tokio_stream::iter(requests)).await.expect("a stream").into_inner();
-    let first = answers.message().await.expect("no error").expect("an answer");
+    let first = responses.message().await.expect("no error").expect("an answer");
     assert_eq!(first.sequence, 1);
-    let status = answers.message().await.expect_err("too large");
-    assert_eq!(told(&status), reason::COMMAND_TOO_LARGE);
+    let status = responses.message().await.expect_err("too large");
+    assert_eq!(reason_of(&status), reason::COMMAND_TOO_LARGE);
 }
 
 /// Checks the statements about message sizes in `docs/grpc.md`.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_reply_reaches_who_takes_so_much_and_others_learn_their_own_limit() {
+async fn largest_reply_needs_a_raised_client_receive_limit() {
     const RECEIVED_BYTES_MAX: usize = 17 * 1024 * 1024;
-    let served = serve(&["acme/there"]).await;
+    let server = serve(&["acme/there"]).await;
     let bytes_max = Some(u64::from(COMMAND_BYTES_MAX));
     let limits = v1::GroupLimits {
         command_bytes_max: bytes_max,
         reply_bytes_max: bytes_max,
         ..v1::GroupLimits::default()
     };
-    served.group_with("acme/large", limits).await;
+    server.create_group_with_limits("acme/large", limits).await;
     let largest = Bytes::from(vec![b'x'; usize::try_from(COMMAND_BYTES_MAX).expect("the size fits")]);
     let request = v1::QueryRequest {
         group: "acme/large".to_owned(),
         request: largest.clone(),
         ..v1::QueryRequest::default()
     };
-    let mut client = CommandsClient::new(served.channel.clone());
+    let mut client = CommandsClient::new(server.channel.clone());
     let status =
         client.query(request.clone()).await.expect_err("gRPC clients accept at most 4 MiB by default");
     assert_eq!(status.code(), Code::OutOfRange);
     assert!(status.message().contains("the limit is: 4194304 bytes"), "{status:?}");
 
     let mut client = client.max_decoding_message_size(RECEIVED_BYTES_MAX);
-    let answer = client.query(request).await.expect("an answer").into_inner();
-    let outcome = answer.outcome.and_then(|outcome| outcome.result);
+    let response = client.query(request).await.expect("an answer").into_inner();
+    let outcome = response.outcome.and_then(|outcome| outcome.result);
     assert!(outcome == Some(v1::outcome::Result::Reply(largest)), "the reply differs from the request");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_are_listed_by_tenant_and_page() {
-    let served = serve(&["b/2", "a/2", "a/1", "a/3"]).await;
-    let mut client = GroupsClient::new(served.channel.clone());
+    let server = serve(&["b/2", "a/2", "a/1", "a/3"]).await;
+    let mut client = GroupsClient::new(server.channel.clone());
     let mut names = Vec::new();
     let mut page_token = String::new();
     loop {
@@ -146,18 +146,18 @@ async fn groups_are_listed_by_tenant_and_page() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_node_says_who_it_is() {
-    let served = serve(&[]).await;
-    let mut client = NodesClient::new(served.channel.clone());
+async fn node_status_reports_identity_and_version() {
+    let server = serve(&[]).await;
+    let mut client = NodesClient::new(server.channel.clone());
     let status = client.status(v1::NodeStatusRequest::default()).await.expect("a status").into_inner();
     assert_eq!((status.cluster.as_str(), status.id), ("test", 1));
     assert_eq!(status.version, env!("CARGO_PKG_VERSION"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_come_page_by_page_or_all_at_once() {
-    let served = serve(&["a/1", "a/2"]).await;
-    let mut client = NodesClient::new(served.channel.clone());
+async fn node_status_lists_replicas_with_or_without_paging() {
+    let server = serve(&["a/1", "a/2"]).await;
+    let mut client = NodesClient::new(server.channel.clone());
     let all = client.status(v1::NodeStatusRequest::default()).await.expect("a status").into_inner();
     let names = |status: &v1::NodeStatusResponse| {
         status.replicas.iter().map(|replica| replica.group_name.clone()).collect::<Vec<_>>()
@@ -183,9 +183,9 @@ async fn replicas_come_page_by_page_or_all_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_is_told_for_the_whole_and_each_service() {
-    let served = serve(&[]).await;
-    let mut client = HealthClient::new(served.channel.clone());
+async fn health_is_reported_for_server_and_each_service() {
+    let server = serve(&[]).await;
+    let mut client = HealthClient::new(server.channel.clone());
     for service in [
         "",
         "quorate.v1.Plugins",
@@ -205,16 +205,16 @@ async fn health_is_told_for_the_whole_and_each_service() {
 async fn reflect(channel: Channel, request: MessageRequest) -> Result<MessageResponse, Status> {
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(request) };
     let mut client = ServerReflectionClient::new(channel);
-    let mut answers =
+    let mut responses =
         client.server_reflection_info(tokio_stream::iter([request])).await.expect("a stream").into_inner();
-    let answer = answers.message().await?;
-    Ok(answer.and_then(|answer| answer.message_response).expect("a response"))
+    let response = responses.message().await?;
+    Ok(response.and_then(|response| response.message_response).expect("a response"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reflection_shows_clients_every_public_service_and_nothing_of_the_peers() {
-    let served = serve(&[]).await;
-    let listed = reflect(served.channel.clone(), MessageRequest::ListServices(String::new())).await;
+async fn reflection_lists_public_services_but_not_peer_protocol() {
+    let server = serve(&[]).await;
+    let listed = reflect(server.channel.clone(), MessageRequest::ListServices(String::new())).await;
     let Ok(MessageResponse::ListServicesResponse(listed)) = listed else { panic!("{listed:?}") };
     let names: Vec<&str> = listed.service.iter().map(|service| service.name.as_str()).collect();
     for name in ["quorate.v1.Plugins", "quorate.v1.Groups", "quorate.v1.Commands", "quorate.v1.Nodes"] {
@@ -224,19 +224,19 @@ async fn reflection_shows_clients_every_public_service_and_nothing_of_the_peers(
 
     for symbol in ["quorate.v1.Commands.SubmitStream", "google.rpc.ErrorInfo", "google.rpc.Status"] {
         let found =
-            reflect(served.channel.clone(), MessageRequest::FileContainingSymbol(symbol.to_owned())).await;
+            reflect(server.channel.clone(), MessageRequest::FileContainingSymbol(symbol.to_owned())).await;
         let Ok(MessageResponse::FileDescriptorResponse(found)) = found else { panic!("{symbol}: {found:?}") };
         assert!(!found.file_descriptor_proto.is_empty());
     }
     let private = MessageRequest::FileContainingSymbol("quorate.peer.v1.RaftMessage".to_owned());
-    let private = reflect(served.channel.clone(), private).await;
+    let private = reflect(server.channel.clone(), private).await;
     assert_eq!(private.expect_err("the peer protocol is not exposed").code(), Code::NotFound);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stopping_server_ends_watches_with_the_reason_and_returns() {
-    let served = serve(&["acme/there"]).await;
-    let mut client = CommandsClient::new(served.channel.clone());
+async fn shutdown_ends_watches_with_a_reason_and_returns() {
+    let server = serve(&["acme/there"]).await;
+    let mut client = CommandsClient::new(server.channel.clone());
     let request = v1::WatchRequest {
         group: "acme/there".to_owned(),
         topics: vec!["wanted".to_owned()],
@@ -245,26 +245,26 @@ async fn a_stopping_server_ends_watches_with_the_reason_and_returns() {
     let mut messages = client.watch(request).await.expect("a stream").into_inner();
     messages.message().await.expect("no error").expect("started");
     for command in ["unwanted", "wanted"] {
-        served.submit("acme/there", command).await.expect("an answer");
+        server.submit("acme/there", command).await.expect("an answer");
     }
     let message = messages.message().await.expect("no error").and_then(|response| response.message);
     let Some(v1::watch_response::Message::Event(event)) = message else { panic!("{message:?}") };
     assert_eq!((event.topic.as_str(), &event.payload[..]), ("wanted", &b"wanted"[..]));
 
-    served.stop.cancel();
+    server.stop.cancel();
     let status = messages.message().await.expect_err("the stream ends with an error");
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::SHUTTING_DOWN);
-    drop((messages, client, served.channel));
-    served.server.await.expect("no panic");
+    drop((messages, client, server.channel));
+    server.task.await.expect("no panic");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leadership_is_handed_to_whom_the_request_names() {
-    let served = serve(&["acme/there"]).await;
-    let mut client = GroupsClient::new(served.channel.clone());
+async fn leadership_transfer_validates_its_target() {
+    let server = serve(&["acme/there"]).await;
+    let mut client = GroupsClient::new(server.channel.clone());
     let request = |to_node| v1::TransferGroupRequest { name: "acme/there".to_owned(), to_node };
-    let moved = client.transfer(request(1)).await.expect("node 1 is already the leader").into_inner();
-    assert_eq!((moved.from_node, moved.leader_node), (1, 1));
+    let transfer = client.transfer(request(1)).await.expect("node 1 is already the leader").into_inner();
+    assert_eq!((transfer.from_node, transfer.leader_node), (1, 1));
     let status = client.transfer(request(9)).await.expect_err("node 9 has no replica");
     assert_eq!(status.code(), Code::NotFound);
     assert!(status.message().contains("node 9 holds no voter"), "{status:?}");
@@ -275,7 +275,7 @@ async fn a_leadership_is_handed_to_whom_the_request_names() {
 }
 
 #[tokio::test]
-async fn a_port_in_use_and_an_address_of_elsewhere_are_said_so() {
+async fn bind_distinguishes_used_port_from_foreign_address() {
     let taken = bind("127.0.0.1:0").await.expect("a free port");
     let address = taken.local_addr().expect("bound").to_string();
     let error = bind(&address).await.expect_err("taken");
@@ -286,10 +286,10 @@ async fn a_port_in_use_and_an_address_of_elsewhere_are_said_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn concurrent_calls_on_one_connection_get_their_own_replies_and_see_their_own_writes() {
-    let served = &serve(&["acme/even", "acme/odd"]).await;
+async fn concurrent_calls_get_own_replies_and_read_own_writes() {
+    let server = &serve(&["acme/even", "acme/odd"]).await;
     let call = |number: usize| async move {
-        let mut client = CommandsClient::new(served.channel.clone());
+        let mut client = CommandsClient::new(server.channel.clone());
         let (group, text) = (["acme/even", "acme/odd"][number % 2], Bytes::from(format!("add {number}")));
         let command =
             v1::SubmitRequest { group: group.to_owned(), command: text.clone(), ..Default::default() };
