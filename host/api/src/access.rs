@@ -6,7 +6,7 @@ use super::{
     api_request::{asks, lists},
     audit, tenancy, validate,
 };
-use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Tenant, Who};
+use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Tenant, Principal};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, NodeHandle};
 use quorate_types::{GroupName, NodeId, SecurityStep, TenantName, TenantShares, TokenId};
@@ -205,7 +205,7 @@ impl v1::access_server::Access for Api {
     ) -> Result<Response<v1::SetSecurityResponse>, Status> {
         self.handle_with_auth(request, |request, deadline, auth| async move {
             let step = tenancy::security_step(request.step())?;
-            if step == SecurityStep::Required && auth.caller().who == Who::Anyone {
+            if step == SecurityStep::Required && auth.caller().principal == Principal::Anonymous {
                 let why = "authenticate with a cluster admin token first; without one, this change could \
                      not be undone";
                 return Err(validate::invalid("step", why));
@@ -223,12 +223,12 @@ impl v1::access_server::Access for Api {
     ) -> Result<Response<v1::ListAuditResponse>, Status> {
         self.handle_with_auth(request, |request, deadline, auth| async move {
             let state = self.node.tenants.state(deadline).await?;
-            let view = state.audit_view(auth.caller().who);
+            let view = state.audit_view(auth.caller().principal);
             let count = match usize::try_from(request.count) {
                 Ok(0) | Err(_) => usize::MAX,
                 Ok(count) => count,
             };
-            let is_selected = |record: &&AuditRecord| view.shows(record) && matches_tenant(&record.tenant, &request.tenant);
+            let is_selected = |record: &&AuditRecord| view.is_visible(record) && matches_tenant(&record.tenant, &request.tenant);
             let latest = state.audit().rev().filter(is_selected).take(count);
             let mut records: Vec<v1::AuditRecord> = latest.map(tenancy::audit_record).collect();
             records.reverse();
@@ -255,8 +255,8 @@ impl v1::access_server::Access for Api {
         self.handle_with_auth(request, |request, _, auth| async move {
             let mut refusals = self.node.authorizer.audit_log.list().await?;
             let state = self.node.tenants.local_state();
-            let view = state.audit_view(auth.caller().who);
-            refusals.retain(|refusal| view.shows_refusal(refusal) && matches_tenant(&refusal.tenant, &request.tenant));
+            let view = state.audit_view(auth.caller().principal);
+            refusals.retain(|refusal| view.is_refusal_visible(refusal) && matches_tenant(&refusal.tenant, &request.tenant));
             let count = usize::try_from(request.count).ok().filter(|count| *count > 0);
             let surplus = refusals.len().saturating_sub(count.unwrap_or(usize::MAX));
             let refusals = refusals.into_iter().skip(surplus).map(tenancy::refusal).collect();
@@ -274,7 +274,7 @@ impl v1::access_server::Access for Api {
         self.handle_with_auth(request, |request, _, auth| async move {
             let (slot, ..) = self.node.quotas.admit_watch(&request.tenant, None)?;
             let gate = self.gate.with_revocation(auth.revoked());
-            Ok(ReceiverStream::new(audit::start(self.node.clone(), auth.caller().who, request, gate, slot)?))
+            Ok(ReceiverStream::new(audit::start(self.node.clone(), auth.caller().principal, request, gate, slot)?))
         })
         .await
     }

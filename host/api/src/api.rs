@@ -3,7 +3,7 @@
 use super::{
     ApiError,
     auth::AuthContext,
-    api_request::{Act, ApiRequest},
+    api_request::{Action, ApiRequest},
     deadline,
     forks::Forks,
     gate::ShutdownGate,
@@ -11,7 +11,7 @@ use super::{
     trace,
 };
 use futures::future::BoxFuture;
-use quorate_catalog::{Anything, Needs};
+use quorate_catalog::{AnyResource, Requirement};
 use quorate_runtime::{Deadline, ManagementPermit, NodeHandle, in_trace, on_behalf_of};
 use std::{future::Future, sync::Arc, time::Instant};
 use tokio::sync::Mutex;
@@ -100,14 +100,14 @@ impl Api {
         let _permit = self.admit_management(Req::ACTION, message.subject(), &auth, deadline).await?;
         let audit = message.audit(&auth);
         // Errors are redacted only for operators, who cannot make any other calls.
-        let is_operator_action = matches!(Req::ACTION.needs(), Needs::Operator | Needs::RoleOrOperator(_));
+        let is_operator_action = matches!(Req::ACTION.requirement(), Requirement::Operator | Requirement::RoleOrOperator(_));
         let redactor = is_operator_action.then(|| auth.clone());
         let caller = auth.caller();
         let result = on_behalf_of(caller, handler(message, deadline, auth)).await;
         if Req::IS_LIST {
             // The list may come from a newer catalog state, in which the caller's tenant was deleted and its
             // name reused.
-            self.node.authorizer.allow(&caller, Req::ACTION, Anything).map_err(ApiError::from)?;
+            self.node.authorizer.allow(&caller, Req::ACTION, AnyResource).map_err(ApiError::from)?;
         }
         if let Some(audit) = audit {
             audit.finish(result.as_ref().err().map(ApiError::reason));
@@ -122,7 +122,7 @@ impl Api {
     /// Waits until the node admits a tenant's management call. Other calls pass immediately.
     pub(super) async fn admit_management(
         &self,
-        action: Act,
+        action: Action,
         subject: &str,
         auth: &AuthContext,
         deadline: Deadline,
@@ -135,7 +135,7 @@ impl Api {
             error = self.gate.closed() => return Err(error),
         };
         // The token may have been revoked during the wait.
-        auth.authorize(Anything)?;
+        auth.authorize(AnyResource)?;
         Ok(Some(permit))
     }
 

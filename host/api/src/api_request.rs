@@ -6,12 +6,12 @@
 use super::{ApiError, auth::AuthContext};
 use quorate_runtime::PendingAuditRecord;
 
-pub(super) use quorate_catalog::Act;
+pub(super) use quorate_catalog::Action;
 
 /// A request message with its authorization and audit rules.
 pub(super) trait ApiRequest {
     /// The action that the caller's role must permit.
-    const ACTION: Act;
+    const ACTION: Action;
     /// Whether the response lists objects that are selected by the name of their tenant.
     const IS_LIST: bool = false;
 
@@ -44,7 +44,7 @@ macro_rules! asks {
             $(, $field:ident by $check:ident)*;
     )+) => {
         $(impl $crate::api_request::ApiRequest for $message {
-            const ACTION: $crate::api_request::Act = $crate::api_request::Act::$act;
+            const ACTION: $crate::api_request::Action = $crate::api_request::Action::$act;
 
             fn authorize(&mut self, _asker: &$crate::auth::AuthContext) -> Result<(), $crate::ApiError> {
                 $(_asker.$check(stringify!($field), &self.$field)?;)*
@@ -86,7 +86,7 @@ macro_rules! asks {
 macro_rules! lists {
     ($($message:ty => $act:ident, $field:ident;)+) => {
         $(impl $crate::api_request::ApiRequest for $message {
-            const ACTION: $crate::api_request::Act = $crate::api_request::Act::$act;
+            const ACTION: $crate::api_request::Action = $crate::api_request::Action::$act;
             const IS_LIST: bool = true;
 
             fn authorize(&mut self, auth: &$crate::auth::AuthContext) -> Result<(), $crate::ApiError> {

@@ -1,7 +1,7 @@
 //! Streams catalog changes and this node's local audit records to a `WatchAudit` client.
 
 use super::{ApiError, access::matches_tenant, gate::ShutdownGate, tenancy, validate};
-use quorate_catalog::{CatalogState, Who};
+use quorate_catalog::{CatalogState, Principal};
 use quorate_proto::v1::{self, watch_audit_response::Message};
 use quorate_runtime::{SlotGuard, NodeHandle, watch_ended};
 use quorate_types::GroupId;
@@ -24,7 +24,7 @@ type AuditPosition = (u64, u32);
 /// stops. The quota `slot` is released when the task ends.
 pub(super) fn start(
     node: NodeHandle,
-    reader: Who,
+    reader: Principal,
     request: v1::WatchAuditRequest,
     gate: ShutdownGate,
     slot: SlotGuard,
@@ -57,7 +57,7 @@ pub(super) fn start(
                 _ = poll_timer.tick() => changes_after(&node.tenants.local_state(), reader, &tenant, &mut seen),
                 refusal = refusals.recv() => match refusal {
                     Ok(refusal) if matches_tenant(&refusal.tenant, &tenant)
-                        && node.tenants.local_state().audit_view(reader).shows_refusal(&refusal) => {
+                        && node.tenants.local_state().audit_view(reader).is_refusal_visible(&refusal) => {
                         vec![Some(Message::Refusal(tenancy::refusal(refusal)))]
                     }
                     Ok(_) => Vec::new(),
@@ -91,7 +91,7 @@ fn last_position(state: &CatalogState) -> Option<AuditPosition> {
 /// `seen`. A `Missed` message comes first if records in between were already dropped.
 fn changes_after(
     state: &CatalogState,
-    reader: Who,
+    reader: Principal,
     tenant: &str,
     seen: &mut AuditPosition,
 ) -> Vec<Option<Message>> {
@@ -100,7 +100,7 @@ fn changes_after(
     let gap = state.audit_has_gap_after(*seen).then_some(Message::Missed(v1::EventsMissed { count: 0 }));
     *seen = (last.position.index, last.position.ordinal);
     let view = state.audit_view(reader);
-    let selected = records.into_iter().filter(|record| view.shows(record) && matches_tenant(&record.tenant, tenant));
+    let selected = records.into_iter().filter(|record| view.is_visible(record) && matches_tenant(&record.tenant, tenant));
     gap.into_iter()
         .chain(selected.map(|record| Message::Change(tenancy::audit_record(record))))
         .map(Some)

@@ -1,7 +1,7 @@
 //! Authenticates the caller of a request, and checks its permissions.
 
 use super::{ApiError, proxies, tenancy, validate};
-use quorate_catalog::{Act, Allowed, Anything, Caller, CatalogState, Named, Who};
+use quorate_catalog::{Action, Allowed, AnyResource, Caller, CatalogState, Scoped, Principal};
 use quorate_runtime::{PendingAuditRecord, Deadline, Destination, NodeHandle, RequestError};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, TokenText};
@@ -21,7 +21,7 @@ pub(super) const FORWARDED_CLIENT_KEY: &str = "quorate-called-from-bin";
 pub(super) struct AuthContext {
     node: NodeHandle,
     caller: Caller,
-    action: Act,
+    action: Action,
     /// The only tenant that the caller may see, or `None` if it may see all tenants.
     visible_tenant: Option<TenantName>,
 }
@@ -49,16 +49,16 @@ impl AuthContext {
         node: &NodeHandle,
         metadata: &MetadataMap,
         extensions: &Extensions,
-        action: Act,
+        action: Action,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
         let from = client_address(node, metadata, extensions);
         let caller = node.authorizer.identify(bearer_token(metadata), from, action, deadline).await?;
-        node.authorizer.allow(&caller, action, Anything)?;
+        node.authorizer.allow(&caller, action, AnyResource)?;
         let visible_tenant = node.authorizer.visible_tenant(&caller)?;
         // The connections of forwarding nodes and trusted proxies are shared between tenants.
         if let (Some(tenant), Some(connection)) = (&visible_tenant, extensions.get::<ConnectionInfo>())
-            && connection.from == caller.from
+            && connection.from == caller.address
         {
             node.quotas.count_connection(tenant, connection)?;
         }
@@ -82,7 +82,7 @@ impl AuthContext {
     /// The tenant that is charged for a management call: that of the token or, without a token, that of `subject`.
     /// Cluster-wide tokens are not charged, so that operators never wait behind a tenant.
     pub(super) fn charged_tenant(&self, subject: &str) -> Option<TenantName> {
-        if self.caller.who == Who::Anyone {
+        if self.caller.principal == Principal::Anonymous {
             subject.split('/').next()?.parse().ok()
         } else {
             self.visible_tenant.clone()
@@ -91,16 +91,16 @@ impl AuthContext {
 
     /// Whether the caller has the permissions of a cluster admin.
     pub(super) fn is_admin(&self) -> bool {
-        self.node.authorizer.is_allowed(&self.caller, Act::SetSecurity)
+        self.node.authorizer.is_allowed(&self.caller, Action::SetSecurity)
     }
 
     /// Checks that the caller may currently perform the call's action on `target`.
-    pub(super) fn authorize<T: Named>(&self, target: T) -> Result<Allowed<T>, ApiError> {
+    pub(super) fn authorize<T: Scoped>(&self, target: T) -> Result<Allowed<T>, ApiError> {
         self.authorize_action(self.action, target)
     }
 
     /// Like `authorize`, with an explicit action, for calls that involve several actions.
-    pub(super) fn authorize_action<T: Named>(&self, action: Act, target: T) -> Result<Allowed<T>, ApiError> {
+    pub(super) fn authorize_action<T: Scoped>(&self, action: Action, target: T) -> Result<Allowed<T>, ApiError> {
         Ok(self.node.authorizer.allow(&self.caller, action, target)?)
     }
 
@@ -150,7 +150,7 @@ impl AuthContext {
     /// Checks that a tenant's caller that names specific nodes has the permission to change members.
     pub(super) fn authorize_nodes(&self, _field: &'static str, nodes: &[u64]) -> Result<(), ApiError> {
         if !nodes.is_empty() && self.visible_tenant.is_some() {
-            self.node.authorizer.allow(&self.caller, Act::ChangeMembers, Anything)?;
+            self.node.authorizer.allow(&self.caller, Action::ChangeMembers, AnyResource)?;
         }
         Ok(())
     }
@@ -162,13 +162,13 @@ impl AuthContext {
         value: &Option<T>,
     ) -> Result<(), ApiError> {
         if value.is_some() {
-            self.authorize_action(Act::ChangeMembers, Anything)?;
+            self.authorize_action(Action::ChangeMembers, AnyResource)?;
         }
         Ok(())
     }
 
     /// Starts an audit record of the call's action on `target`.
-    pub(super) fn audit(&self, target: &impl Named) -> PendingAuditRecord {
+    pub(super) fn audit(&self, target: &impl Scoped) -> PendingAuditRecord {
         self.node.authorizer.audit_action(&self.caller, self.action, target)
     }
 

@@ -2,7 +2,7 @@
 
 use super::auth::AuthContext;
 use futures::{FutureExt, future::BoxFuture};
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use quorate_runtime::{Deadline, NodeHandle};
 use std::{
     convert::Infallible,
@@ -49,7 +49,7 @@ where
         let copy = self.service.clone();
         let (mut service, node) = (mem::replace(&mut self.service, copy), self.node.clone());
         async move {
-            let Some(action) = Act::of_path(request.uri().path()) else {
+            let Some(action) = Action::from_path(request.uri().path()) else {
                 return Ok(Status::unimplemented("unknown method").into_http());
             };
             let metadata = MetadataMap::from_headers(request.headers().clone());

@@ -7,7 +7,7 @@ use quorate_backup::{
     replay::ReplayOptions,
     restore::{RestoreOptions, RestoredGroup, Restorer},
 };
-use quorate_catalog::Who;
+use quorate_catalog::Principal;
 use quorate_client::{Client, ClientConfig};
 use quorate_proto::{errors, reason, v1};
 use quorate_runtime::RequestError;
@@ -36,7 +36,7 @@ type Outcome = watch::Receiver<Option<Result<RestoredGroup, BackupError>>>;
 struct Operation {
     /// The request that waits for this fork.
     request: v1::ForkGroupRequest,
-    principal: Who,
+    principal: Principal,
     outcome: Outcome,
 }
 
@@ -49,7 +49,7 @@ impl Forks {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn find(&self, principal: Who, request: &v1::ForkGroupRequest) -> Option<Outcome> {
+    fn find(&self, principal: Principal, request: &v1::ForkGroupRequest) -> Option<Outcome> {
         let operations = self.lock();
         let found = operations.iter().find(|operation| operation.principal == principal && operation.request == *request);
         found.map(|operation| operation.outcome.clone())
@@ -80,7 +80,7 @@ async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkG
     }
     let unknown =
         || BackupError::new(errors::FORK_NOT_FOUND, "no fork matches the request and its operation");
-    let mut outcome = call.api.forks.find(call.auth.caller().who, &request).ok_or_else(unknown)?;
+    let mut outcome = call.api.forks.find(call.auth.caller().principal, &request).ok_or_else(unknown)?;
     let mut response = v1::ForkGroupResponse { operation: request.operation, ..Default::default() };
     if let Ok(finished) = timeout(call.deadline.remaining() / 2, outcome.wait_for(Option::is_some)).await {
         let result = finished.ok().and_then(|result| result.clone());
@@ -123,7 +123,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
         sender.send_replace(Some(result));
     })?;
     request.operation = format!("{}-{}", call.local_node(), call.api.node.authorizer.time_ms());
-    operations.push_front(Operation { request: request.clone(), principal: call.auth.caller().who, outcome });
+    operations.push_front(Operation { request: request.clone(), principal: call.auth.caller().principal, outcome });
     operations.truncate(OPERATIONS_MAX);
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::{
     tenancy, validate,
 };
 use bytes::Bytes;
-use quorate_catalog::{AccessChange, Act, NewToken, RangePolicy, Source, Token, limits::RANGES_MAX};
+use quorate_catalog::{AccessChange, Action, NewToken, RangePolicy, Source, Token, limits::RANGES_MAX};
 use quorate_proto::v1::{self, upload_state_request::Part};
 use quorate_replica::ports::StateDigest;
 use quorate_runtime::{PendingAuditRecord, GroupView, ImportGroup, ImportRange, RequestError, on_behalf_of};
@@ -29,7 +29,7 @@ asks! {
 }
 
 impl ApiRequest for v1::BeginImportRequest {
-    const ACTION: Act = Act::BeginImport;
+    const ACTION: Action = Action::BeginImport;
 
     fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
         self.group.get_or_insert_default().authorize(auth)
@@ -45,7 +45,7 @@ impl ApiRequest for v1::BeginImportRequest {
 }
 
 impl ApiRequest for v1::BeginShardedImportRequest {
-    const ACTION: Act = Act::BeginShardedImport;
+    const ACTION: Action = Action::BeginShardedImport;
 
     fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
         if !(1..=RANGES_MAX).contains(&self.ranges.len()) {
@@ -118,7 +118,7 @@ impl v1::imports_server::Imports for Api {
         let _in_flight = self.gate.enter()?;
         let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
         let auth =
-            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Act::UploadState, deadline)
+            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Action::UploadState, deadline)
                 .await?;
         let receive = Box::pin(self.receive_state(&auth, request.into_inner()));
         tokio::select! {

@@ -7,7 +7,7 @@
 
 use super::{ApiError, reload::reload, tenancy, validate};
 use prost::Message;
-use quorate_catalog::{Act, Caller, Grant, Who};
+use quorate_catalog::{Action, Caller, Grant, Principal};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, NodeHandle, RequestError, on_behalf_of};
 use quorate_types::{TenantName, TokenId};
@@ -90,7 +90,7 @@ async fn handle_client(node: &NodeHandle, mut stream: UnixStream, owner: u32) ->
 
 async fn reload_audited(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
     let audit =
-        node.authorizer.audit_action(&Caller { who: Who::Local, from: None }, Act::ReloadNode, &None::<TenantName>);
+        node.authorizer.audit_action(&Caller { principal: Principal::Local, address: None }, Action::ReloadNode, &None::<TenantName>);
     let reloaded = reload(node).await;
     audit.finish(reloaded.as_ref().err().map(ApiError::reason));
     reloaded
@@ -104,9 +104,9 @@ async fn create_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateTok
     if spec.replaces.is_none() && spec.grant == Grant::Admin {
         spec.replaces = lost_token(node, deadline).await?;
     }
-    let caller = Caller { who: Who::Local, from: None };
+    let caller = Caller { principal: Principal::Local, address: None };
     let owner = spec.grant.tenant().cloned();
-    let audit = node.authorizer.audit_action(&caller, Act::CreateToken, &owner).only_on_failure();
+    let audit = node.authorizer.audit_action(&caller, Action::CreateToken, &owner).only_on_failure();
     let created = on_behalf_of(caller, node.tenants.create_token(spec, deadline)).await;
     audit.finish(created.as_ref().err().map(RequestError::reason));
     let (token, text) = created?;

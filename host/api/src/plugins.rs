@@ -1,7 +1,7 @@
 //! Implements the `quorate.v1.Plugins` service: uploading, listing and removing plugins.
 
 use super::{ApiError, api::Api, auth::AuthContext, api_request::asks, convert, deadline, upload, validate};
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use quorate_proto::v1;
 use quorate_runtime::{RequestError, on_behalf_of};
 use quorate_types::PluginReference;
@@ -24,7 +24,7 @@ impl v1::plugins_server::Plugins for Api {
         let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
         let compile_deadline = deadline::for_upload(request.metadata(), &self.node.config.current());
         let auth =
-            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Act::UploadPlugin, deadline)
+            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Action::UploadPlugin, deadline)
                 .await?;
         let admit = |reference: &PluginReference| {
             auth.authorize(reference.clone())?;

@@ -2,7 +2,7 @@
 //! text from their plugins. Tenants see only the addresses, labels and basic status of nodes.
 
 use super::{ApiError, auth::AuthContext};
-use quorate_catalog::Who;
+use quorate_catalog::Principal;
 use quorate_proto::v1;
 use quorate_runtime::RequestError;
 use quorate_types::GroupId;
@@ -91,7 +91,7 @@ impl AuthContext {
     }
 
     fn is_operator(&self) -> bool {
-        matches!(self.caller().who, Who::Token(_)) && self.visible_tenant().is_none() && !self.is_admin()
+        matches!(self.caller().principal, Principal::Token(_)) && self.visible_tenant().is_none() && !self.is_admin()
     }
 }
 

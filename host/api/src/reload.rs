@@ -3,13 +3,13 @@
 use super::{
     ApiError,
     auth::AuthContext,
-    api_request::{Act, ApiRequest},
+    api_request::{Action, ApiRequest},
 };
 use quorate_proto::v1;
 use quorate_runtime::{PendingAuditRecord, KeyChange, NodeHandle, RequestError};
 
 impl ApiRequest for v1::ReloadNodeRequest {
-    const ACTION: Act = Act::ReloadNode;
+    const ACTION: Action = Action::ReloadNode;
 
     fn authorize(&mut self, _auth: &AuthContext) -> Result<(), ApiError> {
         Ok(())

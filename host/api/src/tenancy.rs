@@ -198,7 +198,7 @@ pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
         index: record.position.index,
         actor: record.actor.clone(),
         token: requester.and_then(|requester| requester.token).map_or(0, |token| token.0),
-        from: requester.map(|requester| requester.from.clone()).unwrap_or_default(),
+        from: requester.map(|requester| requester.address.clone()).unwrap_or_default(),
         tenant: record.tenant.clone(),
         change: record.change.clone(),
         ordinal: record.position.ordinal,

@@ -22,8 +22,8 @@ mod tests;
 mod wire;
 
 pub use access::{
-    Access, AccessChange, Act, Allowed, Anything, At, AuditView, Caller, Denied, Grant, ManagementKind,
-    Named, Needs, NewToken, Of, Quotas, Requester, Tenant, TenantRole, Token, Who,
+    AccessState, AccessChange, Action, Allowed, AnyResource, AuthContext, AuditView, Caller, Denied, Grant, ManagementKind,
+    Scoped, Requirement, NewToken, ResourceScope, Quotas, Requester, Tenant, TenantRole, Token, Principal,
 };
 pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, NewGroup, PluginToPublish};
 pub use error::CatalogError;

@@ -102,8 +102,8 @@ impl Instance for CatalogInstance {
         // Cloning only bumps a few reference counts, and ensures that a refused change leaves the state
         // untouched.
         let mut state = CatalogState::clone(&self.state);
-        let done = CatalogCommand::decode(command).and_then(|command| state.apply(position, &command));
-        let outcome = match done {
+        let result = CatalogCommand::decode(command).and_then(|command| state.apply(position, &command));
+        let outcome = match result {
             Ok(reply) => {
                 self.state = Arc::new(state);
                 self.handle.publish(self.state.clone());

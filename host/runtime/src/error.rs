@@ -528,7 +528,7 @@ impl RequestError {
             Self::SnapshotFailed { .. } => errors::SNAPSHOT_FAILED,
             Self::Denied(Denied::TokenMissing) => errors::TOKEN_MISSING,
             Self::Denied(Denied::TokenInvalid { .. }) => errors::TOKEN_INVALID,
-            Self::Denied(Denied::Role { .. } | Denied::OtherTenant { .. } | Denied::OtherPlugin { .. }) => {
+            Self::Denied(Denied::InsufficientRole { .. } | Denied::OtherTenant { .. } | Denied::PluginNotShared { .. }) => {
                 errors::PERMISSION_DENIED
             }
             Self::Denied(Denied::Paused { .. }) => errors::PAUSED,
@@ -572,7 +572,7 @@ impl RequestError {
                 "request a timeout within the allowed range".to_owned()
             }
             Self::PluginRefused { remedy, .. } => (*remedy).to_owned(),
-            Self::Denied(Denied::OtherPlugin { plugin }) => format!(
+            Self::Denied(Denied::PluginNotShared { plugin }) => format!(
                 "upload the plugin under your own tenant, or ask a cluster admin to share the other \
                  tenant's plugins: `quorate tenant share {}`",
                 plugin.name.tenant()

@@ -1,7 +1,7 @@
 //! Tracks the caller on whose behalf a task runs. Catalog changes carry this identity to the catalog's
 //! leader.
 
-use quorate_catalog::{Caller, Requester, Who};
+use quorate_catalog::{Caller, Requester, Principal};
 
 tokio::task_local! {
     static CALLER: Caller;
@@ -23,11 +23,11 @@ pub(crate) fn current_requester() -> Option<Requester> {
     let caller = current_caller()?;
     // A proxy reports its client's address without a port.
     let from =
-        caller.from.map(|from| if from.port() == 0 { from.ip().to_string() } else { from.to_string() });
-    match caller.who {
+        caller.address.map(|from| if from.port() == 0 { from.ip().to_string() } else { from.to_string() });
+    match caller.principal {
         // An anonymous requester without an address would be mistaken for the node's local user.
-        Who::Anyone => Some(Requester { token: None, from: from? }),
-        Who::Local => Some(Requester { token: None, from: String::new() }),
-        Who::Token(token) => Some(Requester { token: Some(token), from: from.unwrap_or_default() }),
+        Principal::Anonymous => Some(Requester { token: None, address: from? }),
+        Principal::Local => Some(Requester { token: None, address: String::new() }),
+        Principal::Token(token) => Some(Requester { token: Some(token), address: from.unwrap_or_default() }),
     }
 }

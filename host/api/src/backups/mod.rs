@@ -6,7 +6,7 @@ mod messages;
 mod stream;
 
 use super::{ApiError, api::Api, auth::AuthContext, api_request::ApiRequest, tenancy, validate};
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use quorate_proto::v1;
 use quorate_runtime::{PendingAuditRecord, backups::TransferKind};
 use quorate_types::{GroupName, PluginDigest, TenantName};
@@ -14,7 +14,7 @@ use stream::Responses;
 use tonic::{Request, Response, Status};
 
 impl ApiRequest for v1::ExportRequest {
-    const ACTION: Act = Act::ExportGroup;
+    const ACTION: Action = Action::ExportGroup;
     const IS_LIST: bool = true;
 
     fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
@@ -23,7 +23,7 @@ impl ApiRequest for v1::ExportRequest {
 }
 
 impl ApiRequest for v1::FollowRequest {
-    const ACTION: Act = Act::FollowLogs;
+    const ACTION: Action = Action::FollowLogs;
     const IS_LIST: bool = true;
 
     /// The node checks the tenant of each cursor's group.
@@ -33,7 +33,7 @@ impl ApiRequest for v1::FollowRequest {
 }
 
 impl ApiRequest for v1::ExportCatalogRequest {
-    const ACTION: Act = Act::ExportCatalog;
+    const ACTION: Action = Action::ExportCatalog;
     const IS_LIST: bool = true;
 
     fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
@@ -55,7 +55,7 @@ impl ApiRequest for v1::ExportCatalogRequest {
 }
 
 impl ApiRequest for v1::DownloadPluginRequest {
-    const ACTION: Act = Act::DownloadPlugin;
+    const ACTION: Action = Action::DownloadPlugin;
     const IS_LIST: bool = true;
 
     fn authorize(&mut self, auth: &AuthContext) -> Result<(), ApiError> {
@@ -70,7 +70,7 @@ impl ApiRequest for v1::DownloadPluginRequest {
 impl Api {
     /// Records the start of an export, because a client that cancels it may still have read most of the data.
     fn audit_export(&self, auth: &AuthContext, name: &GroupName) {
-        if self.node.backups.audit_names_export(auth.caller().who) {
+        if self.node.backups.audit_names_export(auth.caller().principal) {
             auth.audit(name).finish(None);
         } else {
             auth.audit(&name.tenant().parse::<TenantName>().ok()).finish(None);
@@ -113,7 +113,7 @@ impl v1::backups_server::Backups for Api {
             let kind = if wants_entries { TransferKind::Follow } else { TransferKind::Positions };
             let permit = backups.transfers.admit(kind, auth.visible_tenant())?;
             let tenant = auth.visible_tenant().cloned();
-            if wants_entries && backups.audit_records_follow(auth.caller().who) {
+            if wants_entries && backups.audit_records_follow(auth.caller().principal) {
                 auth.audit(&tenant).finish(None);
             }
             self.stream(&auth, permit, backups.follow(tenant, follower, cursors), messages::follow_response)

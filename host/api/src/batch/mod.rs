@@ -15,7 +15,7 @@ use futures::{
     stream::{self, BoxStream, FuturesUnordered},
 };
 use queries::{Completion, QUERY_BATCH_MAX, QueryBatch};
-use quorate_catalog::{Act, Allowed};
+use quorate_catalog::{Action, Allowed};
 use quorate_proto::{
     batch::{GROUPS_MAX, UNANSWERED_BYTES_MAX, UNANSWERED_MAX},
     v1,
@@ -139,7 +139,7 @@ impl BatchStream {
         };
         let mut batches = BTreeMap::<u32, Vec<BatchedCommand>>::new();
         for command in commands {
-            let span = self.start_span(Act::Submit, &command.traceparent, &command.tracestate);
+            let span = self.start_span(Action::Submit, &command.traceparent, &command.tracestate);
             let v1::BatchedCommand {
                 sequence,
                 group,
@@ -171,7 +171,7 @@ impl BatchStream {
                 validate::routing_key("the routing key", key).and_then(|()| capacity.reserve(query.request.len()))
             {
                 self.answers.push(failure_answer(query.sequence, &error));
-            } else if let Some(span) = self.start_span(Act::Query, &query.traceparent, &query.tracestate) {
+            } else if let Some(span) = self.start_span(Action::Query, &query.traceparent, &query.tracestate) {
                 self.query(&mut [query], Some(span));
             } else {
                 let v1::BatchedQuery { group, consistency, max_staleness_ms, timeout_ms, .. } = query;
@@ -184,7 +184,7 @@ impl BatchStream {
     }
 
     /// Starts a span for one request, if the request belongs to a trace.
-    fn start_span(&self, action: Act, traceparent: &str, tracestate: &str) -> Option<Span> {
+    fn start_span(&self, action: Action, traceparent: &str, tracestate: &str) -> Option<Span> {
         self.node.traces.start_server_span(|| action.method().to_owned(), TraceContext::read(traceparent, tracestate))
     }
 
@@ -194,14 +194,14 @@ impl BatchStream {
 
     /// Looks up a group by its number in this stream, and checks that the caller may currently perform
     /// `action` on it.
-    fn authorized_group(&self, number: u32, action: Act) -> Result<Allowed<GroupName>, ApiError> {
+    fn authorized_group(&self, number: u32, action: Action) -> Result<Allowed<GroupName>, ApiError> {
         let unknown =
             || validate::invalid("group", format!("group number {number} is not defined in this stream"));
         self.auth.authorize_action(action, self.groups.get(&number).ok_or_else(unknown)?.clone()?)
     }
 
     fn submit(&mut self, group: u32, mut commands: Vec<BatchedCommand>) {
-        let allowed = self.authorized_group(group, Act::Submit).and_then(|name| Ok((name, self.auth.identity()?)));
+        let allowed = self.authorized_group(group, Action::Submit).and_then(|name| Ok((name, self.auth.identity()?)));
         let (name, caller) = match allowed {
             Ok(allowed) => allowed,
             Err(error) => {
@@ -253,7 +253,7 @@ impl BatchStream {
         let queries =
             validate::consistency(first.consistency, first.max_staleness_ms).and_then(|consistency| {
                 Ok(QueryBatch {
-                    group: self.authorized_group(first.group, Act::Query)?,
+                    group: self.authorized_group(first.group, Action::Query)?,
                     caller: self.auth.identity()?,
                     consistency,
                     deadline: Deadline::after(self.timeout(first.timeout_ms)),

@@ -45,7 +45,7 @@ use caller::HttpCaller;
 use metered::MeteredRoutes;
 use methods::METHODS;
 use percent_encoding::percent_decode_str;
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use quorate_runtime::{NodeHandle, Span};
 use quorate_types::SecurityStep;
 use error::HttpError;
@@ -96,7 +96,7 @@ impl HttpApi {
     }
 
     /// Checks that the caller's role permits `action`, before the request body is read.
-    async fn authenticate(&self, parts: &Parts, action: Act) -> Result<(), HttpError> {
+    async fn authenticate(&self, parts: &Parts, action: Action) -> Result<(), HttpError> {
         let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
         let call = caller.grpc_request(());
         AuthContext::authenticate(&self.node, call.metadata(), call.extensions(), action, caller.deadline).await?;

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{deadline, idempotency::IDEMPOTENCY_KEY};
 use percent_encoding::percent_decode_str;
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use std::collections::BTreeSet;
 use tonic::codegen::http::{HeaderMap, Method, StatusCode, request::Parts};
 
@@ -76,7 +76,7 @@ pub(super) fn check_grpc(path: &str, headers: &HeaderMap) -> Result<(), HttpErro
     if headers.contains_key(TICKET_HEADER) {
         return refuse(TICKET_HEADER, TICKET_UNSUPPORTED);
     }
-    if headers.contains_key(IDEMPOTENCY_KEY) && Act::of_path(path) != Some(Act::Submit) {
+    if headers.contains_key(IDEMPOTENCY_KEY) && Action::from_path(path) != Some(Action::Submit) {
         return refuse(IDEMPOTENCY_KEY, KEY_UNSUPPORTED);
     }
     match headers.get("grpc-timeout").map(|value| value.to_str().ok().and_then(deadline::parse)) {

@@ -3,7 +3,7 @@
 use super::methods::METHODS;
 use percent_encoding::percent_decode_str;
 use prost_reflect::MethodDescriptor;
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use tonic::codegen::http::{Method, Uri};
 
 /// The target of an HTTP request, with the parameters from its path.
@@ -100,17 +100,17 @@ impl Resource {
     }
 
     /// The action to authorize, or `None` if the resource is public or its handler authorizes the caller.
-    pub(super) fn action(&self) -> Option<Act> {
+    pub(super) fn action(&self) -> Option<Action> {
         match self {
             Self::Liveness | Self::Readiness | Self::Metrics | Self::OpenApi | Self::Console { .. } => None,
-            Self::Commands { .. } => Some(Act::Submit),
-            Self::Queries { .. } => Some(Act::Query),
-            Self::Events { .. } => Some(Act::Watch),
-            Self::Audit => Some(Act::WatchAudit),
-            Self::Sessions { .. } => Some(Act::OpenSession),
-            Self::Session { .. } => Some(Act::CloseSession),
-            Self::Plugin { .. } => Some(Act::UploadPlugin),
-            Self::Method(_) => Act::of_path(&self.path()),
+            Self::Commands { .. } => Some(Action::Submit),
+            Self::Queries { .. } => Some(Action::Query),
+            Self::Events { .. } => Some(Action::Watch),
+            Self::Audit => Some(Action::WatchAudit),
+            Self::Sessions { .. } => Some(Action::OpenSession),
+            Self::Session { .. } => Some(Action::CloseSession),
+            Self::Plugin { .. } => Some(Action::UploadPlugin),
+            Self::Method(_) => Action::from_path(&self.path()),
         }
     }
 

@@ -4,7 +4,7 @@ use super::{
     Call,
     paging::{Search, page},
 };
-use crate::{ApiError, access::matches_tenant, api_request::Act, tenancy};
+use crate::{ApiError, access::matches_tenant, api_request::Action, tenancy};
 use quorate_proto::v1::{self, access_server::Access};
 
 /// The number of each node's newest local records that a search covers.
@@ -53,10 +53,10 @@ pub(super) async fn audit(
     }
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
     let _permit = call.admit().await?;
-    let view = state.audit_view(call.auth.caller().who);
+    let view = state.audit_view(call.auth.caller().principal);
     let matches = state
         .audit()
-        .filter(|record| view.shows(record) && matches_tenant(&record.tenant, &request.tenant))
+        .filter(|record| view.is_visible(record) && matches_tenant(&record.tenant, &request.tenant))
         .map(tenancy::audit_record)
         .filter(|record| search.matches([&record.actor, &record.from, &record.tenant, &record.change]))
         .map(|record| (format!("{:016x}{:08x}", !record.index, !record.ordinal), record));
@@ -103,7 +103,7 @@ pub(super) async fn permissions(
 ) -> Result<v1::GetPermissionsResponse, ApiError> {
     let (node, caller) = (&call.api.node, call.auth.caller());
     let state = node.tenants.local_state();
-    let methods = Act::ALL.iter().map(|act| v1::MethodPermission {
+    let methods = Action::ALL.iter().map(|act| v1::MethodPermission {
         method: act.method().to_owned(),
         allowed: node.authorizer.is_allowed(&caller, *act),
         roles: act.roles().map(str::to_owned).collect(),

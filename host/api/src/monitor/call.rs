@@ -5,13 +5,13 @@ use crate::{
     ApiError,
     api::Api,
     auth::{AuthContext, FORWARDED_CLIENT_KEY, bearer_token},
-    api_request::{Act, ApiRequest},
+    api_request::{Action, ApiRequest},
     http::Callee,
     validate,
 };
 use futures::future::{BoxFuture, join_all};
 use prost::Message;
-use quorate_catalog::{Anything, CatalogState, Group};
+use quorate_catalog::{AnyResource, CatalogState, Group};
 use quorate_proto::{reason, v1};
 use quorate_runtime::{Deadline, ManagementPermit, NodeView, RequestError};
 use quorate_types::{GroupName, NodeId, TenantShares};
@@ -83,7 +83,7 @@ impl Call {
         let state = self.api.node.tenants.local_state();
         // In a newer state than the one that authorized the call, the caller's tenant may have been deleted
         // and its name reused.
-        self.auth.authorize(Anything)?;
+        self.auth.authorize(AnyResource)?;
         Ok(state)
     }
 
@@ -109,7 +109,7 @@ impl Call {
     /// Charges the local work to the caller's tenant. The permit must not be held while other nodes are called, because
     /// two nodes would wait for each other's.
     pub(super) async fn admit(&self) -> Result<Option<ManagementPermit<'_>>, ApiError> {
-        self.api.admit_management(Act::NodeReport, &self.subject, &self.auth, self.deadline).await
+        self.api.admit_management(Action::NodeReport, &self.subject, &self.auth, self.deadline).await
     }
 
     pub(super) fn coverage(&self) -> v1::Coverage {
@@ -170,7 +170,7 @@ impl Call {
         let channel = self.api.channel_to(node.id, &node.address).filter(|_| node.reachable);
         let channel = channel.ok_or_else(|| Status::unavailable("the node is unreachable"))?;
         let mut request = self.request(message.encode_to_vec().into(), wait);
-        if let Some(from) = self.auth.caller().from {
+        if let Some(from) = self.auth.caller().address {
             let origin = MetadataValue::from_bytes(&self.api.node.nodes.forwarding_header(node.id, from));
             request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, origin);
         }

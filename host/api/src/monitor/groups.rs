@@ -180,7 +180,7 @@ pub(super) async fn plugins(
     let matches = state
         .plugins()
         .filter(|plugin| matches_tenant(plugin.reference.name.tenant(), &request.tenant))
-        .filter(|plugin| own.is_none_or(|own| state.shows_plugin(own, &plugin.reference)))
+        .filter(|plugin| own.is_none_or(|own| state.is_plugin_visible(own, &plugin.reference)))
         .map(|plugin| (plugin.reference.to_string(), plugin))
         .filter(|(reference, _)| search.matches([reference]));
     let (plugins, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;

@@ -1,7 +1,7 @@
 //! Builds this node's status report, and collects the reports of all nodes.
 
 use super::{Call, paging::count};
-use crate::{ApiError, api_request::Act, convert, validate};
+use crate::{ApiError, api_request::Action, convert, validate};
 use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_replica::ports::ConsumerStatus;
 use quorate_runtime::{
@@ -61,7 +61,7 @@ pub(super) async fn report(
         to_wire(*group, report, node.monitor.applied_time_ms(*group), consumers)
     });
     let mut response = v1::NodeReportResponse { replicas: replicas.collect(), ..Default::default() };
-    if node.authorizer.is_allowed(&call.auth.caller(), Act::NodeStatus) {
+    if node.authorizer.is_allowed(&call.auth.caller(), Action::NodeStatus) {
         let status = response.status.insert(call.api.node_status(node.nodes.summary()));
         match call.auth.visible_tenant() {
             Some(_) => status.alarms.clear(),

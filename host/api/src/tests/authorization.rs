@@ -6,7 +6,7 @@ use super::{
 };
 use crate::auth::FORWARDED_CLIENT_KEY;
 use prost::Message;
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use quorate_end_to_end::{plain_http::ask, wait};
 use quorate_guests::Guest;
 use quorate_proto::{
@@ -228,9 +228,9 @@ async fn catalog_refresh_during_lookup_detects_deleted_tenant() {
     let cluster = TenantCluster::start(&[]).await;
     let (node, deadline) = (&cluster.server.node, Deadline::after(TEST_TIMEOUT));
     let token = cluster.create_token("acme", TokenRole::Read).await;
-    let caller = node.authorizer.identify(Some(&token), None, Act::Query, deadline).await.expect("a valid token");
+    let caller = node.authorizer.identify(Some(&token), None, Action::Query, deadline).await.expect("a valid token");
     let name: GroupName = "acme/later".parse().expect("a name");
-    let allowed = node.authorizer.allow(&caller, Act::Query, name).expect("the group is in the token's tenant");
+    let allowed = node.authorizer.allow(&caller, Action::Query, name).expect("the group is in the token's tenant");
     cluster
         .access()
         .delete_tenant(v1::DeleteTenantRequest { name: "acme".to_owned() })

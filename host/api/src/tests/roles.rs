@@ -5,7 +5,7 @@ use crate::http::methods::{METHODS, accepts_json};
 use bytes::Buf;
 use prost::Message;
 use prost_types::FileDescriptorSet;
-use quorate_catalog::{Act, Needs, TenantRole};
+use quorate_catalog::{Action, Requirement, TenantRole};
 use quorate_end_to_end::plain_http::ask;
 use quorate_proto::{
     reason,
@@ -24,42 +24,42 @@ const METRICS: &str = "metrics";
 
 /// The HTTP routes that map to a gRPC method: the OpenAPI path, a request that completes immediately, and the
 /// action.
-const MAPPED_ROUTES: [(&str, &str, Act); 7] = [
-    ("/v1/groups/{tenant}/{group}/commands", "POST /v1/groups/acme/none/commands", Act::Submit),
-    ("/v1/groups/{tenant}/{group}/queries", "POST /v1/groups/acme/none/queries", Act::Query),
-    ("/v1/groups/{tenant}/{group}/events", "GET /v1/groups/acme/none/events", Act::Watch),
-    ("/v1/groups/{tenant}/{group}/sessions", "POST /v1/groups/acme/none/sessions", Act::OpenSession),
+const MAPPED_ROUTES: [(&str, &str, Action); 7] = [
+    ("/v1/groups/{tenant}/{group}/commands", "POST /v1/groups/acme/none/commands", Action::Submit),
+    ("/v1/groups/{tenant}/{group}/queries", "POST /v1/groups/acme/none/queries", Action::Query),
+    ("/v1/groups/{tenant}/{group}/events", "GET /v1/groups/acme/none/events", Action::Watch),
+    ("/v1/groups/{tenant}/{group}/sessions", "POST /v1/groups/acme/none/sessions", Action::OpenSession),
     (
         "/v1/groups/{tenant}/{group}/sessions/{session}",
         "DELETE /v1/groups/acme/none/sessions/1.1",
-        Act::CloseSession,
+        Action::CloseSession,
     ),
-    ("/v1/plugins/{tenant}/{plugin}", "PUT /v1/plugins/acme/none@1", Act::UploadPlugin),
-    ("/v1/audit", "GET /v1/audit?unknown", Act::WatchAudit),
+    ("/v1/plugins/{tenant}/{plugin}", "PUT /v1/plugins/acme/none@1", Action::UploadPlugin),
+    ("/v1/audit", "GET /v1/audit?unknown", Action::WatchAudit),
 ];
 /// The HTTP routes that map to no gRPC method. All are public except `/metrics`, which has its own action.
 const HTTP_ONLY_ROUTES: [&str; 4] = ["/metrics", "/healthz", "/readyz", "/openapi.json"];
 
 /// The actions that the backup role permits beyond those of any token. Repeated here, so that widening the
 /// role fails a test.
-const BACKUP_ACTIONS: [Act; 17] = [
-    Act::ListRanges,
-    Act::ExportGroup,
-    Act::FollowLogs,
-    Act::ExportCatalog,
-    Act::DownloadPlugin,
-    Act::ListGroups,
-    Act::DescribeGroup,
-    Act::ListPlugins,
-    Act::ListTenants,
-    Act::ListProblems,
-    Act::SearchGroups,
-    Act::ListReplicas,
-    Act::ListBackups,
-    Act::RecordBackup,
-    Act::SearchPlugins,
-    Act::SearchTenants,
-    Act::NodeReport,
+const BACKUP_ACTIONS: [Action; 17] = [
+    Action::ListRanges,
+    Action::ExportGroup,
+    Action::FollowLogs,
+    Action::ExportCatalog,
+    Action::DownloadPlugin,
+    Action::ListGroups,
+    Action::DescribeGroup,
+    Action::ListPlugins,
+    Action::ListTenants,
+    Action::ListProblems,
+    Action::SearchGroups,
+    Action::ListReplicas,
+    Action::ListBackups,
+    Action::RecordBackup,
+    Action::SearchPlugins,
+    Action::SearchTenants,
+    Action::NodeReport,
 ];
 
 /// A codec that sends an empty message and discards every response.
@@ -188,29 +188,29 @@ impl<'a> Tokens<'a> {
 
     /// Returns the name and token of each kind of caller, with the reason why `action` must be denied to it,
     /// if any.
-    fn expected_denials(&self, action: Act) -> Vec<(String, &str, Option<&'static str>)> {
-        let needs = action.needs();
+    fn expected_denials(&self, action: Action) -> Vec<(String, &str, Option<&'static str>)> {
+        let needs = action.requirement();
         let refused = |is_allowed: bool| (!is_allowed).then_some(reason::PERMISSION_DENIED);
-        let missing = (needs != Needs::Nothing).then_some(reason::TOKEN_MISSING);
+        let missing = (needs != Requirement::Nothing).then_some(reason::TOKEN_MISSING);
         let mut all = vec![("somebody without a token".to_owned(), "", missing)];
         for (role, token) in &self.tenant_tokens {
             let is_allowed = match needs {
-                Needs::Nothing | Needs::Token => true,
-                Needs::Role(minimum) | Needs::RoleOrOperator(minimum) => *role >= minimum,
-                Needs::Operator | Needs::ClusterAdmin => false,
+                Requirement::Nothing | Requirement::Token => true,
+                Requirement::Role(minimum) | Requirement::RoleOrOperator(minimum) => *role >= minimum,
+                Requirement::Operator | Requirement::ClusterAdmin => false,
             };
             // The empty request has no tenant, which means the cluster, so tenant tokens are denied these
             // actions.
-            let is_allowed = is_allowed && !matches!(action, Act::CreateToken | Act::RecordBackup);
+            let is_allowed = is_allowed && !matches!(action, Action::CreateToken | Action::RecordBackup);
             all.push((role.to_string(), token.as_str(), refused(is_allowed)));
         }
-        let is_allowed = !matches!(needs, Needs::Role(_) | Needs::ClusterAdmin);
+        let is_allowed = !matches!(needs, Requirement::Role(_) | Requirement::ClusterAdmin);
         all.push(("operator".to_owned(), self.operator.as_str(), refused(is_allowed)));
-        let is_allowed = matches!(needs, Needs::Nothing | Needs::Token) || BACKUP_ACTIONS.contains(&action);
+        let is_allowed = matches!(needs, Requirement::Nothing | Requirement::Token) || BACKUP_ACTIONS.contains(&action);
         all.push((
             "backup of a tenant".to_owned(),
             self.tenant_backup.as_str(),
-            refused(is_allowed && action != Act::RecordBackup),
+            refused(is_allowed && action != Action::RecordBackup),
         ));
         all.push(("backup of the cluster".to_owned(), self.cluster_backup.as_str(), refused(is_allowed)));
         all.push(("admin of the cluster".to_owned(), self.cluster.admin_token.as_str(), None));
@@ -220,7 +220,7 @@ impl<'a> Tokens<'a> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_method_admits_exactly_the_permitted_roles() {
-    let listed: BTreeSet<String> = Act::ALL.iter().map(|action| action.method().to_owned()).collect();
+    let listed: BTreeSet<String> = Action::ALL.iter().map(|action| action.method().to_owned()).collect();
     let mut served = methods();
     served.insert(METRICS.to_owned());
     assert_eq!(listed, served, "left: the table of actions, right: the descriptors");
@@ -229,7 +229,7 @@ async fn every_method_admits_exactly_the_permitted_roles() {
     let tokens = Tokens::create(&cluster).await;
     cluster.list_anonymous_clients().await;
     cluster.require_tokens().await;
-    for action in Act::ALL {
+    for action in Action::ALL {
         let method = action.method();
         for (who, token, refused) in tokens.expected_denials(*action) {
             assert_eq!(cluster.denied(method, token).await.as_deref(), refused, "{method} as {who}");
@@ -267,7 +267,7 @@ async fn listed_permissions_match_each_tokens_role() {
     let mut client = v1::monitor_client::MonitorClient::new(cluster.server.channel.clone());
     for (role, token) in tenant_tokens.chain(others.map(|(role, token)| (role.to_owned(), token))) {
         let response = client.permissions(with_token(v1::GetPermissionsRequest {}, &token)).await.unwrap();
-        assert_eq!(response.get_ref().methods.len(), Act::ALL.len());
+        assert_eq!(response.get_ref().methods.len(), Action::ALL.len());
         for method in response.into_inner().methods {
             assert_eq!(method.allowed, method.roles.contains(&role), "{role}: {method:?}");
         }

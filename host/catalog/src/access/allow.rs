@@ -1,15 +1,15 @@
 //! Decides whether a caller may perform an action. All authorization goes through this module.
 
-use super::{Act, Grant, Needs};
+use super::{Action, Grant, Requirement};
 use crate::CatalogState;
 use quorate_types::{GroupName, PluginReference, Security, SecurityStep, TenantName, TokenId};
 use std::net::SocketAddr;
 
 /// The authenticated identity behind a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Who {
+pub enum Principal {
     /// A client that presented no token.
-    Anyone,
+    Anonymous,
     /// A client that presented this token's secret.
     Token(TokenId),
     /// A local client that runs as the same operating system user as the node.
@@ -19,26 +19,26 @@ pub enum Who {
 /// The identity and network address of a request's sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
-    pub who: Who,
+    pub principal: Principal,
     /// The remote address of the connection, which may be that of a load balancer.
-    pub from: Option<SocketAddr>,
+    pub address: Option<SocketAddr>,
 }
 
 /// The inputs to an authorization decision that do not come from the catalog.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct At {
+pub struct AuthContext {
     /// The current time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
     /// The cluster's security setting as persisted on this node. It may be newer than the node's copy of the
     /// catalog.
-    pub kept: Security,
+    pub persisted_security: Security,
 }
 
 /// The owner of the resource that an action accesses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Of<'a> {
+pub enum ResourceScope<'a> {
     /// No specific owner, as in a listing. The handler returns only what the caller may see.
-    Anybody,
+    Any,
     /// The resource belongs to this tenant.
     Tenant(&'a str),
     /// The resource is this group, or belongs to it.
@@ -48,37 +48,37 @@ pub enum Of<'a> {
 }
 
 /// A resource that an action can be authorized for.
-pub trait Named {
+pub trait Scoped {
     /// Returns the resource's owner.
-    fn of(&self) -> Of<'_>;
+    fn resource_scope(&self) -> ResourceScope<'_>;
 }
 
 /// The placeholder resource for actions that name none, such as listings.
 #[derive(Clone, Copy, Debug)]
-pub struct Anything;
+pub struct AnyResource;
 
-impl Named for Anything {
-    fn of(&self) -> Of<'_> {
-        Of::Anybody
+impl Scoped for AnyResource {
+    fn resource_scope(&self) -> ResourceScope<'_> {
+        ResourceScope::Any
     }
 }
 
-impl Named for GroupName {
-    fn of(&self) -> Of<'_> {
-        Of::Group(self)
+impl Scoped for GroupName {
+    fn resource_scope(&self) -> ResourceScope<'_> {
+        ResourceScope::Group(self)
     }
 }
 
-impl Named for PluginReference {
-    fn of(&self) -> Of<'_> {
-        Of::Tenant(self.name.tenant())
+impl Scoped for PluginReference {
+    fn resource_scope(&self) -> ResourceScope<'_> {
+        ResourceScope::Tenant(self.name.tenant())
     }
 }
 
 /// `None` stands for the whole cluster.
-impl Named for Option<TenantName> {
-    fn of(&self) -> Of<'_> {
-        self.as_ref().map_or(Of::Cluster, |tenant| Of::Tenant(tenant.as_str()))
+impl Scoped for Option<TenantName> {
+    fn resource_scope(&self) -> ResourceScope<'_> {
+        self.as_ref().map_or(ResourceScope::Cluster, |tenant| ResourceScope::Tenant(tenant.as_str()))
     }
 }
 
@@ -107,14 +107,14 @@ pub enum Denied {
     },
     /// The token's role does not permit the action.
     #[error("the token has the role {grant}, but this action requires {needs}")]
-    Role { grant: Grant, needs: Needs },
+    InsufficientRole { grant: Grant, needs: Requirement },
     /// The resource is outside the token's tenant. This does not reveal whether the resource exists.
     #[error("the token belongs to tenant {own}, and cannot access resources outside it")]
     OtherTenant { own: TenantName },
     /// The plugin belongs to another tenant, which does not share its plugins. This does not reveal whether
     /// the plugin exists.
     #[error("plugin {plugin} does not belong to the token's tenant and is not shared")]
-    OtherPlugin { plugin: PluginReference },
+    PluginNotShared { plugin: PluginReference },
     /// The group or its tenant is paused, and accepts no commands or queries.
     #[error("group {name} or its tenant is paused")]
     Paused { name: GroupName },
@@ -124,41 +124,41 @@ const REVOKED: Denied = Denied::TokenInvalid { why: "it was revoked" };
 
 impl CatalogState {
     /// Checks that the caller may perform an action on a resource.
-    pub fn allow<T: Named>(&self, caller: &Caller, act: Act, on: T, at: &At) -> Result<Allowed<T>, Denied> {
-        self.allow_or_return(caller, act, on, at).map_err(|(denied, _)| denied)
+    pub fn allow<T: Scoped>(&self, caller: &Caller, action: Action, resource: T, context: &AuthContext) -> Result<Allowed<T>, Denied> {
+        self.allow_or_return(caller, action, resource, context).map_err(|(denied, _)| denied)
     }
 
     /// Like `allow`, but a denial also gives the resource back.
-    pub fn allow_or_return<T: Named>(
+    pub fn allow_or_return<T: Scoped>(
         &self,
         caller: &Caller,
-        act: Act,
-        on: T,
-        at: &At,
+        action: Action,
+        resource: T,
+        context: &AuthContext,
     ) -> Result<Allowed<T>, (Denied, T)> {
-        match self.check(caller, act, on.of(), at) {
-            Ok(()) => Ok(Allowed(on)),
-            Err(denied) => Err((denied, on)),
+        match self.check_action(caller, action, resource.resource_scope(), context) {
+            Ok(()) => Ok(Allowed(resource)),
+            Err(denied) => Err((denied, resource)),
         }
     }
 
     /// Returns the policy for clients without a token: the newer of the catalog's and the one persisted on
     /// this node.
     #[must_use]
-    pub fn security(&self, at: &At) -> Security {
-        self.access().security().max(at.kept)
+    pub fn security(&self, context: &AuthContext) -> Security {
+        self.access().security().max(context.persisted_security)
     }
 
     /// Returns the grant of the caller's token, or an error if the token is missing, revoked or expired.
     /// `None` means that the caller needs no token, and is unrestricted.
-    pub fn grant(&self, caller: &Caller, at: &At) -> Result<Option<&Grant>, Denied> {
-        match caller.who {
-            Who::Local => Ok(None),
-            Who::Anyone if self.security(at).step == SecurityStep::Required => Err(Denied::TokenMissing),
-            Who::Anyone => Ok(None),
-            Who::Token(id) => {
+    pub fn grant(&self, caller: &Caller, context: &AuthContext) -> Result<Option<&Grant>, Denied> {
+        match caller.principal {
+            Principal::Local => Ok(None),
+            Principal::Anonymous if self.security(context).step == SecurityStep::Required => Err(Denied::TokenMissing),
+            Principal::Anonymous => Ok(None),
+            Principal::Token(id) => {
                 let token = self.access().token(id).ok_or(REVOKED)?;
-                if token.expires_ms.is_some_and(|expires_ms| expires_ms <= at.time_ms) {
+                if token.expires_ms.is_some_and(|expires_ms| expires_ms <= context.time_ms) {
                     return Err(Denied::TokenInvalid { why: "it has expired" });
                 }
                 Ok(Some(&token.grant))
@@ -168,7 +168,7 @@ impl CatalogState {
 
     /// The caller as plugins see it; `None` without a token. A revoked token is an error, and never anonymous.
     pub fn identity(&self, caller: &Caller) -> Result<Option<quorate_types::Caller>, Denied> {
-        let Who::Token(id) = caller.who else { return Ok(None) };
+        let Principal::Token(id) = caller.principal else { return Ok(None) };
         let token = self.access().token(id).ok_or(REVOKED)?;
         let tenant = token.grant.tenant().map(TenantName::as_str);
         Ok(Some(quorate_types::Caller::new(tenant, &token.name, token.grant.role_name())))
@@ -176,10 +176,10 @@ impl CatalogState {
 
     /// Checks that the caller may run this plugin in a group: it must belong to the caller's tenant, or to a
     /// tenant that shares its plugins.
-    pub fn allow_plugin(&self, caller: &Caller, plugin: &PluginReference, at: &At) -> Result<(), Denied> {
-        match self.grant(caller, at)?.and_then(Grant::tenant) {
-            Some(own) if !self.shows_plugin(own, plugin) => {
-                Err(Denied::OtherPlugin { plugin: plugin.clone() })
+    pub fn allow_plugin(&self, caller: &Caller, plugin: &PluginReference, context: &AuthContext) -> Result<(), Denied> {
+        match self.grant(caller, context)?.and_then(Grant::tenant) {
+            Some(own_tenant) if !self.is_plugin_visible(own_tenant, plugin) => {
+                Err(Denied::PluginNotShared { plugin: plugin.clone() })
             }
             _ => Ok(()),
         }
@@ -187,20 +187,20 @@ impl CatalogState {
 
     /// Whether the tenant's groups may run this plugin.
     #[must_use]
-    pub fn shows_plugin(&self, tenant: &TenantName, plugin: &PluginReference) -> bool {
+    pub fn is_plugin_visible(&self, tenant: &TenantName, plugin: &PluginReference) -> bool {
         let owner = plugin.name.tenant();
         owner == tenant.as_str() || self.access().tenant(owner).is_some_and(|owner| owner.shares_plugins)
     }
 
-    pub(super) fn check(&self, caller: &Caller, act: Act, of: Of<'_>, at: &At) -> Result<(), Denied> {
-        if act.needs() == Needs::Nothing {
+    pub(super) fn check_action(&self, caller: &Caller, action: Action, scope: ResourceScope<'_>, context: &AuthContext) -> Result<(), Denied> {
+        if action.requirement() == Requirement::Nothing {
             return Ok(());
         }
-        if let Some(grant) = self.grant(caller, at)? {
-            check_grant(grant, act, of)?;
+        if let Some(grant) = self.grant(caller, context)? {
+            check_grant(grant, action, scope)?;
         }
-        match of {
-            Of::Group(name) if act.waits_for_pause() && self.is_paused(name) => {
+        match scope {
+            ResourceScope::Group(name) if action.is_blocked_by_pause() && self.is_paused(name) => {
                 Err(Denied::Paused { name: name.clone() })
             }
             _ => Ok(()),
@@ -215,32 +215,32 @@ impl CatalogState {
         let first_range = || self.sharded_named(name).map(|sharded| sharded.ranges[0].group);
         let id = || self.group_named(name).map(|group| group.id).or_else(first_range);
         // Few groups are paused individually, so skip the lookup if none is.
-        let is_alone =
+        let is_group_paused =
             || !access.paused_groups.is_empty() && id().is_some_and(|id| access.paused_groups.contains(&id));
         access.tenant(name.tenant()).is_some_and(|tenant| tenant.paused)
-            || is_alone()
+            || is_group_paused()
             || name.detached_id().is_some()
     }
 }
 
-fn check_grant(grant: &Grant, act: Act, of: Of<'_>) -> Result<(), Denied> {
-    let needs = act.needs();
+fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Result<(), Denied> {
+    let needs = action.requirement();
     let has_role = match (grant, needs) {
-        (Grant::Admin, _) | (_, Needs::Nothing | Needs::Token) => return Ok(()),
-        (Grant::Operator, Needs::Operator | Needs::RoleOrOperator(_)) => true,
-        (Grant::Tenant { role: has, .. }, Needs::Role(role) | Needs::RoleOrOperator(role)) => *has >= role,
-        (Grant::Backup { .. }, _) => act.is_for_backups(),
+        (Grant::Admin, _) | (_, Requirement::Nothing | Requirement::Token) => return Ok(()),
+        (Grant::Operator, Requirement::Operator | Requirement::RoleOrOperator(_)) => true,
+        (Grant::Tenant { role: granted, .. }, Requirement::Role(role) | Requirement::RoleOrOperator(role)) => *granted >= role,
+        (Grant::Backup { .. }, _) => action.allows_backup_role(),
         _ => false,
     };
     if !has_role {
-        return Err(Denied::Role { grant: grant.clone(), needs });
+        return Err(Denied::InsufficientRole { grant: grant.clone(), needs });
     }
-    let Some(own) = grant.tenant() else { return Ok(()) };
-    let is_own = match of {
-        Of::Anybody => true,
-        Of::Tenant(tenant) => tenant == own.as_str(),
-        Of::Group(name) => name.tenant() == own.as_str(),
-        Of::Cluster => return Err(Denied::Role { grant: grant.clone(), needs: Needs::ClusterAdmin }),
+    let Some(own_tenant) = grant.tenant() else { return Ok(()) };
+    let is_own = match scope {
+        ResourceScope::Any => true,
+        ResourceScope::Tenant(tenant) => tenant == own_tenant.as_str(),
+        ResourceScope::Group(name) => name.tenant() == own_tenant.as_str(),
+        ResourceScope::Cluster => return Err(Denied::InsufficientRole { grant: grant.clone(), needs: Requirement::ClusterAdmin }),
     };
-    if is_own { Ok(()) } else { Err(Denied::OtherTenant { own: own.clone() }) }
+    if is_own { Ok(()) } else { Err(Denied::OtherTenant { own: own_tenant.clone() }) }
 }

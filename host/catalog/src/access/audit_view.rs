@@ -2,12 +2,12 @@
 //!
 //! Records identify a tenant by name, and a name can be reused after the tenant is deleted.
 
-use super::{Access, Tenant, Who};
+use super::{AccessState, Tenant, Principal};
 use crate::{AuditRecord, CatalogState};
 use quorate_types::{Position, Refusal, TenantName};
 
 /// The text of the record that starts a tenant's history. It is replicated state and must not change.
-pub(crate) fn tenant_created(name: &TenantName) -> String {
+pub(crate) fn tenant_created_text(name: &TenantName) -> String {
     format!("tenant {name} created")
 }
 
@@ -23,15 +23,15 @@ enum Scope<'a> {
         tenant: &'a Tenant,
         /// The log position of the tenant's creation, while that record is retained.
         created: Option<Position>,
-        access: &'a Access,
+        access: &'a AccessState,
     },
 }
 
 impl CatalogState {
     /// The view of a caller whose role permits reading the audit log. A revoked token sees nothing.
     #[must_use]
-    pub fn audit_view(&self, reader: Who) -> AuditView<'_> {
-        let Who::Token(id) = reader else { return AuditView(Scope::Everything) };
+    pub fn audit_view(&self, reader: Principal) -> AuditView<'_> {
+        let Principal::Token(id) = reader else { return AuditView(Scope::Everything) };
         let Some(token) = self.access().token(id) else { return AuditView(Scope::Nothing) };
         token.grant.tenant().map_or(AuditView(Scope::Everything), |own| self.tenant_audit_view(own.as_str()))
     }
@@ -41,7 +41,7 @@ impl CatalogState {
     pub fn tenant_audit_view(&self, tenant: &str) -> AuditView<'_> {
         let access = self.access();
         let Some(tenant) = access.tenant(tenant) else { return AuditView(Scope::Nothing) };
-        let text = tenant_created(&tenant.name);
+        let text = tenant_created_text(&tenant.name);
         let creation = self
             .audit()
             .rfind(|record| record.position.time_ms == tenant.created_ms && record.change == text);
@@ -52,7 +52,7 @@ impl CatalogState {
 impl AuditView<'_> {
     /// Whether the caller may read this record of a catalog change.
     #[must_use]
-    pub fn shows(&self, record: &AuditRecord) -> bool {
+    pub fn is_visible(&self, record: &AuditRecord) -> bool {
         let Scope::Tenant { tenant, created, .. } = self.0 else {
             return matches!(self.0, Scope::Everything);
         };
@@ -70,7 +70,7 @@ impl AuditView<'_> {
     /// Such a record has no log position. Unless it names a current token of the tenant, its timestamp decides, so the
     /// boundary is as exact as the nodes' clocks.
     #[must_use]
-    pub fn shows_refusal(&self, refusal: &Refusal) -> bool {
+    pub fn is_refusal_visible(&self, refusal: &Refusal) -> bool {
         let Scope::Tenant { tenant, access, .. } = self.0 else { return matches!(self.0, Scope::Everything) };
         let token = refusal.token.and_then(|id| access.token(id));
         let is_own_token = token.is_some_and(|token| token.grant.tenant() == Some(&tenant.name));

@@ -1,6 +1,6 @@
 //! Defines the catalog changes to tenants, tokens and the security setting.
 
-use super::{Grant, Quotas, Token, Who};
+use super::{Grant, Quotas, Token, Principal};
 use quorate_types::{
     GroupLimits, GroupName, Level, NodeId, PerNode, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
 };
@@ -12,17 +12,17 @@ pub struct Requester {
     pub token: Option<TokenId>,
     /// The client's address. Without a token, an empty address means a local client that runs as the node's
     /// user.
-    pub from: String,
+    pub address: String,
 }
 
 impl Requester {
     /// Returns the identity to authorize the change for.
     #[must_use]
-    pub fn who(&self) -> Who {
+    pub fn principal(&self) -> Principal {
         match self.token {
-            Some(token) => Who::Token(token),
-            None if self.from.is_empty() => Who::Local,
-            None => Who::Anyone,
+            Some(token) => Principal::Token(token),
+            None if self.address.is_empty() => Principal::Local,
+            None => Principal::Anonymous,
         }
     }
 }
@@ -53,7 +53,7 @@ pub enum AccessChange {
     /// Sets the policy for clients without a token.
     SetSecurity { step: SecurityStep },
     /// Records that a node has persisted that clients may need tokens.
-    NoteSecurityKept { node: NodeId },
+    RecordSecurityPersisted { node: NodeId },
 }
 
 impl AccessChange {
@@ -65,11 +65,11 @@ impl AccessChange {
             Self::ImportTokens(_)
             | Self::CreateToken(NewToken { grant: Grant::Backup { .. }, .. })
             | Self::ChangeToken { grant: Grant::Backup { .. }, .. } => return Level::BACKUPS,
-            Self::ChangeToken { .. } | Self::NoteSecurityKept { .. } => return Level::NOTED,
+            Self::ChangeToken { .. } | Self::RecordSecurityPersisted { .. } => return Level::NOTED,
             _ => return Level::TENANTS,
         };
-        let of_limits = quotas.limits_max.keys().map(|name| GroupLimits::level_of(name)).max();
-        if let Some(level) = of_limits.filter(|level| *level > Level::MEMORY) {
+        let limits_level = quotas.limits_max.keys().map(|name| GroupLimits::level_of(name)).max();
+        if let Some(level) = limits_level.filter(|level| *level > Level::MEMORY) {
             level
         } else if quotas.per_node_max.memory_bytes.is_some() {
             Level::MEMORY

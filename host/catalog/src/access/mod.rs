@@ -3,16 +3,16 @@
 //! Permissions are checked before a change or command is proposed, never when it is applied. Nodes learn of
 //! permission changes at different times, so checking during apply would make replicas diverge.
 
-mod act;
+mod action;
 mod allow;
 mod audit_view;
 mod change;
-mod passed_on;
+mod forwarded;
 mod record;
 
-pub use act::{Act, ManagementKind, Needs};
-pub use allow::{Allowed, Anything, At, Caller, Denied, Named, Of, Who};
+pub use action::{Action, ManagementKind, Requirement};
+pub use allow::{Allowed, AnyResource, AuthContext, Caller, Denied, Scoped, ResourceScope, Principal};
 pub use audit_view::AuditView;
-pub(crate) use audit_view::tenant_created;
+pub(crate) use audit_view::tenant_created_text;
 pub use change::{AccessChange, NewToken, Requester};
-pub use record::{Access, Grant, Quotas, Tenant, TenantRole, Token};
+pub use record::{AccessState, Grant, Quotas, Tenant, TenantRole, Token};

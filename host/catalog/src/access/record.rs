@@ -144,16 +144,16 @@ pub struct Token {
 
 /// The catalog's access control state: tenants, tokens, paused groups, and whether clients need a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Access {
-    pub(crate) last_token: u64,
+pub struct AccessState {
+    pub(crate) last_token_id: u64,
     pub(crate) tenants: BTreeMap<TenantName, Tenant>,
     pub(crate) tokens: BTreeMap<TokenId, Token>,
     pub(crate) security: Security,
     pub(crate) paused_groups: BTreeSet<GroupId>,
-    pub(crate) security_kept_by: BTreeSet<NodeId>,
+    pub(crate) security_persisted_by: BTreeSet<NodeId>,
 }
 
-impl Access {
+impl AccessState {
     /// Returns the tenants, sorted by name. A group's name may also have a prefix that is not a registered
     /// tenant.
     pub fn tenants(&self) -> impl Iterator<Item = &Tenant> {
@@ -184,8 +184,8 @@ impl Access {
     /// Whether a node has persisted that clients may need tokens. Such a node never again assumes that its
     /// cluster has always been open.
     #[must_use]
-    pub fn is_security_kept_by(&self, node: NodeId) -> bool {
-        self.security_kept_by.contains(&node)
+    pub fn is_security_persisted_by(&self, node: NodeId) -> bool {
+        self.security_persisted_by.contains(&node)
     }
 
     /// The groups that are paused individually, rather than only through their tenant.

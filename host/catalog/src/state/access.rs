@@ -5,9 +5,9 @@ use super::{
     apply::{Changed, check_room, check_text, next},
 };
 use crate::{
-    Access, AccessChange, CatalogError, CatalogReply, Grant, Group, NewToken, PublishedPlugin, Quotas,
+    AccessState, AccessChange, CatalogError, CatalogReply, Grant, Group, NewToken, PublishedPlugin, Quotas,
     Tenant, Token,
-    access::tenant_created,
+    access::tenant_created_text,
     limits::{TENANT_TOKENS_MAX, TENANTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX},
 };
 use quorate_replica::ports::GroupLimits;
@@ -38,7 +38,7 @@ impl NewToken {
 impl CatalogState {
     /// Returns the access control state: tenants, tokens and the security setting.
     #[must_use]
-    pub fn access(&self) -> &Access {
+    pub fn access(&self) -> &AccessState {
         &self.access
     }
 
@@ -79,7 +79,7 @@ impl CatalogState {
             AccessChange::ChangeToken { token, grant } => self.change_token(*token, grant),
             AccessChange::RevokeToken { token } => self.revoke_token(*token),
             AccessChange::SetSecurity { step } => self.set_security(*step),
-            AccessChange::NoteSecurityKept { node } => self.note_security_kept(*node),
+            AccessChange::RecordSecurityPersisted { node } => self.note_security_kept(*node),
         }
     }
 
@@ -100,7 +100,7 @@ impl CatalogState {
             created_ms: time_ms,
         };
         Arc::make_mut(&mut self.access).tenants.insert(name.clone(), tenant.clone());
-        Ok((CatalogReply::Tenant(tenant), Some(tenant_created(name))))
+        Ok((CatalogReply::Tenant(tenant), Some(tenant_created_text(name))))
     }
 
     fn change_tenant(
@@ -196,7 +196,7 @@ impl CatalogState {
         }
         let lost = new.replaces.map(|lost| self.token(lost).map(|token| token.id)).transpose()?;
         check_room("tokens", self.access.tokens.len(), TOKENS_MAX)?;
-        let id = TokenId(next(self.access.last_token, "tokens")?);
+        let id = TokenId(next(self.access.last_token_id, "tokens")?);
         let token = Token {
             id,
             name: new.name.clone(),
@@ -208,7 +208,7 @@ impl CatalogState {
             index: position.index,
         };
         let access = Arc::make_mut(&mut self.access);
-        access.last_token = id.0;
+        access.last_token_id = id.0;
         access.tokens.insert(id, token.clone());
         let mut change = format!("token {id} ({}) made: {}", token.name, token.grant);
         if let Some(lost) = lost {
@@ -253,16 +253,16 @@ impl CatalogState {
     /// This is internal bookkeeping, so it writes no audit record.
     fn note_security_kept(&mut self, node: NodeId) -> Changed {
         self.known_node(node)?;
-        if !self.access.is_security_kept_by(node) {
-            Arc::make_mut(&mut self.access).security_kept_by.insert(node);
+        if !self.access.is_security_persisted_by(node) {
+            Arc::make_mut(&mut self.access).security_persisted_by.insert(node);
         }
         Ok((CatalogReply::Security(self.access.security), None))
     }
 
     /// Drops a removed node from the nodes that have persisted the security setting.
     pub(super) fn forget_security_kept(&mut self, node: NodeId) {
-        if self.access.is_security_kept_by(node) {
-            Arc::make_mut(&mut self.access).security_kept_by.remove(&node);
+        if self.access.is_security_persisted_by(node) {
+            Arc::make_mut(&mut self.access).security_persisted_by.remove(&node);
         }
     }
 

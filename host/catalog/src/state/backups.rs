@@ -1,7 +1,7 @@
 //! The latest backup of each scope, as reported by backup clients.
 
 use super::{CatalogState, apply::Changed};
-use crate::{CatalogError, CatalogReply, Named, Of, wire};
+use crate::{CatalogError, CatalogReply, Scoped, ResourceScope, wire};
 use quorate_proto::catalog::v1;
 use quorate_types::{GroupName, NameError, TenantName};
 use std::{fmt, str::FromStr, sync::Arc};
@@ -27,9 +27,9 @@ impl BackupScope {
     }
 }
 
-impl Named for BackupScope {
-    fn of(&self) -> Of<'_> {
-        self.tenant().map_or(Of::Cluster, Of::Tenant)
+impl Scoped for BackupScope {
+    fn resource_scope(&self) -> ResourceScope<'_> {
+        self.tenant().map_or(ResourceScope::Cluster, ResourceScope::Tenant)
     }
 }
 
@@ -69,7 +69,7 @@ pub struct BackupRecord {
 impl CatalogState {
     /// The backups of the scopes that still exist.
     pub fn backups(&self) -> impl Iterator<Item = &BackupRecord> {
-        self.backups.values().filter(|record| self.is_of_current_scope(record))
+        self.backups.values().filter(|record| self.belongs_to_current_scope(record))
     }
 
     /// Whether neither the scope nor a wider one has a backup that is recent enough.
@@ -96,7 +96,7 @@ impl CatalogState {
     }
 
     /// A re-created group or tenant does not inherit the record of its predecessor.
-    fn is_of_current_scope(&self, record: &BackupRecord) -> bool {
+    fn belongs_to_current_scope(&self, record: &BackupRecord) -> bool {
         self.scope_created_ms(&record.scope).is_some_and(|created_ms| created_ms <= record.archived_until_ms)
     }
 
@@ -113,10 +113,10 @@ impl CatalogState {
         }
         if !self.backups.contains_key(scope) {
             // Dropping the records of deleted scopes bounds the table by the number of groups and tenants.
-            self.backups = Arc::new(self.backups().map(|kept| (kept.scope.clone(), kept.clone())).collect());
+            self.backups = Arc::new(self.backups().map(|retained| (retained.scope.clone(), retained.clone())).collect());
         }
         let archived_until_ms = record.archived_until_ms.min(time_ms);
-        if self.backups.get(scope).is_none_or(|known| known.archived_until_ms <= archived_until_ms) {
+        if self.backups.get(scope).is_none_or(|existing| existing.archived_until_ms <= archived_until_ms) {
             Arc::make_mut(&mut self.backups)
                 .insert(scope.clone(), BackupRecord { archived_until_ms, ..record.clone() });
         }

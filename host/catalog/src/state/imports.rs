@@ -260,14 +260,14 @@ impl CatalogState {
                 continue;
             }
             // The lower bound keeps a revoked token revoked, and the upper bound leaves IDs for new tokens.
-            if token.id.0 <= access.last_token || u32::try_from(token.id.0).is_err() {
+            if token.id.0 <= access.last_token_id || u32::try_from(token.id.0).is_err() {
                 return Err(CatalogError::TokenConflict { token: token.id });
             }
             check_text("a token's name", &token.name, TOKEN_NAME_BYTES_MAX)?;
             check_text("a token's creator", &token.created_by, ACTOR_BYTES_MAX)?;
             token.grant.tenant().map(|tenant| self.tenant(tenant)).transpose()?;
             check_room("tokens", access.tokens.len(), TOKENS_MAX)?;
-            access.last_token = token.id.0;
+            access.last_token_id = token.id.0;
             access.tokens.insert(token.id, Token { index: position.index, ..token.clone() });
         }
         let added = access.tokens.len() - self.access.tokens.len();

@@ -25,7 +25,7 @@ mod upgrades;
 
 pub use backups::{BackupRecord, BackupScope};
 
-use crate::{Access, AuditRecord, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
+use crate::{AccessState, AuditRecord, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
 use groups::GroupTable;
 use journal::Journal;
 use placement::PlacementState;
@@ -61,7 +61,7 @@ pub struct CatalogState {
     /// The audit records of changes that nodes made on their own. These are more frequent, and are kept
     /// separately so that they do not evict `user_audit` records.
     own_audit: Journal<AuditRecord>,
-    access: Arc<Access>,
+    access: Arc<AccessState>,
     placement: PlacementState,
     backups: Arc<BTreeMap<BackupScope, BackupRecord>>,
     sharded: ShardedTable,

@@ -1,7 +1,7 @@
 //! Encodes and decodes snapshots of the catalog's state.
 
 use super::CatalogState;
-use crate::{Access, CatalogError, wire};
+use crate::{AccessState, CatalogError, wire};
 use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_types::{Level, NodeId};
@@ -27,7 +27,7 @@ impl CatalogState {
             removed_nodes: self.removed_nodes.iter().map(|node| node.0).collect(),
             level: self.level().to_wire(),
             cluster_id: self.cluster().map(wire::cluster_bytes).unwrap_or_default(),
-            access: (*self.access != Access::default()).then(|| self.access().into()),
+            access: (*self.access != AccessState::default()).then(|| self.access().into()),
             placement_settings: self
                 .has_placement()
                 .then(|| wire::placement::wire_settings(self.placement.settings.into())),
@@ -43,7 +43,7 @@ impl CatalogState {
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
         let state = v1::State::decode(bytes).map_err(wire::damaged)?;
         wire::check_format(state.format)?;
-        let mut read = Self {
+        let mut decoded = Self {
             last_group: state.last_group,
             last_replica: state.last_replica,
             epoch: state.epoch,
@@ -52,44 +52,44 @@ impl CatalogState {
             removed_nodes: Arc::new(state.removed_nodes.into_iter().map(NodeId).collect()),
             level: Level::from_wire(state.level),
             cluster: (!state.cluster_id.is_empty()).then(|| wire::cluster(&state.cluster_id)).transpose()?,
-            access: Arc::new(state.access.map(Access::try_from).transpose()?.unwrap_or_default()),
+            access: Arc::new(state.access.map(AccessState::try_from).transpose()?.unwrap_or_default()),
             ..Self::default()
         };
         for record in state.backups {
             let record = crate::BackupRecord::try_from(record)?;
-            Arc::make_mut(&mut read.backups).insert(record.scope.clone(), record);
+            Arc::make_mut(&mut decoded.backups).insert(record.scope.clone(), record);
         }
-        let nodes = Arc::make_mut(&mut read.nodes);
+        let nodes = Arc::make_mut(&mut decoded.nodes);
         for node in state.nodes {
             let node = crate::Node::try_from(node)?;
             nodes.insert(node.id, Arc::new(node));
         }
-        let plugins = Arc::make_mut(&mut read.plugins);
+        let plugins = Arc::make_mut(&mut decoded.plugins);
         for plugin in state.plugins {
             let plugin = crate::PublishedPlugin::try_from(plugin)?;
             plugins.insert(plugin.reference.clone(), Arc::new(plugin));
         }
         for group in state.groups {
             let group = crate::Group::try_from(group)?;
-            read.names.insert_mut(group.name.clone(), group.id);
-            read.groups.insert(group);
+            decoded.names.insert_mut(group.name.clone(), group.id);
+            decoded.groups.insert(group);
         }
         for sharded in state.sharded_groups {
-            read.sharded.insert(sharded.try_into()?);
+            decoded.sharded.insert(sharded.try_into()?);
         }
-        read.sharded.last_resharding = state.last_resharding;
+        decoded.sharded.last_resharding = state.last_resharding;
         for tombstone in state.tombstones {
-            read.tombstones.push(tombstone.try_into()?);
+            decoded.tombstones.push(tombstone.try_into()?);
         }
         for record in state.audit.into_iter().map(crate::AuditRecord::from) {
-            let records = if record.requester.is_some() { &mut read.audit } else { &mut read.own_audit };
+            let records = if record.requester.is_some() { &mut decoded.audit } else { &mut decoded.own_audit };
             records.push(record);
         }
-        read.placement.settings = wire::placement::settings(state.placement_settings)?;
-        read.placement.paused_until_ms = state.placement_paused_until_ms;
+        decoded.placement.settings = wire::placement::settings(state.placement_settings)?;
+        decoded.placement.paused_until_ms = state.placement_paused_until_ms;
         for record in state.placement_history {
-            read.placement.history.push(record.try_into()?);
+            decoded.placement.history.push(record.try_into()?);
         }
-        Ok(read)
+        Ok(decoded)
     }
 }

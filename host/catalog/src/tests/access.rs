@@ -5,8 +5,8 @@ use super::{
     fixtures::{change, create, delete, furnished, must, publish, remove_node, remove_plugin},
 };
 use crate::{
-    AccessChange, Act, Anything, At, Caller, CatalogCommand, CatalogError, CatalogReply, CatalogState,
-    Change, Denied, Grant, Needs, NewToken, Quotas, Requester, TenantRole, Who, limits::TENANT_TOKENS_MAX,
+    AccessChange, Action, AnyResource, AuthContext, Caller, CatalogCommand, CatalogError, CatalogReply, CatalogState,
+    Change, Denied, Grant, Requirement, NewToken, Quotas, Requester, TenantRole, Principal, limits::TENANT_TOKENS_MAX,
 };
 use quorate_types::{
     GroupName, Level, NodeId, PerNode, Position, Rates, Secret, Security, SecurityStep, TenantName, TokenId,
@@ -20,17 +20,17 @@ fn group(name: &str) -> GroupName {
     name.parse().expect("a name")
 }
 
-fn access(change: AccessChange) -> Change {
+fn access_change(change: AccessChange) -> Change {
     Change::Access(change)
 }
 
 fn create_tenant(name: &str) -> Change {
-    access(AccessChange::CreateTenant { name: tenant(name) })
+    access_change(AccessChange::CreateTenant { name: tenant(name) })
 }
 
 fn create_token(grant: Grant) -> Change {
     let secret = Secret::new([7; 32]).digest();
-    access(AccessChange::CreateToken(NewToken {
+    access_change(AccessChange::CreateToken(NewToken {
         name: "ada".to_owned(),
         grant,
         secret,
@@ -39,24 +39,24 @@ fn create_token(grant: Grant) -> Change {
     }))
 }
 
-fn role(role: TenantRole) -> Grant {
+fn tenant_grant(role: TenantRole) -> Grant {
     Grant::Tenant { tenant: tenant("acme"), role }
 }
 
-fn edit(shares_plugins: Option<bool>, paused: Option<bool>, quotas: Option<Quotas>) -> Change {
-    access(AccessChange::ChangeTenant { name: tenant("acme"), shares_plugins, paused, quotas })
+fn change_tenant(shares_plugins: Option<bool>, paused: Option<bool>, quotas: Option<Quotas>) -> Change {
+    access_change(AccessChange::ChangeTenant { name: tenant("acme"), shares_plugins, paused, quotas })
 }
 
 fn pause(name: &str, paused: bool) -> Change {
-    access(AccessChange::PauseGroup { name: group(name), paused })
+    access_change(AccessChange::PauseGroup { name: group(name), paused })
 }
 
 fn set_security(step: SecurityStep) -> Change {
-    access(AccessChange::SetSecurity { step })
+    access_change(AccessChange::SetSecurity { step })
 }
 
-fn caller(who: Who) -> Caller {
-    Caller { who, from: None }
+fn caller(principal: Principal) -> Caller {
+    Caller { principal, address: None }
 }
 
 /// Returns a catalog with two groups, two tenants and six tokens: IDs 1 to 4 have the roles of `acme` in
@@ -66,30 +66,30 @@ fn with_tokens() -> CatalogState {
     must(&mut state, [create("acme/a", "acme/kv@1", &[1]), create("other/b", "acme/kv@1", &[1])]);
     must(&mut state, [create_tenant("acme"), create_tenant("other")]);
     use TenantRole::{Admin, Publish, Read, Write};
-    must(&mut state, [Read, Write, Publish, Admin].map(|one| create_token(role(one))));
+    must(&mut state, [Read, Write, Publish, Admin].map(|level| create_token(tenant_grant(level))));
     must(&mut state, [create_token(Grant::Operator), create_token(Grant::Admin)]);
     state
 }
 
 #[test]
-fn a_tenant_recreated_within_one_millisecond_sees_only_its_own_audit_records() {
+fn recreated_tenant_sees_only_its_own_audit_records() {
     let mut state = CatalogState::default();
     let changes = [
         create_tenant("acme"),
-        create_token(role(TenantRole::Admin)),
-        access(AccessChange::DeleteTenant { name: tenant("acme") }),
+        create_token(tenant_grant(TenantRole::Admin)),
+        access_change(AccessChange::DeleteTenant { name: tenant("acme") }),
         create_tenant("acme"),
-        create_token(role(TenantRole::Admin)),
+        create_token(tenant_grant(TenantRole::Admin)),
         create_token(Grant::Admin),
     ];
     for (ordinal, change) in (0..).zip(changes) {
-        let requester = Some(Requester { token: None, from: String::new() });
+        let requester = Some(Requester { token: None, address: String::new() });
         let command = CatalogCommand { actor: "root".to_owned(), change, requester };
         state.apply(Position { index: 1, ordinal, time_ms: 5 }, &command).expect("a valid change");
     }
     let visible = |token| -> Vec<u32> {
-        let view = state.audit_view(Who::Token(TokenId(token)));
-        state.audit().filter(|record| view.shows(record)).map(|record| record.position.ordinal).collect()
+        let view = state.audit_view(Principal::Token(TokenId(token)));
+        state.audit().filter(|record| view.is_visible(record)).map(|record| record.position.ordinal).collect()
     };
     assert!(visible(1).is_empty(), "the token of the deleted tenant");
     assert_eq!(visible(2), [4]);
@@ -97,71 +97,71 @@ fn a_tenant_recreated_within_one_millisecond_sees_only_its_own_audit_records() {
 }
 
 #[test]
-fn each_role_may_do_its_own_and_nothing_of_others() {
+fn roles_permit_only_their_actions_in_their_tenant() {
     let state = with_tokens();
-    let may = |token, act: Act, name: &str| {
-        state.allow(&caller(Who::Token(TokenId(token))), act, group(name), &At::default()).is_ok()
+    let is_allowed = |token, action: Action, name: &str| {
+        state.allow(&caller(Principal::Token(TokenId(token))), action, group(name), &AuthContext::default()).is_ok()
     };
     // Each row has an action, the weakest tenant token that may perform it (9 for none), and whether an
     // operator may.
-    for (act, weakest, operator) in [
-        (Act::Query, 1, false),
-        (Act::Submit, 2, false),
-        (Act::DeleteGroup, 3, false),
-        (Act::CreateToken, 4, false),
-        (Act::DescribeGroup, 1, true),
-        (Act::TransferGroup, 9, true),
-        (Act::SetSecurity, 9, false),
+    for (action, weakest, operator) in [
+        (Action::Query, 1, false),
+        (Action::Submit, 2, false),
+        (Action::DeleteGroup, 3, false),
+        (Action::CreateToken, 4, false),
+        (Action::DescribeGroup, 1, true),
+        (Action::TransferGroup, 9, true),
+        (Action::SetSecurity, 9, false),
     ] {
         for token in 1..=4 {
-            assert_eq!(may(token, act, "acme/a"), token >= weakest, "{act:?}, token {token}");
-            assert!(!may(token, act, "other/b") && !may(token, act, "other/none"), "{act:?}, token {token}");
+            assert_eq!(is_allowed(token, action, "acme/a"), token >= weakest, "{action:?}, token {token}");
+            assert!(!is_allowed(token, action, "other/b") && !is_allowed(token, action, "other/none"), "{action:?}, token {token}");
         }
-        assert_eq!(may(5, act, "acme/a"), operator, "{act:?}");
-        assert!(may(6, act, "acme/a") && may(6, act, "other/b"), "{act:?}");
+        assert_eq!(is_allowed(5, action, "acme/a"), operator, "{action:?}");
+        assert!(is_allowed(6, action, "acme/a") && is_allowed(6, action, "other/b"), "{action:?}");
     }
 }
 
 #[test]
-fn a_tenants_admin_makes_no_token_of_the_cluster() {
+fn tenant_admin_cannot_create_cluster_tokens() {
     let state = with_tokens();
-    let make = |of: Option<TenantName>| {
-        state.allow(&caller(Who::Token(TokenId(4))), Act::CreateToken, of, &At::default()).map(drop)
+    let authorize = |owner: Option<TenantName>| {
+        state.allow(&caller(Principal::Token(TokenId(4))), Action::CreateToken, owner, &AuthContext::default()).map(drop)
     };
-    assert_eq!(make(Some(tenant("acme"))), Ok(()));
-    assert_eq!(make(Some(tenant("other"))), Err(Denied::OtherTenant { own: tenant("acme") }));
+    assert_eq!(authorize(Some(tenant("acme"))), Ok(()));
+    assert_eq!(authorize(Some(tenant("other"))), Err(Denied::OtherTenant { own: tenant("acme") }));
     // The error must name the cluster admin role, not the tenant admin role that the token already has.
-    assert!(matches!(make(None), Err(Denied::Role { needs: Needs::ClusterAdmin, .. })));
+    assert!(matches!(authorize(None), Err(Denied::InsufficientRole { needs: Requirement::ClusterAdmin, .. })));
 }
 
 #[test]
-fn a_token_is_of_no_use_once_it_has_expired_or_was_revoked() {
+fn expired_and_revoked_tokens_are_denied() {
     let mut state = with_tokens();
-    let ask = |state: &CatalogState, time_ms| {
-        let at = At { time_ms, ..At::default() };
-        state.allow(&caller(Who::Token(TokenId(1))), Act::ListNodes, Anything, &at).map(drop)
+    let authorize = |state: &CatalogState, time_ms| {
+        let context = AuthContext { time_ms, ..AuthContext::default() };
+        state.allow(&caller(Principal::Token(TokenId(1))), Action::ListNodes, AnyResource, &context).map(drop)
     };
-    assert_eq!(ask(&state, 8_999), Ok(()));
-    assert_eq!(ask(&state, 9_000), Err(Denied::TokenInvalid { why: "it has expired" }));
-    must(&mut state, [access(AccessChange::RevokeToken { token: TokenId(1) })]);
-    assert_eq!(ask(&state, 0), Err(Denied::TokenInvalid { why: "it was revoked" }));
-    let again = refused(&mut state, access(AccessChange::RevokeToken { token: TokenId(1) }));
+    assert_eq!(authorize(&state, 8_999), Ok(()));
+    assert_eq!(authorize(&state, 9_000), Err(Denied::TokenInvalid { why: "it has expired" }));
+    must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(1) })]);
+    assert_eq!(authorize(&state, 0), Err(Denied::TokenInvalid { why: "it was revoked" }));
+    let again = refused(&mut state, access_change(AccessChange::RevokeToken { token: TokenId(1) }));
     assert_eq!(again, CatalogError::TokenUnknown { token: TokenId(1) });
     // The revoked token's ID is not reused.
-    let made = change(&mut state, create_token(Grant::Operator));
-    assert!(matches!(made, Ok(CatalogReply::Token(token)) if token.id == TokenId(7)));
+    let created = change(&mut state, create_token(Grant::Operator));
+    assert!(matches!(created, Ok(CatalogReply::Token(token)) if token.id == TokenId(7)));
 }
 
 #[test]
-fn a_token_gets_another_role_and_no_other_tenant() {
+fn token_can_change_role_but_not_tenant() {
     let mut state = with_tokens();
-    let change = |token, grant| access(AccessChange::ChangeToken { token: TokenId(token), grant });
-    let may = |state: &CatalogState, token, act| {
-        state.allow(&caller(Who::Token(TokenId(token))), act, group("acme/a"), &At::default()).is_ok()
+    let change = |token, grant| access_change(AccessChange::ChangeToken { token: TokenId(token), grant });
+    let is_allowed = |state: &CatalogState, token, action| {
+        state.allow(&caller(Principal::Token(TokenId(token))), action, group("acme/a"), &AuthContext::default()).is_ok()
     };
-    assert!(may(&state, 2, Act::Submit) && !may(&state, 1, Act::Submit));
-    must(&mut state, [change(2, role(TenantRole::Read)), change(1, role(TenantRole::Write))]);
-    assert!(!may(&state, 2, Act::Submit) && may(&state, 1, Act::Submit));
+    assert!(is_allowed(&state, 2, Action::Submit) && !is_allowed(&state, 1, Action::Submit));
+    must(&mut state, [change(2, tenant_grant(TenantRole::Read)), change(1, tenant_grant(TenantRole::Write))]);
+    assert!(!is_allowed(&state, 2, Action::Submit) && is_allowed(&state, 1, Action::Submit));
     let foreign = Grant::Tenant { tenant: tenant("other"), role: TenantRole::Read };
     for grant in [foreign, Grant::Operator, Grant::Admin] {
         let error = refused(&mut state, change(1, grant));
@@ -169,105 +169,105 @@ fn a_token_gets_another_role_and_no_other_tenant() {
     }
     refused(&mut state, change(9, Grant::Operator));
     must(&mut state, [change(5, Grant::Admin)]);
-    assert!(may(&state, 5, Act::SetSecurity));
+    assert!(is_allowed(&state, 5, Action::SetSecurity));
 }
 
 #[test]
-fn who_shows_no_token_is_refused_once_one_is_required_whatever_an_older_catalog_says() {
+fn newest_security_setting_decides_anonymous_access() {
     let mut state = with_tokens();
-    let ask = |state: &CatalogState, kept| {
-        let at = At { kept, ..At::default() };
-        state.allow(&caller(Who::Anyone), Act::Submit, group("acme/a"), &at).map(drop)
+    let authorize = |state: &CatalogState, persisted_security| {
+        let context = AuthContext { persisted_security, ..AuthContext::default() };
+        state.allow(&caller(Principal::Anonymous), Action::Submit, group("acme/a"), &context).map(drop)
     };
     let old = state.clone();
     for step in [SecurityStep::Listed, SecurityStep::Required] {
-        assert_eq!(ask(&state, Security::default()), Ok(()));
+        assert_eq!(authorize(&state, Security::default()), Ok(()));
         must(&mut state, [set_security(step)]);
     }
     let required = state.access().security();
     assert_eq!(required, Security { changes: 2, step: SecurityStep::Required });
-    assert_eq!(ask(&state, Security::default()), Err(Denied::TokenMissing));
-    assert_eq!(ask(&old, required), Err(Denied::TokenMissing), "a node that starts from an old snapshot");
+    assert_eq!(authorize(&state, Security::default()), Err(Denied::TokenMissing));
+    assert_eq!(authorize(&old, required), Err(Denied::TokenMissing), "a node that starts from an old snapshot");
     must(&mut state, [set_security(SecurityStep::Open)]);
-    assert_eq!(ask(&state, required), Ok(()), "the persisted setting is older than the catalog's");
-    for act in [Act::CheckHealth, Act::WatchHealth] {
-        let at = At { kept: required, ..At::default() };
-        assert!(old.allow(&caller(Who::Anyone), act, Anything, &at).is_ok(), "load balancers have no tokens");
+    assert_eq!(authorize(&state, required), Ok(()), "the persisted setting is older than the catalog's");
+    for action in [Action::CheckHealth, Action::WatchHealth] {
+        let context = AuthContext { persisted_security: required, ..AuthContext::default() };
+        assert!(old.allow(&caller(Principal::Anonymous), action, AnyResource, &context).is_ok(), "load balancers have no tokens");
     }
 }
 
 #[test]
-fn the_catalog_knows_which_nodes_have_noted_that_tokens_may_be_asked_for() {
+fn catalog_tracks_nodes_that_persisted_the_security_setting() {
     let mut state = with_tokens();
-    let note = |node| access(AccessChange::NoteSecurityKept { node: NodeId(node) });
-    assert_eq!(note(4).level(), Level::NOTED);
+    let record_persisted = |node| access_change(AccessChange::RecordSecurityPersisted { node: NodeId(node) });
+    assert_eq!(record_persisted(4).level(), Level::NOTED);
     let audit = state.audit().count();
-    must(&mut state, [note(4), note(4)]);
-    assert!(state.access().is_security_kept_by(NodeId(4)) && !state.access().is_security_kept_by(NodeId(3)));
+    must(&mut state, [record_persisted(4), record_persisted(4)]);
+    assert!(state.access().is_security_persisted_by(NodeId(4)) && !state.access().is_security_persisted_by(NodeId(3)));
     assert_eq!(state.audit().count(), audit, "internal bookkeeping is not audited");
-    assert_eq!(refused(&mut state, note(9)), CatalogError::NodeUnknown { node: NodeId(9) });
+    assert_eq!(refused(&mut state, record_persisted(9)), CatalogError::NodeUnknown { node: NodeId(9) });
     must(&mut state, [remove_node(4)]);
-    assert!(!state.access().is_security_kept_by(NodeId(4)));
+    assert!(!state.access().is_security_persisted_by(NodeId(4)));
 }
 
 #[test]
-fn what_a_node_passes_on_is_decided_by_the_right_of_whoever_asked() {
+fn forwarded_change_is_authorized_for_original_requester() {
     let mut state = with_tokens();
     must(&mut state, [set_security(SecurityStep::Required)]);
-    let ask_from = |state: &CatalogState, token: Option<u64>, from: &str, change: Change| {
+    let authorize_from = |state: &CatalogState, token: Option<u64>, from: &str, change: Change| {
         let requester = token.map(|token| Requester {
             token: Some(token).filter(|token| *token > 0).map(TokenId),
-            from: from.to_owned(),
+            address: from.to_owned(),
         });
         let command = CatalogCommand { actor: "node 2".to_owned(), change, requester };
-        state.allow_change(&command, &At::default()).is_ok()
+        state.allow_change(&command, &AuthContext::default()).is_ok()
     };
-    let ask = |state: &CatalogState, token, change| ask_from(state, token, "10.0.0.9:1", change);
+    let authorize = |state: &CatalogState, token, change| authorize_from(state, token, "10.0.0.9:1", change);
     let register = || super::fixtures::register(1);
-    assert!(ask(&state, None, register()), "nodes register without a requester");
-    assert!(!ask(&state, None, delete("acme/a")) && !ask(&state, Some(2), delete("acme/a")));
-    assert!(ask(&state, Some(3), delete("acme/a")) && !ask(&state, Some(3), delete("other/b")));
-    assert!(!ask(&state, Some(0), create_token(Grant::Admin)), "without a token");
-    assert!(ask_from(&state, Some(0), "", create_token(Grant::Admin)), "a local client needs no token");
-    assert!(!ask(&state, Some(4), create_token(Grant::Admin)));
-    must(&mut state, [access(AccessChange::RevokeToken { token: TokenId(3) })]);
-    assert!(!ask(&state, Some(3), delete("acme/a")));
+    assert!(authorize(&state, None, register()), "nodes register without a requester");
+    assert!(!authorize(&state, None, delete("acme/a")) && !authorize(&state, Some(2), delete("acme/a")));
+    assert!(authorize(&state, Some(3), delete("acme/a")) && !authorize(&state, Some(3), delete("other/b")));
+    assert!(!authorize(&state, Some(0), create_token(Grant::Admin)), "without a token");
+    assert!(authorize_from(&state, Some(0), "", create_token(Grant::Admin)), "a local client needs no token");
+    assert!(!authorize(&state, Some(4), create_token(Grant::Admin)));
+    must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(3) })]);
+    assert!(!authorize(&state, Some(3), delete("acme/a")));
 
     let voters = || Change::ChangeOwnVoters { voters: vec![NodeId(1)], changes: 0 };
-    assert!(ask(&state, None, voters()), "a newly configured node proposes this without a requester");
-    assert!(ask(&state, Some(5), voters()) && !ask(&state, Some(4), voters()));
-    must(&mut state, [access(AccessChange::RevokeToken { token: TokenId(5) })]);
-    assert!(!ask(&state, Some(5), voters()));
+    assert!(authorize(&state, None, voters()), "a newly configured node proposes this without a requester");
+    assert!(authorize(&state, Some(5), voters()) && !authorize(&state, Some(4), voters()));
+    must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(5) })]);
+    assert!(!authorize(&state, Some(5), voters()));
 }
 
 #[test]
-fn what_is_paused_takes_no_commands_and_keeps_its_sessions() {
+fn paused_group_refuses_requests_but_keeps_sessions() {
     let mut state = with_tokens();
-    let ask = |state: &CatalogState, act| {
-        state.allow(&caller(Who::Anyone), act, group("acme/a"), &At::default()).map(drop)
+    let authorize = |state: &CatalogState, action| {
+        state.allow(&caller(Principal::Anonymous), action, group("acme/a"), &AuthContext::default()).map(drop)
     };
-    let refuses = |state: &CatalogState| {
-        assert!(matches!(ask(state, Act::Submit), Err(Denied::Paused { .. })));
-        assert!(matches!(ask(state, Act::Query), Err(Denied::Paused { .. })));
-        assert_eq!((ask(state, Act::KeepSession), ask(state, Act::DescribeGroup)), (Ok(()), Ok(())));
-        assert!(state.allow(&caller(Who::Anyone), Act::Submit, group("other/b"), &At::default()).is_ok());
+    let assert_paused = |state: &CatalogState| {
+        assert!(matches!(authorize(state, Action::Submit), Err(Denied::Paused { .. })));
+        assert!(matches!(authorize(state, Action::Query), Err(Denied::Paused { .. })));
+        assert_eq!((authorize(state, Action::KeepSession), authorize(state, Action::DescribeGroup)), (Ok(()), Ok(())));
+        assert!(state.allow(&caller(Principal::Anonymous), Action::Submit, group("other/b"), &AuthContext::default()).is_ok());
     };
     must(&mut state, [pause("acme/a", true), pause("acme/a", true)]);
-    refuses(&state);
+    assert_paused(&state);
     must(&mut state, [pause("acme/a", false)]);
-    assert_eq!(ask(&state, Act::Submit), Ok(()));
-    must(&mut state, [edit(None, Some(true), None)]);
-    refuses(&state);
-    must(&mut state, [edit(None, Some(false), None), pause("acme/a", true), delete("acme/a")]);
-    assert_eq!(ask(&state, Act::Submit), Ok(()), "a new group with the same name is not paused");
+    assert_eq!(authorize(&state, Action::Submit), Ok(()));
+    must(&mut state, [change_tenant(None, Some(true), None)]);
+    assert_paused(&state);
+    must(&mut state, [change_tenant(None, Some(false), None), pause("acme/a", true), delete("acme/a")]);
+    assert_eq!(authorize(&state, Action::Submit), Ok(()), "a new group with the same name is not paused");
 }
 
 #[test]
-fn a_tenant_has_no_more_than_its_quotas_and_keeps_what_it_has() {
+fn quotas_refuse_growth_but_keep_existing_resources() {
     let mut state = with_tokens();
     let limits_max = [("memory_bytes_max".to_owned(), 1)].into();
     let quotas = Quotas { groups_max: Some(1), plugin_bytes_max: Some(6), limits_max, ..Quotas::default() };
-    must(&mut state, [edit(None, None, Some(quotas.clone()))]);
+    must(&mut state, [change_tenant(None, None, Some(quotas.clone()))]);
     let exceeded = |quota: &str, value, max| CatalogError::QuotaExceeded {
         tenant: tenant("acme"),
         quota: quota.to_owned(),
@@ -283,73 +283,73 @@ fn a_tenant_has_no_more_than_its_quotas_and_keeps_what_it_has() {
         matches!(&error, CatalogError::QuotaExceeded { quota, .. } if quota == "memory_bytes_max"),
         "{error}"
     );
-    must(&mut state, [edit(None, None, Some(Quotas::default())), create("acme/more", "acme/kv@1", &[1])]);
+    must(&mut state, [change_tenant(None, None, Some(Quotas::default())), create("acme/more", "acme/kv@1", &[1])]);
     let unknown = Quotas { limits_max: [("nothing".to_owned(), 1)].into(), ..Quotas::default() };
-    refused(&mut state, edit(None, None, Some(unknown)));
+    refused(&mut state, change_tenant(None, None, Some(unknown)));
 }
 
 #[test]
-fn only_what_all_nodes_read_is_said_of_a_tenant() {
-    let with = |rates_max| edit(None, None, Some(Quotas { rates_max, ..Quotas::default() }));
-    assert_eq!(with(Rates::default()).level(), Level::TENANTS);
-    assert_eq!(with(Rates { commands: None, fuel: Some(1) }).level(), Level::RATES);
+fn each_quota_requires_its_protocol_level() {
+    let with_rates = |rates_max| change_tenant(None, None, Some(Quotas { rates_max, ..Quotas::default() }));
+    assert_eq!(with_rates(Rates::default()).level(), Level::TENANTS);
+    assert_eq!(with_rates(Rates { commands: None, fuel: Some(1) }).level(), Level::RATES);
     let stored = Quotas { stored_bytes_max: Some(1), ..Quotas::default() };
-    assert_eq!(edit(None, None, Some(stored.clone())).level(), Level::FULL);
-    let per_node = |per_node_max| edit(None, None, Some(Quotas { per_node_max, ..stored.clone() })).level();
+    assert_eq!(change_tenant(None, None, Some(stored.clone())).level(), Level::FULL);
+    let per_node = |per_node_max| change_tenant(None, None, Some(Quotas { per_node_max, ..stored.clone() })).level();
     assert_eq!(per_node(PerNode { connections: Some(0), ..PerNode::default() }), Level::PER_NODE);
     assert_eq!(per_node(PerNode { memory_bytes: Some(0), ..PerNode::default() }), Level::MEMORY);
 }
 
 #[test]
-fn plugins_of_a_tenant_are_run_by_others_only_if_it_shares_them() {
+fn other_tenants_can_run_only_shared_plugins() {
     let mut state = with_tokens();
     let foreign = Grant::Tenant { tenant: tenant("other"), role: TenantRole::Publish };
     must(&mut state, [create_token(foreign)]);
-    let run = |state: &CatalogState, token| {
+    let authorize_plugin = |state: &CatalogState, token| {
         let plugin = "acme/kv@1".parse().expect("a reference");
-        state.allow_plugin(&caller(Who::Token(TokenId(token))), &plugin, &At::default())
+        state.allow_plugin(&caller(Principal::Token(TokenId(token))), &plugin, &AuthContext::default())
     };
-    assert_eq!((run(&state, 3), run(&state, 6)), (Ok(()), Ok(())));
-    assert!(matches!(run(&state, 7), Err(Denied::OtherPlugin { .. })));
+    assert_eq!((authorize_plugin(&state, 3), authorize_plugin(&state, 6)), (Ok(()), Ok(())));
+    assert!(matches!(authorize_plugin(&state, 7), Err(Denied::PluginNotShared { .. })));
     // A node with stale permissions, which still sees the plugins as shared, would forward these changes.
-    let passed_on = |state: &CatalogState| {
+    let forwarded = |state: &CatalogState| {
         let upgrade = Change::UpgradeGroup { name: group("other/b"), plugin: "acme/kv@1".parse().ok() };
         [create("other/new", "acme/kv@1", &[1]), upgrade].map(|change| {
-            let requester = Requester { token: Some(TokenId(7)), from: "10.0.0.9:1".to_owned() };
+            let requester = Requester { token: Some(TokenId(7)), address: "10.0.0.9:1".to_owned() };
             let command = CatalogCommand { actor: "node 2".to_owned(), change, requester: Some(requester) };
-            state.allow_change(&command, &At::default()).is_ok()
+            state.allow_change(&command, &AuthContext::default()).is_ok()
         })
     };
-    assert_eq!(passed_on(&state), [false; 2]);
-    must(&mut state, [edit(Some(true), None, None)]);
-    assert_eq!((run(&state, 7), passed_on(&state)), (Ok(()), [true; 2]));
+    assert_eq!(forwarded(&state), [false; 2]);
+    must(&mut state, [change_tenant(Some(true), None, None)]);
+    assert_eq!((authorize_plugin(&state, 7), forwarded(&state)), (Ok(()), [true; 2]));
 }
 
 #[test]
-fn a_tenant_that_is_needed_stays_and_takes_its_plugins_and_tokens_with_it() {
+fn only_unused_tenant_is_deleted_with_its_plugins_and_tokens() {
     let mut state = with_tokens();
-    let delete_tenant = || access(AccessChange::DeleteTenant { name: tenant("acme") });
+    let delete_tenant = || access_change(AccessChange::DeleteTenant { name: tenant("acme") });
     let in_use = |name: &str| CatalogError::TenantInUse { tenant: tenant("acme"), group: group(name) };
     assert_eq!(refused(&mut state, delete_tenant()), in_use("other/b"), "another tenant's group runs its plugin");
     must(&mut state, [delete("other/b")]);
     assert_eq!(refused(&mut state, delete_tenant()), in_use("acme/a"), "only the tenant's own group remains");
     must(&mut state, [delete("acme/a"), delete_tenant()]);
     assert_eq!((state.plugins().count(), state.access().tenants().count()), (0, 1));
-    let left: Vec<u64> = state.access().tokens().map(|token| token.id.0).collect();
-    assert_eq!(left, [5, 6]);
+    let remaining: Vec<u64> = state.access().tokens().map(|token| token.id.0).collect();
+    assert_eq!(remaining, [5, 6]);
     refused(&mut state, remove_plugin("acme/kv@1"));
-    refused(&mut state, create_token(role(TenantRole::Read)));
+    refused(&mut state, create_token(tenant_grant(TenantRole::Read)));
     refused(&mut state, create_tenant("quorate"));
 }
 
 #[test]
-fn a_lost_token_is_revoked_by_the_one_that_takes_its_place() {
+fn replacement_token_revokes_the_old_one() {
     let mut state = with_tokens();
     let Change::Access(AccessChange::CreateToken(new)) = create_token(Grant::Admin) else {
         panic!("expected CreateToken")
     };
     let replace = |replaces| {
-        access(AccessChange::CreateToken(NewToken { replaces: Some(TokenId(replaces)), ..new.clone() }))
+        access_change(AccessChange::CreateToken(NewToken { replaces: Some(TokenId(replaces)), ..new.clone() }))
     };
     must(&mut state, [replace(6)]);
     assert!(state.access().token(TokenId(6)).is_none() && state.access().token(TokenId(7)).is_some());
@@ -357,19 +357,19 @@ fn a_lost_token_is_revoked_by_the_one_that_takes_its_place() {
 }
 
 #[test]
-fn a_tenant_leaves_others_room_for_tokens() {
+fn tokens_per_tenant_are_limited() {
     let mut state = with_tokens();
-    let (acme, held) = (tenant("acme"), 4);
-    for _ in held..TENANT_TOKENS_MAX {
+    let (acme, existing) = (tenant("acme"), 4);
+    for _ in existing..TENANT_TOKENS_MAX {
         assert_eq!(state.check_tokens_of(&acme), Ok(()));
-        must(&mut state, [create_token(role(TenantRole::Read))]);
+        must(&mut state, [create_token(tenant_grant(TenantRole::Read))]);
     }
     assert!(matches!(state.check_tokens_of(&acme), Err(CatalogError::Full { .. })));
     assert_eq!(state.check_tokens_of(&tenant("other")), Ok(()));
 }
 
 #[test]
-fn all_of_it_reads_back_and_nothing_is_written_before_there_is_something() {
+fn access_state_round_trips_and_is_omitted_when_empty() {
     use prost::Message;
     use quorate_proto::catalog::v1;
     let written = v1::State::decode(&furnished().encode()[..]).expect("just written");
@@ -388,17 +388,17 @@ fn all_of_it_reads_back_and_nothing_is_written_before_there_is_something() {
     };
     let changes = [
         create_tenant("acme"),
-        edit(Some(true), None, Some(quotas)),
+        change_tenant(Some(true), None, Some(quotas)),
         pause("acme/a", true),
-        create_token(role(TenantRole::Write)),
-        access(AccessChange::ChangeToken { token: TokenId(2), grant: role(TenantRole::Read) }),
+        create_token(tenant_grant(TenantRole::Write)),
+        access_change(AccessChange::ChangeToken { token: TokenId(2), grant: tenant_grant(TenantRole::Read) }),
         set_security(SecurityStep::Listed),
-        access(AccessChange::NoteSecurityKept { node: NodeId(2) }),
-        access(AccessChange::RevokeToken { token: TokenId(1) }),
-        access(AccessChange::DeleteTenant { name: tenant("other") }),
+        access_change(AccessChange::RecordSecurityPersisted { node: NodeId(2) }),
+        access_change(AccessChange::RevokeToken { token: TokenId(1) }),
+        access_change(AccessChange::DeleteTenant { name: tenant("other") }),
     ];
     for change in changes {
-        let requester = Some(Requester { token: Some(TokenId(6)), from: "10.0.0.9:1".to_owned() });
+        let requester = Some(Requester { token: Some(TokenId(6)), address: "10.0.0.9:1".to_owned() });
         let command = CatalogCommand { actor: "ada".to_owned(), change, requester };
         assert_eq!(CatalogCommand::decode(&command.encode()), Ok(command.clone()));
         let outcome = state.apply(Position { index: 10, ..Position::default() }, &command);
@@ -414,23 +414,23 @@ fn all_of_it_reads_back_and_nothing_is_written_before_there_is_something() {
 }
 
 #[test]
-fn every_act_has_a_method_of_its_own() {
-    for act in Act::ALL {
-        assert_eq!(Act::of_path(&format!("/{}", act.method())), Some(*act));
-        assert!(act.needs() == Needs::Nothing || !act.needs().to_string().is_empty());
+fn every_action_has_a_unique_method() {
+    for action in Action::ALL {
+        assert_eq!(Action::from_path(&format!("/{}", action.method())), Some(*action));
+        assert!(action.requirement() == Requirement::Nothing || !action.requirement().to_string().is_empty());
     }
-    assert_eq!(Act::of_path("/quorate.v1.Commands/Nothing"), None);
+    assert_eq!(Action::from_path("/quorate.v1.Commands/Nothing"), None);
 }
 
 #[test]
-fn the_page_says_what_each_method_needs() {
+fn the_page_lists_the_required_role_of_each_method() {
     const TABLE_HEAD: &str = "| method | needs |\n| --- | --- |\n";
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/roles.md");
     let page = std::fs::read_to_string(&path).expect("roles.md exists");
     let (before, _) = page.split_once(TABLE_HEAD).expect("roles.md has the table");
-    let rows = Act::ALL.iter().map(|act| {
-        let backup = if act.is_for_backups() { ", or backup" } else { "" };
-        format!("| `{}` | {}{backup} |\n", act.method(), act.needs())
+    let rows = Action::ALL.iter().map(|action| {
+        let backup = if action.allows_backup_role() { ", or backup" } else { "" };
+        format!("| `{}` | {}{backup} |\n", action.method(), action.requirement())
     });
     let expected = format!("{before}{TABLE_HEAD}{}", rows.collect::<String>());
     if std::env::var_os("QUORATE_WRITE_DOCS").is_some() {

@@ -327,7 +327,7 @@ fn the_catalog_holds_only_so_many_nodes_and_plugins() {
 fn tombstones_and_the_audit_trail_forget_the_oldest_and_nodes_push_out_nothing_that_people_did() {
     let mut state = furnished();
     let drain_for_ada = |state: &mut CatalogState, node, time_ms| {
-        let requester = Some(Requester { token: None, from: "10.0.0.9:1".into() });
+        let requester = Some(Requester { token: None, address: "10.0.0.9:1".into() });
         let command = CatalogCommand { actor: "ada".into(), change: drain(node), requester };
         state.apply(Position { index: 10, ordinal: 0, time_ms }, &command).expect("a valid change");
     };

@@ -2,16 +2,16 @@
 
 use super::{malformed, parse};
 use crate::{
-    Access, AccessChange, CatalogError, Grant, NewToken, Quotas, Requester, Tenant, TenantRole, Token,
+    AccessState, AccessChange, CatalogError, Grant, NewToken, Quotas, Requester, Tenant, TenantRole, Token,
 };
 use quorate_proto::catalog::v1;
 use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, Security, SecurityStep, TokenId};
 
-fn some(number: u64) -> Option<u64> {
+fn nonzero(number: u64) -> Option<u64> {
     Some(number).filter(|number| *number > 0)
 }
 
-fn secret(digest: SecretDigest) -> bytes::Bytes {
+fn secret_bytes(digest: SecretDigest) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(digest.as_bytes())
 }
 
@@ -33,13 +33,13 @@ fn wire_step(step: SecurityStep) -> i32 {
 
 impl From<&Requester> for v1::Requester {
     fn from(requester: &Requester) -> Self {
-        Self { token: requester.token.map_or(0, |token| token.0), from: requester.from.clone() }
+        Self { token: requester.token.map_or(0, |token| token.0), from: requester.address.clone() }
     }
 }
 
 impl From<v1::Requester> for Requester {
     fn from(requester: v1::Requester) -> Self {
-        Self { token: some(requester.token).map(TokenId), from: requester.from }
+        Self { token: nonzero(requester.token).map(TokenId), address: requester.from }
     }
 }
 
@@ -145,7 +145,7 @@ impl From<&Token> for v1::Token {
             id: token.id.0,
             name: token.name.clone(),
             grant: Some((&token.grant).into()),
-            secret_digest: secret(token.secret),
+            secret_digest: secret_bytes(token.secret),
             expires_ms: token.expires_ms.unwrap_or_default(),
             created_ms: token.created_ms,
             created_by: token.created_by.clone(),
@@ -163,7 +163,7 @@ impl TryFrom<v1::Token> for Token {
             name: token.name,
             grant: token.grant.try_into()?,
             secret: SecretDigest::try_from(&token.secret_digest[..]).map_err(malformed)?,
-            expires_ms: some(token.expires_ms),
+            expires_ms: nonzero(token.expires_ms),
             created_ms: token.created_ms,
             created_by: token.created_by,
             index: token.index,
@@ -179,39 +179,39 @@ pub(super) fn security(security: &v1::Security) -> Security {
     Security { changes: security.changes, step: step(security.step()) }
 }
 
-impl From<&Access> for v1::Access {
-    fn from(access: &Access) -> Self {
+impl From<&AccessState> for v1::Access {
+    fn from(access: &AccessState) -> Self {
         Self {
-            last_token: access.last_token,
+            last_token: access.last_token_id,
             tenants: access.tenants().map(Into::into).collect(),
             tokens: access.tokens().map(Into::into).collect(),
             security: Some(wire_security(access.security())),
             paused_groups: access.paused_groups.iter().map(|group| group.0).collect(),
-            security_kept_by: access.security_kept_by.iter().map(|node| node.0).collect(),
+            security_kept_by: access.security_persisted_by.iter().map(|node| node.0).collect(),
         }
     }
 }
 
-impl TryFrom<v1::Access> for Access {
+impl TryFrom<v1::Access> for AccessState {
     type Error = CatalogError;
 
     fn try_from(access: v1::Access) -> Result<Self, CatalogError> {
-        let mut read = Self {
-            last_token: access.last_token,
+        let mut decoded = Self {
+            last_token_id: access.last_token,
             security: security(&access.security.unwrap_or_default()),
             paused_groups: access.paused_groups.into_iter().map(GroupId).collect(),
-            security_kept_by: access.security_kept_by.into_iter().map(NodeId).collect(),
+            security_persisted_by: access.security_kept_by.into_iter().map(NodeId).collect(),
             ..Self::default()
         };
         for tenant in access.tenants {
             let tenant = Tenant::try_from(tenant)?;
-            read.tenants.insert(tenant.name.clone(), tenant);
+            decoded.tenants.insert(tenant.name.clone(), tenant);
         }
         for token in access.tokens {
             let token = Token::try_from(token)?;
-            read.tokens.insert(token.id, token);
+            decoded.tokens.insert(token.id, token);
         }
-        Ok(read)
+        Ok(decoded)
     }
 }
 
@@ -235,7 +235,7 @@ impl From<&AccessChange> for v1::ChangeAccess {
             AccessChange::CreateToken(new) => Change::CreateToken(v1::CreateToken {
                 name: new.name.clone(),
                 grant: Some((&new.grant).into()),
-                secret_digest: secret(new.secret),
+                secret_digest: secret_bytes(new.secret),
                 expires_ms: new.expires_ms.unwrap_or_default(),
                 replaces: new.replaces.map_or(0, |token| token.0),
             }),
@@ -247,7 +247,7 @@ impl From<&AccessChange> for v1::ChangeAccess {
             }
             AccessChange::RevokeToken { token } => Change::RevokeToken(token.0),
             AccessChange::SetSecurity { step } => Change::SetSecurity(wire_step(*step)),
-            AccessChange::NoteSecurityKept { node } => Change::NoteSecurityKept(node.0),
+            AccessChange::RecordSecurityPersisted { node } => Change::NoteSecurityKept(node.0),
         };
         Self { change: Some(change) }
     }
@@ -272,8 +272,8 @@ impl TryFrom<v1::ChangeAccess> for AccessChange {
                 name: new.name,
                 grant: new.grant.try_into()?,
                 secret: SecretDigest::try_from(&new.secret_digest[..]).map_err(malformed)?,
-                expires_ms: some(new.expires_ms),
-                replaces: some(new.replaces).map(TokenId),
+                expires_ms: nonzero(new.expires_ms),
+                replaces: nonzero(new.replaces).map(TokenId),
             }),
             Change::ChangeToken(change) => {
                 Self::ChangeToken { token: TokenId(change.token), grant: change.grant.try_into()? }
@@ -282,11 +282,11 @@ impl TryFrom<v1::ChangeAccess> for AccessChange {
                 import.tokens.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             ),
             Change::RevokeToken(token) => Self::RevokeToken { token: TokenId(token) },
-            Change::SetSecurity(wanted) => {
-                let wanted = v1::SecurityStep::try_from(wanted).unwrap_or_default();
-                Self::SetSecurity { step: step(wanted) }
+            Change::SetSecurity(requested) => {
+                let requested = v1::SecurityStep::try_from(requested).unwrap_or_default();
+                Self::SetSecurity { step: step(requested) }
             }
-            Change::NoteSecurityKept(node) => Self::NoteSecurityKept { node: NodeId(node) },
+            Change::NoteSecurityKept(node) => Self::RecordSecurityPersisted { node: NodeId(node) },
         })
     }
 }

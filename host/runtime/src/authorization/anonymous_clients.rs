@@ -1,6 +1,6 @@
 //! Lists the clients that call without a token, so that an operator can issue them tokens.
 
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -15,7 +15,7 @@ const CLIENTS_MAX: usize = 1_000;
 pub struct AnonymousClient {
     pub address: IpAddr,
     /// The action of its last call.
-    pub action: Act,
+    pub action: Action,
     /// The time of its last call, in milliseconds since the Unix epoch.
     pub last_seen_ms: u64,
     /// The number of calls that it has made.
@@ -48,7 +48,7 @@ impl AnonymousClients {
     }
 
     /// Records further calls from a client. `calls` is 0 for a stream that is still open.
-    pub(super) fn record(&self, from: Option<SocketAddr>, action: Act, now_ms: u64, calls: u64) {
+    pub(super) fn record(&self, from: Option<SocketAddr>, action: Action, now_ms: u64, calls: u64) {
         let address = from.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |from| from.ip());
         let mut list = self.lock();
         if list.clients.len() >= CLIENTS_MAX && !list.clients.contains_key(&address) {
@@ -82,13 +82,13 @@ mod tests {
     fn client_is_listed_once_with_its_last_call() {
         let anonymous = AnonymousClients::default();
         anonymous.set_enabled(true, 5);
-        anonymous.record(from(9, 1), Act::Submit, 10, 1);
-        anonymous.record(from(8, 1), Act::Query, 11, 1);
-        anonymous.record(from(9, 2), Act::Watch, 12, 1);
+        anonymous.record(from(9, 1), Action::Submit, 10, 1);
+        anonymous.record(from(8, 1), Action::Query, 11, 1);
+        anonymous.record(from(9, 2), Action::Watch, 12, 1);
         let (since, clients) = anonymous.list();
         let listed: Vec<_> = clients.iter().map(|client| (client.action, client.last_seen_ms, client.calls)).collect();
-        assert_eq!((since, listed), (Some(5), vec![(Act::Query, 11, 1), (Act::Watch, 12, 2)]));
-        anonymous.record(from(8, 1), Act::Watch, 14, 0);
+        assert_eq!((since, listed), (Some(5), vec![(Action::Query, 11, 1), (Action::Watch, 12, 2)]));
+        anonymous.record(from(8, 1), Action::Watch, 14, 0);
         assert_eq!(anonymous.list().1[1].calls, 1, "an open stream does not count as another call");
         anonymous.set_enabled(true, 20);
         assert_eq!(anonymous.list().0, Some(5), "enabling again keeps the original start time");
@@ -100,7 +100,7 @@ mod tests {
     fn least_recently_seen_clients_are_evicted() {
         let anonymous = AnonymousClients::default();
         let many = u32::try_from(CLIENTS_MAX).expect("small") + 5;
-        (0..many).for_each(|number| anonymous.record(from(number, 1), Act::Submit, number.into(), 1));
+        (0..many).for_each(|number| anonymous.record(from(number, 1), Action::Submit, number.into(), 1));
         let clients = anonymous.list().1;
         assert_eq!((clients.len(), clients[0].last_seen_ms), (CLIENTS_MAX, 5));
     }

@@ -5,7 +5,7 @@
 //! are lost, and counted.
 
 use crate::{RequestError, blocking::run_blocking, clock, counters::Metrics};
-use quorate_catalog::{Act, Caller, CatalogState, Denied, Of, Who};
+use quorate_catalog::{Action, Caller, CatalogState, Denied, ResourceScope, Principal};
 use quorate_node::RefusalBuffer;
 use quorate_proto::reason;
 use quorate_storage::{DataDirectory, AuditCategory};
@@ -98,7 +98,7 @@ impl AuditLog {
     }
 
     /// Records a denied call.
-    pub(super) fn record_denial(&self, state: &CatalogState, caller: &Caller, action: Act, target: Of<'_>, denied: &Denied) {
+    pub(super) fn record_denial(&self, state: &CatalogState, caller: &Caller, action: Action, target: ResourceScope<'_>, denied: &Denied) {
         // A caller that finds a group paused does have the permission, so this is not a denial.
         if matches!(denied, Denied::Paused { .. }) {
             return;
@@ -109,7 +109,7 @@ impl AuditLog {
     }
 
     /// Records a login with an invalid token.
-    pub(super) fn record_failed_login(&self, from: Option<SocketAddr>, action: Act, error: &RequestError) {
+    pub(super) fn record_failed_login(&self, from: Option<SocketAddr>, action: Action, error: &RequestError) {
         if let RequestError::Denied(_) = error {
             let refusal = Refusal {
                 from: address(from),
@@ -126,8 +126,8 @@ impl AuditLog {
         self: &Arc<Self>,
         state: &CatalogState,
         caller: &Caller,
-        action: Act,
-        target: Of<'_>,
+        action: Action,
+        target: ResourceScope<'_>,
     ) -> PendingAuditRecord {
         // The default, unless `PendingAuditRecord::finish` reports the outcome.
         let reason = reason::OUTCOME_UNKNOWN.to_owned();
@@ -220,15 +220,15 @@ impl AuditLog {
 }
 
 /// Builds a record with the caller, the action and its target.
-fn new_record(state: &CatalogState, caller: &Caller, action: Act, target: Of<'_>) -> Refusal {
-    let token = match caller.who {
-        Who::Token(id) => state.access().token(id),
-        Who::Anyone | Who::Local => None,
+fn new_record(state: &CatalogState, caller: &Caller, action: Action, target: ResourceScope<'_>) -> Refusal {
+    let token = match caller.principal {
+        Principal::Token(id) => state.access().token(id),
+        Principal::Anonymous | Principal::Local => None,
     };
     Refusal {
         actor: token.map(|token| token.name.clone()).unwrap_or_default(),
         token: token.map(|token| token.id),
-        from: address(caller.from),
+        from: address(caller.address),
         tenant: token.and_then(|token| token.grant.tenant()).map(ToString::to_string).unwrap_or_default(),
         method: action.method().to_owned(),
         on: describe_target(target),
@@ -240,20 +240,20 @@ fn address(from: Option<SocketAddr>) -> String {
     from.map(|from| from.ip().to_string()).unwrap_or_default()
 }
 
-fn describe_target(target: Of<'_>) -> String {
+fn describe_target(target: ResourceScope<'_>) -> String {
     match target {
-        Of::Anybody => String::new(),
-        Of::Tenant(tenant) => tenant.to_owned(),
-        Of::Group(name) => name.to_string(),
-        Of::Cluster => "the cluster".to_owned(),
+        ResourceScope::Any => String::new(),
+        ResourceScope::Tenant(tenant) => tenant.to_owned(),
+        ResourceScope::Group(name) => name.to_string(),
+        ResourceScope::Cluster => "the cluster".to_owned(),
     }
 }
 
-fn tenant_of(target: Of<'_>) -> String {
+fn tenant_of(target: ResourceScope<'_>) -> String {
     match target {
-        Of::Anybody | Of::Cluster => String::new(),
-        Of::Tenant(tenant) => tenant.to_owned(),
-        Of::Group(name) => name.tenant().to_owned(),
+        ResourceScope::Any | ResourceScope::Cluster => String::new(),
+        ResourceScope::Tenant(tenant) => tenant.to_owned(),
+        ResourceScope::Group(name) => name.tenant().to_owned(),
     }
 }
 
@@ -277,7 +277,7 @@ mod tests {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let (audit_log, metrics) = audit_log(&disk.path().join("data"));
         let write_in_progress = audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
-        audit_log.record_failed_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
+        audit_log.record_failed_login(None, Action::Submit, &RequestError::from(Denied::TokenMissing));
         tokio::join!(audit_log.flush(Duration::MAX), async { drop(write_in_progress) });
         assert_eq!(metrics.audit_records_lost.get(), 0);
         assert_eq!(audit_log.list().await.expect("the disk is read").len(), 1);
@@ -288,7 +288,7 @@ mod tests {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let (audit_log, _) = audit_log(&disk.path().join("data"));
         let write_in_progress = audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
-        audit_log.record_failed_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
+        audit_log.record_failed_login(None, Action::Submit, &RequestError::from(Denied::TokenMissing));
         let ((), listed, ()) =
             tokio::join!(audit_log.flush(Duration::MAX), audit_log.list(), async { drop(write_in_progress) });
         assert_eq!(listed.expect("the disk is read").len(), 1);
@@ -300,7 +300,7 @@ mod tests {
         let data = disk.path().join("data");
         let (audit_log, metrics) = audit_log(&data);
         let lost = async || {
-            audit_log.record_failed_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
+            audit_log.record_failed_login(None, Action::Submit, &RequestError::from(Denied::TokenMissing));
             audit_log.flush(Duration::MAX).await;
             metrics.audit_records_lost.get()
         };

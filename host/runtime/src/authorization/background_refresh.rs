@@ -36,9 +36,9 @@ impl Authorizer {
         let should_acknowledge = self.persisted_security().is_some_and(|persisted| persisted.changes > 0)
             && state.level() >= Level::NOTED
             && state.node(node).is_some()
-            && !state.access().is_security_kept_by(node);
+            && !state.access().is_security_persisted_by(node);
         if should_acknowledge {
-            let change = Change::Access(AccessChange::NoteSecurityKept { node });
+            let change = Change::Access(AccessChange::RecordSecurityPersisted { node });
             // A failure, such as a missing quorum, is retried in the next round.
             let _ = self.catalog.change(change, Deadline::after(CONFIRM_TIMEOUT)).await;
         }

@@ -15,7 +15,7 @@ pub use tenants::{Tenants, TokenSpec};
 
 use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster};
 use freshness::{CONFIRM_TIMEOUT, CatalogFreshness};
-use quorate_catalog::{Act, Allowed, Anything, At, Caller, CatalogState, Denied, Named, Token, Who};
+use quorate_catalog::{Action, Allowed, AnyResource, AuthContext, Caller, CatalogState, Denied, Scoped, Token, Principal};
 use quorate_storage::DataDirectory;
 use quorate_types::{PluginReference, Security, SecurityStep, TenantName, TokenText};
 use std::{
@@ -76,9 +76,9 @@ impl Authorizer {
 
     /// Returns the inputs of an authorization decision other than the catalog. Reads the clock only for
     /// tokens, since nothing else expires.
-    fn access_context(&self, principal: Who) -> At {
-        let time_ms = if matches!(principal, Who::Token(_)) { clock::now().wall_ms } else { 0 };
-        At { time_ms, kept: self.persisted_security().unwrap_or_default() }
+    fn access_context(&self, principal: Principal) -> AuthContext {
+        let time_ms = if matches!(principal, Principal::Token(_)) { clock::now().wall_ms } else { 0 };
+        AuthContext { time_ms, persisted_security: self.persisted_security().unwrap_or_default() }
     }
 
     fn state(&self) -> Arc<CatalogState> {
@@ -94,7 +94,7 @@ impl Authorizer {
         &self,
         token_text: Option<&str>,
         from: Option<SocketAddr>,
-        action: Act,
+        action: Action,
         deadline: Deadline,
     ) -> Result<Caller, RequestError> {
         let principal = match token_text {
@@ -105,19 +105,19 @@ impl Authorizer {
             None => {
                 self.ensure_security_known(action, deadline).await?;
                 self.record_anonymous_call(from, action, 1);
-                Who::Anyone
+                Principal::Anonymous
             }
         };
-        Ok(Caller { who: principal, from })
+        Ok(Caller { principal, address: from })
     }
 
-    fn record_anonymous_call(&self, from: Option<SocketAddr>, action: Act, calls: u64) {
+    fn record_anonymous_call(&self, from: Option<SocketAddr>, action: Action, calls: u64) {
         if self.security().step == SecurityStep::Listed {
             self.anonymous_clients.record(from, action, clock::now().wall_ms, calls);
         }
     }
 
-    async fn authenticate_token(&self, text: &str, deadline: Deadline) -> Result<Who, RequestError> {
+    async fn authenticate_token(&self, text: &str, deadline: Deadline) -> Result<Principal, RequestError> {
         let invalid = |why| RequestError::from(Denied::TokenInvalid { why });
         let text: TokenText = text.parse().map_err(|_| invalid("it is truncated or malformed"))?;
         self.freshness.refresh(deadline).await?;
@@ -129,20 +129,20 @@ impl Authorizer {
             is_match = secret_matches();
         }
         match is_match {
-            Some(true) => Ok(Who::Token(text.token)),
+            Some(true) => Ok(Principal::Token(text.token)),
             _ => Err(invalid("it was revoked or belongs to another cluster")),
         }
     }
 
     /// Ensures that this node knows whether clients must authenticate. The mode on its disk may be outdated.
-    async fn ensure_security_known(&self, action: Act, deadline: Deadline) -> Result<(), RequestError> {
+    async fn ensure_security_known(&self, action: Action, deadline: Deadline) -> Result<(), RequestError> {
         let persisted_security = self.persisted_security();
         let never_required_tokens = persisted_security == Some(Security::default());
         let requires_tokens = persisted_security.is_some_and(|persisted_security| persisted_security.step == SecurityStep::Required);
         // Before the node is in a cluster, these calls reveal nothing but the node itself.
         let is_node_level_action = matches!(
             action,
-            Act::ListNodes | Act::NodeStatus | Act::ReadMetrics | Act::Reflect | Act::ReflectAlpha
+            Action::ListNodes | Action::NodeStatus | Action::ReadMetrics | Action::Reflect | Action::ReflectAlpha
         );
         let reveals_only_this_node = is_node_level_action && self.state().nodes().next().is_none();
         if self.freshness.is_confirmed() || reveals_only_this_node || requires_tokens {
@@ -159,7 +159,7 @@ impl Authorizer {
 
     /// Returns the authentication mode, which determines how this node treats clients without a token.
     pub fn security(&self) -> Security {
-        self.state().security(&self.access_context(Who::Anyone))
+        self.state().security(&self.access_context(Principal::Anonymous))
     }
 
     /// Returns this node's time, in milliseconds since the Unix epoch.
@@ -182,22 +182,22 @@ impl Authorizer {
     ///
     /// # Errors
     /// If the call is denied.
-    pub fn allow<T: Named>(&self, caller: &Caller, action: Act, target: T) -> Result<Allowed<T>, RequestError> {
+    pub fn allow<T: Scoped>(&self, caller: &Caller, action: Action, target: T) -> Result<Allowed<T>, RequestError> {
         let state = self.state();
-        state.allow_or_return(caller, action, target, &self.access_context(caller.who)).map_err(|(denied, target)| {
-            self.audit_log.record_denial(&state, caller, action, target.of(), &denied);
+        state.allow_or_return(caller, action, target, &self.access_context(caller.principal)).map_err(|(denied, target)| {
+            self.audit_log.record_denial(&state, caller, action, target.resource_scope(), &denied);
             denied.into()
         })
     }
 
     /// Starts the audit record of an authorized action.
-    pub fn audit_action(&self, caller: &Caller, action: Act, target: &impl Named) -> PendingAuditRecord {
-        self.audit_log.start_action(&self.state(), caller, action, target.of())
+    pub fn audit_action(&self, caller: &Caller, action: Action, target: &impl Scoped) -> PendingAuditRecord {
+        self.audit_log.start_action(&self.state(), caller, action, target.resource_scope())
     }
 
     /// Whether `caller` would be allowed to perform `action`. Records nothing in the audit log.
-    pub fn is_allowed(&self, caller: &Caller, action: Act) -> bool {
-        self.state().allow(caller, action, Anything, &self.access_context(caller.who)).is_ok()
+    pub fn is_allowed(&self, caller: &Caller, action: Action) -> bool {
+        self.state().allow(caller, action, AnyResource, &self.access_context(caller.principal)).is_ok()
     }
 
     /// Checks whether `caller` may make a group run `plugin`. A denial is recorded in the audit log under
@@ -208,19 +208,19 @@ impl Authorizer {
     pub fn allow_plugin(
         &self,
         caller: &Caller,
-        action: Act,
+        action: Action,
         plugin: &PluginReference,
     ) -> Result<(), RequestError> {
         let state = self.state();
-        state.allow_plugin(caller, plugin, &self.access_context(caller.who)).map_err(|denied| {
-            self.audit_log.record_denial(&state, caller, action, plugin.of(), &denied);
+        state.allow_plugin(caller, plugin, &self.access_context(caller.principal)).map_err(|denied| {
+            self.audit_log.record_denial(&state, caller, action, plugin.resource_scope(), &denied);
             denied.into()
         })
     }
 
     /// Whether `plugin` is listed for `caller` as a plugin that its groups may run.
     pub fn is_plugin_visible(&self, caller: &Caller, plugin: &PluginReference) -> bool {
-        self.state().allow_plugin(caller, plugin, &self.access_context(caller.who)).is_ok()
+        self.state().allow_plugin(caller, plugin, &self.access_context(caller.principal)).is_ok()
     }
 
     /// Returns the only tenant that `caller` may see, or `None` if it may see all tenants.
@@ -229,7 +229,7 @@ impl Authorizer {
     /// If the caller's token is no longer valid.
     pub fn visible_tenant(&self, caller: &Caller) -> Result<Option<TenantName>, RequestError> {
         let state = self.state();
-        Ok(state.grant(caller, &self.access_context(caller.who))?.and_then(|grant| grant.tenant().cloned()))
+        Ok(state.grant(caller, &self.access_context(caller.principal))?.and_then(|grant| grant.tenant().cloned()))
     }
 
     /// The caller as plugins see it; `None` without a token.
@@ -242,24 +242,24 @@ impl Authorizer {
 
     /// Returns the caller's token, if it authenticated with one.
     pub fn token_of(&self, caller: &Caller) -> Option<Token> {
-        let Who::Token(id) = caller.who else { return None };
+        let Principal::Token(id) = caller.principal else { return None };
         self.state().access().token(id).cloned()
     }
 
     /// Waits until a caller with an open stream is no longer authorized, and returns the reason.
-    pub async fn wait_until_unauthorized(&self, caller: Caller, action: Act) -> RequestError {
+    pub async fn wait_until_unauthorized(&self, caller: Caller, action: Action) -> RequestError {
         loop {
             tokio::time::sleep(RECHECK_INTERVAL).await;
-            let refreshed = match caller.who {
-                Who::Token(_) => self.freshness.refresh(Deadline::after(CONFIRM_TIMEOUT)).await,
-                Who::Anyone => {
+            let refreshed = match caller.principal {
+                Principal::Token(_) => self.freshness.refresh(Deadline::after(CONFIRM_TIMEOUT)).await,
+                Principal::Anonymous => {
                     // Keep the client listed, because requiring tokens would cut off its stream too.
-                    self.record_anonymous_call(caller.from, action, 0);
+                    self.record_anonymous_call(caller.address, action, 0);
                     Ok(())
                 }
-                Who::Local => Ok(()),
+                Principal::Local => Ok(()),
             };
-            if let Err(error) = refreshed.and_then(|()| self.allow(&caller, action, Anything)) {
+            if let Err(error) = refreshed.and_then(|()| self.allow(&caller, action, AnyResource)) {
                 return error;
             }
         }

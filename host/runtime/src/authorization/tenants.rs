@@ -144,7 +144,7 @@ impl Tenants {
         let mut state = self.state(deadline).await?;
         // Nodes of older releases do not acknowledge.
         while state.level() >= Level::NOTED {
-            let has_acknowledged = |node: &NodeId| state.access().is_security_kept_by(*node);
+            let has_acknowledged = |node: &NodeId| state.access().is_security_persisted_by(*node);
             let nodes = state.nodes().map(|node| node.id);
             let missing: Vec<String> = nodes
                 .filter(|node| !without.contains(node) && !has_acknowledged(node))

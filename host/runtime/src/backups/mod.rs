@@ -19,7 +19,7 @@ use crate::{
     Deadline, RequestError, catalog::Catalog, clock, plugins::PluginExchange, requests::Router, view::GroupView,
 };
 use bytes::Bytes;
-use quorate_catalog::{CatalogState, Group, Who};
+use quorate_catalog::{CatalogState, Group, Principal};
 use quorate_node::backup::{AuditLimiter, may_download};
 use quorate_storage::RaftStore;
 use quorate_types::{ClusterId, GroupId, NodeId, PluginDigest, TenantName, TokenId};
@@ -101,20 +101,20 @@ impl Backups {
     }
 
     /// Counts an export, and returns whether its audit record names the group rather than only the tenant.
-    pub fn audit_names_export(&self, caller: Who) -> bool {
+    pub fn audit_names_export(&self, caller: Principal) -> bool {
         lock(&self.audit).should_name_export(clock::monotonic(), token_of(caller))
     }
 
     /// Counts a poll for log entries, and returns whether it gets an audit record.
-    pub fn audit_records_follow(&self, caller: Who) -> bool {
+    pub fn audit_records_follow(&self, caller: Principal) -> bool {
         lock(&self.audit).should_record_follow(clock::monotonic(), token_of(caller))
     }
 }
 
-fn token_of(caller: Who) -> Option<TokenId> {
+fn token_of(caller: Principal) -> Option<TokenId> {
     match caller {
-        Who::Token(token) => Some(token),
-        Who::Anyone | Who::Local => None,
+        Principal::Token(token) => Some(token),
+        Principal::Anonymous | Principal::Local => None,
     }
 }
 

@@ -4,7 +4,7 @@
 use super::{Catalog, response};
 use crate::{Deadline, LeaderHint, RequestError, clock, replicas::Registry, requester::current_requester};
 use bytes::Bytes;
-use quorate_catalog::{At, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Requester, Who};
+use quorate_catalog::{AuthContext, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Requester, Principal};
 use quorate_consensus::Role;
 use quorate_proto::reason;
 use quorate_replica::ports::Outcome;
@@ -118,13 +118,13 @@ impl Catalog {
     pub(crate) fn command_for(&self, change: Change) -> CatalogCommand {
         let (state, node) = (self.cluster.catalog_state(), self.cluster.node());
         // Older nodes would mistake an unauthenticated requester for a node's local user.
-        let is_supported = |who: Who| who != Who::Anyone || state.level() >= Level::NOTED;
-        let requester = current_requester().filter(|requester| is_supported(requester.who()));
-        let actor = match requester.as_ref().map(Requester::who) {
+        let is_supported = |who: Principal| who != Principal::Anonymous || state.level() >= Level::NOTED;
+        let requester = current_requester().filter(|requester| is_supported(requester.principal()));
+        let actor = match requester.as_ref().map(Requester::principal) {
             None => format!("node {node}"),
-            Some(Who::Local) => format!("the user of node {node}"),
-            Some(Who::Anyone) => "somebody without a token".to_owned(),
-            Some(Who::Token(id)) => {
+            Some(Principal::Local) => format!("the user of node {node}"),
+            Some(Principal::Anonymous) => "somebody without a token".to_owned(),
+            Some(Principal::Token(id)) => {
                 state.access().token(id).map_or_else(|| format!("token {id}"), |token| token.name.clone())
             }
         };
@@ -135,7 +135,7 @@ impl Catalog {
     fn authorize(&self, command: &Bytes) -> Result<(), RequestError> {
         // The catalog itself refuses a command that cannot be decoded.
         let Ok(command) = CatalogCommand::decode(command) else { return Ok(()) };
-        let at = At { time_ms: clock::now().wall_ms, ..At::default() };
+        let at = AuthContext { time_ms: clock::now().wall_ms, ..AuthContext::default() };
         Ok(self.cluster.catalog_state().allow_change(&command, &at)?)
     }
 

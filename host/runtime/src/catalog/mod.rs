@@ -16,7 +16,7 @@ use crate::{
     view::{GroupView, MembersChangeView},
 };
 use group_status::GroupStatus;
-use quorate_catalog::{At, Caller, CatalogReply, CatalogState, Change, Group, Who, catalog_group};
+use quorate_catalog::{AuthContext, Caller, CatalogReply, CatalogState, Change, Group, Principal, catalog_group};
 use quorate_types::{GroupId, GroupName, NodeId};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
@@ -76,8 +76,8 @@ impl Catalog {
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
         let state = self.cluster.catalog_state();
         // The caller was authorized by an older state. Its tenant may have been deleted and re-created since.
-        if let Some(caller @ Caller { who: Who::Token(_), .. }) = current_caller() {
-            state.grant(&caller, &At::default())?;
+        if let Some(caller @ Caller { principal: Principal::Token(_), .. }) = current_caller() {
+            state.grant(&caller, &AuthContext::default())?;
         }
         Ok(lookup(&state))
     }

@@ -5,7 +5,7 @@ use crate::{
     RequestError, RunningNode, AppliedCommand, peers::PeerReceiver, replicas::Registry,
 };
 use bytes::Bytes;
-use quorate_catalog::{Act, Allowed, At, Caller, CatalogState, Who};
+use quorate_catalog::{Action, Allowed, AuthContext, Caller, CatalogState, Principal};
 use quorate_consensus::{Command, Ticket};
 use quorate_machine::Engine;
 use quorate_node::applying::ApplyInput;
@@ -37,8 +37,8 @@ pub(super) fn name(text: &str) -> GroupName {
 
 /// Returns a group name that has passed authorization, as in a cluster that requires no tokens.
 pub(super) fn allowed(text: &str) -> Allowed<GroupName> {
-    let anonymous = Caller { who: Who::Anyone, from: None };
-    let allowed = CatalogState::default().allow(&anonymous, Act::Submit, name(text), &At::default());
+    let anonymous = Caller { principal: Principal::Anonymous, address: None };
+    let allowed = CatalogState::default().allow(&anonymous, Action::Submit, name(text), &AuthContext::default());
     allowed.expect("no token is required")
 }
 

@@ -66,7 +66,7 @@ impl Simulation {
             self.coverage.recreated_tenants_audited += 1;
             let is_by_name = self.settings.bug == Some(Bug::AuditByName);
             let is_shown =
-                |record: &&AuditRecord| if is_by_name { record.tenant == TENANT } else { view.shows(record) };
+                |record: &&AuditRecord| if is_by_name { record.tenant == TENANT } else { view.is_visible(record) };
             if let Some(record) = catalog.audit().take_while(|record| *record != deletion).find(is_shown) {
                 self.checks
                     .violate(Invariant::NothingInherited, format!("the re-created tenant sees {record:?}"));
@@ -81,7 +81,7 @@ impl Simulation {
                 AccessChange::ChangeTenant { name, shares_plugins: Some(true), paused: None, quotas: None },
             ),
         };
-        let requester = Some(Requester { token: None, from: String::new() });
+        let requester = Some(Requester { token: None, address: String::new() });
         let command = CatalogCommand { actor: actor.into(), change: Change::Access(change), requester };
         self.tell_about(leader, GroupId::CATALOG, Command::new(command.encode()));
     }

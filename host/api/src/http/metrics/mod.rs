@@ -8,13 +8,13 @@ use super::{
     error::HttpError,
 };
 use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use quorate_runtime::metrics::Family;
 use tonic::codegen::http::{StatusCode, request::Parts};
 
 impl HttpApi {
     pub(super) async fn scrape(&self, parts: &Parts) -> Result<HttpResponse, HttpError> {
-        self.authenticate(parts, Act::ReadMetrics).await?;
+        self.authenticate(parts, Action::ReadMetrics).await?;
         let _one_at_a_time = self.api.scrape_lock.lock().await;
         let api_metrics = self.api_metrics();
         let write = |mut families: Vec<Family>| {

@@ -1,7 +1,7 @@
 //! Tests of the data that a backup token can read, and of the audit records of its exports.
 
 use super::*;
-use quorate_catalog::Act;
+use quorate_catalog::Action;
 use quorate_proto::reason;
 
 /// A client with a new backup token, and that token's ID.
@@ -71,8 +71,8 @@ async fn exports_are_audited_and_end_with_their_token() {
 
     let records = server.node.authorizer.audit_log.list().await.expect("the audit log");
     let count =
-        |action: Act| records.iter().filter(|item| item.method == action.method()).map(|item| item.count).sum::<u64>();
-    assert_eq!([Act::ExportGroup, Act::FollowLogs].map(count), [2, 1]);
+        |action: Action| records.iter().filter(|item| item.method == action.method()).map(|item| item.count).sum::<u64>();
+    assert_eq!([Action::ExportGroup, Action::FollowLogs].map(count), [2, 1]);
 
     admin.revoke_token(token).await.expect("revoked");
     assert_eq!(finish(running).await.err().expect("the export is interrupted").reason, reason::TOKEN_INVALID);

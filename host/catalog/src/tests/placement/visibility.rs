@@ -2,8 +2,8 @@
 
 use super::{Catalog, command, label, moving, pause, pin, request_drain, settings, spread, transfer};
 use crate::{
-    AccessChange, Act, At, Caller, CatalogCommand, Change, Grant, NewToken, PlacementChange, Requester,
-    TenantRole, Who,
+    AccessChange, Action, AuthContext, Caller, CatalogCommand, Change, Grant, NewToken, PlacementChange, Requester,
+    TenantRole, Principal,
     limits::{DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, PLACEMENT_HISTORY_MAX},
     tests::fixtures::{create, ids},
 };
@@ -30,18 +30,18 @@ fn with_tokens() -> Catalog {
     catalog
 }
 
-fn by(token: TokenId, change: Change) -> CatalogCommand {
+fn requested_by(token: TokenId, change: Change) -> CatalogCommand {
     CatalogCommand {
-        requester: Some(Requester { token: Some(token), from: String::new() }),
+        requester: Some(Requester { token: Some(token), address: String::new() }),
         ..command(change)
     }
 }
 
 #[test]
-fn a_tenant_may_only_set_preferences_of_its_own_groups_and_explain_them() {
-    let (catalog, at) = (with_tokens(), At::default());
-    let may = |token, change| catalog.state.allow_change(&by(token, change), &at).is_ok();
-    assert!(may(TENANT, spread("acme/1", &["rack"])));
+fn tenant_can_only_configure_and_explain_its_own_groups() {
+    let (catalog, context) = (with_tokens(), AuthContext::default());
+    let is_allowed = |token, change| catalog.state.allow_change(&requested_by(token, change), &context).is_ok();
+    assert!(is_allowed(TENANT, spread("acme/1", &["rack"])));
     for change in [
         spread("other/5", &["rack"]),
         pin("acme/1", false),
@@ -51,11 +51,11 @@ fn a_tenant_may_only_set_preferences_of_its_own_groups_and_explain_them() {
         pause(1),
         settings(PlacementSettingsEdit::default()),
     ] {
-        assert!(may(OPERATOR, change.clone()) && !may(TENANT, change.clone()), "{change:?}");
+        assert!(is_allowed(OPERATOR, change.clone()) && !is_allowed(TENANT, change.clone()), "{change:?}");
     }
-    let caller = Caller { who: Who::Token(TENANT), from: None };
-    let may = |act, id| catalog.state.allow(&caller, act, catalog.group(id).name.clone(), &at).is_ok();
-    assert!(may(Act::ExplainPlacement, 1) && !may(Act::ExplainPlacement, 5) && !may(Act::PlanPlacement, 1));
+    let caller = Caller { principal: Principal::Token(TENANT), address: None };
+    let is_allowed = |action, id| catalog.state.allow(&caller, action, catalog.group(id).name.clone(), &context).is_ok();
+    assert!(is_allowed(Action::ExplainPlacement, 1) && !is_allowed(Action::ExplainPlacement, 5) && !is_allowed(Action::PlanPlacement, 1));
 }
 
 #[test]
@@ -63,10 +63,10 @@ fn a_tenant_sees_the_decisions_about_its_own_groups() {
     let mut catalog = with_tokens();
     assert!(catalog.accepts(0, Repair, SetCatalogVoters(ids(&[1, 2, 4]))));
     assert_eq!(catalog.decide([1, 5].map(|id| catalog.plan(id, Repair, moving(3, 4))).into()), [true, true]);
-    let view = catalog.state.audit_view(Who::Token(TENANT));
-    let shown = catalog.state.audit().filter(|record| view.shows(record));
+    let view = catalog.state.audit_view(Principal::Token(TENANT));
+    let visible = catalog.state.audit().filter(|record| view.is_visible(record));
     assert_eq!(
-        shown.map(|record| (&*record.actor, &*record.change)).collect::<Vec<_>>(),
+        visible.map(|record| (&*record.actor, &*record.change)).collect::<Vec<_>>(),
         [(
             "placement driver on node 1",
             "group acme/1: move the replica on node 3 to node 4 (repair: figures)"
@@ -79,7 +79,7 @@ fn an_audit_reader_can_resume_after_any_record_of_an_entry() {
     let mut catalog = with_tokens();
     let transfers = [1, 2, 3].map(|id| catalog.plan(id, BalanceLeaders, transfer(1, 2)));
     let decide = command(Change::Placement(PlacementChange::Decide(transfers.into())));
-    for (ordinal, command) in (0..).zip([&decide, &by(OPERATOR, label("zone=a", &[])), &decide]) {
+    for (ordinal, command) in (0..).zip([&decide, &requested_by(OPERATOR, label("zone=a", &[])), &decide]) {
         catalog
             .state
             .apply(Position { index: 100, ordinal, ..catalog.position }, command)
