@@ -269,10 +269,10 @@ pub(super) fn change_members(request: v1::ChangeMembersRequest) -> Result<Member
             Err(invalid("set", "replaces all members, so it cannot be combined with add, remove or promote"))
         }
         Some(v1::MemberSet { voters, learners, witnesses }) => {
-            Ok(MembersEdit::All(roles(voters, learners, witnesses)))
+            Ok(MembersEdit::Full(roles(voters, learners, witnesses)))
         }
         None if !is_edit => Err(invalid("the request", "at least one node is required")),
-        None => Ok(MembersEdit::Some {
+        None => Ok(MembersEdit::Partial {
             add: roles(add_voters, add_learners, add_witnesses),
             remove: nodes(remove),
             promote: nodes(promote),

@@ -39,7 +39,7 @@ pub enum Change {
         engine_fingerprint: String,
         /// The ID of the node's data directory. The change is refused if the node is registered with a
         /// different one.
-        folder: FolderId,
+        directory: FolderId,
     },
     /// Sets whether a node accepts new replicas.
     SetNodeStatus { node: NodeId, status: NodeStatus },
@@ -64,7 +64,7 @@ pub enum Change {
     ReconfigureGroup { name: GroupName, edit: SettingsEdit },
     /// Records that a replica's node has compiled the target of an upgrade, or cannot. Ignored if a newer
     /// upgrade has been requested.
-    NotePrepared {
+    RecordPrepared {
         group: GroupId,
         /// The upgrade's sequence number within the group.
         number: u64,
@@ -74,7 +74,7 @@ pub enum Change {
     },
     /// Records the outcome of an activation in a group's own log, which is authoritative even if the upgrade
     /// was canceled or superseded. Ignored if already recorded.
-    NoteActivation {
+    RecordActivation {
         group: GroupId,
         record: ActivationRecord,
         /// The settings in effect after the activation, or `None` if the group was never reconfigured.
@@ -95,7 +95,7 @@ pub enum Change {
     /// Records that a group, or the catalog itself (group 0), was recovered from quorum loss. The survivors
     /// become its only members, and any pending membership change is dropped. Ignored unless `epoch` is
     /// higher than the recorded one.
-    NoteRecovery {
+    RecordRecovery {
         group: GroupId,
         /// The group's epoch after the recovery.
         epoch: u64,
@@ -103,7 +103,7 @@ pub enum Change {
     },
     /// Sets the desired voters of the catalog's own Raft group, for its leader to carry out. From
     /// [`Level::PLACEMENT`] on, a change pins the voters.
-    ChangeOwnVoters {
+    ChangeCatalogVoters {
         /// The complete new set of voters.
         voters: Vec<NodeId>,
         /// The number of voter changes that the requester has seen. The change is refused if the catalog's
@@ -112,16 +112,16 @@ pub enum Change {
     },
     /// Raises an [`Alarm`](crate::Alarm) for a replica that has diverged or whose data on disk is corrupt.
     /// Ignored if the node no longer hosts that replica.
-    NoteBroken {
+    RecordBrokenReplica {
         group: GroupId,
         node: NodeId,
         replica: ReplicaId,
         /// A description of the fault.
-        what: String,
+        description: String,
         /// Whether to replace the replica with a new one on the same node, as
         /// [`Group::replacement_plan`](crate::Group::replacement_plan) determines. If false, a membership
         /// change that is waiting for the replica to join is reverted.
-        renew: bool,
+        replace: bool,
     },
     /// Deletes a group and all its data immediately.
     DeleteGroup { name: GroupName },
@@ -135,9 +135,9 @@ pub enum Change {
         /// The cluster ID to adopt if the catalog has none yet.
         cluster: ClusterId,
         /// The nodes that support the new level.
-        readers: Vec<NodeId>,
+        supported_by: Vec<NodeId>,
         /// Whether the cluster was just bootstrapped, and so starts with the current defaults.
-        is_new: bool,
+        is_new_cluster: bool,
         /// The placement driver's initial mode, if the cluster is new. An upgraded cluster starts in advise mode.
         placement_mode: PlacementMode,
     },
@@ -169,8 +169,8 @@ impl Change {
             Self::Placement(_) => Level::PLACEMENT,
             Self::Ranges(_) => Level::RANGES,
             Self::CreateGroup(new) => new.level(),
-            Self::NoteActivation { settings: Some(_), .. }
-            | Self::NoteActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
+            Self::RecordActivation { settings: Some(_), .. }
+            | Self::RecordActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
             Self::Access(change) => change.level(),
             _ => Level::FIRST,
         }
@@ -216,7 +216,7 @@ impl NewGroup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembersEdit {
     /// Changes individual members, relative to the currently desired membership.
-    Some {
+    Partial {
         /// The nodes to add a replica to, with its role.
         add: Vec<(NodeId, MemberRole)>,
         /// The nodes whose replicas to remove.
@@ -225,7 +225,7 @@ pub enum MembersEdit {
         promote: Vec<NodeId>,
     },
     /// Replaces the entire membership.
-    All(Vec<(NodeId, MemberRole)>),
+    Full(Vec<(NodeId, MemberRole)>),
 }
 
 /// A validated plugin version that is ready to be published.
@@ -246,7 +246,7 @@ pub struct PluginToPublish {
     /// The version of `quorate:machine` that the plugin was built against.
     pub contract_version: String,
     /// The nodes that have stored the plugin's file.
-    pub held_by: Vec<NodeId>,
+    pub stored_on: Vec<NodeId>,
 }
 
 /// The result of a successful catalog command.
@@ -263,7 +263,7 @@ pub enum CatalogReply {
     Group(Group),
     GroupDeleted(Tombstone),
     /// The desired membership of the catalog's own Raft group.
-    OwnMembers(OwnMembers),
+    CatalogMembers(OwnMembers),
     /// The catalog's epoch after its own recovery.
     Recovered { epoch: u64 },
     /// The cluster's protocol level after the change.

@@ -27,7 +27,7 @@ pub enum CatalogError {
     },
     /// The requested nodes and roles do not form a valid membership.
     #[error("the nodes do not fit: {cause}")]
-    NodesUnfit {
+    InvalidMembership {
         cause: String,
     },
     /// No plugin is published under this reference.
@@ -67,15 +67,15 @@ pub enum CatalogError {
     MemberUnknown { group: GroupName, node: NodeId },
     /// No group has this ID: it was deleted, or has not been created yet.
     #[error("there is no group with ID {id}")]
-    GroupGone { id: GroupId },
+    GroupIdUnknown { id: GroupId },
     /// The group has no previous plugin version to roll back to.
     #[error("group {name} has no previous plugin version to roll back to")]
-    NothingBefore { name: GroupName },
+    NoPreviousVersion { name: GroupName },
     /// The group has no upgrade in progress.
     #[error(
         "no upgrade of group {name} is in progress: run `quorate group history {name}` to see past upgrades"
     )]
-    NoUpgrade { name: GroupName },
+    NoPendingUpgrade { name: GroupName },
     /// A reconfiguration would overlap with another upgrade or reconfiguration.
     #[error("another upgrade or reconfiguration of group {name} is in progress")]
     ChangeInProgress { name: GroupName },
@@ -84,10 +84,10 @@ pub enum CatalogError {
         "{reference} is a different kind of machine than group {group} runs, and cannot use its state: create a \
         new group for this plugin"
     )]
-    KindChanged { group: GroupName, reference: PluginReference },
+    MachineKindMismatch { group: GroupName, reference: PluginReference },
     /// A limit is outside its valid range.
     #[error("the limit {name} is {value}, and must be from {min} to {max}")]
-    LimitOutside {
+    LimitOutOfRange {
         name: String,
         /// The requested value.
         value: u64,
@@ -101,7 +101,7 @@ pub enum CatalogError {
         "node {node} is registered with a different data directory: start it with its original directory; a node \
         that lost its data has lost its Raft votes and log, and must not rejoin with the same ID"
     )]
-    OtherFolder { node: NodeId },
+    DirectoryMismatch { node: NodeId },
     /// The node ID belongs to a removed node, and cannot be reused.
     #[error("node {node} was removed, and its ID cannot be reused: choose a new node ID")]
     NodeRemoved { node: NodeId },
@@ -149,9 +149,9 @@ pub enum CatalogError {
     #[error("group {name} is sharded: name one of the ranges that `quorate group ranges {name}` lists")]
     RangeRequired { name: GroupName },
     /// One of the catalog's fixed capacity limits has been reached.
-    #[error("the catalog holds {max} {what}, which is as many as it may: remove some first")]
-    Full {
-        what: String,
+    #[error("the catalog holds {max} {resource}, which is as many as it may: remove some first")]
+    CapacityExceeded {
+        resource: String,
         max: u64,
     },
 }
@@ -175,6 +175,6 @@ impl CatalogError {
 impl From<LimitError> for CatalogError {
     fn from(error: LimitError) -> Self {
         let LimitError { name, value, min, max } = error;
-        Self::LimitOutside { name: name.to_owned(), value, min, max }
+        Self::LimitOutOfRange { name: name.to_owned(), value, min, max }
     }
 }

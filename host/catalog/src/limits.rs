@@ -18,7 +18,7 @@ pub const TOMBSTONES_MAX: usize = 10_000;
 /// oldest are dropped first.
 pub const AUDIT_RECORDS_MAX: usize = 10_000;
 /// The retention period of audit records, in milliseconds: one year.
-pub const AUDIT_KEPT_MS: u64 = 365 * 24 * 3_600 * 1_000;
+pub const AUDIT_RETENTION_MS: u64 = 365 * 24 * 3_600 * 1_000;
 /// The maximum number of tenants.
 pub const TENANTS_MAX: usize = 1_000;
 /// The maximum number of tokens in a cluster.

@@ -221,23 +221,23 @@ impl Group {
 
     /// Returns the version that a rollback would return to, or `None` if the retained history has none.
     #[must_use]
-    pub fn before(&self) -> Option<&PluginReference> {
+    pub fn rollback_target(&self) -> Option<&PluginReference> {
         self.previous_plugins().pop()
     }
 
     /// The versions that successive rollbacks return to, oldest first. A restored group inherits those of its source.
     #[must_use]
     pub fn previous_plugins(&self) -> Vec<&PluginReference> {
-        let mut before: Vec<_> =
+        let mut previous: Vec<_> =
             self.origin.iter().flat_map(|origin| &origin.source.previous_plugins).collect();
         for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.is_done() && upgrade.edit.is_none()) {
             if upgrade.is_rollback {
-                before.pop();
+                previous.pop();
             } else if !self.is_sharded() || upgrade.from != upgrade.to {
-                before.push(&upgrade.from);
+                previous.push(&upgrade.from);
             }
         }
-        before
+        previous
     }
 
     /// Whether a plugin must stay published, because the group runs it, is upgrading to it, or may be rolled
@@ -247,9 +247,9 @@ impl Group {
     /// able to prevent an undelete.
     #[must_use]
     pub fn needs(&self, plugin: &PluginReference) -> bool {
-        let wanted = self.upgrade().map(|upgrade| &upgrade.to);
+        let target = self.upgrade().map(|upgrade| &upgrade.to);
         let is_released = self.phase.is_deleted() && plugin.name.tenant() == self.name.tenant();
-        !is_released && (self.plugin == *plugin || wanted == Some(plugin) || self.before() == Some(plugin))
+        !is_released && (self.plugin == *plugin || target == Some(plugin) || self.rollback_target() == Some(plugin))
     }
 
     /// Returns the group's replica on a node, including one that is joining or leaving.
@@ -273,7 +273,7 @@ impl Group {
 
     /// How far the first index of an imported group was ahead of the catalog's clock; 0 for other groups.
     #[must_use]
-    pub fn lead_ms(&self) -> u64 {
+    pub fn clock_lead_ms(&self) -> u64 {
         self.origin.as_ref().map_or(0, |origin| origin.lead_ms)
     }
 
@@ -357,7 +357,7 @@ pub struct Upgrade {
 
 impl Upgrade {
     /// Creates the record of the group's next upgrade, initially with the current plugin as its target.
-    pub(crate) fn next(group: &Group, actor: &str, asked_ms: u64) -> Self {
+    pub(crate) fn next(group: &Group, actor: &str, requested_ms: u64) -> Self {
         Self {
             number: group.upgrades_asked.saturating_add(1),
             from: group.plugin.clone(),
@@ -366,7 +366,7 @@ impl Upgrade {
             is_rollback: false,
             edit: None,
             actor: actor.to_owned(),
-            asked_ms,
+            asked_ms: requested_ms,
             prepared: Vec::new(),
             outcome: None,
         }

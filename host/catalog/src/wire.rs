@@ -146,7 +146,7 @@ impl TryFrom<v1::Command> for CatalogCommand {
 impl From<&Change> for v1::command::Change {
     fn from(change: &Change) -> Self {
         match change {
-            Change::RegisterNode { node, address, engine_fingerprint, folder } => {
+            Change::RegisterNode { node, address, engine_fingerprint, directory: folder } => {
                 Self::RegisterNode(v1::RegisterNode {
                     node: node.0,
                     address: address.clone(),
@@ -165,7 +165,7 @@ impl From<&Change> for v1::command::Change {
                 has_lifecycle: plugin.has_lifecycle,
                 has_timers: plugin.has_timers,
                 contract_version: plugin.contract_version.clone(),
-                held_by: numbers(&plugin.held_by),
+                held_by: numbers(&plugin.stored_on),
             }),
             Change::RemovePlugin { reference } => {
                 Self::RemovePlugin(v1::RemovePlugin { reference: reference.to_string() })
@@ -180,7 +180,7 @@ impl From<&Change> for v1::command::Change {
                 name: name.to_string(),
                 plugin: plugin.as_ref().map(ToString::to_string).unwrap_or_default(),
             }),
-            Change::NotePrepared { group, number, node, failure } => Self::NotePrepared(v1::NotePrepared {
+            Change::RecordPrepared { group, number, node, failure } => Self::NotePrepared(v1::NotePrepared {
                 group: group.0,
                 number: *number,
                 node: node.0,
@@ -190,7 +190,7 @@ impl From<&Change> for v1::command::Change {
                 name: name.to_string(),
                 edit: Some(edit.into()),
             }),
-            Change::NoteActivation { group, record, settings } => {
+            Change::RecordActivation { group, record, settings } => {
                 Self::NoteActivation(upgrades::wire_activation(*group, record, settings.as_deref()))
             }
             Change::CancelUpgrade { name } => {
@@ -200,24 +200,24 @@ impl From<&Change> for v1::command::Change {
             Change::CompleteMembersChange { group, number } => {
                 Self::CompleteMembersChange(v1::CompleteMembersChange { group: group.0, number: *number })
             }
-            Change::NoteBroken { group, node, replica, what, renew } => Self::NoteBroken(v1::NoteBroken {
+            Change::RecordBrokenReplica { group, node, replica, description: what, replace: renew } => Self::NoteBroken(v1::NoteBroken {
                 group: group.0,
                 node: node.0,
                 replica: replica.0,
                 what: what.clone(),
                 renew: *renew,
             }),
-            Change::NoteRecovery { group, epoch, survivors } => Self::NoteRecovery(v1::NoteRecovery {
+            Change::RecordRecovery { group, epoch, survivors } => Self::NoteRecovery(v1::NoteRecovery {
                 group: group.0,
                 epoch: *epoch,
                 survivors: members::wire(survivors),
             }),
-            Change::ChangeOwnVoters { voters, changes } => {
+            Change::ChangeCatalogVoters { voters, changes } => {
                 Self::ChangeOwnVoters(v1::ChangeOwnVoters { voters: numbers(voters), changes: *changes })
             }
             Change::DeleteGroup { name } => Self::DeleteGroup(v1::DeleteGroup { name: name.to_string() }),
             Change::RemoveNode { node } => Self::RemoveNode(v1::RemoveNode { node: node.0 }),
-            Change::RaiseLevel { level, cluster, readers, is_new, placement_mode } => {
+            Change::RaiseLevel { level, cluster, supported_by: readers, is_new_cluster: is_new, placement_mode } => {
                 Self::RaiseLevel(v1::RaiseLevel {
                     level: level.0,
                     cluster_id: cluster_bytes(*cluster),
@@ -243,7 +243,7 @@ impl TryFrom<v1::command::Change> for Change {
                 node: NodeId(register.node),
                 address: register.address,
                 engine_fingerprint: register.engine_fingerprint,
-                folder: FolderId(register.folder),
+                directory: FolderId(register.folder),
             },
             Wire::SetNodeStatus(set) => {
                 Self::SetNodeStatus { node: NodeId(set.node), status: status(set.status())? }
@@ -256,7 +256,7 @@ impl TryFrom<v1::command::Change> for Change {
                 has_lifecycle: publish.has_lifecycle,
                 has_timers: publish.has_timers,
                 contract_version: publish.contract_version,
-                held_by: nodes(publish.held_by),
+                stored_on: nodes(publish.held_by),
             }),
             Wire::RemovePlugin(remove) => Self::RemovePlugin { reference: parse(&remove.reference)? },
             Wire::CreateGroup(new) => Self::CreateGroup(new.try_into()?),
@@ -268,11 +268,11 @@ impl TryFrom<v1::command::Change> for Change {
                 name: parse(&upgrade.name)?,
                 plugin: if upgrade.plugin.is_empty() { None } else { Some(parse(&upgrade.plugin)?) },
             },
-            Wire::NotePrepared(note) => Self::NotePrepared {
+            Wire::NotePrepared(note) => Self::RecordPrepared {
                 group: GroupId(note.group),
                 number: note.number,
                 node: NodeId(note.node),
-                failure: upgrades::text(note.failure),
+                failure: upgrades::non_empty(note.failure),
             },
             Wire::ReconfigureGroup(reconfigure) => Self::ReconfigureGroup {
                 name: parse(&reconfigure.name)?,
@@ -284,28 +284,28 @@ impl TryFrom<v1::command::Change> for Change {
             Wire::CompleteMembersChange(complete) => {
                 Self::CompleteMembersChange { group: GroupId(complete.group), number: complete.number }
             }
-            Wire::NoteBroken(note) => Self::NoteBroken {
+            Wire::NoteBroken(note) => Self::RecordBrokenReplica {
                 group: GroupId(note.group),
                 node: NodeId(note.node),
                 replica: ReplicaId(note.replica),
-                what: note.what,
-                renew: note.renew,
+                description: note.what,
+                replace: note.renew,
             },
-            Wire::NoteRecovery(note) => Self::NoteRecovery {
+            Wire::NoteRecovery(note) => Self::RecordRecovery {
                 group: GroupId(note.group),
                 epoch: note.epoch,
                 survivors: members::read(&note.survivors),
             },
             Wire::ChangeOwnVoters(change) => {
-                Self::ChangeOwnVoters { voters: nodes(change.voters), changes: change.changes }
+                Self::ChangeCatalogVoters { voters: nodes(change.voters), changes: change.changes }
             }
             Wire::DeleteGroup(delete) => Self::DeleteGroup { name: parse(&delete.name)? },
             Wire::RemoveNode(remove) => Self::RemoveNode { node: NodeId(remove.node) },
             Wire::RaiseLevel(raise) => Self::RaiseLevel {
                 level: Level(raise.level),
                 cluster: cluster(&raise.cluster_id)?,
-                readers: nodes(raise.readers),
-                is_new: raise.is_new,
+                supported_by: nodes(raise.readers),
+                is_new_cluster: raise.is_new,
                 placement_mode: placement::mode(raise.placement_acts),
             },
             Wire::ChangeAccess(change) => Self::Access(change.try_into()?),
@@ -323,7 +323,7 @@ impl From<&CatalogReply> for v1::Reply {
             CatalogReply::Plugin(plugin) => Done::Plugin(plugin.into()),
             CatalogReply::PluginRemoved(reference) => Done::PluginRemoved(reference.to_string()),
             CatalogReply::Group(group) => Done::Group(group.into()),
-            CatalogReply::OwnMembers(own) => Done::OwnMembers(own.into()),
+            CatalogReply::CatalogMembers(own) => Done::OwnMembers(own.into()),
             CatalogReply::Recovered { epoch } => Done::Recovered(*epoch),
             CatalogReply::Acknowledged => Done::Acknowledged(true),
             CatalogReply::Decided { accepted } => Done::Decided(v1::Decided { accepted: accepted.clone() }),
@@ -355,7 +355,7 @@ impl TryFrom<v1::Reply> for CatalogReply {
             Done::PluginRemoved(reference) => Self::PluginRemoved(parse(&reference)?),
             Done::Group(group) => Self::Group(group.try_into()?),
             Done::GroupDeleted(tombstone) => Self::GroupDeleted(tombstone.try_into()?),
-            Done::OwnMembers(own) => Self::OwnMembers(own.into()),
+            Done::OwnMembers(own) => Self::CatalogMembers(own.into()),
             Done::Recovered(epoch) => Self::Recovered { epoch },
             Done::Acknowledged(_) => Self::Acknowledged,
             Done::Decided(decided) => Self::Decided { accepted: decided.accepted },

@@ -73,7 +73,7 @@ mod tests {
 
     fn register(node: u64) -> Change {
         let (address, engine_fingerprint) = (format!("{node}:1"), "engine".to_owned());
-        Change::RegisterNode { node: NodeId(node), address, engine_fingerprint, folder: directory(node) }
+        Change::RegisterNode { node: NodeId(node), address, engine_fingerprint, directory: directory(node) }
     }
 
     fn catalog(changes: impl IntoIterator<Item = Change>) -> CatalogState {
@@ -116,11 +116,11 @@ mod tests {
     #[test]
     fn removed_node_is_refused_with_any_data_directory() {
         let raise = Change::RaiseLevel {
-            is_new: false,
+            is_new_cluster: false,
             placement_mode: PlacementMode::Advise,
             level: Level::READ,
             cluster: local_cluster().id,
-            readers: vec![NodeId(1), NodeId(2)],
+            supported_by: vec![NodeId(1), NodeId(2)],
         };
         let catalog = catalog([register(1), register(2), raise, Change::RemoveNode { node: NodeId(2) }]);
         for (cluster, directory) in [(Some(local_cluster().id), directory(2)), (None, FolderId(7))] {
@@ -133,11 +133,11 @@ mod tests {
     fn outdated_level_takes_precedence_over_other_refusals() {
         let (level, cluster) = (Level::READ, local_cluster().id);
         let raise = Change::RaiseLevel {
-            is_new: false,
+            is_new_cluster: false,
             placement_mode: PlacementMode::Advise,
             level,
             cluster,
-            readers: vec![NodeId(1)],
+            supported_by: vec![NodeId(1)],
         };
         let catalog = catalog([register(1), raise]);
         for directory in [directory(1), FolderId(7)] {

@@ -47,7 +47,7 @@ pub fn raise_level(
     let is_new = id.is_some() && catalog.cluster().is_none() && level >= Level::BACKUPS;
     let placement_mode =
         if is_new && level >= Level::PLACEMENT { initial_mode } else { PlacementMode::Advise };
-    Change::RaiseLevel { level, cluster, readers: directories.into_keys().collect(), is_new, placement_mode }
+    Change::RaiseLevel { level, cluster, supported_by: directories.into_keys().collect(), is_new_cluster: is_new, placement_mode }
 }
 
 #[cfg(test)]

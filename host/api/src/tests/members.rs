@@ -18,7 +18,7 @@ fn member_change_is_either_a_full_set_or_an_edit() {
         (NodeId(3), MemberRole::Learner),
         (NodeId(4), MemberRole::Witness),
     ];
-    assert_eq!(all.expect("a full set is valid"), MembersEdit::All(expected.to_vec()));
+    assert_eq!(all.expect("a full set is valid"), MembersEdit::Full(expected.to_vec()));
 
     let edit = ChangeMembersRequest {
         add_learners: vec![4],
@@ -27,7 +27,7 @@ fn member_change_is_either_a_full_set_or_an_edit() {
         ..ChangeMembersRequest::default()
     };
     let add = vec![(NodeId(4), MemberRole::Learner)];
-    let expected = MembersEdit::Some { add, remove: vec![NodeId(1)], promote: vec![NodeId(3)] };
+    let expected = MembersEdit::Partial { add, remove: vec![NodeId(1)], promote: vec![NodeId(3)] };
     assert_eq!(change_members(edit.clone()).expect("an edit is valid"), expected);
 
     for invalid in [ChangeMembersRequest::default(), ChangeMembersRequest { set: set(), ..edit }] {

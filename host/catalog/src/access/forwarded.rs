@@ -72,7 +72,7 @@ impl CatalogState {
         let required = match &command.change {
             // Nodes also propose these two on their own, so they need authorization only if they have a
             // requester.
-            Change::ChangeOwnVoters { .. } if command.requester.is_some() => {
+            Change::ChangeCatalogVoters { .. } if command.requester.is_some() => {
                 Some((Action::ChangeMembers, ResourceScope::Cluster))
             }
             Change::RaiseLevel { .. } if command.requester.is_some() => {
@@ -118,13 +118,13 @@ impl CatalogState {
             Change::Access(change) => return self.access_action(change),
             // `ChangeOwnVoters` is also proposed by nodes that were added to the cluster's configuration.
             Change::RegisterNode { .. }
-            | Change::NotePrepared { .. }
-            | Change::NoteActivation { .. }
+            | Change::RecordPrepared { .. }
+            | Change::RecordActivation { .. }
             | Change::CompleteMembersChange { .. }
-            | Change::NoteRecovery { .. }
-            | Change::NoteBroken { .. }
+            | Change::RecordRecovery { .. }
+            | Change::RecordBrokenReplica { .. }
             | Change::RaiseLevel { .. }
-            | Change::ChangeOwnVoters { .. } => return None,
+            | Change::ChangeCatalogVoters { .. } => return None,
         })
     }
 

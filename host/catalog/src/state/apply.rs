@@ -6,7 +6,7 @@ use crate::{
     AuditRecord, CatalogCommand, CatalogError, CatalogReply, Change, Group, LifecycleChange, Node,
     NodeStatus, PluginToPublish, PublishedPlugin,
     limits::{
-        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_KEPT_MS, AUDIT_RECORDS_MAX, CONTRACT_VERSION_BYTES_MAX,
+        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_RETENTION_MS, AUDIT_RECORDS_MAX, CONTRACT_VERSION_BYTES_MAX,
         FINGERPRINT_BYTES_MAX, NODES_MAX, PLUGINS_MAX,
     },
 };
@@ -30,7 +30,7 @@ impl CatalogState {
         let tenant = requester.as_ref().map(|_| self.tenant_of(&command.change)).unwrap_or_default();
         let given = (self.last_group, self.last_replica);
         let (reply, change) = match &command.change {
-            Change::RegisterNode { node, address, engine_fingerprint, folder } => {
+            Change::RegisterNode { node, address, engine_fingerprint, directory: folder } => {
                 self.register_node(*node, address, engine_fingerprint, *folder)
             }
             Change::SetNodeStatus { node, status } => self.set_node_status(*node, *status),
@@ -42,13 +42,13 @@ impl CatalogState {
             Change::UpgradeGroup { name, plugin } => {
                 self.upgrade_group(name, plugin.as_ref(), &command.actor, position.time_ms)
             }
-            Change::NotePrepared { group, number, node, failure } => {
+            Change::RecordPrepared { group, number, node, failure } => {
                 self.note_prepared(*group, *number, *node, failure.as_deref(), position.time_ms)
             }
             Change::ReconfigureGroup { name, edit } => {
                 self.reconfigure_group(name, edit, &command.actor, position.time_ms)
             }
-            Change::NoteActivation { group, record, settings } => {
+            Change::RecordActivation { group, record, settings } => {
                 self.note_activation(*group, record, settings.as_deref())
             }
             Change::CancelUpgrade { name } => self.cancel_upgrade(name, position.time_ms),
@@ -58,15 +58,15 @@ impl CatalogState {
             Change::CompleteMembersChange { group, number } => {
                 self.complete_members_change(*group, *number, position.time_ms)
             }
-            Change::NoteBroken { group, node, replica, what, renew } => {
+            Change::RecordBrokenReplica { group, node, replica, description: what, replace: renew } => {
                 let member = (*node, *replica);
                 self.note_broken(*group, member, what, *renew, position.time_ms)
             }
-            Change::NoteRecovery { group, epoch, survivors } => self.note_recovery(*group, *epoch, survivors),
-            Change::ChangeOwnVoters { voters, changes } => self.change_own_voters_manually(voters, *changes),
+            Change::RecordRecovery { group, epoch, survivors } => self.note_recovery(*group, *epoch, survivors),
+            Change::ChangeCatalogVoters { voters, changes } => self.change_own_voters_manually(voters, *changes),
             Change::DeleteGroup { name } => self.delete_group(name, position.time_ms),
             Change::RemoveNode { node } => self.remove_node(*node),
-            Change::RaiseLevel { level, cluster, readers, is_new, placement_mode } => {
+            Change::RaiseLevel { level, cluster, supported_by: readers, is_new_cluster: is_new, placement_mode } => {
                 self.raise_level(*level, *cluster, readers, *is_new, *placement_mode)
             }
             Change::Placement(change) => self.change_placement(change, &command.actor, position),
@@ -74,7 +74,7 @@ impl CatalogState {
             Change::Access(change) => self.change_access(change, &command.actor, position),
         }?;
         if let (
-            Change::NotePrepared { .. } | Change::NoteActivation { .. } | Change::CancelUpgrade { .. },
+            Change::RecordPrepared { .. } | Change::RecordActivation { .. } | Change::CancelUpgrade { .. },
             CatalogReply::Group(group),
         ) = (&command.change, &reply)
         {
@@ -99,7 +99,7 @@ impl CatalogState {
             LifecycleChange::Evict(name) => self.evict(name, time_ms),
             LifecycleChange::BeginImport(new) => self.begin_import(new, time_ms),
             LifecycleChange::RenewImport(name) => self.renew_import(name, time_ms),
-            LifecycleChange::StateUploaded(name) => self.state_uploaded(name, time_ms),
+            LifecycleChange::StateUploaded(name) => self.record_state_uploaded(name, time_ms),
             LifecycleChange::FinishImport(name) => self.finish_import(name, time_ms),
         }
     }
@@ -115,7 +115,7 @@ impl CatalogState {
             }
         }
         let records = if record.requester.is_some() { &mut self.audit } else { &mut self.own_audit };
-        let kept_since_ms = record.position.time_ms.saturating_sub(AUDIT_KEPT_MS);
+        let kept_since_ms = record.position.time_ms.saturating_sub(AUDIT_RETENTION_MS);
         records.push_bounded(record, AUDIT_RECORDS_MAX);
         while records.oldest().is_some_and(|first| first.position.time_ms < kept_since_ms) {
             records.drop_oldest();
@@ -139,7 +139,7 @@ impl CatalogState {
         }
         let before = self.node(id);
         if before.is_some_and(|before| before.folder != folder) {
-            return Err(CatalogError::OtherFolder { node: id });
+            return Err(CatalogError::DirectoryMismatch { node: id });
         }
         if before.is_none() {
             check_room("nodes", self.nodes.len(), NODES_MAX)?;
@@ -178,7 +178,7 @@ impl CatalogState {
 
     fn publish(&mut self, plugin: &PluginToPublish, time_ms: u64) -> Changed {
         check_text("the version of the contract", &plugin.contract_version, CONTRACT_VERSION_BYTES_MAX)?;
-        for node in &plugin.held_by {
+        for node in &plugin.stored_on {
             self.known_node(*node)?;
         }
         let reference = &plugin.reference;
@@ -191,7 +191,7 @@ impl CatalogState {
         }
         check_room("plugins", self.plugins.len(), PLUGINS_MAX)?;
         self.check_plugin_quota(reference, plugin.bytes)?;
-        let mut held_by = plugin.held_by.clone();
+        let mut held_by = plugin.stored_on.clone();
         held_by.sort_unstable();
         held_by.dedup();
         let published = PublishedPlugin {
@@ -248,7 +248,7 @@ pub(super) fn check_room(what: &str, held: usize, max: usize) -> Result<(), Cata
 }
 
 fn full(what: &str, max: usize) -> CatalogError {
-    CatalogError::Full { what: what.to_owned(), max: u64::try_from(max).unwrap_or(u64::MAX) }
+    CatalogError::CapacityExceeded { resource: what.to_owned(), max: u64::try_from(max).unwrap_or(u64::MAX) }
 }
 
 /// Returns the ID after `last`, or an error on overflow.

@@ -21,7 +21,7 @@ use quorate_types::{
 use std::cmp::Ordering;
 
 impl CatalogState {
-    pub(super) fn decide(
+    pub(super) fn apply_decisions(
         &mut self,
         decisions: &[PlacementDecision],
         actor: &str,
@@ -33,7 +33,7 @@ impl CatalogState {
         }
         let mut accepted = Vec::with_capacity(decisions.len());
         for decision in decisions {
-            let executed = self.execute(decision, position.time_ms);
+            let executed = self.execute_decision(decision, position.time_ms);
             accepted.push(executed.is_some());
             if let Some((name, action)) = executed {
                 self.record_decision(decision, name, &action, actor, position);
@@ -44,7 +44,7 @@ impl CatalogState {
 
     /// Executes a decision, and returns the group's name and a description of the action. Returns `None`, and
     /// changes nothing, if the decision is rejected.
-    fn execute(&mut self, decision: &PlacementDecision, time_ms: u64) -> Option<(GroupName, String)> {
+    fn execute_decision(&mut self, decision: &PlacementDecision, time_ms: u64) -> Option<(GroupName, String)> {
         let is_enabled = self.placement.settings.mode == PlacementMode::Act
             || decision.rule == PlacementRule::Drain
             || decision.action == PlacementAction::CancelMove;
@@ -52,7 +52,7 @@ impl CatalogState {
             return None;
         }
         if decision.group.is_catalog() {
-            return Some((catalog_group().name, self.set_own_voters(decision)?));
+            return Some((catalog_group().name, self.set_catalog_voters(decision)?));
         }
         let group = self.group(decision.group).filter(|group| group.changes == decision.changes)?.clone();
         let action = match decision.action {
@@ -61,7 +61,7 @@ impl CatalogState {
             }
             PlacementAction::CancelMove => self.cancel_move(&group, time_ms),
             PlacementAction::AddReplica { to } => {
-                let edit = MembersEdit::Some {
+                let edit = MembersEdit::Partial {
                     add: vec![(to, MemberRole::Voter)],
                     remove: Vec::new(),
                     promote: Vec::new(),
@@ -70,15 +70,15 @@ impl CatalogState {
                     .then(|| format!("add a replica on node {to}"))
             }
             PlacementAction::RemoveReplica { from } => {
-                let edit = MembersEdit::Some { add: Vec::new(), remove: vec![from], promote: Vec::new() };
+                let edit = MembersEdit::Partial { add: Vec::new(), remove: vec![from], promote: Vec::new() };
                 self.resize(&group, Ordering::Greater, &edit, time_ms)
                     .then(|| format!("remove the replica on node {from}"))
             }
             PlacementAction::TransferLeader { from, to } => {
                 let can_lead =
                     group.members.iter().any(|member| (member.node, member.role) == (to, MemberRole::Voter));
-                let is_due = decision.rule != PlacementRule::Drain || self.node(from)?.drain.is_some();
-                (can_lead && is_due).then(|| format!("transfer the leadership from node {from} to node {to}"))
+                let is_still_needed = decision.rule != PlacementRule::Drain || self.node(from)?.drain.is_some();
+                (can_lead && is_still_needed).then(|| format!("transfer the leadership from node {from} to node {to}"))
             }
             PlacementAction::SetCatalogVoters(_) => None,
             PlacementAction::Split { generation, ref at, bytes, ref voters, ref witnesses } => {
@@ -118,7 +118,7 @@ impl CatalogState {
     /// The driver's splits and merges in flight.
     pub fn driven_reshardings(&self) -> impl Iterator<Item = &Resharding> {
         let all = self.sharded_groups().flat_map(|sharded| &sharded.reshardings);
-        all.filter(|one| !one.is_manual && !one.is_stopping)
+        all.filter(|resharding| !resharding.is_manual && !resharding.is_stopping)
     }
 
     /// Returns how many more splits and merges the driver may start in a group. Only the driver knows which
@@ -126,7 +126,7 @@ impl CatalogState {
     #[must_use]
     pub fn free_resharding_slots(&self, sharded: &ShardedGroup) -> usize {
         let counts =
-            |one: &&Resharding| self.level() < Level::RELEASE_0_4 || sharded.reshardings.contains(one);
+            |resharding: &&Resharding| self.level() < Level::RELEASE_0_4 || sharded.reshardings.contains(resharding);
         DRIVEN_RESHARDINGS_MAX.saturating_sub(self.driven_reshardings().filter(counts).count())
     }
 
@@ -154,7 +154,7 @@ impl CatalogState {
             }
             _ => group.change.is_none() && group.phase.is_active() && !group.placement.is_pinned,
         };
-        if !may_move || group.replica_on(to).is_some() || !self.has_slot(driven) {
+        if !may_move || group.replica_on(to).is_some() || !self.has_move_slot(driven) {
             return None;
         }
         let mut group = self.replace_member(group, from, to, time_ms)?;
@@ -171,7 +171,7 @@ impl CatalogState {
 
     /// Whether the concurrency limits allow another move. They apply to all rules equally, and count only the
     /// driver's moves. The planner decides which moves come first.
-    fn has_slot(&self, new: DrivenMove) -> bool {
+    fn has_move_slot(&self, new: DrivenMove) -> bool {
         let (mut all, mut incoming, mut outgoing) = (0, 0, 0);
         for other in self.changing_groups().filter_map(Group::driven_move) {
             all += 1;
@@ -193,11 +193,11 @@ impl CatalogState {
 
     fn replace_member(&mut self, group: &Group, old: NodeId, new: NodeId, time_ms: u64) -> Option<Group> {
         let role = group.wanted().iter().find(|member| member.node == old)?.role;
-        let edit = MembersEdit::Some { add: vec![(new, role)], remove: vec![old], promote: Vec::new() };
+        let edit = MembersEdit::Partial { add: vec![(new, role)], remove: vec![old], promote: Vec::new() };
         self.change_members(&group.name, &edit, &[], time_ms).ok().map(|(group, _)| group)
     }
 
-    fn set_own_voters(&mut self, decision: &PlacementDecision) -> Option<String> {
+    fn set_catalog_voters(&mut self, decision: &PlacementDecision) -> Option<String> {
         let PlacementAction::SetCatalogVoters(voters) = &decision.action else { return None };
         // The initial voters are not recorded, so any node may be one of them.
         let loses_vote =

@@ -34,14 +34,14 @@ impl CatalogState {
     /// Returns the groups' names in order, with each sharded group listed once instead of its ranges.
     pub(super) fn whole_names<'a>(&'a self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupName> {
         let mut seen = BTreeSet::new();
-        let wholes = groups.map(|group| self.whole_of(group)).filter(|whole| seen.insert(whole.id));
+        let wholes = groups.map(|group| self.top_level_record(group)).filter(|whole| seen.insert(whole.id));
         wholes.map(|whole| whole.name.clone()).collect()
     }
 
     pub(super) fn set_retention(&mut self, retention_ms: u64) -> Changed {
         if retention_ms > DELETE_RETENTION_MS_MAX {
             let name = "retention_ms".to_owned();
-            return Err(CatalogError::LimitOutside {
+            return Err(CatalogError::LimitOutOfRange {
                 name,
                 value: retention_ms,
                 min: 0,
@@ -105,7 +105,7 @@ impl CatalogState {
                 digest: published.digest,
             });
         }
-        self.check_group_count(name.tenant(), self.weight(group), 0)?;
+        self.check_group_count(name.tenant(), self.quota_count(group), 0)?;
         self.check_group_quotas(name, &group.limits, 0)?;
         let group = self.enter_phase(group.clone(), Phase::Active);
         let change = format!("group {}, number {}, undeleted", group.name, group.id);
@@ -142,7 +142,7 @@ impl CatalogState {
         let deleted = self.deleted_groups(tenant);
         let newest_first = deleted.iter().rev().filter_map(|name| self.record_named(name));
         let fitting = newest_first
-            .scan(unused, |left, group| left.checked_sub(self.weight(group)).map(|rest| *left = rest));
+            .scan(unused, |left, group| left.checked_sub(self.quota_count(group)).map(|rest| *left = rest));
         self.keep_deleted_at_most(tenant, fitting.count(), time_ms)
     }
 
@@ -168,7 +168,7 @@ impl CatalogState {
     pub(super) fn purge(&mut self, name: &GroupName, time_ms: u64) -> Option<Tombstone> {
         let group = self.record_named(name)?;
         let tombstone =
-            Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, lead_ms: group.lead_ms() };
+            Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, lead_ms: group.clock_lead_ms() };
         if group.is_sharded() {
             for range in self.ranges_of(group) {
                 self.purge(&range.name, time_ms);

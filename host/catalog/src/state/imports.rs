@@ -32,7 +32,7 @@ struct Admission {
     /// Unfinished imports with the same name, which this one aborts.
     aborted: Vec<GroupName>,
     /// The number of groups that the import replaces in the tenant's quota.
-    replaced: usize,
+    replaced_count: usize,
     /// See [`CatalogState::start_ms`].
     start_ms: u64,
     time_ms: u64,
@@ -104,7 +104,7 @@ impl CatalogState {
         Ok(Admission {
             replaces: replaces.map(|group| group.id),
             aborted: aborted.iter().map(|group| group.name.clone()).collect(),
-            replaced: aborted.into_iter().chain(replaces).map(|group| self.weight(group)).sum(),
+            replaced_count: aborted.into_iter().chain(replaces).map(|group| self.quota_count(group)).sum(),
             start_ms: self.start_ms(name, sources, time_ms)?,
             time_ms,
             keeps_previous_plugins: self.level >= Level::RELEASE_0_4,
@@ -120,8 +120,8 @@ impl CatalogState {
         for (range, source) in ranges.iter().zip(&new.sources) {
             admission.check_previous_plugins(&range.group, source)?;
         }
-        let record = self.add_sharded(&new.sharded, admission.replaced, time_ms, |place, group| {
-            admission.detach(group, &ranges[place].group, &new.sources[place]);
+        let record = self.add_sharded(&new.sharded, admission.replaced_count, time_ms, |index, group| {
+            admission.detach(group, &ranges[index].group, &new.sources[index]);
         })?;
         let purged = self.purge_all(&admission.aborted, time_ms);
         if new.paused {
@@ -129,9 +129,9 @@ impl CatalogState {
             Arc::make_mut(&mut self.access).paused_groups.extend(ranges.iter().map(|range| range.id));
         }
         let (name, source) = (&record.name, new.sources[0].name.logical());
-        let change =
+        let audit_text =
             format!("import of group {name} started from {} ranges of {source}{purged}", ranges.len());
-        Ok((CatalogReply::Group(record), Some(change)))
+        Ok((CatalogReply::Group(record), Some(audit_text)))
     }
 
     pub(super) fn begin_import(&mut self, new: &NewImport, time_ms: u64) -> Changed {
@@ -139,18 +139,18 @@ impl CatalogState {
         let admission =
             self.admit_import(&new.group.name, std::slice::from_ref(source), new.replace, time_ms)?;
         admission.check_previous_plugins(&new.group, source)?;
-        let mut group = self.plan_group(&new.group, Some(admission.replaced), time_ms)?;
+        let mut group = self.plan_group(&new.group, Some(admission.replaced_count), time_ms)?;
         admission.detach(&mut group, &new.group, source);
         let purged = self.purge_all(&admission.aborted, time_ms);
         self.add_group(&group);
         if new.paused {
             Arc::make_mut(&mut self.access).paused_groups.insert(group.id);
         }
-        let change = format!(
+        let audit_text = format!(
             "import of group {} started from {} at index {}{purged}",
             group.name, source.name, source.index
         );
-        Ok((CatalogReply::Group(group), Some(change)))
+        Ok((CatalogReply::Group(group), Some(audit_text)))
     }
 
     /// Returns the time from which an imported group's first index and term are derived.
@@ -160,61 +160,61 @@ impl CatalogState {
     /// used, unless the source or an earlier import of the name is ahead of it.
     fn start_ms(&self, name: &GroupName, sources: &[Source], time_ms: u64) -> Result<u64, CatalogError> {
         let clock = |source: &Source| source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
-        let of_source = sources.iter().map(clock).fold(0, u64::max);
-        if of_source > time_ms.saturating_add(SOURCE_AHEAD_MS_MAX) {
+        let source_ms = sources.iter().map(clock).fold(0, u64::max);
+        if source_ms > time_ms.saturating_add(SOURCE_AHEAD_MS_MAX) {
             let cause = "the source is more than a day ahead of this cluster; check the nodes' clocks".into();
             return Err(CatalogError::Malformed { cause });
         }
-        let existing = self.detached_from(name).chain(self.record_named(name)).map(Group::lead_ms);
+        let existing = self.detached_from(name).chain(self.record_named(name)).map(Group::clock_lead_ms);
         let purged = self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.lead_ms);
-        let lead_ms = existing.chain(purged).max().unwrap_or(0);
-        Ok(time_ms.saturating_add(lead_ms).max(of_source).saturating_add(1))
+        let clock_lead_ms = existing.chain(purged).max().unwrap_or(0);
+        Ok(time_ms.saturating_add(clock_lead_ms).max(source_ms).saturating_add(1))
     }
 
     pub(super) fn renew_import(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        let (group, import) = self.known_import(name)?;
+        let (group, import) = self.require_import(name)?;
         Ok((CatalogReply::Group(self.put_import(group, import, time_ms)), None))
     }
 
-    pub(super) fn state_uploaded(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        let (_, import) = self.known_import(name)?;
+    pub(super) fn record_state_uploaded(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        let (_, import) = self.require_import(name)?;
         if !import.has_state {
             let voters = import.nodes.iter().map(|node| (*node, MemberRole::Voter));
             let witnesses = import.witnesses.iter().map(|node| (*node, MemberRole::Witness));
-            let edit = MembersEdit::All(voters.chain(witnesses).collect());
+            let edit = MembersEdit::Full(voters.chain(witnesses).collect());
             // A drain that began during the upload moves its replica afterwards.
-            let promised: Vec<_> =
+            let planned: Vec<_> =
                 import.planned_nodes().filter(|_| self.level >= Level::RELEASE_0_4).collect();
-            self.change_members(name, &edit, &promised, time_ms)?;
+            self.change_members(name, &edit, &planned, time_ms)?;
         }
-        let (group, _) = self.known_import(name)?;
+        let (group, _) = self.require_import(name)?;
         Ok((CatalogReply::Group(self.put_import(group, Import { has_state: true, ..import }, time_ms)), None))
     }
 
     pub(super) fn finish_import(&mut self, name: &GroupName, time_ms: u64) -> Changed {
         check_is_no_range(name)?;
-        let (group, _) = self.known_import(name)?;
+        let (group, _) = self.require_import(name)?;
         let ranges = self.ranges_of(&group);
         if !ranges.iter().chain([&group]).all(|part| part.is_sharded() || is_complete(part)) {
             return Err(CatalogError::ImportIncomplete { name: name.clone() });
         }
         let (base, replaces) = (name.base(), group.origin.as_ref().and_then(|origin| origin.replaces));
-        let is_replacing = replaces.is_some() && self.record_named(&base).map(|holder| holder.id) == replaces;
+        let is_replacing = replaces.is_some() && self.record_named(&base).map(|current| current.id) == replaces;
         if !is_replacing {
             self.check_name_is_free(&base)?;
         }
         // Evicting first spares the replaced group, so that a tenant at its quota can still undo the replacement.
         let evicted = self.evict_for_group_quota(name.tenant(), time_ms);
-        let mut change = format!("group {base} imported as number {}{evicted}", group.id);
+        let mut audit_text = format!("group {base} imported as number {}{evicted}", group.id);
         if is_replacing && let (_, Some(deleted)) = self.soft_delete(&base, time_ms)? {
-            change = format!("{change}; {deleted}");
+            audit_text = format!("{audit_text}; {deleted}");
         }
         // A restore to an earlier time must select the group that had the name until now.
         for range in ranges {
             self.put_group(&Group { created_ms: time_ms, ..range });
         }
         let group = Group { created_ms: time_ms, ..group };
-        Ok((CatalogReply::Group(self.enter_phase(group, Phase::Active)), Some(change)))
+        Ok((CatalogReply::Group(self.enter_phase(group, Phase::Active)), Some(audit_text)))
     }
 
     /// Refuses a membership change that no leader could carry out, and that the upload would overwrite.
@@ -225,7 +225,7 @@ impl CatalogState {
         Ok(())
     }
 
-    fn known_import(&self, name: &GroupName) -> Result<(Group, Import), CatalogError> {
+    fn require_import(&self, name: &GroupName) -> Result<(Group, Import), CatalogError> {
         let group = self.known_record(name)?;
         match &group.phase {
             Phase::Importing(import) => Ok((group.clone(), Import::clone(import))),
@@ -235,13 +235,13 @@ impl CatalogState {
 
     fn put_import(&mut self, mut group: Group, import: Import, time_ms: u64) -> Group {
         let expires_ms = time_ms.saturating_add(IMPORT_STALL_MS_MAX);
-        let whole = self.whole_of(&group);
-        let lags = whole
+        let record = self.top_level_record(&group);
+        let lags = record
             .phase
             .expires_ms()
-            .is_some_and(|at_ms| at_ms.saturating_add(RENEWAL_LAG_MS_MAX) < expires_ms);
-        if group.is_sharded() || (whole.is_sharded() && lags) {
-            for mut part in self.ranges_of(whole).into_iter().chain([whole.clone()]) {
+            .is_some_and(|current_ms| current_ms.saturating_add(RENEWAL_LAG_MS_MAX) < expires_ms);
+        if group.is_sharded() || (record.is_sharded() && lags) {
+            for mut part in self.ranges_of(record).into_iter().chain([record.clone()]) {
                 if let Phase::Importing(import) = &mut part.phase {
                     Arc::make_mut(import).expires_ms = expires_ms;
                 }
@@ -256,7 +256,7 @@ impl CatalogState {
     pub(super) fn import_tokens(&mut self, tokens: &[Token], position: Position) -> Changed {
         let mut access = self.access().clone();
         for token in tokens {
-            if access.token(token.id).is_some_and(|known| known.secret == token.secret) {
+            if access.token(token.id).is_some_and(|existing| existing.secret == token.secret) {
                 continue;
             }
             // The lower bound keeps a revoked token revoked, and the upper bound leaves IDs for new tokens.

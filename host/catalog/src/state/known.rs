@@ -21,7 +21,7 @@ impl CatalogState {
 
     /// Looks up a group by the ID in a node's report. The group may have been deleted since.
     pub(super) fn known_group(&self, id: GroupId) -> Result<&Group, CatalogError> {
-        self.group(id).ok_or(CatalogError::GroupGone { id })
+        self.group(id).ok_or(CatalogError::GroupIdUnknown { id })
     }
 
     pub(super) fn known_group_named(&self, name: &GroupName) -> Result<&Group, CatalogError> {

@@ -24,7 +24,7 @@ fn roles(members: &[Member]) -> Roles {
 }
 
 pub(super) fn unfit(cause: impl Into<String>) -> CatalogError {
-    CatalogError::NodesUnfit { cause: cause.into() }
+    CatalogError::InvalidMembership { cause: cause.into() }
 }
 
 impl CatalogState {
@@ -82,7 +82,7 @@ impl CatalogState {
         // adds that node itself.
         let renews = group.change.take().and_then(|change| change.renews);
         let renews =
-            renews.filter(|(node, _)| matches!(edit, MembersEdit::Some { .. }) && !after.contains_key(node));
+            renews.filter(|(node, _)| matches!(edit, MembersEdit::Partial { .. }) && !after.contains_key(node));
         group.change =
             Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews, driven: None });
         let change = format!("group {name} is to have {}", members_text(group.wanted()));
@@ -134,7 +134,7 @@ impl CatalogState {
         }
         self.put_group(&group);
         if let Some(renewed) = change.renews {
-            let edit = MembersEdit::Some { add: vec![renewed], remove: Vec::new(), promote: Vec::new() };
+            let edit = MembersEdit::Partial { add: vec![renewed], remove: Vec::new(), promote: Vec::new() };
             // The driver moves replicas but never adds one, so a draining node must take its replica back first.
             let node = self.has_placement().then_some(renewed.0);
             // If the node cannot host the replacement, the group continues without it.
@@ -241,14 +241,14 @@ pub(super) fn check_voters(data: usize, witnesses: usize) -> Result<(), CatalogE
 fn edited(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Roles, CatalogError> {
     let mut after = Roles::new();
     match edit {
-        MembersEdit::All(all) => {
+        MembersEdit::Full(all) => {
             for (node, role) in all {
                 if after.insert(*node, *role).is_some() {
                     return Err(unfit(format!("node {node} is named twice")));
                 }
             }
         }
-        MembersEdit::Some { add, remove, promote } => {
+        MembersEdit::Partial { add, remove, promote } => {
             let named = add.iter().map(|(node, _)| node).chain(remove).chain(promote);
             let mut seen = Vec::new();
             for node in named {

@@ -34,14 +34,14 @@ impl CatalogState {
             }
         }
         if wanted == self.own.voters {
-            return Ok((CatalogReply::OwnMembers(self.own.as_ref().clone()), None));
+            return Ok((CatalogReply::CatalogMembers(self.own.as_ref().clone()), None));
         }
         let own = Arc::make_mut(&mut self.own);
         own.voters = wanted;
         own.changes = own.changes.saturating_add(1);
         let nodes: Vec<String> = own.voters.iter().map(NodeId::to_string).collect();
         let text = format!("the catalog is to have voters on {}", nodes.join(", "));
-        Ok((CatalogReply::OwnMembers(self.own.as_ref().clone()), Some(text)))
+        Ok((CatalogReply::CatalogMembers(self.own.as_ref().clone()), Some(text)))
     }
 
     /// Makes the survivors of a recovery the only voters, and marks all other registered nodes as lost.

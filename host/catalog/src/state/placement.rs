@@ -88,7 +88,7 @@ impl CatalogState {
             PlacementChange::EditGroup { name, edit } => self.edit_group_placement(name, edit),
             PlacementChange::Drain { node, at_once } => self.request_drain(*node, *at_once),
             PlacementChange::GrowOwnVoters { voters, changes } => self.change_own_voters(voters, *changes),
-            PlacementChange::Decide(decisions) => self.decide(decisions, actor, position),
+            PlacementChange::Decide(decisions) => self.apply_decisions(decisions, actor, position),
         }
     }
 
@@ -152,7 +152,7 @@ impl CatalogState {
         }
         let is_changed = edit.is_pinned.is_some_and(|is_pinned| self.set_own_pin(is_pinned));
         let text = is_changed.then(|| format!("placement of the catalog changed: {edit}"));
-        Ok((CatalogReply::OwnMembers(self.own_members().clone()), text))
+        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), text))
     }
 
     /// Returns whether the pin changed.
@@ -170,7 +170,7 @@ impl CatalogState {
         self.check_has_state(name)?;
         let voters = self.known_group_named(name)?.wanted_nodes(MemberRole::Voter).count();
         let (mut group, mut text) = self.change_members(name, edit, &[], time_ms)?;
-        if matches!(edit, MembersEdit::All(_))
+        if matches!(edit, MembersEdit::Full(_))
             && !group.placement.is_pinned
             && self.level >= Level::RELEASE_0_4
         {
@@ -192,6 +192,6 @@ impl CatalogState {
         if text.is_some() && self.has_placement() {
             self.set_own_pin(true);
         }
-        Ok((CatalogReply::OwnMembers(self.own_members().clone()), text))
+        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), text))
     }
 }

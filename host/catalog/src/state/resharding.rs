@@ -16,40 +16,40 @@ use std::{mem, sync::Arc};
 
 const UNCHANGED: Changed = Ok((CatalogReply::Acknowledged, None));
 
-pub(super) fn refused(name: &GroupName, cause: impl Into<String>) -> CatalogError {
+pub(super) fn resharding_refused(name: &GroupName, cause: impl Into<String>) -> CatalogError {
     CatalogError::ReshardingRefused { name: name.clone(), cause: cause.into() }
 }
 
 impl CatalogState {
     /// Checks that a range can start a resharding now, on suitable nodes.
     pub fn check_resharding(&self, source: &Group, goal: &Goal) -> Result<(), CatalogError> {
-        let (name, sharded) = (&source.name, self.known_sharded_of(source)?);
+        let (name, sharded) = (&source.name, self.require_sharded_of(source)?);
         let check_idle = |range: &Group| {
             if sharded.resharding_of(range.id).is_some() {
-                Err(refused(name, format!("range {} is being split or merged", range.name)))
+                Err(resharding_refused(name, format!("range {} is being split or merged", range.name)))
             } else if range.upgrade().or(sharded.record.upgrade()).is_some() {
-                Err(refused(name, "an upgrade or reconfiguration is in progress"))
+                Err(resharding_refused(name, "an upgrade or reconfiguration is in progress"))
             } else {
                 Ok(())
             }
         };
         check_idle(source)?;
-        let bounds = &sharded.range(source.id).ok_or_else(|| refused(name, "it owns no keys"))?.bounds;
+        let bounds = &sharded.range(source.id).ok_or_else(|| resharding_refused(name, "it owns no keys"))?.bounds;
         if !source.phase.is_active() {
-            return Err(refused(name, "it is deleted or being imported"));
+            return Err(resharding_refused(name, "it is deleted or being imported"));
         }
         if sharded.reshardings.len() >= GROUP_RESHARDINGS_MAX {
             let cause = format!(
                 "its group has reached the limit of {GROUP_RESHARDINGS_MAX} concurrent splits and merges"
             );
-            return Err(refused(name, cause));
+            return Err(resharding_refused(name, cause));
         }
         match goal {
             Goal::At(position) if *position == bounds.start => {
-                Err(refused(name, "it already starts at that key"))
+                Err(resharding_refused(name, "it already starts at that key"))
             }
             Goal::At(position) if !bounds.contains(position) || position.len() > POSITION_BYTES_MAX => {
-                Err(refused(name, "it does not own that key"))
+                Err(resharding_refused(name, "it does not own that key"))
             }
             Goal::At(_) | Goal::Bytes(_) => {
                 check_room("ranges of this group", sharded.groups().count(), RANGES_MAX)?;
@@ -62,11 +62,11 @@ impl CatalogState {
             Goal::Merge => {
                 let above = sharded
                     .above(source.id)
-                    .ok_or_else(|| refused(name, "there is no higher range to merge it into"))?;
+                    .ok_or_else(|| resharding_refused(name, "there is no higher range to merge it into"))?;
                 let target = self.known_group(above.group)?;
                 check_idle(target)?;
                 if target.digest != source.digest {
-                    return Err(refused(name, format!("range {} runs another plugin version", target.name)));
+                    return Err(resharding_refused(name, format!("range {} runs another plugin version", target.name)));
                 }
                 Ok(())
             }
@@ -83,9 +83,9 @@ impl CatalogState {
         time_ms: u64,
     ) -> Changed {
         self.check_resharding(source, goal)?;
-        let mut sharded = self.known_sharded_of(source)?.clone();
+        let mut sharded = self.require_sharded_of(source)?.clone();
         if sharded.range(source.id).is_none_or(|range| range.generation != generation) {
-            return Err(refused(&source.name, "its bounds have just changed"));
+            return Err(resharding_refused(&source.name, "its bounds have just changed"));
         }
         let number = next(self.sharded.last_resharding, "reshardings")?;
         let target = match sharded.above(source.id).filter(|_| *goal == Goal::Merge) {
@@ -105,29 +105,29 @@ impl CatalogState {
         self.sharded.last_resharding = number;
         self.sharded.insert(sharded);
         let evicted = self.evict_for_group_quota(source.name.tenant(), time_ms);
-        let change = format!("{} started{evicted}", title(&source.name, &resharding));
-        Ok((CatalogReply::Reshardings(vec![resharding]), Some(change)))
+        let audit_text = format!("{} started{evicted}", describe_resharding(&source.name, &resharding));
+        Ok((CatalogReply::Reshardings(vec![resharding]), Some(audit_text)))
     }
 
     /// Adds an empty range with the plugin, the settings and the learners of `template`.
     fn add_range(
         &mut self,
         sharded: &mut ShardedGroup,
-        model: &Group,
+        template: &Group,
         nodes: &RangeNodes,
         replaced: usize,
         time_ms: u64,
     ) -> Result<Group, CatalogError> {
         let new = NewGroup {
-            name: model.name.logical(),
-            plugin: model.plugin.clone(),
+            name: template.name.logical(),
+            plugin: template.plugin.clone(),
             nodes: nodes.voters.clone(),
             witnesses: nodes.witnesses.clone(),
-            placement: model.placement.clone(),
-            execution: model.execution,
-            limits: model.limits.clone(),
-            checkpoints: model.checkpoints,
-            freeze_after_traps: model.freeze_after_traps,
+            placement: template.placement.clone(),
+            execution: template.execution,
+            limits: template.limits.clone(),
+            checkpoints: template.checkpoints,
+            freeze_after_traps: template.freeze_after_traps,
         };
         let (partitioning, initial) = (sharded.partitioning, Some(Bounds::empty()));
         let origin = RangeOrigin { sharded: sharded.record.id, partitioning, initial };
@@ -135,16 +135,16 @@ impl CatalogState {
         let mut range =
             into_range(self.plan_group(&new, (!is_finalized).then_some(replaced), time_ms)?, origin);
         self.add_group(&range);
-        let learners = model.wanted_nodes(MemberRole::Learner).filter(|node| {
+        let learners = template.wanted_nodes(MemberRole::Learner).filter(|node| {
             is_finalized && range.replica_on(*node).is_none() && self.active_node(*node).is_ok()
         });
         let add = learners.map(|node| (node, MemberRole::Learner)).collect();
-        let edit = MembersEdit::Some { add, remove: Vec::new(), promote: Vec::new() };
+        let edit = MembersEdit::Partial { add, remove: Vec::new(), promote: Vec::new() };
         // An unsuitable learner does not hold up the range.
         if let Ok((with_learners, _)) = self.change_members(&range.name, &edit, &[], time_ms) {
             range = with_learners;
         }
-        if self.access.paused_groups.contains(&model.id) {
+        if self.access.paused_groups.contains(&template.id) {
             Arc::make_mut(&mut self.access).paused_groups.insert(range.id);
         }
         sharded.version += 1;
@@ -154,7 +154,7 @@ impl CatalogState {
     pub(super) fn stop_reshardings(&mut self, name: &GroupName) -> Changed {
         let mut sharded = match self.sharded_named(name) {
             Some(sharded) => ShardedGroup::clone(sharded),
-            None => self.known_sharded_of(self.known_group_named(name)?)?.clone(),
+            None => self.require_sharded_of(self.known_group_named(name)?)?.clone(),
         };
         let (mut stopping, mut is_changed) = (Vec::new(), false);
         for resharding in &mut sharded.reshardings {
@@ -171,10 +171,10 @@ impl CatalogState {
     }
 
     pub(super) fn finish_resharding(&mut self, end: &ReshardingEnd, time_ms: u64) -> Changed {
-        let mut sharded = self.known_sharded_of(self.known_group(end.source)?)?.clone();
-        let is_meant = |known: &Resharding| (known.number, known.source) == (end.number, end.source);
-        let Some(place) = sharded.reshardings.iter().position(is_meant) else { return UNCHANGED };
-        let resharding = sharded.reshardings.remove(place);
+        let mut sharded = self.require_sharded_of(self.known_group(end.source)?)?.clone();
+        let is_match = |pending: &Resharding| (pending.number, pending.source) == (end.number, end.source);
+        let Some(index) = sharded.reshardings.iter().position(is_match) else { return UNCHANGED };
+        let resharding = sharded.reshardings.remove(index);
         let Resharding { source, target, is_manual, .. } = resharding;
         if let Some(border) = &end.border {
             move_border(&mut sharded, (source, target), border, end.generation, is_manual, time_ms);
@@ -184,8 +184,8 @@ impl CatalogState {
         }
         // The cause may quote a key, which does not belong in the audit log.
         let outcome = if end.failure.is_some() { "failed" } else { "ended" };
-        let title = title(&sharded.record.name, &resharding);
-        let change = format!("{title} {outcome} after moving {} bytes", end.moved_bytes);
+        let description = describe_resharding(&sharded.record.name, &resharding);
+        let audit_text = format!("{description} {outcome} after moving {} bytes", end.moved_bytes);
         let failure = end
             .failure
             .as_ref()
@@ -200,7 +200,7 @@ impl CatalogState {
         sharded.version += 1;
         self.sharded.insert(sharded);
         self.advance_rollout_of(source, time_ms);
-        Ok((CatalogReply::Acknowledged, Some(change)))
+        Ok((CatalogReply::Acknowledged, Some(audit_text)))
     }
 
     pub(super) fn restore_border(
@@ -210,27 +210,27 @@ impl CatalogState {
         generation: u64,
         time_ms: u64,
     ) -> Changed {
-        let mut sharded = self.known_sharded_of(self.known_group(source)?)?.clone();
-        let is_news = sharded.range(source).is_some_and(|range| range.bounds.ends_above(border))
+        let mut sharded = self.require_sharded_of(self.known_group(source)?)?.clone();
+        let is_missing = sharded.range(source).is_some_and(|range| range.bounds.ends_above(border))
             && sharded.above(source).is_some_and(|above| above.group == target);
-        if !is_news || sharded.resharding_of(source).is_some() {
+        if !is_missing || sharded.resharding_of(source).is_some() {
             return UNCHANGED;
         }
         move_border(&mut sharded, (source, target), border, generation, false, time_ms);
         sharded.version += 1;
-        let change = format!("bounds of range {} restored from its log", sharded.record.name.range(source));
+        let audit_text = format!("bounds of range {} restored from its log", sharded.record.name.range(source));
         self.sharded.insert(sharded);
         self.advance_rollout_of(source, time_ms);
-        Ok((CatalogReply::Acknowledged, Some(change)))
+        Ok((CatalogReply::Acknowledged, Some(audit_text)))
     }
 
     pub(super) fn remove_range(&mut self, id: GroupId, time_ms: u64) -> Changed {
         let Some(range) = self.group(id).filter(|range| range.phase.is_active()).cloned() else {
             return UNCHANGED;
         };
-        let mut sharded = self.known_sharded_of(&range)?.clone();
+        let mut sharded = self.require_sharded_of(&range)?.clone();
         if sharded.owners().any(|owner| owner == id) {
-            return Err(refused(&range.name, "it may still own keys"));
+            return Err(resharding_refused(&range.name, "it may still own keys"));
         }
         sharded.retired.retain(|retired| retired.group != id);
         self.drop_range(sharded, &range.name, time_ms);
@@ -241,9 +241,9 @@ impl CatalogState {
     /// map, as a recovered range does.
     pub(super) fn replace_range(&mut self, name: &GroupName, nodes: &RangeNodes, time_ms: u64) -> Changed {
         let lost = self.known_group_named(name)?.clone();
-        let mut sharded = self.known_sharded_of(&lost)?.clone();
+        let mut sharded = self.require_sharded_of(&lost)?.clone();
         if !lost.phase.is_active() {
-            return Err(refused(name, "it is deleted or being imported"));
+            return Err(resharding_refused(name, "it is deleted or being imported"));
         }
         let range = self.add_range(&mut sharded, &lost, nodes, 1, time_ms)?;
         for resharding in sharded.reshardings.iter_mut().filter(|resharding| resharding.involves(lost.id)) {
@@ -258,8 +258,8 @@ impl CatalogState {
             retired.group = range.id;
         }
         self.drop_range(sharded, name, time_ms);
-        let change = format!("range {name} replaced by the empty range {}; its data is lost", range.name);
-        Ok((CatalogReply::Group(range), Some(change)))
+        let audit_text = format!("range {name} replaced by the empty range {}; its data is lost", range.name);
+        Ok((CatalogReply::Group(range), Some(audit_text)))
     }
 
     /// Stores a sharded group that no longer refers to this range, and purges the range.
@@ -272,8 +272,8 @@ impl CatalogState {
         self.advance_rollout_of(first, time_ms);
     }
 
-    fn known_sharded_of(&self, range: &Group) -> Result<&ShardedGroup, CatalogError> {
-        self.sharded_of(range).map(Arc::as_ref).ok_or_else(|| refused(&range.name, "it is not sharded"))
+    fn require_sharded_of(&self, range: &Group) -> Result<&ShardedGroup, CatalogError> {
+        self.sharded_of(range).map(Arc::as_ref).ok_or_else(|| resharding_refused(&range.name, "it is not sharded"))
     }
 }
 
@@ -288,23 +288,23 @@ fn move_border(
 ) {
     let ranges = &mut sharded.ranges;
     let shrinks = |range: &Range| range.group == source && range.bounds.ends_above(border);
-    let Some(place) = ranges.iter().position(shrinks) else { return };
-    if ranges.get(place + 1).is_none_or(|above| above.group != target) {
-        ranges.insert(place + 1, Range { group: target, ..ranges[place].clone() });
+    let Some(index) = ranges.iter().position(shrinks) else { return };
+    if ranges.get(index + 1).is_none_or(|above| above.group != target) {
+        ranges.insert(index + 1, Range { group: target, ..ranges[index].clone() });
     }
-    let [lower, upper, ..] = &mut ranges[place..] else { return };
+    let [lower, upper, ..] = &mut ranges[index..] else { return };
     let border = border.max(&lower.bounds.start).clone();
     (lower.bounds.end, upper.bounds.start) = (Some(border.clone()), border);
     lower.generation = generation.max(lower.generation.saturating_add(1));
     upper.generation = lower.generation.max(upper.generation.saturating_add(1));
     upper.is_manual = if lower.bounds.is_empty() { lower.is_manual } else { is_manual };
     if lower.bounds.is_empty() {
-        ranges.remove(place);
+        ranges.remove(index);
         sharded.retired.push(Retired { group: source, since_ms: time_ms });
     }
 }
 
-fn title(name: &GroupName, resharding: &Resharding) -> String {
+fn describe_resharding(name: &GroupName, resharding: &Resharding) -> String {
     let kind = if resharding.goal == Goal::Merge { "merge" } else { "split" };
     format!("{kind} of range {} into {}", name.range(resharding.source), name.range(resharding.target))
 }

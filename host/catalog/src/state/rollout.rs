@@ -15,7 +15,7 @@ use crate::{
 use quorate_types::{GroupId, Level, PluginReference, SettingsEdit};
 
 /// Whether an upgrade would change a range or a record.
-fn changes(upgrade: &Upgrade, group: &Group) -> bool {
+fn would_change(upgrade: &Upgrade, group: &Group) -> bool {
     match &upgrade.edit {
         Some(edit) => !edit.relative_to(&group.settings()).is_empty(),
         None => group.plugin != upgrade.to,
@@ -43,7 +43,7 @@ impl CatalogState {
                 (&record.plugin, false)
             }
             (None, None) => (
-                record.before().ok_or_else(|| CatalogError::NothingBefore { name: record.name.clone() })?,
+                record.rollback_target().ok_or_else(|| CatalogError::NoPreviousVersion { name: record.name.clone() })?,
                 true,
             ),
         };
@@ -79,16 +79,16 @@ impl CatalogState {
         if !is_repeat && all().any(|group| group.upgrade().is_some()) {
             return Err(CatalogError::ChangeInProgress { name: record.name });
         }
-        if is_repeat || !all().any(|group| changes(&upgrade, group)) {
+        if is_repeat || !all().any(|group| would_change(&upgrade, group)) {
             return Ok((CatalogReply::Group(record), None));
         }
         upgrade.number = all().map(|group| group.upgrades_asked).fold(0, u64::max).saturating_add(1);
-        let change = format!("rollout to the ranges of group {} started: {}", record.name, upgrade.target());
+        let audit_text = format!("rollout to the ranges of group {} started: {}", record.name, upgrade.target());
         let time_ms = upgrade.asked_ms;
         request(&mut record, upgrade);
         self.put_group(&record);
         self.advance_rollout_of(sharded.ranges[0].group, time_ms);
-        Ok((CatalogReply::Group(self.known_record(&record.name)?.clone()), Some(change)))
+        Ok((CatalogReply::Group(self.known_record(&record.name)?.clone()), Some(audit_text)))
     }
 
     /// Refuses a change of a single range during a rollout, which has reserved the range's next upgrade number.
@@ -104,22 +104,22 @@ impl CatalogState {
         let Some(sharded) = self.group(range).and_then(|range| self.sharded_of(range)).cloned() else {
             return;
         };
-        let Some(wanted) = sharded.record.upgrade() else { return };
+        let Some(rollout) = sharded.record.upgrade() else { return };
         let (mut waiting, mut in_flight, mut succeeded) = (Vec::new(), 0, None);
         let mut failure = None;
         for range in self.range_records(&sharded) {
-            match range.upgrades.iter().rfind(|own| own.number == wanted.number).map(|own| &own.outcome) {
-                None => waiting.extend(changes(wanted, range).then_some(range.id)),
+            match range.upgrades.iter().rfind(|range_upgrade| range_upgrade.number == rollout.number).map(|range_upgrade| &range_upgrade.outcome) {
+                None => waiting.extend(would_change(rollout, range).then_some(range.id)),
                 Some(None) => in_flight += 1,
-                Some(Some(UpgradeOutcome { failure: Some(why), .. })) => {
-                    failure = Some(format!("range {}: {why}", range.name));
+                Some(Some(UpgradeOutcome { failure: Some(cause), .. })) => {
+                    failure = Some(format!("range {}: {cause}", range.name));
                 }
                 Some(Some(outcome)) => succeeded = succeeded.or(outcome.index),
             }
         }
         if failure.is_some() || waiting.is_empty() {
             if in_flight == 0 {
-                self.put_group(&ended(sharded.record.clone(), failure.as_deref(), succeeded, time_ms));
+                self.put_group(&finish_rollout(sharded.record.clone(), failure.as_deref(), succeeded, time_ms));
             }
             return;
         }
@@ -128,16 +128,16 @@ impl CatalogState {
         waiting.truncate(if succeeded.is_some() { ROLLOUT_RANGES_MAX } else { 1 }.saturating_sub(in_flight));
         for id in waiting {
             let Some(mut range) = self.group(id).cloned() else { continue };
-            let mut own = Upgrade { from: range.plugin.clone(), ..wanted.clone() };
-            if own.edit.is_some() {
-                (own.to, own.digest) = (range.plugin.clone(), range.digest);
+            let mut range_upgrade = Upgrade { from: range.plugin.clone(), ..rollout.clone() };
+            if range_upgrade.edit.is_some() {
+                (range_upgrade.to, range_upgrade.digest) = (range.plugin.clone(), range.digest);
             }
             // Undoing a partial upgrade must also release its version in each range's history.
-            own.is_rollback |= self.level() >= Level::RELEASE_0_4
-                && own.edit.is_none()
-                && own.to == sharded.record.plugin
-                && range.before() == Some(&own.to);
-            request(&mut range, own);
+            range_upgrade.is_rollback |= self.level() >= Level::RELEASE_0_4
+                && range_upgrade.edit.is_none()
+                && range_upgrade.to == sharded.record.plugin
+                && range.rollback_target() == Some(&range_upgrade.to);
+            request(&mut range, range_upgrade);
             self.put_group(&range);
         }
     }
@@ -149,11 +149,11 @@ impl CatalogState {
 
 /// Returns the sharded group's record with the outcome of its rollout applied. `index` is that of the
 /// activation in the lowest range.
-fn ended(mut record: Group, failure: Option<&str>, index: Option<u64>, time_ms: u64) -> Group {
+fn finish_rollout(mut record: Group, failure: Option<&str>, index: Option<u64>, time_ms: u64) -> Group {
     let settings = record.settings();
     let Some(upgrade) = record.upgrades.last_mut() else { return record };
-    if let Some(why) = failure {
-        give_up(upgrade, why, time_ms);
+    if let Some(cause) = failure {
+        give_up(upgrade, cause, time_ms);
         return record;
     }
     upgrade.outcome = Some(UpgradeOutcome { index, time_ms, failure: None });

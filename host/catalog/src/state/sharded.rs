@@ -3,7 +3,7 @@
 use super::{
     CatalogState,
     apply::{Changed, check_room},
-    resharding::refused,
+    resharding::resharding_refused,
 };
 use crate::{
     CatalogError, CatalogReply, Group, NewSharded, Range, RangeChange, RangeOrigin, RangePolicy,
@@ -76,7 +76,7 @@ impl CatalogState {
     }
 
     /// Returns the sharded group's record if `group` is a range, and otherwise `group` itself.
-    pub(super) fn whole_of<'a>(&'a self, group: &'a Group) -> &'a Group {
+    pub(super) fn top_level_record<'a>(&'a self, group: &'a Group) -> &'a Group {
         self.sharded_of(group).map_or(group, |sharded| &sharded.record)
     }
 
@@ -92,7 +92,7 @@ impl CatalogState {
     }
 
     /// The number of groups that a record counts as in its tenant's quota.
-    pub(super) fn weight(&self, record: &Group) -> usize {
+    pub(super) fn quota_count(&self, record: &Group) -> usize {
         self.sharded(record.id).filter(|_| record.is_sharded()).map_or(1, |sharded| sharded.groups().count())
     }
 
@@ -124,7 +124,7 @@ impl CatalogState {
         self.atomically(|state| match change {
             RangeChange::Create(new) => state.create_sharded(new, time_ms),
             RangeChange::BeginImport(new) => state.begin_sharded_import(new, time_ms),
-            RangeChange::Shard { name, edit } => state.shard(name, *edit),
+            RangeChange::Shard { name, edit } => state.shard_group(name, *edit),
             RangeChange::Begin { range, generation, goal, nodes } => {
                 let source = state.known_group_named(range)?.clone();
                 state.begin_resharding(&source, *generation, goal, nodes, true, time_ms)
@@ -144,14 +144,14 @@ impl CatalogState {
         self.check_name_is_free(name)?;
         let record = self.add_sharded(new, 0, time_ms, |_, _| {})?;
         let evicted = self.evict_for_group_quota(name.tenant(), time_ms);
-        let change = format!(
+        let audit_text = format!(
             "group {name} created as number {} with {} {} ranges, running {}{evicted}",
             record.id,
             new.ranges.len(),
             new.partitioning,
             record.plugin
         );
-        Ok((CatalogReply::Group(record), Some(change)))
+        Ok((CatalogReply::Group(record), Some(audit_text)))
     }
 
     /// Adds a validated sharded group that replaces `replaced` groups in the tenant's quota, and returns its
@@ -165,11 +165,11 @@ impl CatalogState {
     ) -> Result<Group, CatalogError> {
         let (id, partitioning) = (GroupId(self.last_group.saturating_add(1)), new.partitioning);
         let (mut ranges, mut retired) = (Vec::new(), Vec::new());
-        for (place, range) in new.ranges.iter().enumerate() {
+        for (index, range) in new.ranges.iter().enumerate() {
             let initial = Some(range.bounds.clone().unwrap_or(Bounds::empty()));
             let group = self.plan_group(&range.group, Some(replaced), time_ms)?;
             let mut group = into_range(group, RangeOrigin { sharded: id, partitioning, initial });
-            adapt(place, &mut group);
+            adapt(index, &mut group);
             self.add_group(&group);
             let (group, generation, is_manual) = (group.id, range.generation, range.is_manual);
             match range.bounds.clone() {
@@ -182,17 +182,17 @@ impl CatalogState {
             policy: new.policy,
             ranges,
             retired,
-            ..around(self.known_group(id)?)
+            ..single_range_group(self.known_group(id)?)
         };
         // The source may have been in the middle of a rollout, which begins with the first range. A range
         // that differs from the first had not been upgraded yet.
         let record = &mut sharded.record;
         let mut ranges = sharded.ranges.iter().filter_map(|range| self.group(range.group));
-        let unreached =
+        let not_upgraded =
             ranges.find(|range| (&range.plugin, range.settings()) != (&record.plugin, record.settings()));
-        if let Some(unreached) = unreached.filter(|_| self.level >= Level::RELEASE_0_4) {
-            (record.plugin, record.digest) = (unreached.plugin.clone(), unreached.digest);
-            (record.execution, record.limits) = (unreached.execution, unreached.limits.clone());
+        if let Some(not_upgraded) = not_upgraded.filter(|_| self.level >= Level::RELEASE_0_4) {
+            (record.plugin, record.digest) = (not_upgraded.plugin.clone(), not_upgraded.digest);
+            (record.execution, record.limits) = (not_upgraded.execution, not_upgraded.limits.clone());
         }
         let record = sharded.record.clone();
         self.sharded.insert(sharded);
@@ -200,17 +200,17 @@ impl CatalogState {
         Ok(record)
     }
 
-    fn shard(&mut self, name: &GroupName, edit: RangePolicyEdit) -> Changed {
+    fn shard_group(&mut self, name: &GroupName, edit: RangePolicyEdit) -> Changed {
         let group = self.known_whole(name)?.clone();
         let before = self.sharded_named(name).cloned();
-        let mut sharded = before.as_deref().cloned().unwrap_or_else(|| around(&group));
+        let mut sharded = before.as_deref().cloned().unwrap_or_else(|| single_range_group(&group));
         sharded.policy = edit.applied_to(sharded.policy);
         check_policy(&sharded.policy)?;
         let policy = sharded.effective_policy();
-        let change = match before {
+        let audit_text = match before {
             Some(before) if before.policy == sharded.policy => None,
             Some(_) => Some(format!("sharding policy of group {name} changed: {policy}")),
-            None if !group.phase.is_active() => return Err(refused(name, "it is deleted or being imported")),
+            None if !group.phase.is_active() => return Err(resharding_refused(name, "it is deleted or being imported")),
             None if group.upgrade().is_some() => {
                 return Err(CatalogError::ChangeInProgress { name: name.clone() });
             }
@@ -226,7 +226,7 @@ impl CatalogState {
         };
         let record = sharded.record.clone();
         self.sharded.insert(sharded);
-        Ok((CatalogReply::Group(record), change))
+        Ok((CatalogReply::Group(record), audit_text))
     }
 }
 
@@ -258,7 +258,7 @@ pub(super) fn into_range(group: Group, origin: RangeOrigin) -> Group {
 }
 
 /// Builds an ordered sharded group whose only range is `first`.
-fn around(first: &Group) -> ShardedGroup {
+fn single_range_group(first: &Group) -> ShardedGroup {
     let name = first.name.logical();
     ShardedGroup {
         record: Group {
@@ -288,7 +288,7 @@ fn check_policy(policy: &RangePolicy) -> Result<(), CatalogError> {
         ("merge_after_ms", policy.merge_after_ms, 1, RESHARDING_DELAY_MS_MAX),
     ] {
         if value != 0 && !(min..=max).contains(&value) {
-            return Err(CatalogError::LimitOutside { name: name.to_owned(), value, min, max });
+            return Err(CatalogError::LimitOutOfRange { name: name.to_owned(), value, min, max });
         }
     }
     Ok(())

@@ -33,7 +33,7 @@ impl CatalogState {
         let is_rollback = plugin.is_none();
         let to = match plugin {
             Some(plugin) => plugin,
-            None => group.before().ok_or_else(|| CatalogError::NothingBefore { name: name.clone() })?,
+            None => group.rollback_target().ok_or_else(|| CatalogError::NoPreviousVersion { name: name.clone() })?,
         };
         let published = self.plugin_for(group, to)?;
         let wanted = group.upgrade().map_or(&group.plugin, |upgrade| &upgrade.to);
@@ -62,7 +62,7 @@ impl CatalogState {
         reference: &PluginReference,
     ) -> Result<&PublishedPlugin, CatalogError> {
         let published = Some(self.known_plugin(reference)?).filter(|published| published.kind == group.kind);
-        published.ok_or_else(|| CatalogError::KindChanged {
+        published.ok_or_else(|| CatalogError::MachineKindMismatch {
             group: group.name.clone(),
             reference: reference.clone(),
         })
@@ -99,7 +99,7 @@ impl CatalogState {
         let group = self.known_record(name)?;
         let mut group = group.clone();
         let under_way = group.upgrades.last_mut().filter(|upgrade| upgrade.outcome.is_none());
-        let upgrade = under_way.ok_or_else(|| CatalogError::NoUpgrade { name: name.clone() })?;
+        let upgrade = under_way.ok_or_else(|| CatalogError::NoPendingUpgrade { name: name.clone() })?;
         give_up(upgrade, CANCELLED, time_ms);
         let change = match &upgrade.edit {
             Some(edit) => format!("reconfiguration of group {name} cancelled: {edit}"),

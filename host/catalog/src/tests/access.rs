@@ -1,7 +1,7 @@
 //! Tests of tenants, tokens, quotas and authorization.
 
 use super::{
-    changes::refused,
+    changes::expect_refused,
     fixtures::{change, create, delete, furnished, must, publish, remove_node, remove_plugin},
 };
 use crate::{
@@ -145,7 +145,7 @@ fn expired_and_revoked_tokens_are_denied() {
     assert_eq!(authorize(&state, 9_000), Err(Denied::TokenInvalid { why: "it has expired" }));
     must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(1) })]);
     assert_eq!(authorize(&state, 0), Err(Denied::TokenInvalid { why: "it was revoked" }));
-    let again = refused(&mut state, access_change(AccessChange::RevokeToken { token: TokenId(1) }));
+    let again = expect_refused(&mut state, access_change(AccessChange::RevokeToken { token: TokenId(1) }));
     assert_eq!(again, CatalogError::TokenUnknown { token: TokenId(1) });
     // The revoked token's ID is not reused.
     let created = change(&mut state, create_token(Grant::Operator));
@@ -164,10 +164,10 @@ fn token_can_change_role_but_not_tenant() {
     assert!(!is_allowed(&state, 2, Action::Submit) && is_allowed(&state, 1, Action::Submit));
     let foreign = Grant::Tenant { tenant: tenant("other"), role: TenantRole::Read };
     for grant in [foreign, Grant::Operator, Grant::Admin] {
-        let error = refused(&mut state, change(1, grant));
+        let error = expect_refused(&mut state, change(1, grant));
         assert!(matches!(&error, CatalogError::Malformed { cause } if cause.contains("stays")), "{error}");
     }
-    refused(&mut state, change(9, Grant::Operator));
+    expect_refused(&mut state, change(9, Grant::Operator));
     must(&mut state, [change(5, Grant::Admin)]);
     assert!(is_allowed(&state, 5, Action::SetSecurity));
 }
@@ -205,7 +205,7 @@ fn catalog_tracks_nodes_that_persisted_the_security_setting() {
     must(&mut state, [record_persisted(4), record_persisted(4)]);
     assert!(state.access().is_security_persisted_by(NodeId(4)) && !state.access().is_security_persisted_by(NodeId(3)));
     assert_eq!(state.audit().count(), audit, "internal bookkeeping is not audited");
-    assert_eq!(refused(&mut state, record_persisted(9)), CatalogError::NodeUnknown { node: NodeId(9) });
+    assert_eq!(expect_refused(&mut state, record_persisted(9)), CatalogError::NodeUnknown { node: NodeId(9) });
     must(&mut state, [remove_node(4)]);
     assert!(!state.access().is_security_persisted_by(NodeId(4)));
 }
@@ -233,7 +233,7 @@ fn forwarded_change_is_authorized_for_original_requester() {
     must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(3) })]);
     assert!(!authorize(&state, Some(3), delete("acme/a")));
 
-    let voters = || Change::ChangeOwnVoters { voters: vec![NodeId(1)], changes: 0 };
+    let voters = || Change::ChangeCatalogVoters { voters: vec![NodeId(1)], changes: 0 };
     assert!(authorize(&state, None, voters()), "a newly configured node proposes this without a requester");
     assert!(authorize(&state, Some(5), voters()) && !authorize(&state, Some(4), voters()));
     must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(5) })]);
@@ -275,17 +275,17 @@ fn quotas_refuse_growth_but_keep_existing_resources() {
         max,
     };
     assert_eq!(state.usage("acme"), (1, 4));
-    assert_eq!(refused(&mut state, create("acme/more", "acme/kv@1", &[1])), exceeded("groups", 2, 1));
-    assert_eq!(refused(&mut state, publish("acme/kv@2", b"kv 2")), exceeded("plugin_bytes", 8, 6));
+    assert_eq!(expect_refused(&mut state, create("acme/more", "acme/kv@1", &[1])), exceeded("groups", 2, 1));
+    assert_eq!(expect_refused(&mut state, publish("acme/kv@2", b"kv 2")), exceeded("plugin_bytes", 8, 6));
     must(&mut state, [publish("acme/kv@1", b"kv 1"), delete("acme/a")]);
-    let error = refused(&mut state, create("acme/more", "acme/kv@1", &[1]));
+    let error = expect_refused(&mut state, create("acme/more", "acme/kv@1", &[1]));
     assert!(
         matches!(&error, CatalogError::QuotaExceeded { quota, .. } if quota == "memory_bytes_max"),
         "{error}"
     );
     must(&mut state, [change_tenant(None, None, Some(Quotas::default())), create("acme/more", "acme/kv@1", &[1])]);
     let unknown = Quotas { limits_max: [("nothing".to_owned(), 1)].into(), ..Quotas::default() };
-    refused(&mut state, change_tenant(None, None, Some(unknown)));
+    expect_refused(&mut state, change_tenant(None, None, Some(unknown)));
 }
 
 #[test]
@@ -330,16 +330,16 @@ fn only_unused_tenant_is_deleted_with_its_plugins_and_tokens() {
     let mut state = with_tokens();
     let delete_tenant = || access_change(AccessChange::DeleteTenant { name: tenant("acme") });
     let in_use = |name: &str| CatalogError::TenantInUse { tenant: tenant("acme"), group: group(name) };
-    assert_eq!(refused(&mut state, delete_tenant()), in_use("other/b"), "another tenant's group runs its plugin");
+    assert_eq!(expect_refused(&mut state, delete_tenant()), in_use("other/b"), "another tenant's group runs its plugin");
     must(&mut state, [delete("other/b")]);
-    assert_eq!(refused(&mut state, delete_tenant()), in_use("acme/a"), "only the tenant's own group remains");
+    assert_eq!(expect_refused(&mut state, delete_tenant()), in_use("acme/a"), "only the tenant's own group remains");
     must(&mut state, [delete("acme/a"), delete_tenant()]);
     assert_eq!((state.plugins().count(), state.access().tenants().count()), (0, 1));
     let remaining: Vec<u64> = state.access().tokens().map(|token| token.id.0).collect();
     assert_eq!(remaining, [5, 6]);
-    refused(&mut state, remove_plugin("acme/kv@1"));
-    refused(&mut state, create_token(tenant_grant(TenantRole::Read)));
-    refused(&mut state, create_tenant("quorate"));
+    expect_refused(&mut state, remove_plugin("acme/kv@1"));
+    expect_refused(&mut state, create_token(tenant_grant(TenantRole::Read)));
+    expect_refused(&mut state, create_tenant("quorate"));
 }
 
 #[test]
@@ -353,7 +353,7 @@ fn replacement_token_revokes_the_old_one() {
     };
     must(&mut state, [replace(6)]);
     assert!(state.access().token(TokenId(6)).is_none() && state.access().token(TokenId(7)).is_some());
-    refused(&mut state, replace(6));
+    expect_refused(&mut state, replace(6));
 }
 
 #[test]
@@ -364,7 +364,7 @@ fn tokens_per_tenant_are_limited() {
         assert_eq!(state.check_tokens_of(&acme), Ok(()));
         must(&mut state, [create_token(tenant_grant(TenantRole::Read))]);
     }
-    assert!(matches!(state.check_tokens_of(&acme), Err(CatalogError::Full { .. })));
+    assert!(matches!(state.check_tokens_of(&acme), Err(CatalogError::CapacityExceeded { .. })));
     assert_eq!(state.check_tokens_of(&tenant("other")), Ok(()));
 }
 

@@ -7,7 +7,7 @@ use super::fixtures::{
 use crate::{
     CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, NewGroup, NodeStatus, Requester,
     limits::{
-        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_KEPT_MS, AUDIT_RECORDS_MAX, FINGERPRINT_BYTES_MAX,
+        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_RETENTION_MS, AUDIT_RECORDS_MAX, FINGERPRINT_BYTES_MAX,
         GROUP_REPLICAS_MAX, NODES_MAX, PLUGINS_MAX, TOMBSTONES_MAX,
     },
 };
@@ -18,15 +18,15 @@ use quorate_types::{
 
 /// Applies a change, asserts that it is refused without modifying the state, and returns the error.
 #[track_caller]
-pub(super) fn refused(state: &mut CatalogState, refuse: Change) -> CatalogError {
+pub(super) fn expect_refused(state: &mut CatalogState, invalid: Change) -> CatalogError {
     let before = state.clone();
-    let error = change(state, refuse).expect_err("the change must be refused");
+    let error = change(state, invalid).expect_err("the change must be refused");
     assert_eq!(*state, before, "a refused change modified the state");
     error
 }
 
 #[test]
-fn nodes_register_and_say_what_changed_about_them() {
+fn registering_adds_or_updates_a_node() {
     let mut state = CatalogState::default();
     must(&mut state, [register(1), register(2)]);
     must(&mut state, [register_as(1, "moved:1", "engine 49")]);
@@ -37,7 +37,7 @@ fn nodes_register_and_say_what_changed_about_them() {
 }
 
 #[test]
-fn registering_again_changes_nothing_and_keeps_the_status() {
+fn repeated_registration_is_idempotent_and_keeps_status() {
     let mut state = furnished();
     must(&mut state, [drain(2)]);
     let before = state.clone();
@@ -48,27 +48,27 @@ fn registering_again_changes_nothing_and_keeps_the_status() {
 }
 
 #[test]
-fn an_address_belongs_to_one_node() {
+fn duplicate_node_address_is_refused() {
     let mut state = furnished();
-    let error = refused(&mut state, register_as(5, "10.0.0.2:7600", ENGINE));
+    let error = expect_refused(&mut state, register_as(5, "10.0.0.2:7600", ENGINE));
     assert_eq!(error, CatalogError::AddressTaken { address: "10.0.0.2:7600".into(), node: NodeId(2) });
-    refused(&mut state, register_as(1, "10.0.0.2:7600", ENGINE));
+    expect_refused(&mut state, register_as(1, "10.0.0.2:7600", ENGINE));
 }
 
 #[test]
-fn a_node_that_comes_back_with_another_data_folder_is_refused() {
+fn node_with_different_data_directory_is_refused() {
     let mut state = CatalogState::default();
     change(&mut state, register(1)).expect("a new node");
     let Change::RegisterNode { node, address, engine_fingerprint, .. } = register(1) else {
         panic!("expected RegisterNode");
     };
-    let wiped = Change::RegisterNode { node, address, engine_fingerprint, folder: FolderId(7) };
-    assert_eq!(refused(&mut state, wiped), CatalogError::OtherFolder { node: NodeId(1) });
+    let wiped = Change::RegisterNode { node, address, engine_fingerprint, directory: FolderId(7) };
+    assert_eq!(expect_refused(&mut state, wiped), CatalogError::DirectoryMismatch { node: NodeId(1) });
     change(&mut state, register_as(1, "10.0.0.9:7600", ENGINE)).expect("a node may move together with its data directory");
 }
 
 #[test]
-fn what_no_node_can_be_is_refused() {
+fn invalid_node_registration_is_refused() {
     let mut state = furnished();
     let long_address = "a".repeat(ADDRESS_BYTES_MAX + 1);
     let long_engine = "e".repeat(FINGERPRINT_BYTES_MAX + 1);
@@ -80,14 +80,14 @@ fn what_no_node_can_be_is_refused() {
         register_as(5, "five:1", &long_engine),
         register_as(5, "five:1", ""),
     ] {
-        let error = refused(&mut state, change);
+        let error = expect_refused(&mut state, change);
         assert!(matches!(error, CatalogError::Malformed { .. }), "{error}");
     }
-    assert_eq!(refused(&mut state, drain(5)), CatalogError::NodeUnknown { node: NodeId(5) });
+    assert_eq!(expect_refused(&mut state, drain(5)), CatalogError::NodeUnknown { node: NodeId(5) });
 }
 
 #[test]
-fn a_plugin_is_published_as_it_was_checked() {
+fn published_plugin_keeps_its_metadata() {
     let mut state = furnished();
     let plugin = state.plugin(&"acme/kv@1".parse().expect("a reference")).expect("published");
     assert_eq!((plugin.digest, plugin.bytes), (PluginDigest::of(b"kv 1"), 4));
@@ -100,7 +100,7 @@ fn a_plugin_is_published_as_it_was_checked() {
 }
 
 #[test]
-fn publishing_the_same_bytes_again_is_no_change() {
+fn republishing_the_same_digest_is_idempotent() {
     let mut state = furnished();
     let before = state.clone();
     let again = change(&mut state, publish("acme/kv@1", b"kv 1")).expect("the digest is the same");
@@ -109,40 +109,40 @@ fn publishing_the_same_bytes_again_is_no_change() {
 }
 
 #[test]
-fn a_version_never_changes() {
+fn published_version_is_immutable() {
     let mut state = furnished();
     let reference = "acme/kv@1".parse().expect("a reference");
-    let error = refused(&mut state, publish("acme/kv@1", b"other bytes"));
+    let error = expect_refused(&mut state, publish("acme/kv@1", b"other bytes"));
     assert_eq!(error, CatalogError::VersionTaken { reference, digest: PluginDigest::of(b"kv 1") });
 }
 
 #[test]
-fn a_plugin_held_by_a_node_nobody_knows_is_refused() {
+fn plugin_stored_on_unknown_node_is_refused() {
     let mut state = furnished();
-    let plugin = crate::PluginToPublish { held_by: ids(&[1, 9]), ..to_publish("acme/kv@2", b"kv 2") };
-    let error = refused(&mut state, Change::PublishPlugin(plugin));
+    let plugin = crate::PluginToPublish { stored_on: ids(&[1, 9]), ..to_publish("acme/kv@2", b"kv 2") };
+    let error = expect_refused(&mut state, Change::PublishPlugin(plugin));
     assert_eq!(error, CatalogError::NodeUnknown { node: NodeId(9) });
 }
 
 #[test]
-fn a_plugin_is_removed_when_no_group_runs_it() {
+fn only_unused_plugin_can_be_removed() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
     let in_use = CatalogError::PluginInUse {
         reference: "acme/kv@1".parse().expect("a reference"),
         group: "acme/a".parse().expect("a name"),
     };
-    assert_eq!(refused(&mut state, remove_plugin("acme/kv@1")), in_use);
+    assert_eq!(expect_refused(&mut state, remove_plugin("acme/kv@1")), in_use);
     must(&mut state, [delete("acme/a"), remove_plugin("acme/kv@1")]);
     assert_eq!(state.plugins().count(), 0);
-    let error = refused(&mut state, remove_plugin("acme/kv@1"));
+    let error = expect_refused(&mut state, remove_plugin("acme/kv@1"));
     assert!(matches!(error, CatalogError::PluginUnknown { .. }), "{error}");
     // A removed version can be published again, even with different content.
     must(&mut state, [publish("acme/kv@1", b"other bytes")]);
 }
 
 #[test]
-fn numbers_are_given_out_in_order_and_never_again() {
+fn ids_are_sequential_and_never_reused() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[3, 1, 2]), create("acme/b", "acme/kv@1", &[4])]);
     let (a, b) = (group(&state, "acme/a"), group(&state, "acme/b"));
@@ -155,13 +155,13 @@ fn numbers_are_given_out_in_order_and_never_again() {
     let again = group(&state, "acme/b");
     assert_eq!((again.id, members(&again)), (GroupId(3), vec![(5, 4)]));
     // A refused creation consumes no ID.
-    refused(&mut state, create("acme/c", "acme/kv@1", &[1, 9]));
+    expect_refused(&mut state, create("acme/c", "acme/kv@1", &[1, 9]));
     must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
     assert_eq!((group(&state, "acme/c").id, members(&group(&state, "acme/c"))), (GroupId(4), vec![(6, 1)]));
 }
 
 #[test]
-fn a_group_has_what_it_was_created_with() {
+fn created_group_has_the_requested_settings() {
     let mut state = furnished();
     let limits = GroupLimits { fuel_per_command: 77_777, ..GroupLimits::default() };
     let create = Change::CreateGroup(NewGroup {
@@ -190,41 +190,41 @@ fn a_group_has_what_it_was_created_with() {
 }
 
 #[test]
-fn a_group_of_unknown_parts_or_a_taken_name_is_refused() {
+fn group_with_unknown_plugin_or_node_or_taken_name_is_refused() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
     let taken = CatalogError::NameTaken { name: "acme/a".parse().expect("a name"), id: GroupId(1) };
-    assert_eq!(refused(&mut state, create("acme/a", "acme/kv@1", &[1])), taken);
-    let error = refused(&mut state, create("acme/b", "acme/kv@2", &[1]));
+    assert_eq!(expect_refused(&mut state, create("acme/a", "acme/kv@1", &[1])), taken);
+    let error = expect_refused(&mut state, create("acme/b", "acme/kv@2", &[1]));
     assert_eq!(error, CatalogError::PluginUnknown { reference: "acme/kv@2".parse().expect("a reference") });
-    let error = refused(&mut state, create("acme/b", "acme/kv@1", &[1, 5]));
+    let error = expect_refused(&mut state, create("acme/b", "acme/kv@1", &[1, 5]));
     assert_eq!(error, CatalogError::NodeUnknown { node: NodeId(5) });
-    let error = refused(&mut state, create("quorate/catalog", "acme/kv@1", &[1]));
+    let error = expect_refused(&mut state, create("quorate/catalog", "acme/kv@1", &[1]));
     assert!(matches!(error, CatalogError::NameTaken { id: GroupId::CATALOG, .. }), "{error}");
 }
 
 #[test]
-fn nodes_that_cannot_hold_a_group_together_are_refused() {
+fn invalid_node_sets_are_refused() {
     let mut state = furnished();
     must(&mut state, [register_as(5, "five:1", "another engine"), drain(4)]);
     let too_many: Vec<u64> = (1..=u64::try_from(GROUP_REPLICAS_MAX).expect("small") + 1).collect();
-    for (nodes, part) in [
+    for (nodes, expected_text) in [
         (&[][..], "at least one"),
         (&[1, 2, 1], "twice"),
         (&[1, 5], "different engines"),
         (&too_many, "at most"),
     ] {
-        let error = refused(&mut state, create("acme/a", "acme/kv@1", nodes));
-        assert!(matches!(&error, CatalogError::NodesUnfit { cause } if cause.contains(part)), "{error}");
+        let error = expect_refused(&mut state, create("acme/a", "acme/kv@1", nodes));
+        assert!(matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(expected_text)), "{error}");
     }
-    let error = refused(&mut state, create("acme/a", "acme/kv@1", &[1, 4]));
+    let error = expect_refused(&mut state, create("acme/a", "acme/kv@1", &[1, 4]));
     assert_eq!(error, CatalogError::NodeDraining { node: NodeId(4) });
     must(&mut state, [create("acme/a", "acme/kv@1", &[5])]);
     assert_eq!(group(&state, "acme/a").engine_fingerprint, "another engine");
 }
 
 #[test]
-fn a_limit_past_the_ceiling_is_refused_by_name() {
+fn out_of_range_limit_error_names_the_limit() {
     let mut state = furnished();
     let change = Change::CreateGroup(NewGroup {
         execution: quorate_types::ExecutionVersion::V1,
@@ -237,15 +237,15 @@ fn a_limit_past_the_ceiling_is_refused_by_name() {
         checkpoints: CheckpointMode::Inline,
         placement: GroupPlacement::default(),
     });
-    let error = refused(&mut state, change);
+    let error = expect_refused(&mut state, change);
     assert!(
-        matches!(&error, CatalogError::LimitOutside { name, .. } if name == "memory_bytes_max"),
+        matches!(&error, CatalogError::LimitOutOfRange { name, .. } if name == "memory_bytes_max"),
         "{error}"
     );
 }
 
 #[test]
-fn a_deleted_group_leaves_a_tombstone_and_frees_its_name() {
+fn deleted_group_leaves_tombstone_and_frees_its_name() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
     let reply = change(&mut state, delete("acme/a")).expect("the group exists");
@@ -253,22 +253,22 @@ fn a_deleted_group_leaves_a_tombstone_and_frees_its_name() {
     assert_eq!((tombstone.id, tombstone.deleted_ms), (GroupId(1), 1_234));
     assert_eq!(reply, CatalogReply::GroupDeleted(tombstone));
     assert_eq!((state.groups().count(), state.was_deleted(GroupId(1))), (0, true));
-    let error = refused(&mut state, delete("acme/a"));
+    let error = expect_refused(&mut state, delete("acme/a"));
     assert_eq!(error, CatalogError::GroupUnknown { name: "acme/a".parse().expect("a name") });
 }
 
 #[test]
-fn a_group_from_the_future_or_the_catalog_itself_was_not_deleted() {
+fn unassigned_id_and_catalog_do_not_count_as_deleted() {
     let state = furnished();
     assert!(!state.was_deleted(GroupId(1)), "the ID is not assigned yet");
     assert!(!state.was_deleted(GroupId::CATALOG));
 }
 
 #[test]
-fn the_audit_trail_says_who_changed_what_where() {
+fn audit_log_records_actor_change_and_position() {
     let mut state = CatalogState::default();
     must(&mut state, [register(1), register(2), publish("acme/kv@1", b"kv 1")]);
-    refused(&mut state, publish("acme/kv@1", b"other bytes"));
+    expect_refused(&mut state, publish("acme/kv@1", b"other bytes"));
     must(&mut state, [create("acme/a", "acme/kv@1", &[1]), drain(1), drain(1), delete("acme/a")]);
     let changes: Vec<&str> = state.audit().map(|record| record.change.as_str()).collect();
     assert_eq!(changes.len(), 6, "{changes:?}");
@@ -281,7 +281,7 @@ fn the_audit_trail_says_who_changed_what_where() {
 }
 
 #[test]
-fn how_checkpoints_are_taken_can_be_changed() {
+fn checkpoint_mode_can_be_changed() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
     let mode = |state: &CatalogState| state.groups().next().expect("one group").checkpoints;
@@ -290,14 +290,14 @@ fn how_checkpoints_are_taken_can_be_changed() {
     assert_eq!(mode(&state), CheckpointMode::Inline);
     let last = state.audit().next_back().expect("a record").change.clone();
     assert!(last.contains("acme/a") && last.contains("inline"), "{last}");
-    let written = state.audit().count();
+    let record_count = state.audit().count();
     must(&mut state, [checkpoints("acme/a", CheckpointMode::Inline)]);
-    assert_eq!(state.audit().count(), written, "a repeated change adds no audit record");
-    refused(&mut state, checkpoints("acme/b", CheckpointMode::Background));
+    assert_eq!(state.audit().count(), record_count, "a repeated change adds no audit record");
+    expect_refused(&mut state, checkpoints("acme/b", CheckpointMode::Background));
 }
 
 #[test]
-fn an_actor_without_a_name_changes_nothing() {
+fn empty_or_overlong_actor_is_refused() {
     let mut state = furnished();
     let before = state.clone();
     for actor in [String::new(), "a".repeat(ACTOR_BYTES_MAX + 1)] {
@@ -308,23 +308,23 @@ fn an_actor_without_a_name_changes_nothing() {
 }
 
 #[test]
-fn the_catalog_holds_only_so_many_nodes_and_plugins() {
+fn node_and_plugin_counts_are_limited() {
     let mut state = CatalogState::default();
     let nodes = u64::try_from(NODES_MAX).expect("small");
     must(&mut state, (1..=nodes).map(|node| register_as(node, &format!("node-{node}:1"), ENGINE)));
-    let error = refused(&mut state, register_as(nodes + 1, "one-more:1", ENGINE));
-    assert_eq!(error, CatalogError::Full { what: "nodes".into(), max: nodes });
+    let error = expect_refused(&mut state, register_as(nodes + 1, "one-more:1", ENGINE));
+    assert_eq!(error, CatalogError::CapacityExceeded { resource: "nodes".into(), max: nodes });
     must(&mut state, [register_as(nodes, "moved:1", ENGINE)]);
 
     let mut state = furnished();
     must(&mut state, (2..=PLUGINS_MAX).map(|version| publish(&format!("acme/kv@{version}"), b"kv")));
-    let error = refused(&mut state, publish("acme/kv@more", b"kv"));
-    assert!(matches!(&error, CatalogError::Full { what, .. } if what == "plugins"), "{error}");
+    let error = expect_refused(&mut state, publish("acme/kv@more", b"kv"));
+    assert!(matches!(&error, CatalogError::CapacityExceeded { resource, .. } if resource == "plugins"), "{error}");
     must(&mut state, [publish("acme/kv@1", b"kv 1")]);
 }
 
 #[test]
-fn tombstones_and_the_audit_trail_forget_the_oldest_and_nodes_push_out_nothing_that_people_did() {
+fn history_is_bounded_and_system_records_do_not_evict_user_records() {
     let mut state = furnished();
     let drain_for_ada = |state: &mut CatalogState, node, time_ms| {
         let requester = Some(Requester { token: None, address: "10.0.0.9:1".into() });
@@ -340,18 +340,18 @@ fn tombstones_and_the_audit_trail_forget_the_oldest_and_nodes_push_out_nothing_t
     assert_eq!(state.tombstones().next().map(|tombstone| tombstone.id), Some(GroupId(2)));
     assert!(state.audit_has_gap_after((1, 0)) && !state.audit_has_gap_after((10, 0)));
     assert!(state.was_deleted(GroupId(1)), "the deletion is known without its tombstone");
-    let by_people = |state: &CatalogState| -> Vec<String> {
+    let user_records = |state: &CatalogState| -> Vec<String> {
         state.audit_behind(Some((9, 1))).iter().map(|record| record.change.clone()).collect()
     };
-    assert_eq!(by_people(&state), ["node 3 made draining"]);
-    drain_for_ada(&mut state, 2, 1_234 + AUDIT_KEPT_MS);
-    assert_eq!(by_people(&state).len(), 2);
-    drain_for_ada(&mut state, 4, 1_235 + AUDIT_KEPT_MS);
-    assert_eq!(by_people(&state), ["node 2 made draining", "node 4 made draining"]);
+    assert_eq!(user_records(&state), ["node 3 made draining"]);
+    drain_for_ada(&mut state, 2, 1_234 + AUDIT_RETENTION_MS);
+    assert_eq!(user_records(&state).len(), 2);
+    drain_for_ada(&mut state, 4, 1_235 + AUDIT_RETENTION_MS);
+    assert_eq!(user_records(&state), ["node 2 made draining", "node 4 made draining"]);
 }
 
 #[test]
-fn a_clone_keeps_what_it_was_given() {
+fn clone_is_unaffected_by_later_changes() {
     let mut state = furnished();
     let before = state.clone();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1]), drain(1), publish("acme/kv@2", b"kv 2")]);

@@ -25,7 +25,7 @@ pub(super) fn register_as(node: u64, address: &str, engine: &str) -> Change {
         node: NodeId(node),
         address: address.into(),
         engine_fingerprint: engine.into(),
-        folder: FolderId(node + 100),
+        directory: FolderId(node + 100),
     }
 }
 
@@ -42,7 +42,7 @@ pub(super) fn to_publish(reference: &str, bytes: &[u8]) -> PluginToPublish {
         has_lifecycle: true,
         has_timers: true,
         contract_version: "0.1.0".into(),
-        held_by: ids(&[2, 1]),
+        stored_on: ids(&[2, 1]),
     }
 }
 
@@ -85,12 +85,12 @@ pub(super) fn learners(nodes: &[u64]) -> Vec<(NodeId, MemberRole)> {
 }
 
 pub(super) fn edit(name: &str, add: &[(NodeId, MemberRole)], remove: &[u64], promote: &[u64]) -> Change {
-    let edit = MembersEdit::Some { add: add.to_vec(), remove: ids(remove), promote: ids(promote) };
+    let edit = MembersEdit::Partial { add: add.to_vec(), remove: ids(remove), promote: ids(promote) };
     Change::ChangeMembers { name: name.parse().expect("a name"), edit }
 }
 
 pub(super) fn set_members(name: &str, all: Vec<(NodeId, MemberRole)>) -> Change {
-    Change::ChangeMembers { name: name.parse().expect("a name"), edit: MembersEdit::All(all) }
+    Change::ChangeMembers { name: name.parse().expect("a name"), edit: MembersEdit::Full(all) }
 }
 
 pub(super) fn complete(group: u64, number: u64) -> Change {
@@ -99,11 +99,11 @@ pub(super) fn complete(group: u64, number: u64) -> Change {
 
 pub(super) fn note_broken(node: u64, replica: u64, renew: bool) -> Change {
     let what = "it is wrong".to_owned();
-    Change::NoteBroken { group: GroupId(1), node: NodeId(node), replica: ReplicaId(replica), what, renew }
+    Change::RecordBrokenReplica { group: GroupId(1), node: NodeId(node), replica: ReplicaId(replica), description: what, replace: renew }
 }
 
 pub(super) fn note_recovery(group: u64, epoch: u64, survivors: &[Member]) -> Change {
-    Change::NoteRecovery { group: GroupId(group), epoch, survivors: survivors.to_vec() }
+    Change::RecordRecovery { group: GroupId(group), epoch, survivors: survivors.to_vec() }
 }
 
 pub(super) fn upgrade(name: &str, plugin: &str) -> Change {
@@ -124,7 +124,7 @@ pub(super) fn cancel(name: &str) -> Change {
 }
 
 pub(super) fn prepared(group: u64, number: u64, node: u64) -> Change {
-    Change::NotePrepared { group: GroupId(group), number, node: NodeId(node), failure: None }
+    Change::RecordPrepared { group: GroupId(group), number, node: NodeId(node), failure: None }
 }
 
 /// Reports the outcome of upgrade `number`, activated at index 100 + `number`.
@@ -132,7 +132,7 @@ pub(super) fn activated(group: u64, number: u64, bytes: &[u8], failure: Option<&
     let (plugin, failure) = (PluginDigest::of(bytes), failure.map(str::to_owned));
     let record =
         ActivationRecord { number, plugin, edit: None, index: 100 + number, time_ms: 5_000, failure };
-    Change::NoteActivation { group: GroupId(group), record, settings: None }
+    Change::RecordActivation { group: GroupId(group), record, settings: None }
 }
 
 pub(super) fn remove_node(node: u64) -> Change {
@@ -144,8 +144,8 @@ pub(super) fn raise(readers: &[u64]) -> Change {
     Change::RaiseLevel {
         level: Level::READ,
         cluster: cluster(7),
-        readers: ids(readers),
-        is_new: false,
+        supported_by: ids(readers),
+        is_new_cluster: false,
         placement_mode: PlacementMode::Advise,
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of raising the cluster's protocol level.
 
 use super::{
-    changes::refused,
+    changes::expect_refused,
     fixtures::{ENGINE, change, cluster, must, raise, register, register_as},
 };
 use crate::{CatalogError, CatalogReply, CatalogState, Change};
@@ -16,22 +16,22 @@ fn two_nodes() -> CatalogState {
 }
 
 #[test]
-fn what_all_nodes_read_is_made_use_of_and_the_first_id_stays() {
+fn level_is_raised_and_first_cluster_id_is_kept() {
     let mut state = two_nodes();
     assert_eq!((state.level(), state.cluster()), (Level::FIRST, None));
     assert_eq!(change(&mut state, raise(&[1, 2])), Ok(CatalogReply::Level(Level::READ)));
     assert_eq!((state.level(), state.cluster()), (Level::READ, Some(cluster(7))));
-    let named = state.clone();
+    let raised = state.clone();
     let level = Level(Level::READ.0 + 1);
     must(&mut state, [raise(&[1, 2])]);
-    assert_eq!(state, named);
+    assert_eq!(state, raised);
     must(
         &mut state,
         [Change::RaiseLevel {
             level,
             cluster: cluster(8),
-            readers: vec![NodeId(1), NodeId(2)],
-            is_new: false,
+            supported_by: vec![NodeId(1), NodeId(2)],
+            is_new_cluster: false,
             placement_mode: PlacementMode::Advise,
         }],
     );
@@ -40,7 +40,7 @@ fn what_all_nodes_read_is_made_use_of_and_the_first_id_stays() {
 }
 
 #[test]
-fn a_node_that_registered_meanwhile_keeps_all_as_it_was() {
+fn newly_registered_node_blocks_level_raise() {
     let mut state = two_nodes();
     must(&mut state, [register(3)]);
     let before = state.clone();
@@ -49,21 +49,21 @@ fn a_node_that_registered_meanwhile_keeps_all_as_it_was() {
 }
 
 #[test]
-fn nodes_may_exchange_their_addresses_once_all_read_that() {
+fn nodes_can_swap_addresses_after_level_raise() {
     let mut state = two_nodes();
-    let exchange = || [register_as(1, "10.0.0.2:7600", ENGINE), register_as(2, "10.0.0.1:7600", ENGINE)];
-    for refuse in exchange() {
-        let error = refused(&mut state, refuse);
+    let swap = || [register_as(1, "10.0.0.2:7600", ENGINE), register_as(2, "10.0.0.1:7600", ENGINE)];
+    for registration in swap() {
+        let error = expect_refused(&mut state, registration);
         assert!(matches!(error, CatalogError::AddressTaken { .. }), "{error}");
     }
     must(&mut state, [raise(&[1, 2])]);
-    must(&mut state, exchange());
+    must(&mut state, swap());
     let addresses: Vec<_> = state.nodes().map(|node| node.address.as_str()).collect();
     assert_eq!(addresses, ["10.0.0.2:7600", "10.0.0.1:7600"]);
 }
 
 #[test]
-fn a_catalog_that_makes_use_of_nothing_new_is_written_as_in_the_first_release() {
-    let written = v1::State::decode(&two_nodes().encode()[..]).expect("just written");
-    assert_eq!((written.level, written.cluster_id.len()), (0, 0));
+fn first_level_snapshot_omits_level_and_cluster_id() {
+    let encoded = v1::State::decode(&two_nodes().encode()[..]).expect("just written");
+    assert_eq!((encoded.level, encoded.cluster_id.len()), (0, 0));
 }

@@ -35,8 +35,8 @@ pub(super) fn new_cluster() -> CatalogState {
     let raise = Change::RaiseLevel {
         level: Level::READ,
         cluster: cluster(7),
-        readers: ids(&[1, 2, 3, 4]),
-        is_new: true,
+        supported_by: ids(&[1, 2, 3, 4]),
+        is_new_cluster: true,
         placement_mode: PlacementMode::Advise,
     };
     let tenant = Change::Access(AccessChange::CreateTenant { name: acme() });
@@ -115,8 +115,8 @@ fn previous_plugins_are_ignored_like_in_release_0_3_until_finalization() {
     let raise = Change::RaiseLevel {
         level: Level(Level::RELEASE_0_4.0 - 1),
         cluster: cluster(7),
-        readers: ids(&[1, 2, 3, 4]),
-        is_new: true,
+        supported_by: ids(&[1, 2, 3, 4]),
+        is_new_cluster: true,
         placement_mode: PlacementMode::Advise,
     };
     must(&mut state, [raise]);

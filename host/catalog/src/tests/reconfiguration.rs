@@ -1,7 +1,7 @@
 //! Tests of changing a group's execution version or limits.
 
 use super::{
-    changes::refused,
+    changes::expect_refused,
     fixtures::{activated, cancel, create, furnished, group, must, publish, register_as, rollback, upgrade},
 };
 use crate::{
@@ -28,7 +28,7 @@ fn reconfigure(execution: Option<ExecutionVersion>, limits: &[(&str, u64)]) -> C
 }
 
 /// Builds the leader's report on the outcome of the latest request.
-fn outcome(state: &CatalogState, failure: Option<&str>) -> Change {
+fn report_outcome(state: &CatalogState, failure: Option<&str>) -> Change {
     let group = group(state, "acme/a");
     let last = group.upgrades.last().unwrap();
     let settings =
@@ -41,12 +41,12 @@ fn outcome(state: &CatalogState, failure: Option<&str>) -> Change {
         time_ms: 5_000,
         failure: failure.map(str::to_owned),
     };
-    Change::NoteActivation { group: GroupId(1), record, settings }
+    Change::RecordActivation { group: GroupId(1), record, settings }
 }
 
 fn carry_out(state: &mut CatalogState, request: Change) {
     must(state, [request]);
-    let report = outcome(state, None);
+    let report = report_outcome(state, None);
     must(state, [report]);
 }
 
@@ -59,7 +59,7 @@ fn settings_change_once_the_group_has_applied_them() {
     assert_eq!((pending.settings(), pending.upgrades.len()), (GroupSettings::default(), 1));
     assert_eq!(pending.wanted_code().execution, ExecutionVersion::V2);
 
-    let report = outcome(&state, None);
+    let report = report_outcome(&state, None);
     for change in [request.clone(), report.clone()] {
         assert_eq!(change.level(), Level::EXECUTION);
         let command = CatalogCommand { actor: "ada".into(), change, requester: None };
@@ -84,16 +84,16 @@ fn settings_change_once_the_group_has_applied_them() {
 }
 
 #[test]
-fn a_failed_or_cancelled_request_changes_no_setting() {
+fn failed_or_canceled_request_changes_no_setting() {
     let mut state = with_group();
     must(&mut state, [reconfigure(None, &[(FUEL, 20_000)])]);
-    let report = outcome(&state, Some("it trapped"));
+    let report = report_outcome(&state, Some("it trapped"));
     must(&mut state, [report, reconfigure(None, &[(FUEL, 30_000)]), cancel("acme/a")]);
     let after = group(&state, "acme/a");
     assert_eq!((after.settings(), after.upgrade()), (GroupSettings::default(), None));
 
     // The canceled request was already in flight to the group's log.
-    let report = outcome(&state, None);
+    let report = report_outcome(&state, None);
     must(&mut state, [report]);
     assert_eq!(group(&state, "acme/a").limits.fuel_per_command, 30_000);
 }
@@ -105,14 +105,14 @@ fn one_change_is_in_progress_at_a_time() {
     for (first, second) in [(&settings, &other), (&settings, &plugin), (&plugin, &settings)] {
         let mut state = with_group();
         must(&mut state, [first.clone()]);
-        assert!(matches!(refused(&mut state, second.clone()), CatalogError::ChangeInProgress { .. }));
+        assert!(matches!(expect_refused(&mut state, second.clone()), CatalogError::ChangeInProgress { .. }));
     }
 }
 
 #[test]
 fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
     let mut state = with_group();
-    assert!(refused(&mut state, reconfigure(None, &[(FUEL, 1)])).to_string().contains(FUEL));
+    assert!(expect_refused(&mut state, reconfigure(None, &[(FUEL, 1)])).to_string().contains(FUEL));
     let name = || "acme".parse().unwrap();
     let quotas = Some(Quotas { limits_max: [(FUEL.to_owned(), 50_000)].into(), ..Quotas::default() });
     let limit = AccessChange::ChangeTenant { name: name(), shares_plugins: None, paused: None, quotas };
@@ -120,7 +120,7 @@ fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
     carry_out(&mut state, reconfigure(None, &[(FUEL, 60_000)]));
     carry_out(&mut state, reconfigure(None, &[(FUEL, 40_000)]));
     assert!(matches!(
-        refused(&mut state, reconfigure(None, &[(FUEL, 60_000)])),
+        expect_refused(&mut state, reconfigure(None, &[(FUEL, 60_000)])),
         CatalogError::QuotaExceeded { .. }
     ));
 }
@@ -131,7 +131,7 @@ fn version_1_needs_the_same_engine_on_all_replicas() {
     carry_out(&mut state, reconfigure(Some(ExecutionVersion::V2), &[]));
     must(&mut state, [register_as(2, "10.0.0.2:7600", "wasmtime 60 aarch64")]);
     assert_eq!(group(&state, "acme/a").required_engine(), None);
-    let error = refused(&mut state, reconfigure(Some(ExecutionVersion::V1), &[]));
+    let error = expect_refused(&mut state, reconfigure(Some(ExecutionVersion::V1), &[]));
     assert!(error.to_string().contains("node 2 has wasmtime 60"), "{error}");
 }
 
@@ -194,7 +194,7 @@ fn retention_needs_a_finalized_cluster_and_respects_the_size_quota() {
     retaining.limits.event_retention_ms = 1;
     for change in [Change::CreateGroup(retaining), reconfigure(None, &[(TIME, 1)])] {
         assert_eq!(change.level(), Level::RETENTION);
-        assert!(matches!(refused(&mut state, change), CatalogError::QuotaExceeded { .. }));
+        assert!(matches!(expect_refused(&mut state, change), CatalogError::QuotaExceeded { .. }));
     }
     carry_out(&mut state, reconfigure(None, &[(TIME, 1), (SIZE, 4_096)]));
 }

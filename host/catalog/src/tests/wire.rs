@@ -14,7 +14,7 @@ use quorate_types::{
     CheckpointMode, GroupId, Level, MachineKind, Member, MemberRole, NodeId, PluginDigest, ReplicaId, TokenId,
 };
 
-fn errors() -> Vec<CatalogError> {
+fn sample_errors() -> Vec<CatalogError> {
     let group = "acme/a".parse().expect("a name");
     let reference = "acme/kv@1".parse().expect("a reference");
     let name = || "acme/b".parse().expect("a name");
@@ -23,18 +23,18 @@ fn errors() -> Vec<CatalogError> {
         CatalogError::Malformed { cause: "why".into() },
         CatalogError::NodeUnknown { node: NodeId(1) },
         CatalogError::NodeDraining { node: NodeId(2) },
-        CatalogError::OtherFolder { node: NodeId(4) },
+        CatalogError::DirectoryMismatch { node: NodeId(4) },
         CatalogError::NodeRemoved { node: NodeId(5) },
         CatalogError::NodeInUse { node: NodeId(6), group: name() },
         CatalogError::AddressTaken { address: "a:1".into(), node: NodeId(3) },
-        CatalogError::NodesUnfit { cause: "why".into() },
+        CatalogError::InvalidMembership { cause: "why".into() },
         CatalogError::PluginUnknown { reference: plugin() },
         CatalogError::VersionTaken { reference: plugin(), digest: PluginDigest::of(b"kv") },
         CatalogError::PluginInUse { reference, group },
         CatalogError::GroupUnknown { name: name() },
         CatalogError::NameTaken { name: name(), id: GroupId(4) },
         LimitError { name: "fuel_per_command", value: 1, min: 2, max: 3 }.into(),
-        CatalogError::Full { what: "groups".into(), max: 5 },
+        CatalogError::CapacityExceeded { resource: "groups".into(), max: 5 },
         CatalogError::TenantUnknown { tenant: "acme".parse().expect("a name") },
         CatalogError::TenantInUse { tenant: "acme".parse().expect("a name"), group: name() },
         CatalogError::TokenUnknown { token: TokenId(8) },
@@ -45,16 +45,16 @@ fn errors() -> Vec<CatalogError> {
             max: 1,
         },
         CatalogError::MemberUnknown { group: name(), node: NodeId(6) },
-        CatalogError::GroupGone { id: GroupId(7) },
-        CatalogError::NothingBefore { name: name() },
-        CatalogError::NoUpgrade { name: name() },
+        CatalogError::GroupIdUnknown { id: GroupId(7) },
+        CatalogError::NoPreviousVersion { name: name() },
+        CatalogError::NoPendingUpgrade { name: name() },
         CatalogError::ChangeInProgress { name: name() },
-        CatalogError::KindChanged { group: name(), reference: plugin() },
+        CatalogError::MachineKindMismatch { group: name(), reference: plugin() },
     ]
 }
 
 #[test]
-fn commands_read_back_as_they_were_written() {
+fn commands_round_trip() {
     let memory = crate::PluginToPublish { kind: MachineKind::Memory, ..to_publish("acme/kv@1", b"kv") };
     let survivor = Member { replica: ReplicaId(3), node: NodeId(2), role: MemberRole::Voter };
     for change in [
@@ -68,13 +68,13 @@ fn commands_read_back_as_they_were_written() {
         set_members("acme/a", voters(&[1, 2])),
         complete(3, 4),
         note_recovery(1, 2, &[survivor]),
-        Change::ChangeOwnVoters { voters: vec![NodeId(2), NodeId(3)], changes: 4 },
+        Change::ChangeCatalogVoters { voters: vec![NodeId(2), NodeId(3)], changes: 4 },
         upgrade("acme/a", "acme/kv@2"),
         rollback("acme/a"),
         cancel("acme/a"),
         checkpoints("acme/a", CheckpointMode::Background),
         prepared(1, 2, 3),
-        Change::NotePrepared { group: GroupId(1), number: 2, node: NodeId(3), failure: Some("why".into()) },
+        Change::RecordPrepared { group: GroupId(1), number: 2, node: NodeId(3), failure: Some("why".into()) },
         activated(1, 2, b"kv 2", None),
         activated(1, 2, b"kv 2", Some("why")),
         note_broken(3, 4, true),
@@ -88,7 +88,7 @@ fn commands_read_back_as_they_were_written() {
 }
 
 #[test]
-fn every_limit_of_a_group_is_carried() {
+fn every_group_limit_is_encoded() {
     let mut change = create("acme/a", "acme/kv@1", &[1]);
     let Change::CreateGroup(NewGroup { limits, .. }) = &mut change else { panic!("expected CreateGroup") };
     limits.timer_retry_ms_max = 1;
@@ -111,15 +111,15 @@ fn every_limit_of_a_group_is_carried() {
 }
 
 #[test]
-fn errors_read_back_as_they_were_written() {
-    for error in errors() {
+fn errors_round_trip() {
+    for error in sample_errors() {
         assert_eq!(CatalogError::decode(&error.encode()), error);
         assert_eq!(CatalogReply::from_outcome(&Outcome::Rejection(error.encode())), Err(error));
     }
 }
 
 #[test]
-fn replies_read_back_as_they_were_written() {
+fn replies_round_trip() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2])]);
     let mut later = state.clone();
@@ -138,7 +138,7 @@ fn replies_read_back_as_they_were_written() {
 }
 
 #[test]
-fn a_state_reads_back_as_it_was_written() {
+fn state_round_trips() {
     let mut state = furnished();
     assert_eq!(CatalogState::decode(&CatalogState::default().encode()), Ok(CatalogState::default()));
     must(&mut state, [drain(3), create("acme/a", "acme/kv@1", &[1, 2]), create("acme/b", "acme/kv@1", &[4])]);
@@ -147,18 +147,18 @@ fn a_state_reads_back_as_it_was_written() {
     must(&mut state, [edit("acme/b", &[], &[2, 4], &[1])]);
     let change = group(&state, "acme/b").change.expect("a change is pending");
     assert_eq!((change.wanted.len(), change.leaving.len()), (1, 1));
-    let mut read = CatalogState::decode(&state.encode()).expect("just written");
-    assert_eq!(read, state);
+    let mut decoded = CatalogState::decode(&state.encode()).expect("just written");
+    assert_eq!(decoded, state);
     // The private ID counters are restored too.
-    for state in [&mut state, &mut read] {
+    for state in [&mut state, &mut decoded] {
         must(state, [create("acme/c", "acme/kv@1", &[1])]);
     }
-    assert_eq!(read, state);
-    assert_eq!(group(&read, "acme/c").id, GroupId(3));
+    assert_eq!(decoded, state);
+    assert_eq!(group(&decoded, "acme/c").id, GroupId(3));
 }
 
 #[test]
-fn a_group_that_was_written_before_there_were_changes_of_members_reads() {
+fn group_without_roles_or_initial_members_decodes() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2])]);
     let mut wire = v1::State::decode(&state.encode()[..]).expect("just written");
@@ -168,7 +168,7 @@ fn a_group_that_was_written_before_there_were_changes_of_members_reads() {
 }
 
 #[test]
-fn other_formats_are_refused() {
+fn unknown_formats_are_refused() {
     let mut wire =
         v1::Command::from(&CatalogCommand { actor: "ada".into(), change: drain(1), requester: None });
     wire.format = 2;
@@ -179,7 +179,7 @@ fn other_formats_are_refused() {
 }
 
 #[test]
-fn bytes_that_are_no_command_are_malformed() {
+fn invalid_command_bytes_are_malformed() {
     for bytes in [&b""[..], b"nonsense", &[0xff; 40]] {
         let error = CatalogCommand::decode(&Bytes::copy_from_slice(bytes)).expect_err("nonsense");
         assert!(matches!(error, CatalogError::Malformed { .. }), "{error}");
@@ -206,7 +206,7 @@ fn bytes_that_are_no_command_are_malformed() {
 }
 
 #[test]
-fn an_answer_that_is_none_is_malformed() {
+fn invalid_outcome_is_malformed() {
     let trap = Trap { kind: TrapKind::LimitExceeded, message: "too large".into() };
     for outcome in [
         Outcome::Reply(Bytes::new()),
@@ -219,8 +219,8 @@ fn an_answer_that_is_none_is_malformed() {
 }
 
 #[test]
-fn every_error_says_what_happened() {
-    for error in errors() {
+fn every_error_has_a_descriptive_message() {
+    for error in sample_errors() {
         assert!(error.to_string().len() > 15, "{error}");
     }
 }

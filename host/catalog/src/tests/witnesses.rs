@@ -1,6 +1,6 @@
 //! Tests of groups with witnesses.
 
-use super::changes::refused;
+use super::changes::expect_refused;
 use super::fixtures::{
     change, complete, create, drain, edit, furnished, group, ids, learners, must, reconcile, register_as,
     set_members, voters, witnesses,
@@ -32,13 +32,13 @@ fn with_witness() -> CatalogState {
 }
 
 #[track_caller]
-fn unfit(state: &mut CatalogState, wanted: Change, part: &str) {
-    let error = refused(state, wanted);
-    assert!(matches!(&error, CatalogError::NodesUnfit { cause } if cause.contains(part)), "{error}");
+fn assert_invalid_membership(state: &mut CatalogState, invalid: Change, expected_text: &str) {
+    let error = expect_refused(state, invalid);
+    assert!(matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(expected_text)), "{error}");
 }
 
 #[test]
-fn a_group_is_created_with_witnesses() {
+fn group_can_be_created_with_witnesses() {
     let state = with_witness();
     let group = group(&state, "acme/a");
     let roles: Vec<_> = group.members.iter().map(|member| (member.node.0, member.role)).collect();
@@ -48,53 +48,53 @@ fn a_group_is_created_with_witnesses() {
 }
 
 #[test]
-fn a_group_has_fewer_witnesses_than_voters_with_data() {
+fn witnesses_must_be_fewer_than_data_voters() {
     let mut state = furnished();
-    unfit(&mut state, create_with(&[1], &[2]), "fewer witnesses");
-    unfit(&mut state, create_with(&[1, 2], &[3, 4]), "fewer witnesses");
-    unfit(&mut state, create_with(&[], &[3]), "holds data");
-    unfit(&mut state, create_with(&[1, 2], &[2]), "twice");
+    assert_invalid_membership(&mut state, create_with(&[1], &[2]), "fewer witnesses");
+    assert_invalid_membership(&mut state, create_with(&[1, 2], &[3, 4]), "fewer witnesses");
+    assert_invalid_membership(&mut state, create_with(&[], &[3]), "holds data");
+    assert_invalid_membership(&mut state, create_with(&[1, 2], &[2]), "twice");
     must(&mut state, [drain(4)]);
     assert_eq!(
-        refused(&mut state, create_with(&[1, 2], &[4])),
+        expect_refused(&mut state, create_with(&[1, 2], &[4])),
         CatalogError::NodeDraining { node: NodeId(4) }
     );
     let mut state = with_witness();
-    unfit(&mut state, edit("acme/a", &[], &[2], &[]), "fewer witnesses");
-    unfit(&mut state, edit("acme/a", &witnesses(&[4]), &[], &[]), "fewer witnesses");
+    assert_invalid_membership(&mut state, edit("acme/a", &[], &[2], &[]), "fewer witnesses");
+    assert_invalid_membership(&mut state, edit("acme/a", &witnesses(&[4]), &[], &[]), "fewer witnesses");
 }
 
 #[test]
-fn a_witness_is_never_turned_into_another_kind_of_replica() {
+fn witness_cannot_be_converted_to_or_from_data_replica() {
     let mut state = with_witness();
-    unfit(&mut state, edit("acme/a", &[], &[], &[3]), "holds a witness");
-    unfit(&mut state, edit("acme/a", &learners(&[3]), &[], &[]), "holds a witness");
+    assert_invalid_membership(&mut state, edit("acme/a", &[], &[], &[3]), "holds a witness");
+    assert_invalid_membership(&mut state, edit("acme/a", &learners(&[3]), &[], &[]), "holds a witness");
     let mut all = voters(&[1, 2, 3]);
-    unfit(&mut state, set_members("acme/a", all), "another kind");
+    assert_invalid_membership(&mut state, set_members("acme/a", all), "another kind");
     all = voters(&[1, 4]);
     all.extend(witnesses(&[2]));
-    unfit(&mut state, set_members("acme/a", all), "another kind");
+    assert_invalid_membership(&mut state, set_members("acme/a", all), "another kind");
     // Once the removal has completed, the node can rejoin in any role, with a new replica ID.
     must(&mut state, [edit("acme/a", &[], &[3], &[])]);
-    unfit(&mut state, edit("acme/a", &voters(&[3]), &[], &[]), "another kind");
+    assert_invalid_membership(&mut state, edit("acme/a", &voters(&[3]), &[], &[]), "another kind");
     must(&mut state, [complete(1, 1), edit("acme/a", &voters(&[3]), &[], &[])]);
     assert_eq!(group(&state, "acme/a").replica_on(NodeId(3)), Some(ReplicaId(4)));
 }
 
 #[test]
-fn a_witness_needs_no_plugin_and_no_engine() {
+fn witness_needs_no_plugin_or_matching_engine() {
     let mut state = furnished();
     must(&mut state, [register_as(5, "five:1", "another engine"), create_with(&[1, 2], &[5])]);
-    let hosted = Hosted { engine_fingerprint: "another engine".into(), ..Hosted::default() };
-    let instructions = reconcile(&state, NodeId(5), &hosted);
+    let inventory = Hosted { engine_fingerprint: "another engine".into(), ..Hosted::default() };
+    let instructions = reconcile(&state, NodeId(5), &inventory);
     assert!(
         matches!(&instructions[..], [Instruction::Create { group, replica: ReplicaId(3) }] if group.id == GroupId(1)),
         "{instructions:?}"
     );
     // Every node is a source of plugins, including one that only has a witness.
-    let hosted = Hosted { engine_fingerprint: super::fixtures::ENGINE.into(), ..Hosted::default() };
+    let inventory = Hosted { engine_fingerprint: super::fixtures::ENGINE.into(), ..Hosted::default() };
     must(&mut state, [create("acme/b", "acme/kv@1", &[1, 2]), edit("acme/b", &voters(&[3]), &[], &[])]);
-    for instruction in reconcile(&state, NodeId(3), &hosted) {
+    for instruction in reconcile(&state, NodeId(3), &inventory) {
         if let Instruction::Fetch { from, .. } = instruction {
             assert_eq!(from, [1, 2, 4, 5].map(NodeId));
         }

@@ -12,7 +12,7 @@ impl From<&CatalogError> for v1::Refusal {
             CatalogError::Malformed { cause } => Reason::Malformed(cause),
             CatalogError::NodeUnknown { node } => Reason::NodeUnknown(node.0),
             CatalogError::NodeDraining { node } => Reason::NodeDraining(node.0),
-            CatalogError::OtherFolder { node } => Reason::OtherFolder(node.0),
+            CatalogError::DirectoryMismatch { node } => Reason::OtherFolder(node.0),
             CatalogError::NodeRemoved { node } => Reason::NodeRemoved(node.0),
             CatalogError::NodeInUse { node, group } => {
                 Reason::NodeInUse(v1::MemberOf { group: group.to_string(), node: node.0 })
@@ -20,7 +20,7 @@ impl From<&CatalogError> for v1::Refusal {
             CatalogError::AddressTaken { address, node } => {
                 Reason::AddressTaken(v1::NodeAt { node: node.0, address })
             }
-            CatalogError::NodesUnfit { cause } => Reason::NodesUnfit(cause),
+            CatalogError::InvalidMembership { cause } => Reason::NodesUnfit(cause),
             CatalogError::PluginUnknown { reference } => Reason::PluginUnknown(reference.to_string()),
             CatalogError::VersionTaken { reference, digest } => Reason::VersionTaken(v1::PluginAt {
                 reference: reference.to_string(),
@@ -37,15 +37,15 @@ impl From<&CatalogError> for v1::Refusal {
             CatalogError::MemberUnknown { group, node } => {
                 Reason::MemberUnknown(v1::MemberOf { group: group.to_string(), node: node.0 })
             }
-            CatalogError::GroupGone { id } => Reason::GroupGone(id.0),
-            CatalogError::NothingBefore { name } => Reason::NothingBefore(name.to_string()),
+            CatalogError::GroupIdUnknown { id } => Reason::GroupGone(id.0),
+            CatalogError::NoPreviousVersion { name } => Reason::NothingBefore(name.to_string()),
             CatalogError::ChangeInProgress { name } => Reason::ChangeInProgress(name.to_string()),
-            CatalogError::NoUpgrade { name } => Reason::NoUpgrade(name.to_string()),
-            CatalogError::KindChanged { group, reference } => Reason::KindChanged(v1::KindChanged {
+            CatalogError::NoPendingUpgrade { name } => Reason::NoUpgrade(name.to_string()),
+            CatalogError::MachineKindMismatch { group, reference } => Reason::KindChanged(v1::KindChanged {
                 group: group.to_string(),
                 reference: reference.to_string(),
             }),
-            CatalogError::LimitOutside { name, value, min, max } => {
+            CatalogError::LimitOutOfRange { name, value, min, max } => {
                 Reason::LimitOutside(v1::LimitOutside { name, value, min, max })
             }
             CatalogError::TenantUnknown { tenant } => Reason::TenantUnknown(tenant.to_string()),
@@ -64,7 +64,7 @@ impl From<&CatalogError> for v1::Refusal {
                 Reason::ReshardingRefused(v1::ReshardingRefused { name: name.to_string(), cause })
             }
             CatalogError::RangeRequired { name } => Reason::RangeRequired(name.to_string()),
-            CatalogError::Full { what, max } => Reason::Full(v1::Full { what, max }),
+            CatalogError::CapacityExceeded { resource, max } => Reason::Full(v1::Full { what: resource, max }),
         };
         Self { reason: Some(reason) }
     }
@@ -79,43 +79,43 @@ impl TryFrom<v1::Refusal> for CatalogError {
             Reason::Malformed(cause) => Self::Malformed { cause },
             Reason::NodeUnknown(node) => Self::NodeUnknown { node: NodeId(node) },
             Reason::NodeDraining(node) => Self::NodeDraining { node: NodeId(node) },
-            Reason::OtherFolder(node) => Self::OtherFolder { node: NodeId(node) },
+            Reason::OtherFolder(node) => Self::DirectoryMismatch { node: NodeId(node) },
             Reason::NodeRemoved(node) => Self::NodeRemoved { node: NodeId(node) },
-            Reason::NodeInUse(of) => Self::NodeInUse { node: NodeId(of.node), group: parse(&of.group)? },
-            Reason::AddressTaken(at) => Self::AddressTaken { address: at.address, node: NodeId(at.node) },
-            Reason::NodesUnfit(cause) => Self::NodesUnfit { cause },
+            Reason::NodeInUse(details) => Self::NodeInUse { node: NodeId(details.node), group: parse(&details.group)? },
+            Reason::AddressTaken(conflict) => Self::AddressTaken { address: conflict.address, node: NodeId(conflict.node) },
+            Reason::NodesUnfit(cause) => Self::InvalidMembership { cause },
             Reason::PluginUnknown(reference) => Self::PluginUnknown { reference: parse(&reference)? },
-            Reason::VersionTaken(at) => {
-                Self::VersionTaken { reference: parse(&at.reference)?, digest: digest(&at.digest)? }
+            Reason::VersionTaken(conflict) => {
+                Self::VersionTaken { reference: parse(&conflict.reference)?, digest: digest(&conflict.digest)? }
             }
-            Reason::PluginInUse(at) => {
-                Self::PluginInUse { reference: parse(&at.reference)?, group: parse(&at.group)? }
+            Reason::PluginInUse(conflict) => {
+                Self::PluginInUse { reference: parse(&conflict.reference)?, group: parse(&conflict.group)? }
             }
             Reason::GroupUnknown(name) => Self::GroupUnknown { name: parse(&name)? },
-            Reason::NameTaken(at) => Self::NameTaken { name: parse(&at.name)?, id: GroupId(at.id) },
-            Reason::MemberUnknown(of) => {
-                Self::MemberUnknown { group: parse(&of.group)?, node: NodeId(of.node) }
+            Reason::NameTaken(conflict) => Self::NameTaken { name: parse(&conflict.name)?, id: GroupId(conflict.id) },
+            Reason::MemberUnknown(details) => {
+                Self::MemberUnknown { group: parse(&details.group)?, node: NodeId(details.node) }
             }
-            Reason::GroupGone(id) => Self::GroupGone { id: GroupId(id) },
-            Reason::NothingBefore(name) => Self::NothingBefore { name: parse(&name)? },
+            Reason::GroupGone(id) => Self::GroupIdUnknown { id: GroupId(id) },
+            Reason::NothingBefore(name) => Self::NoPreviousVersion { name: parse(&name)? },
             Reason::ChangeInProgress(name) => Self::ChangeInProgress { name: parse(&name)? },
-            Reason::NoUpgrade(name) => Self::NoUpgrade { name: parse(&name)? },
+            Reason::NoUpgrade(name) => Self::NoPendingUpgrade { name: parse(&name)? },
             Reason::KindChanged(changed) => {
-                Self::KindChanged { group: parse(&changed.group)?, reference: parse(&changed.reference)? }
+                Self::MachineKindMismatch { group: parse(&changed.group)?, reference: parse(&changed.reference)? }
             }
             Reason::LimitOutside(limit) => {
-                Self::LimitOutside { name: limit.name, value: limit.value, min: limit.min, max: limit.max }
+                Self::LimitOutOfRange { name: limit.name, value: limit.value, min: limit.min, max: limit.max }
             }
             Reason::TenantUnknown(tenant) => Self::TenantUnknown { tenant: parse(&tenant)? },
-            Reason::TenantInUse(of) => {
-                Self::TenantInUse { tenant: parse(&of.tenant)?, group: parse(&of.group)? }
+            Reason::TenantInUse(details) => {
+                Self::TenantInUse { tenant: parse(&details.tenant)?, group: parse(&details.group)? }
             }
             Reason::TokenUnknown(token) => Self::TokenUnknown { token: TokenId(token) },
-            Reason::QuotaExceeded(of) => Self::QuotaExceeded {
-                tenant: parse(&of.tenant)?,
-                quota: of.quota,
-                value: of.value,
-                max: of.max,
+            Reason::QuotaExceeded(details) => Self::QuotaExceeded {
+                tenant: parse(&details.tenant)?,
+                quota: details.quota,
+                value: details.value,
+                max: details.max,
             },
             Reason::NotUndeletable(name) => Self::NotUndeletable { name: parse(&name)? },
             Reason::ImportIncomplete(name) => Self::ImportIncomplete { name: parse(&name)? },
@@ -125,7 +125,7 @@ impl TryFrom<v1::Refusal> for CatalogError {
                 Self::ReshardingRefused { name: parse(&refused.name)?, cause: refused.cause }
             }
             Reason::RangeRequired(name) => Self::RangeRequired { name: parse(&name)? },
-            Reason::Full(full) => Self::Full { what: full.what, max: full.max },
+            Reason::Full(full) => Self::CapacityExceeded { resource: full.what, max: full.max },
         })
     }
 }

@@ -101,12 +101,12 @@ fn roles(members: &[v1::Member]) -> Vec<(NodeId, MemberRole)> {
 pub(super) fn wire_change(name: &GroupName, edit: &MembersEdit) -> v1::ChangeMembers {
     use v1::change_members::Edit;
     let edit = match edit {
-        MembersEdit::Some { add, remove, promote } => Edit::Some(v1::MembersEdit {
+        MembersEdit::Partial { add, remove, promote } => Edit::Some(v1::MembersEdit {
             add: wire_roles(add),
             remove: numbers(remove),
             promote: numbers(promote),
         }),
-        MembersEdit::All(all) => Edit::All(v1::MemberList { members: wire_roles(all) }),
+        MembersEdit::Full(all) => Edit::All(v1::MemberList { members: wire_roles(all) }),
     };
     v1::ChangeMembers { name: name.to_string(), edit: Some(edit) }
 }
@@ -114,12 +114,12 @@ pub(super) fn wire_change(name: &GroupName, edit: &MembersEdit) -> v1::ChangeMem
 pub(super) fn change(change: v1::ChangeMembers) -> Result<Change, CatalogError> {
     use v1::change_members::Edit;
     let edit = match change.edit.ok_or_else(|| malformed("it does not say what is to be different"))? {
-        Edit::Some(edit) => MembersEdit::Some {
+        Edit::Some(edit) => MembersEdit::Partial {
             add: roles(&edit.add),
             remove: nodes(edit.remove),
             promote: nodes(edit.promote),
         },
-        Edit::All(all) => MembersEdit::All(roles(&all.members)),
+        Edit::All(all) => MembersEdit::Full(roles(&all.members)),
     };
     Ok(Change::ChangeMembers { name: parse(&change.name)?, edit })
 }

@@ -8,7 +8,7 @@ use quorate_types::{GroupId, GroupSettings};
 use std::sync::Arc;
 
 /// Maps an empty string to `None`.
-pub(super) fn text(text: String) -> Option<String> {
+pub(super) fn non_empty(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
@@ -29,12 +29,12 @@ pub(super) fn wire_activation(
     }
 }
 
-pub(super) fn activation(note: v1::NoteActivation) -> Result<Change, CatalogError> {
-    let v1::NoteActivation { group, number, digest: plugin, index, time_ms, failure, edit, settings } = note;
+pub(super) fn activation(report: v1::NoteActivation) -> Result<Change, CatalogError> {
+    let v1::NoteActivation { group, number, digest: plugin, index, time_ms, failure, edit, settings } = report;
     let plugin = digest(&plugin)?;
     let record =
-        ActivationRecord { number, plugin, edit: optional(edit)?, index, time_ms, failure: text(failure) };
-    Ok(Change::NoteActivation { group: GroupId(group), record, settings: optional(settings)?.map(Arc::new) })
+        ActivationRecord { number, plugin, edit: optional(edit)?, index, time_ms, failure: non_empty(failure) };
+    Ok(Change::RecordActivation { group: GroupId(group), record, settings: optional(settings)?.map(Arc::new) })
 }
 
 impl From<&Upgrade> for v1::Upgrade {
@@ -75,7 +75,7 @@ impl TryFrom<v1::Upgrade> for Upgrade {
             outcome: upgrade.outcome.map(|outcome| UpgradeOutcome {
                 index: Some(outcome.index).filter(|index| *index > 0),
                 time_ms: outcome.time_ms,
-                failure: text(outcome.failure),
+                failure: non_empty(outcome.failure),
             }),
         })
     }

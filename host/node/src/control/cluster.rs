@@ -112,7 +112,7 @@ fn add_configured_voters(
         let change = if view.catalog.level() >= Level::PLACEMENT {
             Change::Placement(PlacementChange::GrowOwnVoters { voters, changes })
         } else {
-            Change::ChangeOwnVoters { voters, changes }
+            Change::ChangeCatalogVoters { voters, changes }
         };
         pass.propose_change(ChangeId::CatalogVoters, change);
     }

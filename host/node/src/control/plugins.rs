@@ -130,7 +130,7 @@ impl Plugins {
     ) {
         let capacity_error = view.catalog.group(group).and_then(|group| exceeded_capacity(group, pass.policy));
         if let Some(compiled) = capacity_error.map(Err).or_else(|| self.ensure_compiled(view, group, plugin, pass)) {
-            let change = Change::NotePrepared { group, number, node: view.node, failure: compiled.err() };
+            let change = Change::RecordPrepared { group, number, node: view.node, failure: compiled.err() };
             pass.propose_change(ChangeId::Prepared(group), change);
         }
     }

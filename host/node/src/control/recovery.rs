@@ -37,6 +37,6 @@ impl<'a> Recovery<'a> {
 
 impl From<Recovery<'_>> for Change {
     fn from(Recovery { group, configuration }: Recovery<'_>) -> Self {
-        Self::NoteRecovery { group, epoch: configuration.epoch, survivors: configuration.members.clone() }
+        Self::RecordRecovery { group, epoch: configuration.epoch, survivors: configuration.members.clone() }
     }
 }

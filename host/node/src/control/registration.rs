@@ -16,7 +16,7 @@ impl NodeIdentity {
     pub(super) fn decide(&self, view: &View<'_>, pass: &mut Pass<'_>) {
         if !self.is_registered(view.catalog) {
             let Self { node, address, engine_fingerprint, directory, .. } = self.clone();
-            let change = Change::RegisterNode { node, address, engine_fingerprint, folder: directory };
+            let change = Change::RegisterNode { node, address, engine_fingerprint, directory };
             pass.propose_change(ChangeId::Registration, change);
         } else if self.has_new_labels(view.catalog) && pass.may_change(view, ChangeId::Labels) {
             let change = PlacementChange::ConfigureLabels { node: self.node, labels: self.labels.clone() };

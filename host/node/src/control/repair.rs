@@ -109,7 +109,7 @@ impl RepairTask {
         }
         pass.notice(Notice::Broken { group: group.id, replica, why: reason.clone(), renewal, renew });
         let (node, replica) = replica_to_replace(view.node, group, replica);
-        pass.propose_change(id, Change::NoteBroken { group: group.id, node, replica, what: reason, renew });
+        pass.propose_change(id, Change::RecordBrokenReplica { group: group.id, node, replica, description: reason, replace: renew });
     }
 }
 

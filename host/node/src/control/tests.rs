@@ -27,7 +27,7 @@ fn plugin(version: u32) -> PluginToPublish {
         has_lifecycle: true,
         has_timers: true,
         contract_version: "0.1.0".into(),
-        held_by: vec![NodeId(1)],
+        stored_on: vec![NodeId(1)],
     }
 }
 
@@ -83,7 +83,7 @@ impl Node {
                 node: NodeId(id),
                 address: format!("10.0.0.{id}:7600"),
                 engine_fingerprint: "engine".into(),
-                folder: FolderId(id),
+                directory: FolderId(id),
             });
         }
         node.change(Change::PublishPlugin(plugin(1)));
@@ -222,7 +222,7 @@ fn voter(id: u64) -> Member {
 
 fn broken(node: u64, replica: u64, replace: bool) -> Change {
     let description = "it is wrong".to_owned();
-    Change::NoteBroken { group: GROUP, node: NodeId(node), replica: ReplicaId(replica), what: description, renew: replace }
+    Change::RecordBrokenReplica { group: GROUP, node: NodeId(node), replica: ReplicaId(replica), description, replace }
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn broken_replica_is_replaced_once_its_group_can_spare_it() {
     // An operator replaces the other broken replica.
     let edit = |add: &[u64], remove: &[u64]| Change::ChangeMembers {
         name: "acme/a".parse().expect("a name"),
-        edit: MembersEdit::Some {
+        edit: MembersEdit::Partial {
             add: add.iter().map(|node| (NodeId(*node), MemberRole::Voter)).collect(),
             remove: remove.iter().map(|node| NodeId(*node)).collect(),
             promote: Vec::new(),
@@ -263,12 +263,12 @@ fn repeatedly_broken_replica_is_no_longer_replaced() {
         node.controller.handle(node.now, failed);
         assert_eq!(node.reconcile(), []);
         node.now += ControlPolicy::default().retry_delay;
-        assert!(matches!(node.apply_proposed_change(), Some(Change::NoteBroken { renew: true, .. })));
+        assert!(matches!(node.apply_proposed_change(), Some(Change::RecordBrokenReplica { replace: true, .. })));
         node.complete_membership_changes();
     }
     let replica = node.catalog.group(GROUP).and_then(|group| group.replica_on(NodeId(3)));
     node.break_replica(replica.expect("the node has a replica").0);
-    assert!(matches!(node.apply_proposed_change(), Some(Change::NoteBroken { renew: false, .. })));
+    assert!(matches!(node.apply_proposed_change(), Some(Change::RecordBrokenReplica { replace: false, .. })));
     assert_eq!(node.apply_proposed_change(), None);
 }
 
@@ -288,7 +288,7 @@ fn evidence_is_preserved_before_a_broken_replica_is_reported() {
 fn effects_with_learner(matched: u64, customize: impl FnOnce(&mut Node)) -> Vec<ControlEffect> {
     let mut node = Node::new(1);
     let add = vec![(NodeId(4), MemberRole::Voter)];
-    let edit = MembersEdit::Some { add, remove: Vec::new(), promote: Vec::new() };
+    let edit = MembersEdit::Partial { add, remove: Vec::new(), promote: Vec::new() };
     node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
     let learner = (member(4, MemberRole::Learner), matched);
     node.lead_group(&[(voter(1), 1_000), (voter(2), 1_000), (voter(3), 1_000), learner]);
@@ -331,7 +331,7 @@ fn learner_is_promoted_once_it_has_caught_up() {
 fn member_removal_completes_once_a_majority_knows_the_commit() {
     let mut node = Node::new(1);
     let all = vec![(NodeId(1), MemberRole::Voter), (NodeId(2), MemberRole::Voter)];
-    let edit = MembersEdit::All(all);
+    let edit = MembersEdit::Full(all);
     node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
     node.lead_group(&[(voter(1), 1_000), (voter(2), 999)]);
     assert!(matches!(node.reconcile().as_slice(), [ControlEffect::Request { request: Request::Read(_), .. }]));
@@ -350,7 +350,7 @@ fn recovery_is_reported_before_any_membership_change() {
     assert_eq!(node.reconcile(), [], "Raft knows of the recovery before it is applied");
     node.leading[0].applied = Arc::new(AppliedPoint::initial(recovered));
     let survivors = vec![voter(1)];
-    assert_eq!(node.apply_proposed_change(), Some(Change::NoteRecovery { group: GROUP, epoch: 1, survivors }));
+    assert_eq!(node.apply_proposed_change(), Some(Change::RecordRecovery { group: GROUP, epoch: 1, survivors }));
     assert_eq!(node.apply_proposed_change(), None, "the group now has the desired members");
 }
 
@@ -361,7 +361,7 @@ fn activates(prepared: &[u64], customize: impl FnOnce(&mut Node)) -> bool {
         Change::UpgradeGroup { name: "acme/a".parse().expect("a name"), plugin: Some(plugin(2).reference) };
     node.change(upgrade);
     for id in prepared {
-        node.change(Change::NotePrepared { group: GROUP, number: 1, node: NodeId(*id), failure: None });
+        node.change(Change::RecordPrepared { group: GROUP, number: 1, node: NodeId(*id), failure: None });
     }
     node.lead_group(&[(voter(1), 1_000), (voter(2), 1_000), (voter(3), 1_000)]);
     customize(&mut node);
@@ -397,7 +397,7 @@ fn witness_counts_toward_the_majority_for_an_upgrade() {
             (NodeId(2), MemberRole::Voter),
             (NodeId(4), MemberRole::Witness),
         ];
-        let edit = MembersEdit::All(all);
+        let edit = MembersEdit::Full(all);
         node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
         node.complete_membership_changes();
         node.lead_group(&[(voter(1), 1_000), (voter(2), 1_000), (member(4, MemberRole::Witness), 1_000)]);
@@ -429,8 +429,8 @@ fn a_recovered_range_repeats_an_upgrade_that_it_lost() {
         time_ms: 0,
         failure: None,
     };
-    node.change(Change::NoteActivation { group: GROUP, record, settings: None });
-    node.change(Change::NoteRecovery { group: GROUP, epoch: 1, survivors: vec![voter(1)] });
+    node.change(Change::RecordActivation { group: GROUP, record, settings: None });
+    node.change(Change::RecordRecovery { group: GROUP, epoch: 1, survivors: vec![voter(1)] });
     node.lead_group(&[(voter(1), 1_000)]);
     let order = Order::ActivateWhole(quorate_consensus::Activation { number: 1, plugin: next.digest });
     let effects = node.decide(true);
@@ -471,12 +471,12 @@ fn removing_a_replica_with_unknown_id_needs_a_fresh_catalog() {
     let mut member = Node::with_replica(3, lost, "engine");
     assert_eq!(
         member.apply_proposed_change(),
-        Some(Change::NoteBroken {
+        Some(Change::RecordBrokenReplica {
             group: GROUP,
             node: NodeId(3),
             replica: ReplicaId(3),
-            what: "its records are damaged".to_owned(),
-            renew: true,
+            description: "its records are damaged".to_owned(),
+            replace: true,
         })
     );
     assert!(member.controller.hosting().has_stopped(GROUP, ReplicaId(3)));
@@ -629,7 +629,7 @@ fn level_is_raised_and_cluster_id_and_level_are_stored() {
     node.supported_levels.remove(&NodeId(3));
     assert_eq!(node.apply_cluster_change(), None, "the unreachable node may run an older release");
     node.supported_levels.extend(third.map(|supported| (NodeId(3), supported)));
-    let Some(Change::RaiseLevel { level, cluster, readers: supported_by, is_new: false, .. }) = node.apply_cluster_change()
+    let Some(Change::RaiseLevel { level, cluster, supported_by, is_new_cluster: false, .. }) = node.apply_cluster_change()
     else {
         panic!("the level must be raised once all nodes support it")
     };
@@ -671,7 +671,7 @@ fn configured_nodes_become_catalog_voters_once_all_are_reachable() {
     assert_eq!(node.apply_cluster_change(), None, "two voters are worse than one");
     node.reachable.insert(NodeId(4));
     let voters = (1..=4).map(NodeId).collect();
-    assert_eq!(node.apply_cluster_change(), Some(Change::ChangeOwnVoters { voters, changes: 0 }));
+    assert_eq!(node.apply_cluster_change(), Some(Change::ChangeCatalogVoters { voters, changes: 0 }));
     assert_eq!(node.apply_cluster_change(), None, "only an operator changes the voters from now on");
 }
 

@@ -66,7 +66,7 @@ impl Upgrades {
                 let id = ChangeId::Activation(group.id);
                 if pass.may_change(view, id) {
                     let (record, settings) = (record.clone(), replica.applied.settings.clone());
-                    pass.propose_change(id, Change::NoteActivation { group: group.id, record, settings });
+                    pass.propose_change(id, Change::RecordActivation { group: group.id, record, settings });
                 }
             } else if let Some(upgrade) = pending_upgrade(view, group, replica) {
                 pending.insert(group.id);

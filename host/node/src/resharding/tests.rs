@@ -266,7 +266,7 @@ fn recovered_catalog_restores_lost_merge_from_ranges() {
         world.run(steps);
         let survivors = before.own_wanted(&[]);
         world.cluster.catalog = before;
-        world.apply(Change::NoteRecovery { group: GroupId::CATALOG, epoch: 1, survivors });
+        world.apply(Change::RecordRecovery { group: GroupId::CATALOG, epoch: 1, survivors });
         assert_eq!(world.settle(), ["1"; 4], "after {steps} steps");
     }
 }

@@ -251,27 +251,27 @@ fn catalog_error(error: CatalogError) -> RequestError {
             RequestError::PluginInUse { reference: reference.to_string(), group: group.to_string() }
         }
         CatalogError::GroupUnknown { name } => RequestError::GroupNotFound { name: name.to_string() },
-        CatalogError::GroupGone { id } => RequestError::GroupNotFound { name: id.to_string() },
+        CatalogError::GroupIdUnknown { id } => RequestError::GroupNotFound { name: id.to_string() },
         CatalogError::MemberUnknown { group, node } => {
             RequestError::MemberNotFound { name: group, node, why: "holds no replica" }
         }
         CatalogError::NameTaken { name, .. } => RequestError::NameTaken { name },
-        CatalogError::NothingBefore { name } => RequestError::NothingToRollBack { name },
+        CatalogError::NoPreviousVersion { name } => RequestError::NothingToRollBack { name },
         CatalogError::ChangeInProgress { name } => RequestError::ChangeInProgress { name },
         CatalogError::NotUndeletable { name } => RequestError::UndeleteRefused { name },
         CatalogError::RangeRequired { name } => RequestError::RangeRequired { name },
         CatalogError::ReshardingRefused { name, cause } => {
             RequestError::ReshardingRefused { name, why: cause }
         }
-        CatalogError::NoUpgrade { name } => RequestError::NoUpgrade { name },
-        CatalogError::KindChanged { group, reference } => RequestError::UpgradeRefused {
+        CatalogError::NoPendingUpgrade { name } => RequestError::NoUpgrade { name },
+        CatalogError::MachineKindMismatch { group, reference } => RequestError::UpgradeRefused {
             name: group,
             reference: reference.to_string(),
             why: "the plugin is of a different kind, and store machines and memory machines cannot exchange \
                  state"
                 .to_owned(),
         },
-        CatalogError::LimitOutside { .. } => {
+        CatalogError::LimitOutOfRange { .. } => {
             RequestError::InvalidArgument { argument: "a limit of the group", why }
         }
         CatalogError::InvalidPlacement { cause } => {
@@ -279,7 +279,7 @@ fn catalog_error(error: CatalogError) -> RequestError {
         }
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },
-        CatalogError::NodesUnfit { cause } => {
+        CatalogError::InvalidMembership { cause } => {
             RequestError::InvalidArgument { argument: "the node selection", why: cause }
         }
         CatalogError::TenantUnknown { tenant } => RequestError::TenantNotFound { tenant },
@@ -288,13 +288,13 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::QuotaExceeded { quota, max, .. } => {
             RequestError::QuotaExceeded { quota, max: Some(max), why }
         }
-        CatalogError::OtherFolder { .. }
+        CatalogError::DirectoryMismatch { .. }
         | CatalogError::ImportIncomplete { .. }
         | CatalogError::TokenConflict { .. }
         | CatalogError::NodeRemoved { .. }
         | CatalogError::Malformed { .. }
         | CatalogError::AddressTaken { .. } => RequestError::CatalogRefused { why },
-        CatalogError::Full { what: resource, max } => RequestError::CatalogRefused {
+        CatalogError::CapacityExceeded { resource, max } => RequestError::CatalogRefused {
             why: format!("the limit of {max} {resource} has been reached: remove some first"),
         },
     }

@@ -32,7 +32,7 @@ impl Members {
             .collect();
         let after = edit_voters(&before, edit)?;
         let voters = after.iter().copied().collect();
-        let change = Change::ChangeOwnVoters { voters, changes: state.own_members().changes };
+        let change = Change::ChangeCatalogVoters { voters, changes: state.own_members().changes };
         // Skip the quorum check if the catalog would refuse the change anyway, such as for an unknown node,
         // because its error is more specific.
         if self.catalog.dry_run(&self.catalog.command_for(change.clone())).is_ok() {
@@ -40,7 +40,7 @@ impl Members {
         }
         if after != before {
             tracing::warn!(voters = ?after, "changing the catalog's voters");
-            let CatalogReply::OwnMembers(_) = self.catalog.change(change, deadline).await? else {
+            let CatalogReply::CatalogMembers(_) = self.catalog.change(change, deadline).await? else {
                 return Err(RequestError::unexpected_reply());
             };
         }
@@ -62,8 +62,8 @@ fn edit_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<
     };
     let after: BTreeSet<NodeId> = match edit {
         // The list contains only voters, because all other nodes replicate the catalog automatically.
-        MembersEdit::All(all) => only_voters(all)?.into_iter().collect(),
-        MembersEdit::Some { add, remove, promote } => {
+        MembersEdit::Full(all) => only_voters(all)?.into_iter().collect(),
+        MembersEdit::Partial { add, remove, promote } => {
             if let Some(non_voter) = remove.iter().find(|node| !before.contains(node)) {
                 return Err(RequestError::MemberNotFound {
                     name: catalog_group().name,
@@ -91,7 +91,7 @@ mod tests {
 
     fn partial_edit(add: &[u64], remove: &[u64], promote: &[u64]) -> MembersEdit {
         let ids = |numbers: &[u64]| numbers.iter().copied().map(NodeId).collect();
-        MembersEdit::Some {
+        MembersEdit::Partial {
             add: add.iter().map(|node| (NodeId(*node), MemberRole::Voter)).collect(),
             remove: ids(remove),
             promote: ids(promote),
@@ -103,7 +103,7 @@ mod tests {
         let before = nodes(&[1, 2, 3]);
         assert_eq!(edit_voters(&before, partial_edit(&[4], &[1], &[])).expect("a valid edit"), nodes(&[2, 3, 4]));
         assert_eq!(edit_voters(&before, partial_edit(&[], &[], &[5])).expect("a valid edit"), nodes(&[1, 2, 3, 5]));
-        let set = MembersEdit::All(vec![(NodeId(2), MemberRole::Voter)]);
+        let set = MembersEdit::Full(vec![(NodeId(2), MemberRole::Voter)]);
         assert_eq!(edit_voters(&before, set).expect("a valid edit"), nodes(&[2]));
     }
 
@@ -112,7 +112,7 @@ mod tests {
         let before = nodes(&[1]);
         assert!(edit_voters(&before, partial_edit(&[], &[1], &[])).is_err());
         assert!(edit_voters(&before, partial_edit(&[], &[9], &[])).is_err());
-        let set = MembersEdit::All(vec![(NodeId(1), MemberRole::Voter), (NodeId(2), MemberRole::Witness)]);
+        let set = MembersEdit::Full(vec![(NodeId(1), MemberRole::Voter), (NodeId(2), MemberRole::Witness)]);
         assert!(edit_voters(&before, set).is_err());
     }
 }

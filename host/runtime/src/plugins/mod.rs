@@ -102,13 +102,13 @@ impl PublishedPlugins {
             has_lifecycle: checked.has_lifecycle,
             has_timers: checked.has_timers,
             contract_version: CONTRACT_VERSION.to_owned(),
-            held_by: Vec::new(),
+            stored_on: Vec::new(),
         };
         // Check first that the catalog would accept the plugin, because stored bytes stay on the nodes' disks
         // for hours even if they are never published.
         self.catalog.check(&Change::PublishPlugin(plugin.clone()), deadline).await?;
         self.exchange.put(digest, bytes.clone()).await?;
-        plugin.held_by = self.replicate(&plugin.reference, digest, &bytes, deadline).await?;
+        plugin.stored_on = self.replicate(&plugin.reference, digest, &bytes, deadline).await?;
         match self.catalog.change(Change::PublishPlugin(plugin), deadline).await? {
             CatalogReply::Plugin(published) => {
                 tracing::info!(plugin = %published.reference, %digest, "plugin published");

@@ -246,7 +246,7 @@ impl Simulation {
             group.members.iter().filter(is_sound).map(|member| (member.node, member.role)).collect();
         self.coverage.decided += 1;
         let name = group.name.clone();
-        self.change_catalog(Change::ChangeMembers { name, edit: MembersEdit::All(sound) });
+        self.change_catalog(Change::ChangeMembers { name, edit: MembersEdit::Full(sound) });
     }
 }
 

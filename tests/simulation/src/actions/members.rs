@@ -103,7 +103,7 @@ impl Simulation {
             let voters: Vec<NodeId> = nodes.into_iter().filter(|_| self.random.upsets.chance(750)).collect();
             let changes = catalog.own_members().changes;
             self.coverage.own_changes += 1;
-            return self.change_catalog(Change::ChangeOwnVoters { voters, changes });
+            return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
         }
         let Some(group) = catalog.group(group).filter(|_| !self.is_hurt(group)) else { return };
         let mut all = Vec::new();
@@ -124,12 +124,12 @@ impl Simulation {
         self.coverage.member_changes += 1;
         let edit = match (all.as_slice(), self.random.upsets.chance(300)) {
             ([first, ..], true) if group.replica_on(first.0).is_none() => {
-                MembersEdit::Some { add: vec![*first], remove: Vec::new(), promote: Vec::new() }
+                MembersEdit::Partial { add: vec![*first], remove: Vec::new(), promote: Vec::new() }
             }
             ([(first, _), ..], true) => {
-                MembersEdit::Some { add: Vec::new(), remove: vec![*first], promote: Vec::new() }
+                MembersEdit::Partial { add: Vec::new(), remove: vec![*first], promote: Vec::new() }
             }
-            _ => MembersEdit::All(all),
+            _ => MembersEdit::Full(all),
         };
         self.change_catalog(Change::ChangeMembers { name: group.name.clone(), edit });
         if self.random.upsets.chance(400) {

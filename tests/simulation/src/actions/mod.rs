@@ -75,7 +75,7 @@ pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
         has_lifecycle: true,
         has_timers: true,
         contract_version: "0.1.0".into(),
-        held_by: vec![NodeId(1)],
+        stored_on: vec![NodeId(1)],
     })
 }
 

@@ -34,7 +34,7 @@ impl Simulation {
         if voters.contains(&id) {
             let voters = voters.into_iter().filter(|voter| *voter != id).collect();
             let changes = catalog.own_members().changes;
-            return self.change_catalog(Change::ChangeOwnVoters { voters, changes });
+            return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
         }
         if now.iter().filter(votes).any(|member| member.node == id) {
             return;
@@ -60,7 +60,7 @@ impl Simulation {
         let free: Vec<NodeId> = catalog.nodes().map(|node| node.id).filter(is_free).collect();
         let role = group.placed().find(|member| member.node == id).map(|member| member.role);
         let add = self.random.operators.pick(&free).zip(role).into_iter().collect();
-        let edit = MembersEdit::Some { add, remove: vec![id], promote: Vec::new() };
+        let edit = MembersEdit::Partial { add, remove: vec![id], promote: Vec::new() };
         self.change_catalog(Change::ChangeMembers { name: group.name.clone(), edit });
     }
 

@@ -85,7 +85,7 @@ impl Simulation {
             ControlEffect::Refresh { .. } => self.refresh(id),
             ControlEffect::Change { id: change, change: asked } => {
                 self.coverage.changes_completed += u64::from(matches!(change, ChangeId::Members(_)));
-                self.coverage.replaced += u64::from(matches!(asked, Change::NoteBroken { .. }));
+                self.coverage.replaced += u64::from(matches!(asked, Change::RecordBrokenReplica { .. }));
                 if let ChangeId::Members(group) = change {
                     self.check_completion(id, group);
                 }

@@ -77,7 +77,7 @@ impl Cluster {
             node,
             address,
             engine_fingerprint: ENGINE.into(),
-            folder: FolderId(node.0),
+            directory: FolderId(node.0),
         })?;
         if self.catalog.level() < Level::READ {
             self.apply(raise_level(&self.catalog, Level::READ, None, "simulated", PlacementMode::Act))?;

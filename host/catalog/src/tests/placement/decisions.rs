@@ -57,7 +57,7 @@ fn outdated_and_impossible_decisions_do_not_affect_the_rest_of_a_batch() {
 }
 
 #[test]
-fn moves_are_bounded_and_a_cancellation_frees_its_slot_at_once() {
+fn moves_are_limited_and_cancellation_frees_a_slot() {
     let mut catalog = Catalog::acting();
     catalog.must(settings(PlacementSettingsEdit {
         moves_max: Some(2),
@@ -124,7 +124,7 @@ fn repair_amends_a_manual_change_and_a_cancellation_restores_it() {
 }
 
 #[test]
-fn repair_replaces_every_newcomer_of_a_manual_change() {
+fn repair_replaces_every_joining_replica_of_a_manual_change() {
     let mut catalog = Catalog::acting();
     catalog.must(super::register(7));
     catalog.must(edit("acme/1", &witnesses(&[4, 5]), &[], &[]));
@@ -150,7 +150,7 @@ fn pinned_and_deleted_groups_are_repaired_but_not_balanced() {
 }
 
 #[test]
-fn a_move_survives_the_renewal_of_its_target_but_no_other_change() {
+fn move_survives_target_replacement_but_no_other_change() {
     let mut catalog = Catalog::acting();
     assert!(catalog.accepts(1, Spread, moving(3, 4)));
     let target = catalog.group(1).replica_on(NodeId(4)).expect("the new replica").0;
@@ -168,7 +168,7 @@ fn a_move_survives_the_renewal_of_its_target_but_no_other_change() {
 }
 
 #[test]
-fn a_renewal_during_a_drain_neither_shrinks_nor_pins_the_group() {
+fn replacement_during_drain_neither_shrinks_nor_pins_group() {
     let mut catalog = Catalog::acting();
     for change in [request_drain(3, 1), note_broken(3, 3, true), complete(1, 1), complete(1, 2)] {
         catalog.must(change);
@@ -183,7 +183,7 @@ fn only_a_manual_change_pins_the_catalogs_voters() {
     let five = || SetCatalogVoters(ids(&[1, 2, 3, 4, 5]));
     catalog.must(Change::Placement(PlacementChange::GrowOwnVoters { voters: ids(&[1, 2, 3]), changes: 0 }));
     assert!(catalog.accepts(0, CatalogVoters, five()));
-    catalog.must(Change::ChangeOwnVoters { voters: ids(&[1, 2, 3]), changes: 2 });
+    catalog.must(Change::ChangeCatalogVoters { voters: ids(&[1, 2, 3]), changes: 2 });
     assert!(!catalog.accepts(0, CatalogVoters, five()));
     assert!(catalog.accepts(0, Repair, SetCatalogVoters(ids(&[1, 2, 6]))));
     assert!(!catalog.accepts(0, Drain, SetCatalogVoters(ids(&[1, 2, 4]))));

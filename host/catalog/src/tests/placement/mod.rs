@@ -89,8 +89,8 @@ fn raise(level: Level, is_new: bool, placement_mode: PlacementMode) -> Change {
     Change::RaiseLevel {
         level,
         cluster: cluster(7),
-        readers: ids(&[1, 2, 3, 4, 5, 6]),
-        is_new,
+        supported_by: ids(&[1, 2, 3, 4, 5, 6]),
+        is_new_cluster: is_new,
         placement_mode,
     }
 }

@@ -15,7 +15,7 @@ use quorate_types::{
 const LEVEL_14_DIGEST: &str = "466c3da5787e69d16b8c9db645c721f1d4d9a7c6b715a30990a82bba9e2edb51";
 
 #[test]
-fn a_log_below_the_level_gives_the_same_bytes_as_in_earlier_builds() {
+fn output_below_placement_level_matches_earlier_builds() {
     let mut catalog = Catalog::unfinalized();
     let Change::CreateGroup(mut pinned) = create("acme/5", "acme/kv@1", &[1]) else { unreachable!() };
     pinned.placement.is_pinned = true;
@@ -25,7 +25,7 @@ fn a_log_below_the_level_gives_the_same_bytes_as_in_earlier_builds() {
         Change::CreateGroup(pinned),
         edit("acme/2", &voters(&[4]), &[3], &[]),
         complete(2, 1),
-        Change::ChangeOwnVoters { voters: ids(&[1, 2, 4]), changes: 0 },
+        Change::ChangeCatalogVoters { voters: ids(&[1, 2, 4]), changes: 0 },
         drain(3),
         drain(3),
         register(3),
@@ -41,7 +41,7 @@ fn a_log_below_the_level_gives_the_same_bytes_as_in_earlier_builds() {
 }
 
 #[test]
-fn only_a_new_cluster_starts_in_act_mode_and_later_levels_keep_the_mode() {
+fn only_new_cluster_starts_in_act_mode() {
     for (is_new, requested, expected) in [(true, Act, Act), (true, Advise, Advise), (false, Act, Advise)] {
         let mut catalog = Catalog::unfinalized();
         catalog.must(raise(Level::PLACEMENT, is_new, requested));
@@ -54,7 +54,7 @@ fn only_a_new_cluster_starts_in_act_mode_and_later_levels_keep_the_mode() {
 #[test]
 fn finalization_pins_voters_that_were_changed_before() {
     let mut catalog = Catalog::unfinalized();
-    catalog.must(Change::ChangeOwnVoters { voters: ids(&[1, 2, 4]), changes: 0 });
+    catalog.must(Change::ChangeCatalogVoters { voters: ids(&[1, 2, 4]), changes: 0 });
     catalog.must(raise(Level::PLACEMENT, false, Advise));
     assert!(catalog.state.own_members().is_pinned);
 }

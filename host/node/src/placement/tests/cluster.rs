@@ -92,7 +92,7 @@ impl Cluster {
         };
         (1..=nodes).for_each(|node| cluster.add_node(node));
         cluster.apply(raise_level(&cluster.catalog, Level::READ, None, "test", PlacementMode::Advise));
-        cluster.apply(Change::ChangeOwnVoters { voters: (1..=3).map(NodeId).collect(), changes: 0 });
+        cluster.apply(Change::ChangeCatalogVoters { voters: (1..=3).map(NodeId).collect(), changes: 0 });
         cluster.set_mode(PlacementMode::Act);
         cluster.apply(Change::PublishPlugin(PluginToPublish {
             reference: "acme/kv@1".parse().unwrap(),
@@ -102,7 +102,7 @@ impl Cluster {
             has_lifecycle: false,
             has_timers: false,
             contract_version: "0.1.0".into(),
-            held_by: vec![DRIVER],
+            stored_on: vec![DRIVER],
         }));
         for (id, nodes) in (1..).zip(groups) {
             cluster.apply(Change::CreateGroup(NewGroup {
@@ -135,7 +135,7 @@ impl Cluster {
             node,
             address,
             engine_fingerprint: "engine".into(),
-            folder: FolderId(id),
+            directory: FolderId(id),
         });
         let (reporter, vitals) = (Reporter::new(id), vitals(id));
         self.nodes.insert(node, TestNode { reporter, vitals, is_up: true, is_cut_off_from_driver: false });

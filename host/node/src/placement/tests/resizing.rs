@@ -23,7 +23,7 @@ fn group_converges_to_replica_count_until_operator_sets_members() {
     assert_eq!(voters_after(&mut cluster, 10), [1, 2, 3, 4, 5]);
     cluster.apply(want(4));
     assert_eq!(voters_after(&mut cluster, 10).len(), 4);
-    let edit = MembersEdit::All([1, 2].map(|node| (NodeId(node), MemberRole::Voter)).to_vec());
+    let edit = MembersEdit::Full([1, 2].map(|node| (NodeId(node), MemberRole::Voter)).to_vec());
     cluster.apply(Change::ChangeMembers { name: "acme/g1".parse().unwrap(), edit });
     assert_eq!(voters_after(&mut cluster, 10), [1, 2]);
 }
@@ -32,7 +32,7 @@ fn group_converges_to_replica_count_until_operator_sets_members() {
 fn a_recovered_group_regrows() {
     let mut cluster = Cluster::new(5, &[[1, 2, 3]]);
     let survivors = cluster.catalog.group(GROUP).unwrap().members[..1].to_vec();
-    cluster.apply(Change::NoteRecovery { group: GROUP, epoch: 1, survivors });
+    cluster.apply(Change::RecordRecovery { group: GROUP, epoch: 1, survivors });
     assert_eq!(voters_after(&mut cluster, 0), [1]);
     assert_eq!(voters_after(&mut cluster, 10).len(), 3);
 }
