@@ -2,7 +2,7 @@
 
 use super::{ApiError, placement::messages};
 use bytes::Bytes;
-use quorate_catalog::{Alarm, NodeStatus, Phase, PublishedPlugin, Source};
+use quorate_catalog::{Alarm, NodeStatus, Phase, PublishedPlugin, ImportSource};
 use quorate_proto::v1;
 use quorate_replica::{
     TrappedTimer,
@@ -262,7 +262,7 @@ pub(super) fn group(group: &GroupView) -> v1::Group {
     }
 }
 
-fn source(source: &Source) -> v1::GroupSource {
+fn source(source: &ImportSource) -> v1::GroupSource {
     v1::GroupSource {
         cluster: source.cluster.clone(),
         group: source.group.0,

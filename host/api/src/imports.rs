@@ -10,7 +10,7 @@ use super::{
     tenancy, validate,
 };
 use bytes::Bytes;
-use quorate_catalog::{AccessChange, Action, NewToken, RangePolicy, Source, Token, limits::RANGES_MAX};
+use quorate_catalog::{AccessChange, Action, NewToken, RangePolicy, ImportSource, Token, limits::RANGES_MAX};
 use quorate_proto::v1::{self, upload_state_request::Part};
 use quorate_replica::ports::StateDigest;
 use quorate_runtime::{PendingAuditRecord, GroupView, ImportGroup, ImportRange, RequestError, on_behalf_of};
@@ -272,7 +272,7 @@ fn import_group(request: v1::BeginImportRequest) -> Result<ImportGroup, ApiError
     Ok(ImportGroup {
         create: validate::create_group(&request.group.unwrap_or_default())?,
         execution: execution.map_err(|error| validate::invalid("execution", error.to_string()))?,
-        source: Source {
+        source: ImportSource {
             cluster: source.cluster,
             group: GroupId(source.group),
             name: validate::name("source.name", &source.name)?,

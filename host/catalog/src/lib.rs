@@ -27,14 +27,14 @@ pub use access::{
 };
 pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, NewGroup, PluginToPublish};
 pub use error::CatalogError;
-pub use lifecycle::{Import, LifecycleChange, NewImport, Origin, Phase, Source};
+pub use lifecycle::{Import, LifecycleChange, NewImport, ImportOrigin, Phase, ImportSource};
 pub use placement::{Drain, DrivenMove, PlacementChange, PlacementRecord};
 pub use plugin::{CatalogHandle, CatalogPlugin, catalog_digest, catalog_group};
 pub use ranges::{
-    FailureRecord, Finished, Goal, NewRange, NewSharded, NewShardedImport, Range, RangeChange, RangeNodes,
-    RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, Retired, ShardedGroup,
+    FailureRecord, FinishedResharding, ReshardingGoal, NewRange, NewSharded, NewShardedImport, Range, RangeChange, RangeNodes,
+    RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, RetiredRange, ShardedGroup,
 };
-pub use reconcile::{Hosted, Instruction, holders, reconcile, unneeded};
+pub use reconcile::{NodeInventory, Instruction, plugin_sources, reconcile, unused_plugins};
 pub use record::{
     Alarm, AuditRecord, Group, MembersChange, Node, NodeStatus, OwnMembers, PublishedPlugin, Tombstone,
     Upgrade, UpgradeOutcome,

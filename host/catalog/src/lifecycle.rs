@@ -77,7 +77,7 @@ impl Import {
 
 /// The point in another group's history that an import starts from, as reported by the importing client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Source {
+pub struct ImportSource {
     /// The ID of the source cluster, as text.
     pub cluster: String,
     pub group: GroupId,
@@ -93,14 +93,14 @@ pub struct Source {
 
 /// The starting point of an imported group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
-    pub source: Source,
+pub struct ImportOrigin {
+    pub source: ImportSource,
     /// The index after which the group's log begins.
     pub index: u64,
     /// The term of the entry at `index`.
     pub term: u64,
     /// How far `index`, interpreted as a time in microseconds, was ahead of the catalog's clock.
-    pub lead_ms: u64,
+    pub clock_lead_ms: u64,
     /// The group that is deleted when this one gets its name.
     pub replaces: Option<GroupId>,
 }
@@ -109,7 +109,7 @@ pub struct Origin {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewImport {
     pub group: NewGroup,
-    pub source: Source,
+    pub source: ImportSource,
     /// Whether the import may replace the group that currently has the name.
     pub replace: bool,
     /// Whether the group stays paused afterwards.

@@ -25,10 +25,10 @@ pub enum PlacementChange {
     /// Changes a group's preferences. The catalog's own group can only be pinned and unpinned.
     EditGroup { name: GroupName, edit: GroupPlacementEdit },
     /// Closes a node to new replicas, and asks the driver to empty it. Setting the node's status ends the drain.
-    Drain { node: NodeId, at_once: u32 },
+    Drain { node: NodeId, concurrent_moves_max: u32 },
     /// Like [`Change::ChangeOwnVoters`](crate::Change::ChangeOwnVoters), but does not pin the voters. It follows the
     /// nodes' configuration, so the driver's mode and pause do not apply.
-    GrowOwnVoters { voters: Vec<NodeId>, changes: u64 },
+    GrowCatalogVoters { voters: Vec<NodeId>, changes: u64 },
     /// Accepts or rejects each decision, in order. See [`CatalogReply::Decided`](crate::CatalogReply::Decided).
     Decide(Vec<PlacementDecision>),
 }
@@ -37,7 +37,7 @@ pub enum PlacementChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drain {
     /// The maximum number of concurrent moves off the node.
-    pub at_once: u32,
+    pub concurrent_moves_max: u32,
 }
 
 /// A move in flight that the driver started.

@@ -2,7 +2,7 @@
 //!
 //! A range's own log decides which keys it serves. The catalog's map follows when a resharding ends.
 
-use crate::{Group, NewGroup, Source};
+use crate::{Group, NewGroup, ImportSource};
 use bytes::Bytes;
 use quorate_types::{Bounds, GroupId, GroupName, Location, MachineKind, NodeId, Partitioning};
 use std::fmt;
@@ -22,11 +22,11 @@ pub struct ShardedGroup {
     /// The splits and merges in flight. A range is involved in at most one.
     pub reshardings: Vec<Resharding>,
     /// The ranges that own no keys, and are kept for their sessions and events.
-    pub retired: Vec<Retired>,
+    pub retired: Vec<RetiredRange>,
     /// The number of ranges that were deleted or replaced.
-    pub removed: u64,
+    pub removed_count: u64,
     /// The most recently finished reshardings, oldest first.
-    pub finished: Vec<Finished>,
+    pub finished: Vec<FinishedResharding>,
 }
 
 impl ShardedGroup {
@@ -55,7 +55,7 @@ impl ShardedGroup {
 
     /// A range's upper neighbor in the map.
     #[must_use]
-    pub fn above(&self, group: GroupId) -> Option<&Range> {
+    pub fn upper_neighbor(&self, group: GroupId) -> Option<&Range> {
         self.ranges.iter().skip_while(|range| range.group != group).nth(1)
     }
 
@@ -67,7 +67,7 @@ impl ShardedGroup {
 
     /// The ranges that may own keys: those of the map, followed by the targets of splits in flight.
     pub fn owners(&self) -> impl Iterator<Item = GroupId> {
-        let splits = self.reshardings.iter().filter(|resharding| resharding.goal != Goal::Merge);
+        let splits = self.reshardings.iter().filter(|resharding| resharding.goal != ReshardingGoal::Merge);
         self.ranges.iter().map(|range| range.group).chain(splits.map(|split| split.target))
     }
 
@@ -185,13 +185,13 @@ pub struct Resharding {
     pub number: u64,
     pub source: GroupId,
     pub target: GroupId,
-    pub goal: Goal,
+    pub goal: ReshardingGoal,
     /// Whether an operator requested the resharding, rather than the placement driver.
     pub is_manual: bool,
     /// Whether the resharding ends after the slice in flight.
     pub is_stopping: bool,
     /// The start time, in milliseconds since the Unix epoch.
-    pub began_ms: u64,
+    pub started_ms: u64,
 }
 
 impl Resharding {
@@ -204,7 +204,7 @@ impl Resharding {
 
 /// The keys that a resharding moves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Goal {
+pub enum ReshardingGoal {
     /// Moves the keys at and above this position to a new range.
     At(Bytes),
     /// Moves about this many bytes to a new range.
@@ -215,7 +215,7 @@ pub enum Goal {
 
 /// A range that owns no keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Retired {
+pub struct RetiredRange {
     pub group: GroupId,
     /// The time of retirement, in milliseconds since the Unix epoch.
     pub since_ms: u64,
@@ -223,7 +223,7 @@ pub struct Retired {
 
 /// A resharding that reached its goal, was stopped, or failed. The keys that it moved stay in the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finished {
+pub struct FinishedResharding {
     pub resharding: Resharding,
     /// The end time, in milliseconds since the Unix epoch.
     pub ended_ms: u64,
@@ -235,7 +235,7 @@ pub struct Finished {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailureRecord {
     pub is_key_too_large: bool,
-    pub why: String,
+    pub cause: String,
 }
 
 /// The parameters of a sharded group to create.
@@ -264,7 +264,7 @@ pub struct NewRange {
 pub struct NewShardedImport {
     pub sharded: NewSharded,
     /// One source per range, in the same order.
-    pub sources: Vec<Source>,
+    pub sources: Vec<ImportSource>,
     /// Whether the import may replace the group that currently has the name.
     pub replace: bool,
     /// Whether the group stays paused afterwards.
@@ -306,7 +306,7 @@ pub enum RangeChange {
     /// policy.
     Shard { name: GroupName, edit: RangePolicyEdit },
     /// Starts a split or a merge, unless the range's entry in the map has another generation. A merge needs no nodes.
-    Begin { range: GroupName, generation: u64, goal: Goal, nodes: RangeNodes },
+    Begin { range: GroupName, generation: u64, goal: ReshardingGoal, nodes: RangeNodes },
     /// Stops the resharding of a range, or all those of a sharded group.
     Stop(GroupName),
     /// Ends a resharding, and updates the map. Ignored unless it is in flight.

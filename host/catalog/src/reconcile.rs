@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The replicas and plugins that a node currently has, and its engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Hosted {
+pub struct NodeInventory {
     /// Identifies the node's WebAssembly engine and its configuration.
     pub engine_fingerprint: String,
     /// The node's replicas, including those stopped by a fault, but excluding the catalog's.
@@ -47,7 +47,7 @@ pub enum Instruction {
     },
     /// Stop a replica, or do not start it: the node's engine differs from the group's, so the replica could
     /// diverge. The remedy is to run the same version of Quorate as the other nodes.
-    Mismatch {
+    EngineMismatch {
         group: GroupId,
         replica: ReplicaId,
         /// The engine that the group requires.
@@ -65,12 +65,12 @@ pub enum Instruction {
 pub fn reconcile(
     state: &CatalogState,
     node: NodeId,
-    hosted: &Hosted,
+    inventory: &NodeInventory,
     groups: impl IntoIterator<Item = GroupId>,
 ) -> Vec<Instruction> {
     let mut instructions = Vec::new();
-    for (&group, &replica) in &hosted.replicas {
-        if is_gone(state, node, group, replica) {
+    for (&group, &replica) in &inventory.replicas {
+        if is_removed(state, node, group, replica) {
             instructions.push(Instruction::Remove { group, replica });
         }
     }
@@ -79,34 +79,34 @@ pub fn reconcile(
         let Some(replica) = group.replica_on(node) else { continue };
         // A witness runs no plugin, so it needs neither the plugin's file nor a matching engine.
         let is_witness = group.is_witness(replica);
-        if !is_witness && !group.runs_on(&hosted.engine_fingerprint) {
+        if !is_witness && !group.runs_on(&inventory.engine_fingerprint) {
             let engine_fingerprint = group.engine_fingerprint.clone();
-            instructions.push(Instruction::Mismatch { group: group.id, replica, engine_fingerprint });
+            instructions.push(Instruction::EngineMismatch { group: group.id, replica, engine_fingerprint });
             continue;
         }
-        let wanted = group.upgrade().filter(|_| !is_witness);
-        for digest in [Some(group.digest).filter(|_| !is_witness), wanted.map(|upgrade| upgrade.digest)]
+        let pending = group.upgrade().filter(|_| !is_witness);
+        for digest in [Some(group.digest).filter(|_| !is_witness), pending.map(|upgrade| upgrade.digest)]
             .into_iter()
             .flatten()
         {
-            if !hosted.plugins.contains(&digest) && fetched.insert(digest) {
+            if !inventory.plugins.contains(&digest) && fetched.insert(digest) {
                 instructions
-                    .push(Instruction::Fetch { digest, from: holders(state, node, Some(group), digest) });
+                    .push(Instruction::Fetch { digest, from: plugin_sources(state, node, Some(group), digest) });
             }
         }
-        if let Some(upgrade) = wanted.filter(|upgrade| !upgrade.prepared.contains(&node)) {
-            let (number, code) = (upgrade.number, group.wanted_code());
+        if let Some(upgrade) = pending.filter(|upgrade| !upgrade.prepared.contains(&node)) {
+            let (number, code) = (upgrade.number, group.desired_code());
             instructions.push(Instruction::Prepare { group: group.id, number, code });
         }
         // A local replica with a higher ID is newer than this catalog state, and must not be replaced.
-        if hosted.replicas.get(&group.id).is_none_or(|held| *held < replica) {
+        if inventory.replicas.get(&group.id).is_none_or(|local| *local < replica) {
             instructions.push(Instruction::Create { group: group.clone(), replica });
         }
     }
     instructions
 }
 
-fn is_gone(state: &CatalogState, node: NodeId, group: GroupId, replica: ReplicaId) -> bool {
+fn is_removed(state: &CatalogState, node: NodeId, group: GroupId, replica: ReplicaId) -> bool {
     match state.group(group) {
         Some(group) => group.replica_on(node) != Some(replica) && state.knows_replica(replica),
         None => state.was_deleted(group),
@@ -116,22 +116,22 @@ fn is_gone(state: &CatalogState, node: NodeId, group: GroupId, replica: ReplicaI
 /// Returns the other nodes that may have a plugin's file, most likely first: the nodes that stored it at
 /// publication, then the data replicas of `group`, then all the rest.
 #[must_use]
-pub fn holders(
+pub fn plugin_sources(
     state: &CatalogState,
     node: NodeId,
     group: Option<&Group>,
     digest: PluginDigest,
 ) -> Vec<NodeId> {
     let published = state.plugin_with_digest(digest).map_or(&[][..], |plugin| &plugin.held_by);
-    let mut holders = Vec::new();
+    let mut sources = Vec::new();
     let members = group.into_iter().flat_map(Group::placed);
     let with_data = members.filter(|member| !member.role.is_witness()).map(|member| member.node);
     for holder in published.iter().copied().chain(with_data).chain(state.nodes().map(|other| other.id)) {
-        if holder != node && !holders.contains(&holder) {
-            holders.push(holder);
+        if holder != node && !sources.contains(&holder) {
+            sources.push(holder);
         }
     }
-    holders
+    sources
 }
 
 /// Returns the subset of `plugins` that is neither published, nor a group's initial or current plugin, nor in
@@ -139,16 +139,16 @@ pub fn holders(
 ///
 /// A lagging replica needs every version that its log refers to, including those of failed upgrades.
 #[must_use]
-pub fn unneeded(state: &CatalogState, plugins: &BTreeSet<PluginDigest>) -> BTreeSet<PluginDigest> {
-    let mut unneeded = plugins.clone();
+pub fn unused_plugins(state: &CatalogState, plugins: &BTreeSet<PluginDigest>) -> BTreeSet<PluginDigest> {
+    let mut unused = plugins.clone();
     for plugin in state.plugins() {
-        unneeded.remove(&plugin.digest);
+        unused.remove(&plugin.digest);
     }
     for group in state.groups() {
         let upgrades = group.upgrades.iter().map(|upgrade| upgrade.digest);
         for digest in upgrades.chain([group.digest, group.initial_plugin]) {
-            unneeded.remove(&digest);
+            unused.remove(&digest);
         }
     }
-    unneeded
+    unused
 }

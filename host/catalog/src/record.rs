@@ -1,6 +1,6 @@
 //! The catalog's records of nodes, plugins, groups, upgrades and audit events.
 
-use crate::{Drain, DrivenMove, Origin, Phase, RangeOrigin, Requester};
+use crate::{Drain, DrivenMove, ImportOrigin, Phase, RangeOrigin, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
     CheckpointMode, CodeId, ExecutionVersion, FolderId, GroupId, GroupName, GroupPlacement, GroupSettings,
@@ -21,7 +21,7 @@ pub struct Node {
     /// Whether the node accepts new replicas.
     pub status: NodeStatus,
     /// The ID of the node's data directory.
-    pub folder: FolderId,
+    pub directory: FolderId,
     /// The labels in the node's configuration.
     pub configured_labels: Labels,
     /// The labels that an operator set.
@@ -117,7 +117,7 @@ pub struct Group {
     pub created_ms: u64,
     pub phase: Phase,
     /// Set if the group was restored or forked.
-    pub origin: Option<Arc<Origin>>,
+    pub origin: Option<Arc<ImportOrigin>>,
     pub placement: GroupPlacement,
     /// When a move by the placement driver last started or finished, in milliseconds since the Unix epoch; 0 if never.
     pub moved_ms: u64,
@@ -194,7 +194,7 @@ impl Group {
     /// The plugin and execution version that the group will run once the pending upgrade or reconfiguration,
     /// if any, has succeeded.
     #[must_use]
-    pub fn wanted_code(&self) -> CodeId {
+    pub fn desired_code(&self) -> CodeId {
         let Some(upgrade) = self.upgrade() else { return self.code() };
         let execution = upgrade.edit.as_ref().and_then(SettingsEdit::execution).unwrap_or(self.execution);
         CodeId { plugin: upgrade.digest, execution }
@@ -203,7 +203,7 @@ impl Group {
     /// The engine fingerprint that a node needs to host a data replica, or `None` if any node can.
     #[must_use]
     pub fn required_engine(&self) -> Option<&str> {
-        let is_bound = self.execution.depends_on_engine() || self.wanted_code().execution.depends_on_engine();
+        let is_bound = self.execution.depends_on_engine() || self.desired_code().execution.depends_on_engine();
         is_bound.then_some(&self.engine_fingerprint)
     }
 
@@ -274,7 +274,7 @@ impl Group {
     /// How far the first index of an imported group was ahead of the catalog's clock; 0 for other groups.
     #[must_use]
     pub fn clock_lead_ms(&self) -> u64 {
-        self.origin.as_ref().map_or(0, |origin| origin.lead_ms)
+        self.origin.as_ref().map_or(0, |origin| origin.clock_lead_ms)
     }
 
     /// Returns the group's ID and name as its plugin sees them.

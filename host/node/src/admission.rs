@@ -19,7 +19,7 @@ pub fn recognize_peer(
     }
     // The initial nodes are known before they are registered, and before the catalog has been read.
     let initial_directory = || local_cluster.and_then(|local_cluster| local_cluster.founders.get(&node).copied());
-    match catalog.node(node).map(|known| known.folder).or_else(initial_directory) {
+    match catalog.node(node).map(|known| known.directory).or_else(initial_directory) {
         None => Acquaintance::None,
         Some(known) if known == directory => Acquaintance::Known,
         Some(_) => Acquaintance::OtherFolder,

@@ -42,7 +42,7 @@ pub fn raise_level(
     name: &str,
     initial_mode: PlacementMode,
 ) -> Change {
-    let directories: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.folder)).collect();
+    let directories: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.directory)).collect();
     let cluster = id.unwrap_or_else(|| ClusterId::of(name, &directories));
     let is_new = id.is_some() && catalog.cluster().is_none() && level >= Level::BACKUPS;
     let placement_mode =

@@ -3,7 +3,7 @@
 
 use crate::RequestError;
 use bytes::Bytes;
-use quorate_catalog::{Alarm, Origin, Phase, RangePolicy, ShardedGroup, Upgrade};
+use quorate_catalog::{Alarm, ImportOrigin, Phase, RangePolicy, ShardedGroup, Upgrade};
 pub use quorate_node::{
     LeaderTerm,
     applying::{SnapshotTaken, AppliedCommand},
@@ -109,7 +109,7 @@ pub struct GroupView {
     /// The group's lifecycle phase, which determines whether it is in service.
     pub phase: Phase,
     /// The group's source, if it was restored or forked.
-    pub origin: Option<Origin>,
+    pub origin: Option<ImportOrigin>,
     /// The number of recoveries from quorum loss.
     pub epoch: u64,
     /// The creation time, in milliseconds since the Unix epoch.

@@ -2,7 +2,7 @@
 
 use crate::{ApiError, convert, ranges, validate};
 use bytes::Bytes;
-use quorate_catalog::{Goal, ShardedGroup};
+use quorate_catalog::{ReshardingGoal, ShardedGroup};
 use quorate_proto::v1;
 use quorate_runtime::backups::{
     Cursor, EntryBatch, ExportDescription, ExportPart, FollowCursor, FollowPart, Gap, LogPosition,
@@ -79,7 +79,7 @@ pub(super) fn membership(sharded: &ShardedGroup, range: GroupId) -> v1::RangeMem
         split_after_ms: Some(own.split_after_ms),
         merge_after_ms: Some(own.merge_after_ms),
     };
-    let split = sharded.resharding_of(range).filter(|resharding| resharding.goal != Goal::Merge);
+    let split = sharded.resharding_of(range).filter(|resharding| resharding.goal != ReshardingGoal::Merge);
     v1::RangeMembership {
         sharded: sharded.record.id.0,
         partitioning: ranges::messages::sharding(sharded).partitioning,

@@ -83,7 +83,7 @@ fn settings_edit(settings: &v1::PlacementSettings) -> Result<PlacementSettingsEd
 
 pub(crate) fn drain(request: &v1::DrainNodeRequest) -> PlacementChange {
     let concurrent_moves_max = if request.at_once == 0 { DRAIN_CONCURRENCY_DEFAULT } else { request.at_once };
-    PlacementChange::Drain { node: NodeId(request.node), at_once: concurrent_moves_max }
+    PlacementChange::Drain { node: NodeId(request.node), concurrent_moves_max }
 }
 
 /// Parses a change of a node's labels. Returns `None` for a request that changes nothing.

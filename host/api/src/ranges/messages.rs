@@ -1,6 +1,6 @@
 //! Converts ranges and reshardings to API messages.
 
-use quorate_catalog::{Finished, Goal, Resharding, ShardedGroup};
+use quorate_catalog::{FinishedResharding, ReshardingGoal, Resharding, ShardedGroup};
 use quorate_proto::{reason, v1};
 use quorate_runtime::RangeView;
 use quorate_types::{Bounds, GroupName, Partitioning};
@@ -57,18 +57,18 @@ pub(super) fn resharding(group: &GroupName, resharding: &Resharding) -> v1::Resh
         number: resharding.number,
         source: group.range(resharding.source).to_string(),
         target: group.range(resharding.target).to_string(),
-        merge: resharding.goal == Goal::Merge,
-        border: if let Goal::At(position) = &resharding.goal { Some(position.clone()) } else { None },
+        merge: resharding.goal == ReshardingGoal::Merge,
+        border: if let ReshardingGoal::At(position) = &resharding.goal { Some(position.clone()) } else { None },
         stopping: resharding.is_stopping,
-        started_ms: resharding.began_ms,
+        started_ms: resharding.started_ms,
         ..Default::default()
     }
 }
 
-pub(super) fn finished(group: &GroupName, ended: &Finished) -> v1::FinishedResharding {
+pub(super) fn finished(group: &GroupName, ended: &FinishedResharding) -> v1::FinishedResharding {
     let (reason, failure) = match &ended.failure {
-        Some(failure) if failure.is_key_too_large => (reason::KEY_TOO_LARGE_TO_MOVE, failure.why.clone()),
-        Some(failure) => (reason::RESHARDING_FAILED, failure.why.clone()),
+        Some(failure) if failure.is_key_too_large => (reason::KEY_TOO_LARGE_TO_MOVE, failure.cause.clone()),
+        Some(failure) => (reason::RESHARDING_FAILED, failure.cause.clone()),
         None => ("", String::new()),
     };
     v1::FinishedResharding {

@@ -5,7 +5,7 @@
 
 use super::{AccessChange, Action, AuthContext, Caller, Denied, Grant, Scoped, ResourceScope, Requester, Principal};
 use crate::{
-    CatalogCommand, CatalogState, Change, Goal, LifecycleChange, NewGroup, NewRange, NewSharded,
+    CatalogCommand, CatalogState, Change, ReshardingGoal, LifecycleChange, NewGroup, NewRange, NewSharded,
     PlacementChange, RangeChange,
 };
 use quorate_types::{GroupName, TokenId};
@@ -43,7 +43,7 @@ fn placement_action(change: &PlacementChange) -> Option<(Action, ResourceScope<'
         PlacementChange::EditGroup { name, .. } => (Action::SetGroupPlacement, ResourceScope::Group(name)),
         PlacementChange::Drain { .. } => (Action::DrainNode, ResourceScope::Cluster),
         PlacementChange::ConfigureLabels { .. }
-        | PlacementChange::GrowOwnVoters { .. }
+        | PlacementChange::GrowCatalogVoters { .. }
         | PlacementChange::Decide(_) => return None,
     })
 }
@@ -57,7 +57,7 @@ fn range_action(change: &RangeChange) -> Option<(Action, ResourceScope<'_>)> {
         RangeChange::Create(new) => (Action::CreateGroup, sharded_scope(new)),
         RangeChange::BeginImport(new) => (Action::BeginImport, sharded_scope(&new.sharded)),
         RangeChange::Shard { name, .. } => (Action::ShardGroup, ResourceScope::Group(name)),
-        RangeChange::Begin { range, goal: Goal::Merge, .. } => (Action::MergeGroup, ResourceScope::Group(range)),
+        RangeChange::Begin { range, goal: ReshardingGoal::Merge, .. } => (Action::MergeGroup, ResourceScope::Group(range)),
         RangeChange::Begin { range, .. } => (Action::SplitGroup, ResourceScope::Group(range)),
         RangeChange::Stop(name) => (Action::StopResharding, ResourceScope::Group(name)),
         RangeChange::Replace { range, .. } => (Action::ReplaceRange, ResourceScope::Group(range)),

@@ -138,7 +138,7 @@ impl CatalogState {
             return Err(CatalogError::AddressTaken { address: address.to_owned(), node: other.id });
         }
         let before = self.node(id);
-        if before.is_some_and(|before| before.folder != folder) {
+        if before.is_some_and(|before| before.directory != folder) {
             return Err(CatalogError::DirectoryMismatch { node: id });
         }
         if before.is_none() {
@@ -149,7 +149,7 @@ impl CatalogState {
             address: address.to_owned(),
             engine_fingerprint: fingerprint.to_owned(),
             status: before.map_or(NodeStatus::Active, |before| before.status),
-            folder,
+            directory: folder,
             configured_labels: before.map(|before| before.configured_labels.clone()).unwrap_or_default(),
             assigned_labels: before.map(|before| before.assigned_labels.clone()).unwrap_or_default(),
             drain: before.and_then(|before| before.drain),

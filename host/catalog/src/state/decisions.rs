@@ -8,7 +8,7 @@ use super::{
     apply::{Changed, cut},
 };
 use crate::{
-    AuditRecord, CatalogError, CatalogReply, DrivenMove, Goal, Group, MembersEdit, PlacementRecord,
+    AuditRecord, CatalogError, CatalogReply, DrivenMove, ReshardingGoal, Group, MembersEdit, PlacementRecord,
     RangeNodes, Resharding, ShardedGroup, catalog_group,
     limits::{
         DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, DRIVEN_RESHARDINGS_MAX, PLACEMENT_HISTORY_MAX,
@@ -83,14 +83,14 @@ impl CatalogState {
             PlacementAction::SetCatalogVoters(_) => None,
             PlacementAction::Split { generation, ref at, bytes, ref voters, ref witnesses } => {
                 let nodes = RangeNodes { voters: voters.clone(), witnesses: witnesses.clone() };
-                let goal = at.clone().map_or(Goal::Bytes(bytes), Goal::At);
+                let goal = at.clone().map_or(ReshardingGoal::Bytes(bytes), ReshardingGoal::At);
                 self.start_resharding(&group, generation, &goal, &nodes, time_ms)
             }
             PlacementAction::Merge { generation, target } => {
                 self.sharded_of(&group)?
-                    .above(group.id)
+                    .upper_neighbor(group.id)
                     .filter(|above| above.group == target && !above.is_manual)?;
-                self.start_resharding(&group, generation, &Goal::Merge, &RangeNodes::default(), time_ms)
+                self.start_resharding(&group, generation, &ReshardingGoal::Merge, &RangeNodes::default(), time_ms)
             }
         }?;
         Some((group.name, action))
@@ -134,7 +134,7 @@ impl CatalogState {
         &mut self,
         source: &Group,
         generation: u64,
-        goal: &Goal,
+        goal: &ReshardingGoal,
         nodes: &RangeNodes,
         time_ms: u64,
     ) -> Option<String> {
@@ -181,7 +181,7 @@ impl CatalogState {
         let (settings, drain) = (&self.placement.settings, self.node(new.from).and_then(|node| node.drain));
         all < settings.moves_max
             && incoming < settings.moves_per_node_max
-            && (new.rule != PlacementRule::Drain || drain.is_some_and(|drain| outgoing < drain.at_once))
+            && (new.rule != PlacementRule::Drain || drain.is_some_and(|drain| outgoing < drain.concurrent_moves_max))
     }
 
     /// The reverse change holds no slot, because a group without a quorum would never release it.

@@ -10,8 +10,8 @@ use super::{
     known::check_is_no_range,
 };
 use crate::{
-    CatalogError, CatalogReply, Group, Import, MembersEdit, NewGroup, NewImport, NewShardedImport, Origin,
-    Phase, Source, Token,
+    CatalogError, CatalogReply, Group, Import, MembersEdit, NewGroup, NewImport, NewShardedImport, ImportOrigin,
+    Phase, ImportSource, Token,
     limits::{
         ACTOR_BYTES_MAX, IMPORT_STALL_MS_MAX, SOURCE_AHEAD_MS_MAX, SOURCE_CLUSTER_BYTES_MAX,
         TENANT_IMPORTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX, UPGRADES_MAX,
@@ -42,7 +42,7 @@ struct Admission {
 
 impl Admission {
     /// Refuses versions through which a rollback could run another tenant's private plugin.
-    fn check_previous_plugins(&self, new: &NewGroup, source: &Source) -> Result<(), CatalogError> {
+    fn check_previous_plugins(&self, new: &NewGroup, source: &ImportSource) -> Result<(), CatalogError> {
         let (previous, tenants) = (&source.previous_plugins, [new.name.tenant(), new.plugin.name.tenant()]);
         let is_valid = previous.len() <= UPGRADES_MAX
             && previous.iter().all(|plugin| tenants.contains(&plugin.name.tenant()));
@@ -56,7 +56,7 @@ impl Admission {
     }
 
     /// Turns the record of a new group into one that waits for its state.
-    fn detach(&self, group: &mut Group, new: &NewGroup, source: &Source) {
+    fn detach(&self, group: &mut Group, new: &NewGroup, source: &ImportSource) {
         group.name = group.name.detached(group.id);
         group.members.truncate(1);
         group.founders.truncate(1);
@@ -66,11 +66,11 @@ impl Admission {
         if !self.keeps_previous_plugins {
             source.previous_plugins.clear();
         }
-        group.origin = Some(Arc::new(Origin {
+        group.origin = Some(Arc::new(ImportOrigin {
             source,
             index,
             term: index,
-            lead_ms: self.start_ms - self.time_ms,
+            clock_lead_ms: self.start_ms - self.time_ms,
             replaces: self.replaces,
         }));
         group.phase = Phase::Importing(Arc::new(Import {
@@ -86,7 +86,7 @@ impl CatalogState {
     fn admit_import(
         &self,
         name: &GroupName,
-        sources: &[Source],
+        sources: &[ImportSource],
         replace: bool,
         time_ms: u64,
     ) -> Result<Admission, CatalogError> {
@@ -158,8 +158,8 @@ impl CatalogState {
     /// Clients may have seen entries that no backup contains, so the source's index is not high enough. An
     /// index derived from the clock exceeds that of any history, including a lost one. The catalog's clock is
     /// used, unless the source or an earlier import of the name is ahead of it.
-    fn start_ms(&self, name: &GroupName, sources: &[Source], time_ms: u64) -> Result<u64, CatalogError> {
-        let clock = |source: &Source| source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
+    fn start_ms(&self, name: &GroupName, sources: &[ImportSource], time_ms: u64) -> Result<u64, CatalogError> {
+        let clock = |source: &ImportSource| source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
         let source_ms = sources.iter().map(clock).fold(0, u64::max);
         if source_ms > time_ms.saturating_add(SOURCE_AHEAD_MS_MAX) {
             let cause = "the source is more than a day ahead of this cluster; check the nodes' clocks".into();

@@ -86,8 +86,8 @@ impl CatalogState {
                 self.edit_own_placement(edit)
             }
             PlacementChange::EditGroup { name, edit } => self.edit_group_placement(name, edit),
-            PlacementChange::Drain { node, at_once } => self.request_drain(*node, *at_once),
-            PlacementChange::GrowOwnVoters { voters, changes } => self.change_own_voters(voters, *changes),
+            PlacementChange::Drain { node, concurrent_moves_max: at_once } => self.request_drain(*node, *at_once),
+            PlacementChange::GrowCatalogVoters { voters, changes } => self.change_own_voters(voters, *changes),
             PlacementChange::Decide(decisions) => self.apply_decisions(decisions, actor, position),
         }
     }
@@ -115,7 +115,7 @@ impl CatalogState {
         check("at_once", at_once.into(), &DRAIN_AT_ONCE).map_err(invalid)?;
         let node = Node {
             status: NodeStatus::Draining,
-            drain: Some(Drain { at_once }),
+            drain: Some(Drain { concurrent_moves_max: at_once }),
             ..self.known_node(id)?.clone()
         };
         Ok(self.put_node(node, format!("drain of node {id} requested, {at_once} at once")))

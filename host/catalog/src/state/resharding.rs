@@ -6,8 +6,8 @@ use super::{
     sharded::into_range,
 };
 use crate::{
-    CatalogError, CatalogReply, FailureRecord, Finished, Goal, Group, MembersEdit, NewGroup, Range,
-    RangeNodes, RangeOrigin, Resharding, ReshardingEnd, Retired, ShardedGroup,
+    CatalogError, CatalogReply, FailureRecord, FinishedResharding, ReshardingGoal, Group, MembersEdit, NewGroup, Range,
+    RangeNodes, RangeOrigin, Resharding, ReshardingEnd, RetiredRange, ShardedGroup,
     limits::{FAILURE_BYTES_MAX, FINISHED_RESHARDINGS_MAX, GROUP_RESHARDINGS_MAX, RANGES_MAX},
 };
 use bytes::Bytes;
@@ -22,7 +22,7 @@ pub(super) fn resharding_refused(name: &GroupName, cause: impl Into<String>) -> 
 
 impl CatalogState {
     /// Checks that a range can start a resharding now, on suitable nodes.
-    pub fn check_resharding(&self, source: &Group, goal: &Goal) -> Result<(), CatalogError> {
+    pub fn check_resharding(&self, source: &Group, goal: &ReshardingGoal) -> Result<(), CatalogError> {
         let (name, sharded) = (&source.name, self.require_sharded_of(source)?);
         let check_idle = |range: &Group| {
             if sharded.resharding_of(range.id).is_some() {
@@ -45,13 +45,13 @@ impl CatalogState {
             return Err(resharding_refused(name, cause));
         }
         match goal {
-            Goal::At(position) if *position == bounds.start => {
+            ReshardingGoal::At(position) if *position == bounds.start => {
                 Err(resharding_refused(name, "it already starts at that key"))
             }
-            Goal::At(position) if !bounds.contains(position) || position.len() > POSITION_BYTES_MAX => {
+            ReshardingGoal::At(position) if !bounds.contains(position) || position.len() > POSITION_BYTES_MAX => {
                 Err(resharding_refused(name, "it does not own that key"))
             }
-            Goal::At(_) | Goal::Bytes(_) => {
+            ReshardingGoal::At(_) | ReshardingGoal::Bytes(_) => {
                 check_room("ranges of this group", sharded.groups().count(), RANGES_MAX)?;
                 if self.level >= Level::RELEASE_0_4 {
                     // A group may keep limits above a quota that was lowered later.
@@ -59,9 +59,9 @@ impl CatalogState {
                 }
                 self.check_group_quotas(name, &source.limits, 0)
             }
-            Goal::Merge => {
+            ReshardingGoal::Merge => {
                 let above = sharded
-                    .above(source.id)
+                    .upper_neighbor(source.id)
                     .ok_or_else(|| resharding_refused(name, "there is no higher range to merge it into"))?;
                 let target = self.known_group(above.group)?;
                 check_idle(target)?;
@@ -77,7 +77,7 @@ impl CatalogState {
         &mut self,
         source: &Group,
         generation: u64,
-        goal: &Goal,
+        goal: &ReshardingGoal,
         nodes: &RangeNodes,
         is_manual: bool,
         time_ms: u64,
@@ -88,7 +88,7 @@ impl CatalogState {
             return Err(resharding_refused(&source.name, "its bounds have just changed"));
         }
         let number = next(self.sharded.last_resharding, "reshardings")?;
-        let target = match sharded.above(source.id).filter(|_| *goal == Goal::Merge) {
+        let target = match sharded.upper_neighbor(source.id).filter(|_| *goal == ReshardingGoal::Merge) {
             Some(above) => above.group,
             None => self.add_range(&mut sharded, source, nodes, 0, time_ms)?.id,
         };
@@ -99,7 +99,7 @@ impl CatalogState {
             goal: goal.clone(),
             is_manual,
             is_stopping: false,
-            began_ms: time_ms,
+            started_ms: time_ms,
         };
         sharded.reshardings.push(resharding.clone());
         self.sharded.last_resharding = number;
@@ -180,7 +180,7 @@ impl CatalogState {
             move_border(&mut sharded, (source, target), border, end.generation, is_manual, time_ms);
         }
         if sharded.range(target).is_none() {
-            sharded.retired.push(Retired { group: target, since_ms: time_ms });
+            sharded.retired.push(RetiredRange { group: target, since_ms: time_ms });
         }
         // The cause may quote a key, which does not belong in the audit log.
         let outcome = if end.failure.is_some() { "failed" } else { "ended" };
@@ -189,8 +189,8 @@ impl CatalogState {
         let failure = end
             .failure
             .as_ref()
-            .map(|failure| FailureRecord { why: cut(&failure.why, FAILURE_BYTES_MAX), ..*failure });
-        sharded.finished.push(Finished {
+            .map(|failure| FailureRecord { cause: cut(&failure.cause, FAILURE_BYTES_MAX), ..*failure });
+        sharded.finished.push(FinishedResharding {
             resharding,
             ended_ms: time_ms,
             moved_bytes: end.moved_bytes,
@@ -212,7 +212,7 @@ impl CatalogState {
     ) -> Changed {
         let mut sharded = self.require_sharded_of(self.known_group(source)?)?.clone();
         let is_missing = sharded.range(source).is_some_and(|range| range.bounds.ends_above(border))
-            && sharded.above(source).is_some_and(|above| above.group == target);
+            && sharded.upper_neighbor(source).is_some_and(|above| above.group == target);
         if !is_missing || sharded.resharding_of(source).is_some() {
             return UNCHANGED;
         }
@@ -265,7 +265,7 @@ impl CatalogState {
     /// Stores a sharded group that no longer refers to this range, and purges the range.
     fn drop_range(&mut self, mut sharded: ShardedGroup, range: &GroupName, time_ms: u64) {
         sharded.version += 1;
-        sharded.removed += 1;
+        sharded.removed_count += 1;
         let first = sharded.ranges[0].group;
         self.sharded.insert(sharded);
         self.purge(range, time_ms);
@@ -300,11 +300,11 @@ fn move_border(
     upper.is_manual = if lower.bounds.is_empty() { lower.is_manual } else { is_manual };
     if lower.bounds.is_empty() {
         ranges.remove(index);
-        sharded.retired.push(Retired { group: source, since_ms: time_ms });
+        sharded.retired.push(RetiredRange { group: source, since_ms: time_ms });
     }
 }
 
 fn describe_resharding(name: &GroupName, resharding: &Resharding) -> String {
-    let kind = if resharding.goal == Goal::Merge { "merge" } else { "split" };
+    let kind = if resharding.goal == ReshardingGoal::Merge { "merge" } else { "split" };
     format!("{kind} of range {} into {}", name.range(resharding.source), name.range(resharding.target))
 }

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     CatalogError, CatalogReply, Group, NewSharded, Range, RangeChange, RangeOrigin, RangePolicy,
-    RangePolicyEdit, Retired, ShardedGroup,
+    RangePolicyEdit, RetiredRange, ShardedGroup,
     limits::{RANGES_MAX, RESHARDING_DELAY_MS_MAX, SPLIT_BYTES_MIN},
 };
 use quorate_types::{Bounds, GroupId, GroupName, Level, POSITION_BYTES_MAX, Partitioning};
@@ -174,7 +174,7 @@ impl CatalogState {
             let (group, generation, is_manual) = (group.id, range.generation, range.is_manual);
             match range.bounds.clone() {
                 Some(bounds) => ranges.push(Range { group, bounds, generation, is_manual }),
-                None => retired.push(Retired { group, since_ms: time_ms }),
+                None => retired.push(RetiredRange { group, since_ms: time_ms }),
             }
         }
         let mut sharded = ShardedGroup {
@@ -276,7 +276,7 @@ fn single_range_group(first: &Group) -> ShardedGroup {
         ranges: vec![Range { group: first.id, bounds: Bounds::all(), generation: 1, is_manual: false }],
         reshardings: Vec::new(),
         retired: Vec::new(),
-        removed: 0,
+        removed_count: 0,
         finished: Vec::new(),
     }
 }

@@ -184,7 +184,7 @@ pub(super) fn furnished() -> CatalogState {
 pub(super) fn reconcile(
     state: &CatalogState,
     node: NodeId,
-    hosted: &crate::Hosted,
+    hosted: &crate::NodeInventory,
 ) -> Vec<crate::Instruction> {
     crate::reconcile(state, node, hosted, state.groups().map(|group| group.id))
 }

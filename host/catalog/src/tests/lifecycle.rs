@@ -9,7 +9,7 @@ use crate::{
     LifecycleChange::{
         self, BeginImport, Evict, Expire, FinishImport, RenewImport, SoftDelete, StateUploaded, Undelete,
     },
-    NewImport, Quotas, Source, Token,
+    NewImport, Quotas, ImportSource, Token,
     limits::{DELETE_RETENTION_MS_DEFAULT as DAY_MS, IMPORT_STALL_MS_MAX},
 };
 use quorate_replica::ports::StateDigest;
@@ -56,20 +56,20 @@ pub(super) fn apply(state: &mut CatalogState, time_ms: u64, change: Change) -> R
     result.map(|_: CatalogReply| ())
 }
 
-fn step(state: &mut CatalogState, after_ms: u64, change: LifecycleChange) -> Result<(), CatalogError> {
+fn try_step(state: &mut CatalogState, after_ms: u64, change: LifecycleChange) -> Result<(), CatalogError> {
     apply(state, NOW_MS + after_ms, Change::Lifecycle(change))
 }
 
 #[track_caller]
-fn steps(state: &mut CatalogState, after_ms: u64, changes: impl IntoIterator<Item = LifecycleChange>) {
+fn apply_steps(state: &mut CatalogState, after_ms: u64, changes: impl IntoIterator<Item = LifecycleChange>) {
     for change in changes {
-        step(state, after_ms, change).expect("a valid change");
+        try_step(state, after_ms, change).expect("a valid change");
     }
 }
 
-pub(super) fn begin(target: &str, nodes: &[u64], replace: bool, index: u64) -> LifecycleChange {
+pub(super) fn begin_import(target: &str, nodes: &[u64], replace: bool, index: u64) -> LifecycleChange {
     let Change::CreateGroup(group) = create(target, "acme/kv@1", nodes) else { unreachable!() };
-    let source = Source {
+    let source = ImportSource {
         cluster: "old".into(),
         group: GroupId(5),
         name: name("acme/a"),
@@ -82,7 +82,7 @@ pub(super) fn begin(target: &str, nodes: &[u64], replace: bool, index: u64) -> L
     BeginImport(Box::new(NewImport { group, source, replace, paused: false }))
 }
 
-fn finish(import: &str) -> [LifecycleChange; 2] {
+fn finish_import(import: &str) -> [LifecycleChange; 2] {
     [StateUploaded(name(import)), FinishImport(name(import))]
 }
 
@@ -92,25 +92,25 @@ pub(super) fn groups_max(max: u64) -> Change {
 }
 
 fn begin_after(previous: &str) -> LifecycleChange {
-    let BeginImport(mut import) = begin("acme/b", &[1], false, 7) else { unreachable!() };
+    let BeginImport(mut import) = begin_import("acme/b", &[1], false, 7) else { unreachable!() };
     import.source.previous_plugins = vec![previous.parse().expect("a reference")];
     BeginImport(import)
 }
 
 #[test]
-fn a_restored_group_is_rolled_back_like_its_source() {
+fn restored_group_inherits_rollback_history() {
     let mut state = new_cluster();
     must(&mut state, [publish("acme/kv@0", b"kv 0"), publish("other/kv@0", b"private")]);
-    assert!(matches!(step(&mut state, 0, begin_after("other/kv@0")), Err(CatalogError::Malformed { .. })));
-    steps(&mut state, 0, [begin_after("acme/kv@0")]);
-    steps(&mut state, 0, finish("acme/b~2"));
+    assert!(matches!(try_step(&mut state, 0, begin_after("other/kv@0")), Err(CatalogError::Malformed { .. })));
+    apply_steps(&mut state, 0, [begin_after("acme/kv@0")]);
+    apply_steps(&mut state, 0, finish_import("acme/b~2"));
     assert!(apply(&mut state, NOW_MS, remove_plugin("acme/kv@0")).is_err());
     must(&mut state, [rollback("acme/b")]);
-    assert_eq!(group(&state, "acme/b").wanted_code().plugin, quorate_types::PluginDigest::of(b"kv 0"));
+    assert_eq!(group(&state, "acme/b").desired_code().plugin, quorate_types::PluginDigest::of(b"kv 0"));
 }
 
 #[test]
-fn previous_plugins_are_ignored_like_in_release_0_3_until_finalization() {
+fn previous_plugins_are_ignored_until_finalization() {
     let mut state = furnished();
     let raise = Change::RaiseLevel {
         level: Level(Level::RELEASE_0_4.0 - 1),
@@ -121,8 +121,8 @@ fn previous_plugins_are_ignored_like_in_release_0_3_until_finalization() {
     };
     must(&mut state, [raise]);
     let mut released = state.clone();
-    steps(&mut released, 0, [begin("acme/b", &[1], false, 7)]);
-    steps(&mut state, 0, [begin_after("other/kv@0")]);
+    apply_steps(&mut released, 0, [begin_import("acme/b", &[1], false, 7)]);
+    apply_steps(&mut state, 0, [begin_after("other/kv@0")]);
     assert_eq!(state.encode(), released.encode());
 }
 
@@ -130,22 +130,22 @@ fn previous_plugins_are_ignored_like_in_release_0_3_until_finalization() {
 fn a_deleted_group_can_be_undeleted_for_a_day() {
     let mut state = new_cluster();
     let before = group(&state, "acme/a");
-    steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
+    apply_steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
     assert!(state.is_paused(&name("acme/a~1")));
     assert_eq!(group(&state, "acme/a~1").info(), before.info());
-    steps(&mut state, DAY_MS - 1, [Expire]);
+    apply_steps(&mut state, DAY_MS - 1, [Expire]);
     let mut expired = state.clone();
-    steps(&mut expired, DAY_MS, [Expire]);
+    apply_steps(&mut expired, DAY_MS, [Expire]);
     assert!(expired.was_deleted(before.id));
-    steps(&mut state, DAY_MS - 1, [Undelete(name("acme/a"))]);
+    apply_steps(&mut state, DAY_MS - 1, [Undelete(name("acme/a"))]);
     assert_eq!(group(&state, "acme/a"), before);
 }
 
 #[test]
-fn a_deleted_group_keeps_a_shared_plugin_until_it_is_purged_by_its_former_name() {
+fn deleted_group_holds_shared_plugin_until_purged() {
     let mut state = new_cluster();
     must(&mut state, [delete("acme/a"), create("other/a", "acme/kv@1", &[1])]);
-    steps(&mut state, 0, [SoftDelete(name("other/a"))]);
+    apply_steps(&mut state, 0, [SoftDelete(name("other/a"))]);
     assert!(matches!(
         apply(&mut state, 0, remove_plugin("acme/kv@1")),
         Err(CatalogError::PluginInUse { .. })
@@ -154,23 +154,23 @@ fn a_deleted_group_keeps_a_shared_plugin_until_it_is_purged_by_its_former_name()
 }
 
 #[test]
-fn an_upgraded_cluster_retains_nothing() {
+fn upgraded_cluster_does_not_retain_deleted_groups() {
     let mut state = furnished();
     must(&mut state, [raise(&[1, 2, 3, 4]), create("acme/a", "acme/kv@1", &[1])]);
-    steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
+    apply_steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
     assert!(state.was_deleted(GroupId(1)));
 }
 
 #[test]
 fn undelete_needs_an_unused_name_and_the_same_plugin() {
     let mut state = new_cluster();
-    steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
+    apply_steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
     must(&mut state, [remove_plugin("acme/kv@1"), publish("acme/kv@1", b"other bytes")]);
-    assert!(matches!(step(&mut state, 0, Undelete(name("acme/a"))), Err(CatalogError::VersionTaken { .. })));
+    assert!(matches!(try_step(&mut state, 0, Undelete(name("acme/a"))), Err(CatalogError::VersionTaken { .. })));
     must(&mut state, [create("acme/a", "acme/kv@1", &[1]), delete("acme/a")]);
-    for asked in ["acme/a", "acme/a~1"] {
+    for requested in ["acme/a", "acme/a~1"] {
         assert_eq!(
-            step(&mut state, 0, Undelete(name(asked))),
+            try_step(&mut state, 0, Undelete(name(requested))),
             Err(CatalogError::NotUndeletable { name: name("acme/a~1") })
         );
     }
@@ -178,14 +178,14 @@ fn undelete_needs_an_unused_name_and_the_same_plugin() {
 }
 
 #[test]
-fn deleted_groups_yield_to_quotas_and_go_with_their_tenant() {
+fn deleted_groups_are_purged_for_quota_and_with_their_tenant() {
     let mut state = new_cluster();
     must(&mut state, [groups_max(2), create("acme/b", "acme/kv@1", &[1])]);
-    steps(&mut state, 0, [SoftDelete(name("acme/b"))]);
-    steps(&mut state, 1, [SoftDelete(name("acme/a"))]);
+    apply_steps(&mut state, 0, [SoftDelete(name("acme/b"))]);
+    apply_steps(&mut state, 1, [SoftDelete(name("acme/a"))]);
     must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
     assert_eq!(names(&state), ["acme/a~1", "acme/c"]);
-    steps(&mut state, 2, [Evict(name("acme/a~1")), Evict(name("acme/c")), SoftDelete(name("acme/c"))]);
+    apply_steps(&mut state, 2, [Evict(name("acme/a~1")), Evict(name("acme/c")), SoftDelete(name("acme/c"))]);
     assert_eq!(names(&state), ["acme/c~3"]);
     must(&mut state, [Change::Access(AccessChange::DeleteTenant { name: acme() })]);
     assert!(names(&state).is_empty());
@@ -196,20 +196,20 @@ fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
     let mut state = new_cluster();
     must(&mut state, [groups_max(1)]);
     assert!(matches!(
-        step(&mut state, 0, begin("acme/a", &[1], false, 9)),
+        try_step(&mut state, 0, begin_import("acme/a", &[1], false, 9)),
         Err(CatalogError::NameTaken { .. })
     ));
     assert!(matches!(
-        step(&mut state, 0, begin("acme/b", &[1], true, 9)),
+        try_step(&mut state, 0, begin_import("acme/b", &[1], true, 9)),
         Err(CatalogError::QuotaExceeded { .. })
     ));
     let incomplete = Err(CatalogError::ImportIncomplete { name: name("acme/a~2") });
-    for change in [begin("acme/a", &[2, 3, 4], true, 9), StateUploaded(name("acme/a~2"))] {
-        steps(&mut state, 0, [change]);
-        assert_eq!(step(&mut state, 0, FinishImport(name("acme/a~2"))), incomplete);
+    for change in [begin_import("acme/a", &[2, 3, 4], true, 9), StateUploaded(name("acme/a~2"))] {
+        apply_steps(&mut state, 0, [change]);
+        assert_eq!(try_step(&mut state, 0, FinishImport(name("acme/a~2"))), incomplete);
     }
     must(&mut state, [complete(2, 1)]);
-    steps(&mut state, 5, [FinishImport(name("acme/a~2"))]);
+    apply_steps(&mut state, 5, [FinishImport(name("acme/a~2"))]);
     assert_eq!(group(&state, "acme/a").created_ms, NOW_MS + 5);
     assert_eq!(names(&state), ["acme/a~1", "acme/a"]);
     assert_eq!(group(&state, "acme/a").members.len(), 3);
@@ -218,55 +218,55 @@ fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
 #[test]
 fn an_import_never_replaces_a_group_that_was_created_meanwhile() {
     let mut state = new_cluster();
-    steps(&mut state, 0, [begin("acme/a", &[1], true, 9), StateUploaded(name("acme/a~2"))]);
+    apply_steps(&mut state, 0, [begin_import("acme/a", &[1], true, 9), StateUploaded(name("acme/a~2"))]);
     must(&mut state, [delete("acme/a"), create("acme/a", "acme/kv@1", &[1])]);
     assert!(matches!(
-        step(&mut state, 0, FinishImport(name("acme/a~2"))),
+        try_step(&mut state, 0, FinishImport(name("acme/a~2"))),
         Err(CatalogError::NameTaken { .. })
     ));
 }
 
 #[test]
-fn indexes_rise_with_every_restore_even_after_a_source_that_was_ahead() {
+fn restore_always_raises_indexes_even_if_source_was_ahead() {
     let mut state = new_cluster();
     let first_index = |state: &CatalogState| group(state, "acme/a").origin.expect("imported").index;
     let ahead = (NOW_MS + 60_000) * 1_000;
-    steps(&mut state, 0, [begin("acme/a", &[1], true, ahead)].into_iter().chain(finish("acme/a~2")));
+    apply_steps(&mut state, 0, [begin_import("acme/a", &[1], true, ahead)].into_iter().chain(finish_import("acme/a~2")));
     let first = first_index(&state);
     assert!(first > ahead && first < 1 << 53);
-    steps(&mut state, 1_000, [begin("acme/a", &[1], true, 9)].into_iter().chain(finish("acme/a~3")));
+    apply_steps(&mut state, 1_000, [begin_import("acme/a", &[1], true, 9)].into_iter().chain(finish_import("acme/a~3")));
     assert!(first_index(&state) > first + 1_000_000);
     must(&mut state, [delete("acme/a"), delete("acme/a~2")]);
-    steps(&mut state, 2_000, [begin("acme/a", &[1], false, 9)].into_iter().chain(finish("acme/a~4")));
+    apply_steps(&mut state, 2_000, [begin_import("acme/a", &[1], false, 9)].into_iter().chain(finish_import("acme/a~4")));
     assert!(first_index(&state) > first + 2_000_000);
-    assert!(step(&mut state, 0, begin("acme/b", &[1], false, u64::MAX)).is_err());
+    assert!(try_step(&mut state, 0, begin_import("acme/b", &[1], false, u64::MAX)).is_err());
 }
 
 #[test]
-fn a_restored_group_that_was_recovered_many_times_can_be_restored() {
+fn restored_group_can_be_restored_after_many_recoveries() {
     let mut state = new_cluster();
-    steps(&mut state, 0, [begin("acme/b", &[1], false, 9)]);
+    apply_steps(&mut state, 0, [begin_import("acme/b", &[1], false, 9)]);
     let term = group(&state, "acme/b~2").origin.expect("imported").term + (100 << 24);
-    let BeginImport(mut import) = begin("acme/c", &[1], false, 9) else { unreachable!() };
+    let BeginImport(mut import) = begin_import("acme/c", &[1], false, 9) else { unreachable!() };
     import.source.term = term;
-    steps(&mut state, 0, [BeginImport(import)]);
+    apply_steps(&mut state, 0, [BeginImport(import)]);
     assert!(group(&state, "acme/c~3").origin.expect("imported").term > term);
 }
 
 #[test]
-fn an_import_ends_when_it_stalls_or_is_begun_again() {
+fn import_is_aborted_when_stalled_or_restarted() {
     let mut state = new_cluster();
-    steps(&mut state, 0, [begin("acme/b", &[1], false, 9), begin("acme/b", &[1], false, 9)]);
+    apply_steps(&mut state, 0, [begin_import("acme/b", &[1], false, 9), begin_import("acme/b", &[1], false, 9)]);
     assert!(apply(&mut state, 0, set_members("acme/b~3", voters(&[2]))).is_err());
-    steps(&mut state, 1, [RenewImport(name("acme/b~3"))]);
-    steps(&mut state, IMPORT_STALL_MS_MAX, [Expire]);
+    apply_steps(&mut state, 1, [RenewImport(name("acme/b~3"))]);
+    apply_steps(&mut state, IMPORT_STALL_MS_MAX, [Expire]);
     assert_eq!(names(&state), ["acme/a", "acme/b~3"]);
-    steps(&mut state, IMPORT_STALL_MS_MAX + 1, [Expire]);
+    apply_steps(&mut state, IMPORT_STALL_MS_MAX + 1, [Expire]);
     assert_eq!(names(&state), ["acme/a"]);
 }
 
 #[test]
-fn importing_tokens_is_repeatable_but_revives_and_overwrites_none() {
+fn token_import_is_idempotent_and_never_revives_or_overwrites() {
     let import = |secret: u8| {
         Change::Access(AccessChange::ImportTokens(vec![Token {
             id: TokenId(7),
@@ -287,7 +287,7 @@ fn importing_tokens_is_repeatable_but_revives_and_overwrites_none() {
 }
 
 #[test]
-fn a_backup_record_never_goes_back_and_ends_with_its_group() {
+fn backup_record_is_monotonic_and_dropped_with_its_group() {
     let mut state = new_cluster();
     let record = |archived_until_ms| {
         let scope = "acme/a".parse().expect("a scope");

@@ -4,7 +4,7 @@ use super::fixtures::{
     change, complete, create, drain, edit, furnished, group, learners, must, note_recovery, reconcile,
     register_as, set_members, voters,
 };
-use crate::{CatalogError, CatalogState, Hosted, Instruction, MembersChange};
+use crate::{CatalogError, CatalogState, NodeInventory, Instruction, MembersChange};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 
 /// Returns a catalog of four nodes, with the group `acme/a` (ID 1) as replicas 1, 2, 3 on nodes 1, 2, 3.
@@ -146,7 +146,7 @@ fn draining_node_keeps_its_replicas() {
 #[test]
 fn reconcile_creates_joining_and_removes_only_departed_replicas() {
     let mut state = with_three_replicas();
-    let inventory = |replicas: &[(u64, u64)]| Hosted {
+    let inventory = |replicas: &[(u64, u64)]| NodeInventory {
         engine_fingerprint: super::fixtures::ENGINE.into(),
         replicas: replicas.iter().map(|(group, replica)| (GroupId(*group), ReplicaId(*replica))).collect(),
         plugins: [group(&with_three_replicas(), "acme/a").digest].into(),

@@ -2,10 +2,10 @@
 
 use super::{
     fixtures::{activated, cancel, create, delete, ids, publish, remove_plugin, rollback, upgrade},
-    lifecycle::{NOW_MS, apply, begin, groups_max, name, names, new_cluster},
+    lifecycle::{NOW_MS, apply, begin_import, groups_max, name, names, new_cluster},
 };
 use crate::{
-    AccessChange, CatalogError, CatalogState, Change, Goal, LifecycleChange, NewRange, NewSharded,
+    AccessChange, CatalogError, CatalogState, Change, ReshardingGoal, LifecycleChange, NewRange, NewSharded,
     NewShardedImport, RangeChange, RangeNodes, RangePolicy, ReshardingEnd, ShardedGroup,
     limits::IMPORT_STALL_MS_MAX,
 };
@@ -13,8 +13,8 @@ use quorate_types::{Bounds, GroupId, Partitioning};
 
 fn layout(starts: &[&'static str]) -> NewSharded {
     let Change::CreateGroup(group) = create("acme/s", "acme/kv@1", &[1]) else { unreachable!() };
-    let ranges = starts.iter().enumerate().map(|(place, start)| {
-        let bounds = Bounds { start: (*start).into(), end: starts.get(place + 1).map(|end| (*end).into()) };
+    let ranges = starts.iter().enumerate().map(|(index, start)| {
+        let bounds = Bounds { start: (*start).into(), end: starts.get(index + 1).map(|end| (*end).into()) };
         NewRange { group: group.clone(), bounds: Some(bounds), generation: 1, is_manual: true }
     });
     NewSharded {
@@ -45,7 +45,7 @@ fn must(state: &mut CatalogState, changes: impl IntoIterator<Item = Change>) {
 }
 
 #[track_caller]
-fn refuses(state: &mut CatalogState, change: Change, text: &str) {
+fn assert_refused(state: &mut CatalogState, change: Change, text: &str) {
     let error: CatalogError = apply(state, NOW_MS, change).unwrap_err();
     assert!(error.to_string().contains(text), "{error}");
 }
@@ -62,7 +62,7 @@ fn map(state: &CatalogState) -> String {
         .collect()
 }
 
-fn start(range: u64, generation: u64, goal: Goal) -> Change {
+fn start(range: u64, generation: u64, goal: ReshardingGoal) -> Change {
     let nodes = RangeNodes { voters: ids(&[2]), witnesses: Vec::new() };
     Change::Ranges(RangeChange::Begin {
         range: name("acme/s").range(GroupId(range)),
@@ -89,47 +89,47 @@ fn upgrading(state: &CatalogState) -> Vec<u64> {
 }
 
 #[test]
-fn ranges_are_created_all_or_none() {
+fn ranges_are_created_atomically() {
     let mut state = new_cluster();
     let new = |starts| Change::Ranges(RangeChange::Create(layout(starts)));
     for starts in [&["a"][..], &["", "b", "a"], &["", "a", "a"]] {
-        refuses(&mut state, new(starts), "exactly once");
+        assert_refused(&mut state, new(starts), "exactly once");
     }
     must(&mut state, [groups_max(3)]);
-    refuses(&mut state, new(&["", "g", "p"]), "quota");
+    assert_refused(&mut state, new(&["", "g", "p"]), "quota");
     must(&mut state, [new(&["", "g"])]);
     assert_eq!(names(&state), ["acme/a", "acme/s:2", "acme/s:3"]);
-    refuses(&mut state, start(2, 1, Goal::Bytes(1)), "quota");
-    refuses(&mut state, create("acme/s", "acme/kv@1", &[1]), "already exists");
-    refuses(&mut state, create("acme/s:9", "acme/kv@1", &[1]), "name of a range");
+    assert_refused(&mut state, start(2, 1, ReshardingGoal::Bytes(1)), "quota");
+    assert_refused(&mut state, create("acme/s", "acme/kv@1", &[1]), "already exists");
+    assert_refused(&mut state, create("acme/s:9", "acme/kv@1", &[1]), "name of a range");
 }
 
 #[test]
 fn the_map_changes_when_a_resharding_ends() {
     let mut state = with_ranges(&["", "p"]);
-    refuses(&mut state, start(2, 1, Goal::At("q".into())), "does not own");
-    refuses(&mut state, start(3, 1, Goal::At("p".into())), "already starts");
-    refuses(&mut state, start(3, 1, Goal::Merge), "no higher range");
-    must(&mut state, [start(3, 1, Goal::At("t".into()))]);
-    refuses(&mut state, start(2, 1, Goal::Merge), "being split or merged");
-    refuses(&mut state, Change::Ranges(RangeChange::Remove(GroupId(4))), "may still own keys");
+    assert_refused(&mut state, start(2, 1, ReshardingGoal::At("q".into())), "does not own");
+    assert_refused(&mut state, start(3, 1, ReshardingGoal::At("p".into())), "already starts");
+    assert_refused(&mut state, start(3, 1, ReshardingGoal::Merge), "no higher range");
+    must(&mut state, [start(3, 1, ReshardingGoal::At("t".into()))]);
+    assert_refused(&mut state, start(2, 1, ReshardingGoal::Merge), "being split or merged");
+    assert_refused(&mut state, Change::Ranges(RangeChange::Remove(GroupId(4))), "may still own keys");
     assert_eq!(map(&state), "2[, p)3[p, end)");
     must(&mut state, [end(3, 1, "u"), end(3, 1, "q")]);
     assert_eq!(map(&state), "2[, p)3[p, u)4[u, end)");
-    refuses(&mut state, start(3, 1, Goal::Merge), "just changed");
+    assert_refused(&mut state, start(3, 1, ReshardingGoal::Merge), "just changed");
     must(
         &mut state,
-        [start(3, 5, Goal::Merge), end(3, 2, "p"), Change::Ranges(RangeChange::Remove(GroupId(3)))],
+        [start(3, 5, ReshardingGoal::Merge), end(3, 2, "p"), Change::Ranges(RangeChange::Remove(GroupId(3)))],
     );
-    assert_eq!((&*map(&state), sharded(&state).removed, state.usage("acme").0), ("2[, p)4[p, end)", 1, 2));
+    assert_eq!((&*map(&state), sharded(&state).removed_count, state.usage("acme").0), ("2[, p)4[p, end)", 1, 2));
 }
 
 #[test]
 fn an_upgrade_starts_with_one_range_and_waits_for_reshardings() {
     let mut state = with_ranges(&["", "b", "c", "d", "e", "f", "g"]);
-    must(&mut state, [start(8, 1, Goal::Bytes(1)), upgrade("acme/s", "acme/kv@2")]);
-    refuses(&mut state, start(4, 1, Goal::Merge), "upgrade");
-    refuses(&mut state, upgrade("acme/s:4", "acme/kv@2"), "in progress");
+    must(&mut state, [start(8, 1, ReshardingGoal::Bytes(1)), upgrade("acme/s", "acme/kv@2")]);
+    assert_refused(&mut state, start(4, 1, ReshardingGoal::Merge), "upgrade");
+    assert_refused(&mut state, upgrade("acme/s:4", "acme/kv@2"), "in progress");
     for wave in [&[2][..], &[3, 4, 5, 6], &[7], &[]] {
         assert_eq!(upgrading(&state), wave);
         must(&mut state, wave.iter().map(|range| activated(*range, 1, b"kv 2", None)));
@@ -138,7 +138,7 @@ fn an_upgrade_starts_with_one_range_and_waits_for_reshardings() {
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@1");
     must(&mut state, [activated(9, 1, b"kv 2", None)]);
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@2");
-    refuses(&mut state, remove_plugin("acme/kv@1"), "group acme/s: delete");
+    assert_refused(&mut state, remove_plugin("acme/kv@1"), "group acme/s: delete");
     must(&mut state, [rollback("acme/s"), cancel("acme/s")]);
     assert!(upgrading(&state).is_empty() && sharded(&state).record.upgrade().is_none());
 }
@@ -156,11 +156,11 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
     );
     let outcome = sharded(&state).record.upgrades[0].outcome.clone().unwrap();
     assert_eq!(outcome.failure.as_deref(), Some("range acme/s:3: trap"));
-    refuses(&mut state, start(2, 1, Goal::Merge), "another plugin version");
+    assert_refused(&mut state, start(2, 1, ReshardingGoal::Merge), "another plugin version");
     must(&mut state, [rollback("acme/s")]);
     assert_eq!(upgrading(&state), [2]);
-    must(&mut state, [activated(2, 2, b"kv 1", None), remove_plugin("acme/kv@2"), start(2, 1, Goal::Merge)]);
-    refuses(&mut state, rollback("acme/s"), "no previous");
+    must(&mut state, [activated(2, 2, b"kv 1", None), remove_plugin("acme/kv@2"), start(2, 1, ReshardingGoal::Merge)]);
+    assert_refused(&mut state, rollback("acme/s"), "no previous");
 }
 
 #[test]
@@ -187,16 +187,16 @@ fn ranges_are_paused_deleted_and_undeleted_together() {
         &mut state,
         [
             Change::Access(AccessChange::PauseGroup { name: name("acme/s"), paused: true }),
-            start(2, 1, Goal::Bytes(1)),
+            start(2, 1, ReshardingGoal::Bytes(1)),
         ],
     );
     assert!(["acme/s", "acme/s:3"].iter().all(|paused| state.is_paused(&name(paused))));
-    refuses(&mut state, delete("acme/s:2"), "name of a range");
+    assert_refused(&mut state, delete("acme/s:2"), "name of a range");
     let [soft_delete, undelete] = [LifecycleChange::SoftDelete, LifecycleChange::Undelete]
         .map(|step| Change::Lifecycle(step(name("acme/s"))));
     must(&mut state, [soft_delete.clone(), end(2, 1, "m"), groups_max(1)]);
     assert_eq!(names(&state), ["acme/s:2~2", "acme/s:3~3"]);
-    refuses(&mut state, undelete.clone(), "quota");
+    assert_refused(&mut state, undelete.clone(), "quota");
     must(&mut state, [groups_max(2), undelete]);
     assert_eq!(map(&state), "2[, m)3[m, end)");
     must(&mut state, [soft_delete, create("acme/b", "acme/kv@1", &[1])]);
@@ -207,7 +207,7 @@ fn ranges_are_paused_deleted_and_undeleted_together() {
 fn imported_ranges_expire_and_are_published_together() {
     use LifecycleChange::{BeginImport, Expire, FinishImport, StateUploaded};
     let mut state = with_ranges(&[""]);
-    let BeginImport(plain) = begin("acme/s", &[1], true, 7) else { unreachable!() };
+    let BeginImport(plain) = begin_import("acme/s", &[1], true, 7) else { unreachable!() };
     let new = NewShardedImport {
         sharded: layout(&["", "p"]),
         sources: vec![plain.source; 2],
@@ -222,8 +222,8 @@ fn imported_ranges_expire_and_are_published_together() {
     for step in [StateUploaded(name("acme/s:3~3")), Expire] {
         apply(&mut state, stalled_ms, Change::Lifecycle(step)).unwrap();
     }
-    refuses(&mut state, Change::Lifecycle(FinishImport(name("acme/s:3~3"))), "name of a range");
-    refuses(&mut state, Change::Lifecycle(FinishImport(name("acme/s~3"))), "incomplete");
+    assert_refused(&mut state, Change::Lifecycle(FinishImport(name("acme/s:3~3"))), "name of a range");
+    assert_refused(&mut state, Change::Lifecycle(FinishImport(name("acme/s~3"))), "incomplete");
     must(
         &mut state,
         [StateUploaded(name("acme/s:4~4")), FinishImport(name("acme/s~3"))].map(Change::Lifecycle),

@@ -1,11 +1,11 @@
 //! Tests of the steps that bring a node in line with the catalog.
 
 use super::fixtures::{ENGINE, create, delete, furnished, group, ids, must, publish, reconcile};
-use crate::{CatalogState, Hosted, Instruction};
+use crate::{CatalogState, NodeInventory, Instruction};
 use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
 
-fn hosted(replicas: &[(u64, u64)], plugins: &[&[u8]]) -> Hosted {
-    Hosted {
+fn inventory(replicas: &[(u64, u64)], plugins: &[&[u8]]) -> NodeInventory {
+    NodeInventory {
         engine_fingerprint: ENGINE.into(),
         replicas: replicas.iter().map(|(group, replica)| (GroupId(*group), ReplicaId(*replica))).collect(),
         plugins: plugins.iter().map(|bytes| PluginDigest::of(bytes)).collect(),
@@ -22,9 +22,9 @@ fn two_groups() -> CatalogState {
 }
 
 #[test]
-fn a_node_with_nothing_fetches_what_it_needs_and_creates_its_replicas() {
+fn empty_node_fetches_plugins_and_creates_replicas() {
     let state = two_groups();
-    let instructions = reconcile(&state, NodeId(3), &hosted(&[], &[]));
+    let instructions = reconcile(&state, NodeId(3), &inventory(&[], &[]));
     let fetch =
         |bytes: &[u8], from: &[u64]| Instruction::Fetch { digest: PluginDigest::of(bytes), from: ids(from) };
     let create =
@@ -36,73 +36,73 @@ fn a_node_with_nothing_fetches_what_it_needs_and_creates_its_replicas() {
 }
 
 #[test]
-fn a_node_that_is_what_the_catalog_says_has_nothing_to_do() {
+fn up_to_date_node_has_nothing_to_do() {
     let state = two_groups();
-    let done = hosted(&[(1, 3), (2, 4)], &[b"kv 1", b"lock", b"something else"]);
-    assert_eq!(reconcile(&state, NodeId(3), &done), []);
-    assert_eq!(reconcile(&state, NodeId(9), &hosted(&[], &[])), [], "an unknown node");
-    assert_eq!(reconcile(&CatalogState::default(), NodeId(1), &hosted(&[], &[])), []);
+    let up_to_date = inventory(&[(1, 3), (2, 4)], &[b"kv 1", b"lock", b"something else"]);
+    assert_eq!(reconcile(&state, NodeId(3), &up_to_date), []);
+    assert_eq!(reconcile(&state, NodeId(9), &inventory(&[], &[])), [], "an unknown node");
+    assert_eq!(reconcile(&CatalogState::default(), NodeId(1), &inventory(&[], &[])), []);
 }
 
 #[test]
-fn a_plugin_is_fetched_once_and_also_for_replicas_that_are_there() {
+fn missing_plugin_is_fetched_once_even_for_existing_replicas() {
     let mut state = two_groups();
     must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
-    let fetches = |hosted: &Hosted| {
-        let instructions = reconcile(&state, NodeId(1), hosted);
+    let fetches = |inventory: &NodeInventory| {
+        let instructions = reconcile(&state, NodeId(1), inventory);
         instructions.iter().filter(|instruction| matches!(instruction, Instruction::Fetch { .. })).count()
     };
-    assert_eq!(fetches(&hosted(&[], &[])), 1);
-    assert_eq!(fetches(&hosted(&[(1, 1), (3, 6)], &[])), 1, "the node crashed before it had fetched the plugin");
-    assert_eq!(fetches(&hosted(&[], &[b"kv 1"])), 0);
+    assert_eq!(fetches(&inventory(&[], &[])), 1);
+    assert_eq!(fetches(&inventory(&[(1, 1), (3, 6)], &[])), 1, "the node crashed before it had fetched the plugin");
+    assert_eq!(fetches(&inventory(&[], &[b"kv 1"])), 0);
 }
 
 #[test]
 fn replicas_of_deleted_groups_are_removed() {
     let mut state = two_groups();
     must(&mut state, [delete("acme/a")]);
-    let now = hosted(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
+    let local = inventory(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
     let remove = Instruction::Remove { group: GroupId(1), replica: ReplicaId(3) };
-    assert_eq!(reconcile(&state, NodeId(3), &now), [remove]);
+    assert_eq!(reconcile(&state, NodeId(3), &local), [remove]);
 }
 
 #[test]
-fn a_replica_that_is_no_member_makes_way_for_the_one_that_is() {
+fn former_member_is_removed_before_its_successor_is_created() {
     let state = two_groups();
     // Pretend that node 3 hosted replica 2 before it was assigned replica 3.
-    let now = hosted(&[(1, 2), (2, 4)], &[b"kv 1", b"lock"]);
-    let instructions = reconcile(&state, NodeId(3), &now);
+    let local = inventory(&[(1, 2), (2, 4)], &[b"kv 1", b"lock"]);
+    let instructions = reconcile(&state, NodeId(3), &local);
     let remove = Instruction::Remove { group: GroupId(1), replica: ReplicaId(2) };
     let create = Instruction::Create { group: group(&state, "acme/a"), replica: ReplicaId(3) };
     assert_eq!(instructions, [remove, create]);
     // On a node that is no longer in the group, the replica is only removed.
-    let gone = reconcile(&state, NodeId(4), &hosted(&[(1, 2), (2, 5)], &[b"lock"]));
-    assert_eq!(gone, [Instruction::Remove { group: GroupId(1), replica: ReplicaId(2) }]);
+    let removal = reconcile(&state, NodeId(4), &inventory(&[(1, 2), (2, 5)], &[b"lock"]));
+    assert_eq!(removal, [Instruction::Remove { group: GroupId(1), replica: ReplicaId(2) }]);
 }
 
 #[test]
-fn a_state_older_than_the_node_removes_nothing() {
+fn stale_catalog_state_removes_nothing() {
     let later = two_groups();
-    let now = hosted(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
-    assert_eq!(reconcile(&later, NodeId(3), &now), []);
+    let local = inventory(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
+    assert_eq!(reconcile(&later, NodeId(3), &local), []);
     // The node's catalog replica restarts from an early checkpoint.
     for early in [CatalogState::default(), furnished()] {
-        assert_eq!(reconcile(&early, NodeId(3), &now), []);
+        assert_eq!(reconcile(&early, NodeId(3), &local), []);
     }
     let mut before_b = furnished();
     must(&mut before_b, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
-    assert_eq!(reconcile(&before_b, NodeId(3), &now), []);
+    assert_eq!(reconcile(&before_b, NodeId(3), &local), []);
     // The group is known, but the replica comes from a later membership change.
-    assert_eq!(reconcile(&before_b, NodeId(3), &hosted(&[(1, 7)], &[b"kv 1"])), []);
+    assert_eq!(reconcile(&before_b, NodeId(3), &inventory(&[(1, 7)], &[b"kv 1"])), []);
 }
 
 #[test]
-fn a_node_with_another_engine_runs_nothing_of_the_group() {
+fn engine_mismatch_stops_the_replica() {
     let state = two_groups();
     let mismatch =
-        Instruction::Mismatch { group: GroupId(1), replica: ReplicaId(1), engine_fingerprint: ENGINE.into() };
+        Instruction::EngineMismatch { group: GroupId(1), replica: ReplicaId(1), engine_fingerprint: ENGINE.into() };
     for replicas in [&[][..], &[(1, 1)]] {
-        let now = Hosted { engine_fingerprint: "another engine".into(), ..hosted(replicas, &[]) };
-        assert_eq!(reconcile(&state, NodeId(1), &now), std::slice::from_ref(&mismatch));
+        let local = NodeInventory { engine_fingerprint: "another engine".into(), ..inventory(replicas, &[]) };
+        assert_eq!(reconcile(&state, NodeId(1), &local), std::slice::from_ref(&mismatch));
     }
 }

@@ -57,7 +57,7 @@ fn settings_change_once_the_group_has_applied_them() {
     must(&mut state, [request.clone(), request.clone()]);
     let pending = group(&state, "acme/a");
     assert_eq!((pending.settings(), pending.upgrades.len()), (GroupSettings::default(), 1));
-    assert_eq!(pending.wanted_code().execution, ExecutionVersion::V2);
+    assert_eq!(pending.desired_code().execution, ExecutionVersion::V2);
 
     let report = report_outcome(&state, None);
     for change in [request.clone(), report.clone()] {

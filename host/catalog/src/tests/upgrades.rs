@@ -4,7 +4,7 @@ use super::fixtures::{
     ENGINE, activated, cancel, change, create, delete, furnished, group, must, prepared, publish, reconcile,
     remove_plugin, rollback, to_publish, upgrade,
 };
-use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, Upgrade, limits, unneeded};
+use crate::{CatalogError, CatalogState, Change, NodeInventory, Instruction, Upgrade, limits, unused_plugins};
 use quorate_types::{GroupId, MachineKind, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
@@ -202,7 +202,7 @@ fn stale_activation_report_only_updates_history() {
 fn nodes_fetch_and_compile_the_upgrade_target() {
     let mut state = three_versions();
     must(&mut state, [upgrade("acme/a", "acme/kv@2"), prepared(1, 1, 2)]);
-    let inventory = |plugins: &[&[u8]]| Hosted {
+    let inventory = |plugins: &[&[u8]]| NodeInventory {
         engine_fingerprint: ENGINE.into(),
         replicas: [(GroupId(1), ReplicaId(3))].into(),
         plugins: plugins.iter().map(|bytes| PluginDigest::of(bytes)).collect(),
@@ -227,7 +227,7 @@ fn plugin_is_retained_while_published_or_in_group_history() {
     let stored = BTreeSet::from(all.map(PluginDigest::of));
     let assert_unused = |state: &CatalogState, plugins: &[&[u8]]| {
         let expected: BTreeSet<PluginDigest> = plugins.iter().map(|bytes| PluginDigest::of(bytes)).collect();
-        assert_eq!(unneeded(state, &stored), expected);
+        assert_eq!(unused_plugins(state, &stored), expected);
     };
     assert_unused(&state, &[b"never published"]);
     must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", None)]);

@@ -5,7 +5,7 @@ use super::fixtures::{
     change, complete, create, drain, edit, furnished, group, ids, learners, must, reconcile, register_as,
     set_members, voters, witnesses,
 };
-use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, NewGroup};
+use crate::{CatalogError, CatalogState, Change, NodeInventory, Instruction, NewGroup};
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{GroupId, GroupPlacement, MemberRole, NodeId, ReplicaId};
 
@@ -85,14 +85,14 @@ fn witness_cannot_be_converted_to_or_from_data_replica() {
 fn witness_needs_no_plugin_or_matching_engine() {
     let mut state = furnished();
     must(&mut state, [register_as(5, "five:1", "another engine"), create_with(&[1, 2], &[5])]);
-    let inventory = Hosted { engine_fingerprint: "another engine".into(), ..Hosted::default() };
+    let inventory = NodeInventory { engine_fingerprint: "another engine".into(), ..NodeInventory::default() };
     let instructions = reconcile(&state, NodeId(5), &inventory);
     assert!(
         matches!(&instructions[..], [Instruction::Create { group, replica: ReplicaId(3) }] if group.id == GroupId(1)),
         "{instructions:?}"
     );
     // Every node is a source of plugins, including one that only has a witness.
-    let inventory = Hosted { engine_fingerprint: super::fixtures::ENGINE.into(), ..Hosted::default() };
+    let inventory = NodeInventory { engine_fingerprint: super::fixtures::ENGINE.into(), ..NodeInventory::default() };
     must(&mut state, [create("acme/b", "acme/kv@1", &[1, 2]), edit("acme/b", &voters(&[3]), &[], &[])]);
     for instruction in reconcile(&state, NodeId(3), &inventory) {
         if let Instruction::Fetch { from, .. } = instruction {

@@ -1,7 +1,7 @@
 //! Protobuf conversions for creating, importing and deleting groups.
 
 use super::{checkpoints, execution, malformed, nodes, numbers, parse, placement, wire_checkpoints};
-use crate::{CatalogError, Import, LifecycleChange, NewGroup, NewImport, Origin, Phase, Source};
+use crate::{CatalogError, Import, LifecycleChange, NewGroup, NewImport, ImportOrigin, Phase, ImportSource};
 use bytes::Bytes;
 use quorate_proto::catalog::v1::{self, change_lifecycle::Change as Wire};
 use quorate_replica::ports::StateDigest;
@@ -42,8 +42,8 @@ impl TryFrom<v1::CreateGroup> for NewGroup {
     }
 }
 
-impl From<&Source> for v1::Source {
-    fn from(source: &Source) -> Self {
+impl From<&ImportSource> for v1::Source {
+    fn from(source: &ImportSource) -> Self {
         Self {
             cluster: source.cluster.clone(),
             group: source.group.0,
@@ -57,7 +57,7 @@ impl From<&Source> for v1::Source {
     }
 }
 
-impl TryFrom<v1::Source> for Source {
+impl TryFrom<v1::Source> for ImportSource {
     type Error = CatalogError;
 
     fn try_from(source: v1::Source) -> Result<Self, CatalogError> {
@@ -79,19 +79,19 @@ impl TryFrom<v1::Source> for Source {
     }
 }
 
-impl From<&Origin> for v1::Origin {
-    fn from(origin: &Origin) -> Self {
+impl From<&ImportOrigin> for v1::Origin {
+    fn from(origin: &ImportOrigin) -> Self {
         Self {
             source: Some((&origin.source).into()),
             index: origin.index,
             term: origin.term,
-            lead_ms: origin.lead_ms,
+            lead_ms: origin.clock_lead_ms,
             replaces: origin.replaces.map_or(0, |group| group.0),
         }
     }
 }
 
-impl TryFrom<v1::Origin> for Origin {
+impl TryFrom<v1::Origin> for ImportOrigin {
     type Error = CatalogError;
 
     fn try_from(origin: v1::Origin) -> Result<Self, CatalogError> {
@@ -99,7 +99,7 @@ impl TryFrom<v1::Origin> for Origin {
             source: origin.source.unwrap_or_default().try_into()?,
             index: origin.index,
             term: origin.term,
-            lead_ms: origin.lead_ms,
+            clock_lead_ms: origin.lead_ms,
             replaces: (origin.replaces > 0).then_some(GroupId(origin.replaces)),
         })
     }

@@ -212,10 +212,10 @@ impl From<&PlacementChange> for v1::ChangePlacement {
                 is_pinned: edit.is_pinned,
                 replicas: edit.replicas,
             }),
-            PlacementChange::Drain { node, at_once } => {
-                Wire::Drain(v1::DrainNode { node: node.0, at_once: *at_once })
+            PlacementChange::Drain { node, concurrent_moves_max } => {
+                Wire::Drain(v1::DrainNode { node: node.0, at_once: *concurrent_moves_max })
             }
-            PlacementChange::GrowOwnVoters { voters, changes } => {
+            PlacementChange::GrowCatalogVoters { voters, changes } => {
                 Wire::GrowOwnVoters(v1::ChangeOwnVoters { voters: numbers(voters), changes: *changes })
             }
             PlacementChange::Decide(decisions) => {
@@ -251,9 +251,9 @@ impl TryFrom<v1::ChangePlacement> for PlacementChange {
                     replicas: wire.replicas,
                 },
             },
-            Wire::Drain(wire) => Self::Drain { node: NodeId(wire.node), at_once: wire.at_once },
+            Wire::Drain(wire) => Self::Drain { node: NodeId(wire.node), concurrent_moves_max: wire.at_once },
             Wire::GrowOwnVoters(wire) => {
-                Self::GrowOwnVoters { voters: nodes(wire.voters), changes: wire.changes }
+                Self::GrowCatalogVoters { voters: nodes(wire.voters), changes: wire.changes }
             }
             Wire::Decide(wire) => {
                 Self::Decide(wire.decisions.into_iter().map(decision).collect::<Result<_, _>>()?)

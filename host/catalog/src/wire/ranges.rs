@@ -2,8 +2,8 @@
 
 use super::{malformed, nodes, numbers, parse};
 use crate::{
-    CatalogError, FailureRecord, Finished, Goal, NewRange, NewSharded, NewShardedImport, Range, RangeChange,
-    RangeNodes, RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, Retired, ShardedGroup,
+    CatalogError, FailureRecord, FinishedResharding, ReshardingGoal, NewRange, NewSharded, NewShardedImport, Range, RangeChange,
+    RangeNodes, RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, RetiredRange, ShardedGroup,
 };
 use quorate_proto::catalog::v1::{self, change_ranges::Change as Wire, goal::Keys};
 use quorate_types::{GroupId, Partitioning};
@@ -33,29 +33,29 @@ fn wire_policy(policy: RangePolicy) -> v1::RangePolicy {
     }
 }
 
-fn wire_goal(goal: &Goal) -> v1::Goal {
+fn wire_goal(goal: &ReshardingGoal) -> v1::Goal {
     let keys = match goal {
-        Goal::At(position) => Some(Keys::At(position.clone())),
-        Goal::Bytes(bytes) => Some(Keys::Bytes(*bytes)),
-        Goal::Merge => None,
+        ReshardingGoal::At(position) => Some(Keys::At(position.clone())),
+        ReshardingGoal::Bytes(bytes) => Some(Keys::Bytes(*bytes)),
+        ReshardingGoal::Merge => None,
     };
     v1::Goal { keys }
 }
 
-fn goal(wire: Option<v1::Goal>) -> Goal {
+fn goal(wire: Option<v1::Goal>) -> ReshardingGoal {
     match wire.and_then(|goal| goal.keys) {
-        Some(Keys::At(position)) => Goal::At(position),
-        Some(Keys::Bytes(bytes)) => Goal::Bytes(bytes),
-        None => Goal::Merge,
+        Some(Keys::At(position)) => ReshardingGoal::At(position),
+        Some(Keys::Bytes(bytes)) => ReshardingGoal::Bytes(bytes),
+        None => ReshardingGoal::Merge,
     }
 }
 
-fn wire_failure(FailureRecord { is_key_too_large, why }: FailureRecord) -> v1::ReshardingFailure {
-    v1::ReshardingFailure { is_key_too_large, why }
+fn wire_failure(FailureRecord { is_key_too_large, cause }: FailureRecord) -> v1::ReshardingFailure {
+    v1::ReshardingFailure { is_key_too_large, why: cause }
 }
 
-fn failure(v1::ReshardingFailure { is_key_too_large, why }: v1::ReshardingFailure) -> FailureRecord {
-    FailureRecord { is_key_too_large, why }
+fn failure(v1::ReshardingFailure { is_key_too_large, why: cause }: v1::ReshardingFailure) -> FailureRecord {
+    FailureRecord { is_key_too_large, cause }
 }
 
 impl From<&RangeOrigin> for v1::RangeOrigin {
@@ -80,17 +80,17 @@ impl From<v1::RangeOrigin> for RangeOrigin {
 
 impl From<&Resharding> for v1::Resharding {
     fn from(resharding: &Resharding) -> Self {
-        let Resharding { number, source, target, ref goal, is_manual, is_stopping, began_ms } = *resharding;
+        let Resharding { number, source, target, ref goal, is_manual, is_stopping, started_ms } = *resharding;
         let goal = Some(wire_goal(goal));
-        Self { number, source: source.0, target: target.0, goal, is_manual, is_stopping, began_ms }
+        Self { number, source: source.0, target: target.0, goal, is_manual, is_stopping, began_ms: started_ms }
     }
 }
 
 impl From<v1::Resharding> for Resharding {
     fn from(wire: v1::Resharding) -> Self {
-        let v1::Resharding { number, is_manual, is_stopping, began_ms, .. } = wire;
+        let v1::Resharding { number, is_manual, is_stopping, began_ms: started_ms, .. } = wire;
         let (source, target) = (GroupId(wire.source), GroupId(wire.target));
-        Self { number, source, target, goal: goal(wire.goal), is_manual, is_stopping, began_ms }
+        Self { number, source, target, goal: goal(wire.goal), is_manual, is_stopping, started_ms }
     }
 }
 
@@ -102,8 +102,8 @@ impl From<&ShardedGroup> for v1::ShardedGroup {
             generation: range.generation,
             is_manual: range.is_manual,
         };
-        let retired = |&Retired { group, since_ms }| v1::RetiredRange { group: group.0, since_ms };
-        let finished = |finished: &Finished| v1::FinishedResharding {
+        let retired = |&RetiredRange { group, since_ms }| v1::RetiredRange { group: group.0, since_ms };
+        let finished = |finished: &FinishedResharding| v1::FinishedResharding {
             resharding: Some((&finished.resharding).into()),
             ended_ms: finished.ended_ms,
             moved_bytes: finished.moved_bytes,
@@ -117,7 +117,7 @@ impl From<&ShardedGroup> for v1::ShardedGroup {
             ranges: sharded.ranges.iter().map(range).collect(),
             reshardings: sharded.reshardings.iter().map(Into::into).collect(),
             retired: sharded.retired.iter().map(retired).collect(),
-            removed: sharded.removed,
+            removed: sharded.removed_count,
             finished: sharded.finished.iter().map(finished).collect(),
         }
     }
@@ -136,8 +136,8 @@ impl TryFrom<v1::ShardedGroup> for ShardedGroup {
             generation,
             is_manual,
         };
-        let retired = |v1::RetiredRange { group, since_ms }| Retired { group: GroupId(group), since_ms };
-        let finished = |wire: v1::FinishedResharding| Finished {
+        let retired = |v1::RetiredRange { group, since_ms }| RetiredRange { group: GroupId(group), since_ms };
+        let finished = |wire: v1::FinishedResharding| FinishedResharding {
             resharding: wire.resharding.unwrap_or_default().into(),
             ended_ms: wire.ended_ms,
             moved_bytes: wire.moved_bytes,
@@ -151,7 +151,7 @@ impl TryFrom<v1::ShardedGroup> for ShardedGroup {
             ranges: wire.ranges.into_iter().map(range).collect(),
             reshardings: wire.reshardings.into_iter().map(Into::into).collect(),
             retired: wire.retired.into_iter().map(retired).collect(),
-            removed: wire.removed,
+            removed_count: wire.removed,
             finished: wire.finished.into_iter().map(finished).collect(),
         })
     }

@@ -16,10 +16,10 @@ impl From<&Node> for v1::Node {
             address: node.address.clone(),
             engine_fingerprint: node.engine_fingerprint.clone(),
             status: wire_status(node.status),
-            folder: node.folder.0,
+            folder: node.directory.0,
             configured_labels: node.configured_labels.to_string(),
             assigned_labels: node.assigned_labels.to_string(),
-            drain_at_once: node.drain.map_or(0, |drain| drain.at_once),
+            drain_at_once: node.drain.map_or(0, |drain| drain.concurrent_moves_max),
         }
     }
 }
@@ -34,10 +34,10 @@ impl TryFrom<v1::Node> for Node {
             address: node.address,
             engine_fingerprint: node.engine_fingerprint,
             status,
-            folder: FolderId(node.folder),
+            directory: FolderId(node.folder),
             configured_labels: parse(&node.configured_labels)?,
             assigned_labels: parse(&node.assigned_labels)?,
-            drain: (node.drain_at_once > 0).then_some(Drain { at_once: node.drain_at_once }),
+            drain: (node.drain_at_once > 0).then_some(Drain { concurrent_moves_max: node.drain_at_once }),
         })
     }
 }
@@ -117,7 +117,7 @@ impl TryFrom<v1::Group> for Group {
         let kind = kind(group.kind())?;
         let checkpoints = checkpoints(group.checkpoints());
         let members = members::read(&group.members);
-        let founders =
+        let initial_members =
             if group.founders.is_empty() { members.clone() } else { members::read(&group.founders) };
         Ok(Self {
             id: GroupId(group.id),
@@ -126,7 +126,7 @@ impl TryFrom<v1::Group> for Group {
             digest: digest(&group.digest)?,
             kind,
             engine_fingerprint: group.engine_fingerprint,
-            founders,
+            founders: initial_members,
             members,
             changes: group.changes,
             change: group.change.as_ref().map(members::under_way).transpose()?,
@@ -151,23 +151,23 @@ impl TryFrom<v1::Group> for Group {
 }
 
 impl From<&OwnMembers> for v1::OwnMembers {
-    fn from(own: &OwnMembers) -> Self {
+    fn from(members: &OwnMembers) -> Self {
         Self {
-            voters: numbers(&own.voters),
-            changes: own.changes,
-            lost: numbers(&own.lost),
-            is_pinned: own.is_pinned,
+            voters: numbers(&members.voters),
+            changes: members.changes,
+            lost: numbers(&members.lost),
+            is_pinned: members.is_pinned,
         }
     }
 }
 
 impl From<v1::OwnMembers> for OwnMembers {
-    fn from(own: v1::OwnMembers) -> Self {
+    fn from(members: v1::OwnMembers) -> Self {
         Self {
-            voters: nodes(own.voters),
-            changes: own.changes,
-            lost: nodes(own.lost),
-            is_pinned: own.is_pinned,
+            voters: nodes(members.voters),
+            changes: members.changes,
+            lost: nodes(members.lost),
+            is_pinned: members.is_pinned,
         }
     }
 }

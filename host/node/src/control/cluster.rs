@@ -110,7 +110,7 @@ fn add_configured_voters(
     {
         let voters = identity.configured_nodes.iter().copied().collect();
         let change = if view.catalog.level() >= Level::PLACEMENT {
-            Change::Placement(PlacementChange::GrowOwnVoters { voters, changes })
+            Change::Placement(PlacementChange::GrowCatalogVoters { voters, changes })
         } else {
             Change::ChangeCatalogVoters { voters, changes }
         };

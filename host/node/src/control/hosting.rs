@@ -3,7 +3,7 @@
 
 use super::{ControlEffect, HeldReplica, Pass, NodeIdentity, View, attempts::Attempts, plugins::Plugins};
 use crate::{opening::ReplicaOpenError, planted::planted};
-use quorate_catalog::{Group, Hosted, Instruction, reconcile};
+use quorate_catalog::{Group, NodeInventory, Instruction, reconcile};
 use quorate_types::{CodeId, GroupId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -182,7 +182,7 @@ impl Hosting {
         plugins: &mut Plugins,
         pass: &mut Pass<'_>,
     ) {
-        let hosted = Hosted {
+        let hosted = NodeInventory {
             engine_fingerprint: identity.engine_fingerprint.clone(),
             replicas: self.resolve_replicas(view),
             plugins: view.plugins.clone(),
@@ -195,7 +195,7 @@ impl Hosting {
                     plugins.prepare(view, (group, number), code, pass);
                 }
                 Instruction::Create { group, replica } => self.create(view, &group, replica, pass),
-                Instruction::Mismatch { group, engine_fingerprint, .. } => {
+                Instruction::EngineMismatch { group, engine_fingerprint, .. } => {
                     self.fail_engine_mismatch(group, &engine_fingerprint);
                 }
             }

@@ -3,7 +3,7 @@
 
 use super::{ChangeId, ControlEffect, ControlPolicy, Pass, CompileError, View, attempts::Attempts};
 use crate::planted::planted;
-use quorate_catalog::{Change, Group, holders, unneeded};
+use quorate_catalog::{Change, Group, plugin_sources, unused_plugins};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -91,7 +91,7 @@ impl Plugins {
     ) -> bool {
         let is_stored = view.plugins.contains(&plugin);
         if !is_stored {
-            self.fetch(plugin, holders(view.catalog, view.node, Some(group), plugin), pass);
+            self.fetch(plugin, plugin_sources(view.catalog, view.node, Some(group), plugin), pass);
         }
         is_stored
     }
@@ -180,7 +180,7 @@ impl Plugins {
         self.copied = missing.min_by_key(|plugin| (Some(*plugin) <= self.copied, *plugin));
         self.copy_at = pass.now + pass.policy.sweep_interval;
         if let Some(plugin) = self.copied {
-            self.fetch(plugin, holders(view.catalog, view.node, None, plugin), pass);
+            self.fetch(plugin, plugin_sources(view.catalog, view.node, None, plugin), pass);
         }
     }
 
@@ -191,7 +191,7 @@ impl Plugins {
         if pass.now < *self.removal_at.get_or_insert(next) {
             return;
         }
-        let unneeded = unneeded(view.catalog, view.plugins);
+        let unneeded = unused_plugins(view.catalog, view.plugins);
         if unneeded.is_empty() {
             self.removal_at = Some(next);
         } else if pass.ensure_fresh(view) {
@@ -215,5 +215,5 @@ fn is_upgrade_target(view: &View<'_>, plugin: CodeId) -> bool {
     // A group stays on the agenda during its upgrade.
     let groups = view.groups.iter().filter_map(|id| view.catalog.group(*id));
     let mut upgrades = groups.filter(|group| group.replica_on(view.node).is_some());
-    upgrades.any(|group| group.upgrade().is_some() && group.wanted_code() == plugin)
+    upgrades.any(|group| group.upgrade().is_some() && group.desired_code() == plugin)
 }

@@ -4,7 +4,7 @@ use super::{
     creation::range_nodes, group_stats::GroupStats, resizing, schedule::Horizon, smoothing::LOAD_WINDOW_MIN,
 };
 use quorate_catalog::{
-    CatalogState, Goal, Group, Range, RangeNodes, RangePolicy, Resharding, ShardedGroup,
+    CatalogState, ReshardingGoal, Group, Range, RangeNodes, RangePolicy, Resharding, ShardedGroup,
     limits::DRIVEN_RESHARDINGS_MAX,
 };
 use quorate_placement::{
@@ -269,7 +269,7 @@ impl<'a> Planner<'a> {
         let excess = size.saturating_sub(policy.split_bytes) + policy.split_bytes / HEADROOM_DIVISOR;
         let bytes = if range.report.is_ascending { excess.min(size / 2) } else { size / 2 };
         self.catalog
-            .check_resharding(source, &at.clone().map_or(Goal::Bytes(bytes), Goal::At))
+            .check_resharding(source, &at.clone().map_or(ReshardingGoal::Bytes(bytes), ReshardingGoal::At))
             .map_err(|error| error.to_string())?;
         let fill_percent = self.facts.settings.disk_fill_percent;
         let nodes = range_nodes(&self.candidates(), source, bytes, fill_percent);
@@ -316,7 +316,7 @@ impl<'a> Planner<'a> {
             && self
                 .catalog
                 .group(lower.entry.group)
-                .is_some_and(|source| self.catalog.check_resharding(source, &Goal::Merge).is_ok());
+                .is_some_and(|source| self.catalog.check_resharding(source, &ReshardingGoal::Merge).is_ok());
         if is_possible && !is_disturbed {
             let reason = format!(
                 "the range and its upper neighbor hold only {} and use only {}",

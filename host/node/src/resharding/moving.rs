@@ -3,7 +3,7 @@
 use super::{Facts, Inheritance, Resharder, RangeContext, Step};
 use crate::{placement::priorities, planted::planted};
 use bytes::Bytes;
-use quorate_catalog::{Change, FailureRecord, Goal, RangeChange, Resharding, ReshardingEnd};
+use quorate_catalog::{Change, FailureRecord, ReshardingGoal, RangeChange, Resharding, ReshardingEnd};
 use quorate_replica::{RangeOrder, Release};
 use quorate_types::{Level, ReshardingFailure, ReshardingProgress, Slice, Verdict};
 use std::time::Duration;
@@ -38,15 +38,15 @@ impl RangeContext<'_> {
             u32::try_from(limit / SLICE_LIMIT_DIVISOR).unwrap_or(u32::MAX).min(self.facts.move_rate.slice_bytes);
         let bounds = &self.range.bounds;
         let (floor, bytes) = match &resharding.goal {
-            Goal::At(position) => (position, slice_bytes),
-            Goal::Merge => (&bounds.start, slice_bytes),
-            Goal::Bytes(goal) => {
+            ReshardingGoal::At(position) => (position, slice_bytes),
+            ReshardingGoal::Merge => (&bounds.start, slice_bytes),
+            ReshardingGoal::Bytes(goal) => {
                 let moved = self.progress(resharding).map_or(0, |progress| progress.bytes);
                 let remaining = goal.checked_sub(moved).filter(|remaining| *remaining > goal / GOAL_TOLERANCE_DIVISOR)?;
                 (&bounds.start, u32::try_from(remaining).unwrap_or(u32::MAX).min(slice_bytes))
             }
         };
-        let (target, may_empty) = (resharding.target, resharding.goal == Goal::Merge);
+        let (target, may_empty) = (resharding.target, resharding.goal == ReshardingGoal::Merge);
         let is_exempt = self.facts.catalog.level() >= Level::RELEASE_0_4;
         bounds.ends_above(floor).then(|| Release {
             slice,
@@ -61,7 +61,7 @@ impl RangeContext<'_> {
     /// Returns the settings in this range's log that the target of a split lacks, if any.
     fn inheritance(&self, resharding: &Resharding) -> Option<Inheritance> {
         let Facts { catalog, applied, .. } = *self.facts;
-        let is_due = resharding.goal != Goal::Merge
+        let is_due = resharding.goal != ReshardingGoal::Merge
             && self.progress(resharding).is_none()
             && catalog.level() >= Level::RELEASE_0_4;
         let target = catalog.group(resharding.target).filter(|_| is_due)?;
@@ -160,7 +160,7 @@ impl Resharder {
                 ReshardingFailure::Indivisible if progress.bytes > 0 => None,
                 failure => {
                     let is_key_too_large = matches!(failure, ReshardingFailure::KeyTooLarge { .. });
-                    Some(FailureRecord { is_key_too_large, why: failure.to_string() })
+                    Some(FailureRecord { is_key_too_large, cause: failure.to_string() })
                 }
             });
         context.finish(resharding, range.bounds.end.clone(), range.generation, failure)
@@ -178,7 +178,7 @@ impl Resharder {
             resharding,
             border,
             closed.generation,
-            Some(FailureRecord { is_key_too_large: false, why: reason }),
+            Some(FailureRecord { is_key_too_large: false, cause: reason }),
         )
     }
 }

@@ -86,7 +86,7 @@ impl Resharder {
                 .fold(0, u64::max)
                 .saturating_add(1),
             closed: facts.catalog.last_resharding(),
-            neighbor: sharded.above(facts.group).map(|above| above.group).or(range.neighbor),
+            neighbor: sharded.upper_neighbor(facts.group).map(|above| above.group).or(range.neighbor),
         }))
     }
 
@@ -96,7 +96,7 @@ impl Resharder {
         if !range.bounds.is_empty() && range.bounds.start < wanted.start {
             return Some(restore_border(sharded.range_at(&wanted.start, true).group, facts.group, range));
         }
-        let above = sharded.above(facts.group).filter(|_| facts.catalog.epoch() > 0)?;
+        let above = sharded.upper_neighbor(facts.group).filter(|_| facts.catalog.epoch() > 0)?;
         match self.state_of(above.group) {
             None => Some(Step::Call { group: above.group, order: None }),
             // The upper range may have passed this range's keys on, and must correct its own map entry first.

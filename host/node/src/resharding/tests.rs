@@ -4,7 +4,7 @@
 use super::*;
 use crate::placement::tests::cluster::Cluster;
 use bytes::Bytes;
-use quorate_catalog::{Goal, RangeChange, RangeNodes, RangePolicyEdit};
+use quorate_catalog::{ReshardingGoal, RangeChange, RangeNodes, RangePolicyEdit};
 use quorate_consensus::Configuration;
 use quorate_replica::{
     Command, EntryBody,
@@ -57,10 +57,10 @@ impl World {
     /// Creates a world in which a split or a merge of three keys has just been requested.
     fn resharding(is_merge: bool) -> Self {
         let mut world = Self::new();
-        world.begin(Goal::At(if is_merge { "t" } else { "c" }.into()));
+        world.begin(ReshardingGoal::At(if is_merge { "t" } else { "c" }.into()));
         if is_merge {
             world.settle();
-            world.begin(Goal::Merge);
+            world.begin(ReshardingGoal::Merge);
         }
         world
     }
@@ -99,7 +99,7 @@ impl World {
             .collect();
     }
 
-    fn begin(&mut self, goal: Goal) {
+    fn begin(&mut self, goal: ReshardingGoal) {
         let (range, generation) =
             (self.sharded().record.name.range(LOWER), self.sharded().ranges[0].generation);
         self.change(RangeChange::Begin { range, generation, goal, nodes: nodes() });
@@ -259,10 +259,10 @@ fn every_key_has_an_owner_again_after_a_range_has_lost_data() {
 fn recovered_catalog_restores_lost_merge_from_ranges() {
     for steps in 0..STEPS {
         let mut world = World::new();
-        world.begin(Goal::At("t".into()));
+        world.begin(ReshardingGoal::At("t".into()));
         world.settle();
         let before = world.cluster.catalog.clone();
-        world.begin(Goal::Merge);
+        world.begin(ReshardingGoal::Merge);
         world.run(steps);
         let survivors = before.own_wanted(&[]);
         world.cluster.catalog = before;

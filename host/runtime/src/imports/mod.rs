@@ -17,7 +17,7 @@ use crate::{
     view::{CreateGroup, GroupView},
 };
 use quorate_catalog::{
-    Change, Group, LifecycleChange, NewGroup, NewImport, Phase, Source, limits::IMPORT_STALL_MS_MAX,
+    Change, Group, LifecycleChange, NewGroup, NewImport, Phase, ImportSource, limits::IMPORT_STALL_MS_MAX,
 };
 use quorate_machine::Engine;
 use quorate_storage::DataDirectory;
@@ -38,7 +38,7 @@ pub struct ImportGroup {
     /// The execution version; `None` for the default.
     pub execution: Option<ExecutionVersion>,
     /// The source of the state.
-    pub source: Source,
+    pub source: ImportSource,
     /// Whether the import may replace an existing group with the same name.
     pub replace: bool,
     /// Whether the group stays paused after the import.

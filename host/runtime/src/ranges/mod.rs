@@ -7,7 +7,7 @@ pub use listing::{RangeView, RangesView, ReshardingView};
 use crate::{Deadline, GroupView, RequestError, catalog::Catalog, groups::Groups, resharding::Resharders};
 use bytes::Bytes;
 use quorate_catalog::{
-    CatalogReply, Change, Goal, Group, RangeChange, RangeNodes, RangePolicyEdit, Resharding, ShardedGroup,
+    CatalogReply, Change, ReshardingGoal, Group, RangeChange, RangeNodes, RangePolicyEdit, Resharding, ShardedGroup,
 };
 use quorate_node::placement::range_nodes;
 use quorate_proto::peer::v1::range_request::Ask;
@@ -61,8 +61,8 @@ impl Ranges {
         let owner = position.as_ref().map(|position| sharded.range_at(position, false).group);
         let source = self.source(name, &sharded, owner, deadline).await?;
         let goal = match position {
-            Some(position) => Goal::At(position),
-            None => Goal::Bytes((self.size(source.id, deadline).await? / 2).max(1)),
+            Some(position) => ReshardingGoal::At(position),
+            None => ReshardingGoal::Bytes((self.size(source.id, deadline).await? / 2).max(1)),
         };
         self.begin(&sharded, &source, goal, self.nodes_like(&source)?, deadline).await
     }
@@ -88,7 +88,7 @@ impl Ranges {
         });
         let lower = lower.transpose()?;
         let source = self.source(name, &sharded, lower, deadline).await?;
-        self.begin(&sharded, &source, Goal::Merge, RangeNodes::default(), deadline).await
+        self.begin(&sharded, &source, ReshardingGoal::Merge, RangeNodes::default(), deadline).await
     }
 
     /// Stops the resharding of a range, or all those of a group, after the slice in flight. Returns them.
@@ -200,7 +200,7 @@ impl Ranges {
         &self,
         sharded: &ShardedGroup,
         source: &Group,
-        goal: Goal,
+        goal: ReshardingGoal,
         nodes: RangeNodes,
         deadline: Deadline,
     ) -> Result<Resharding, RequestError> {

@@ -212,7 +212,7 @@ impl Resharders {
             self.counters.ended.add(1);
             self.counters.failed.add(end.failure.is_some().into());
             match end.failure {
-                Some(failure) => tracing::warn!(%group, moved_bytes, why = failure.why, "resharding failed"),
+                Some(failure) => tracing::warn!(%group, moved_bytes, why = failure.cause, "resharding failed"),
                 None => tracing::info!(%group, moved_bytes, "resharding ended"),
             }
         }

@@ -4,7 +4,7 @@
 use super::Versions;
 use crate::{Deadline, RequestError, plugins::PluginFailure, replicas::LocalReplica};
 use bytes::Bytes;
-use quorate_catalog::{Group, holders};
+use quorate_catalog::{Group, plugin_sources};
 use quorate_consensus::Configuration;
 use quorate_replica::{
     ReplicaFault, ReplicaStart,
@@ -167,7 +167,7 @@ impl Versions {
                         return Err(error.to_string());
                     }
                     let state = self.cluster.catalog_state();
-                    let sources = holders(&state, self.cluster.node(), state.group(group.id), digest);
+                    let sources = plugin_sources(&state, self.cluster.node(), state.group(group.id), digest);
                     // The fetch continues after a timeout, so that the next verification finds the plugin.
                     let bytes = self.plugin_bytes.clone();
                     let fetching = self.tasks.spawn(async move { bytes.fetch(digest, &sources).await });

@@ -2,7 +2,7 @@
 //! operator would.
 
 use crate::{Bug, checks::Invariant, cluster::Simulation, disk::lock, events::Event};
-use quorate_catalog::holders;
+use quorate_catalog::plugin_sources;
 use quorate_consensus::{Configuration, EntryBody, Input, Refusal, Request, RequestId, Role};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, time::Duration};
@@ -140,7 +140,7 @@ impl Simulation {
         let has_it =
             |node: NodeId| !down.contains(&node) && self.nodes[&node].plugins.contains(&known.digest);
         survivors.iter().filter(|survivor| !survivor.role.is_witness()).all(|survivor| {
-            let holders = holders(&catalog, survivor.node, Some(known), known.digest);
+            let holders = plugin_sources(&catalog, survivor.node, Some(known), known.digest);
             has_it(survivor.node) || holders.into_iter().any(has_it)
         })
     }

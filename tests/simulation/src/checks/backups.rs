@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{archive::State, machine::with_digest};
 use quorate_backup_plan::HistoryId;
-use quorate_catalog::{Group, Source};
+use quorate_catalog::{Group, ImportSource};
 use quorate_consensus::{LogEntry, LogPoint};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupId, MachineKind};
@@ -85,7 +85,7 @@ impl Checks {
     /// Starts the model of an imported group, so that all other checks apply to it.
     pub(crate) fn imported(&mut self, group: &Group, point: AppliedPoint, state: &State, voters: usize) {
         let source = group.origin.as_ref().and_then(|origin| {
-            let Source { group, index, term, .. } = origin.source;
+            let ImportSource { group, index, term, .. } = origin.source;
             self.groups.get(&group)?.reference.in_any_epoch(LogPoint { index, term })
         });
         let retention = source

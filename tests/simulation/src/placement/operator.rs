@@ -118,7 +118,7 @@ impl Simulation {
             self.change_catalog(Change::SetNodeStatus { node: draining.id, status: NodeStatus::Active });
         } else {
             let at_once = if self.random.placement.chance(500) { 1 } else { 4 };
-            self.change_placement(PlacementChange::Drain { node, at_once });
+            self.change_placement(PlacementChange::Drain { node, concurrent_moves_max: at_once });
         }
     }
 

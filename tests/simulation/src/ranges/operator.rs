@@ -11,7 +11,7 @@ use crate::{
     plan::Plan,
 };
 use quorate_catalog::{
-    Change, Goal, NewGroup, NewRange, NewSharded, RangeChange, RangeNodes, RangePolicy, RangePolicyEdit,
+    Change, ReshardingGoal, NewGroup, NewRange, NewSharded, RangeChange, RangeNodes, RangePolicy, RangePolicyEdit,
     ShardedGroup,
 };
 use quorate_replica::{EntryBody, Order, RangeOrder, ports::GroupLimits};
@@ -94,9 +94,9 @@ impl Simulation {
         let (entry, name) = (self.ranges.random.pick(&sharded.ranges)?, sharded.record.name.clone());
         let (range, may_split) = (name.range(entry.group), sharded.owners().count() < RANGES_MAX);
         let goal = match self.ranges.random.below(100) {
-            0..30 if may_split => Goal::At(sharded.partitioning.position(self.ranges.some_key().as_bytes())),
-            30..45 if may_split => Goal::Bytes(self.ranges.random.between(30, 200)),
-            45..70 => Goal::Merge,
+            0..30 if may_split => ReshardingGoal::At(sharded.partitioning.position(self.ranges.some_key().as_bytes())),
+            30..45 if may_split => ReshardingGoal::Bytes(self.ranges.random.between(30, 200)),
+            45..70 => ReshardingGoal::Merge,
             70..72 => return Some(Change::Ranges(RangeChange::Stop(range))),
             72 if self.faults.has(FaultKind::Versions) => {
                 let version = self.ranges.random.pick(&[1, 2, VERSIONS])?;
@@ -115,7 +115,7 @@ impl Simulation {
             }
             _ => return None,
         };
-        let voters = if goal == Goal::Merge { Vec::new() } else { self.three_nodes() };
+        let voters = if goal == ReshardingGoal::Merge { Vec::new() } else { self.three_nodes() };
         let nodes = RangeNodes { voters, witnesses: Vec::new() };
         Some(Change::Ranges(RangeChange::Begin { range, generation: entry.generation, goal, nodes }))
     }

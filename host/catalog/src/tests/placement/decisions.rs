@@ -181,7 +181,7 @@ fn replacement_during_drain_neither_shrinks_nor_pins_group() {
 fn only_a_manual_change_pins_the_catalogs_voters() {
     let mut catalog = Catalog::acting();
     let five = || SetCatalogVoters(ids(&[1, 2, 3, 4, 5]));
-    catalog.must(Change::Placement(PlacementChange::GrowOwnVoters { voters: ids(&[1, 2, 3]), changes: 0 }));
+    catalog.must(Change::Placement(PlacementChange::GrowCatalogVoters { voters: ids(&[1, 2, 3]), changes: 0 }));
     assert!(catalog.accepts(0, CatalogVoters, five()));
     catalog.must(Change::ChangeCatalogVoters { voters: ids(&[1, 2, 3]), changes: 2 });
     assert!(!catalog.accepts(0, CatalogVoters, five()));

@@ -2,7 +2,7 @@
 
 use super::{Catalog, label, moving, pause, prefer, request_drain, settings, spread};
 use crate::{
-    CatalogError, Change, Drain, LifecycleChange, NewImport, PlacementChange, Source,
+    CatalogError, Change, Drain, LifecycleChange, NewImport, PlacementChange, ImportSource,
     tests::fixtures::{ENGINE, complete, create, register_as},
 };
 use quorate_replica::ports::StateDigest;
@@ -31,12 +31,12 @@ fn assigned_labels_and_a_drain_survive_a_restart() {
     ] {
         catalog.must(change);
         let node = catalog.state.node(NodeId(1)).expect("registered");
-        assert_eq!((node.labels().to_string().as_str(), node.drain), (labels, Some(Drain { at_once: 3 })));
+        assert_eq!((node.labels().to_string().as_str(), node.drain), (labels, Some(Drain { concurrent_moves_max: 3 })));
     }
 }
 
 #[test]
-fn an_edit_changes_only_its_fields_and_repeating_it_changes_nothing() {
+fn edits_are_partial_and_idempotent() {
     let mut catalog = Catalog::acting();
     let expected =
         PlacementSettings { dead_after_ms: 1_000, settle_ms: 0, ..catalog.state.placement_settings() };
@@ -94,12 +94,12 @@ fn invalid_input_is_refused_with_its_cause() {
 }
 
 #[test]
-fn an_import_keeps_its_preferences_and_is_repaired_once_it_has_its_state() {
+fn import_keeps_preferences_and_is_repaired_after_upload() {
     let mut catalog = Catalog::acting();
     let Change::CreateGroup(mut group) = create("acme/5", "acme/kv@1", &[1, 2, 3]) else { unreachable!() };
     group.placement.lead = "zone=a".parse().ok();
     let (placement, name) = (group.placement.clone(), group.name.detached(GroupId(5)));
-    let source = Source {
+    let source = ImportSource {
         cluster: "old".into(),
         group: GroupId(1),
         name: group.name.clone(),

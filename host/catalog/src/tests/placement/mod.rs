@@ -104,7 +104,7 @@ fn pause(duration_ms: u64) -> Change {
 }
 
 fn request_drain(node: u64, at_once: u32) -> Change {
-    Change::Placement(PlacementChange::Drain { node: NodeId(node), at_once })
+    Change::Placement(PlacementChange::Drain { node: NodeId(node), concurrent_moves_max: at_once })
 }
 
 fn prefer(name: &str, edit: GroupPlacementEdit) -> Change {

@@ -18,7 +18,7 @@ fn stuck_drain() -> Cluster {
     let mut cluster = Cluster::new(5, &[[1, 2, 4]]);
     cluster.finishes_moves = false;
     cluster.set_mode(PlacementMode::Advise);
-    cluster.change(PlacementChange::Drain { node: NodeId(4), at_once: 1 });
+    cluster.change(PlacementChange::Drain { node: NodeId(4), concurrent_moves_max: 1 });
     cluster.run(1);
     cluster
 }
@@ -44,7 +44,7 @@ fn advise_mode_executes_only_drains_unless_paused() {
     cluster.run(5);
     assert_ne!(cluster.inspect().overview().decisions, []);
     cluster.change(PlacementChange::Pause { duration_ms: 20_000 });
-    cluster.change(PlacementChange::Drain { node: NodeId(4), at_once: 1 });
+    cluster.change(PlacementChange::Drain { node: NodeId(4), concurrent_moves_max: 1 });
     cluster.run(19);
     assert_eq!(cluster.proposals, 0);
     assert_eq!(cluster.inspect().overview().waits[..2], [DriverWait::Paused, DriverWait::Advising]);
@@ -94,7 +94,7 @@ fn quick_moves_do_not_overfill_a_disk_between_two_reports() {
     let mut cluster = Cluster::new(4, &[[1, 2, 4]; 12]);
     cluster.groups.values_mut().for_each(|(_, sample)| sample.bytes = GIB);
     cluster.node(3).vitals.disk_used_bytes = 73 * GIB;
-    cluster.change(PlacementChange::Drain { node: NodeId(4), at_once: 4 });
+    cluster.change(PlacementChange::Drain { node: NodeId(4), concurrent_moves_max: 4 });
     cluster.run(1);
     assert!((2..=7).contains(&cluster.replicas_on(3)), "{}", cluster.replicas_on(3));
 }

@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, GIB, sample};
 use quorate_catalog::{
-    Change, FailureRecord, Goal, PlacementChange, RangeChange, RangeNodes, RangePolicyEdit, ReshardingEnd,
+    Change, FailureRecord, ReshardingGoal, PlacementChange, RangeChange, RangeNodes, RangePolicyEdit, ReshardingEnd,
     ShardedGroup,
 };
 use quorate_types::{
@@ -51,12 +51,12 @@ impl Cluster {
 
     fn finish(&mut self, failure: Option<&str>) {
         let (number, border) = (self.sharded().reshardings[0].number, failure.is_none().then(|| "m".into()));
-        let failure = failure.map(|why| FailureRecord { is_key_too_large: true, why: why.into() });
+        let failure = failure.map(|why| FailureRecord { is_key_too_large: true, cause: why.into() });
         let end = ReshardingEnd { source: FIRST, number, border, generation: 2, moved_bytes: 1, failure };
         self.apply(Change::Ranges(RangeChange::Finish(end)));
     }
 
-    fn goals_after(&mut self, seconds: u64, busy_ms_per_second: u64) -> Vec<Goal> {
+    fn goals_after(&mut self, seconds: u64, busy_ms_per_second: u64) -> Vec<ReshardingGoal> {
         for _ in 0..seconds {
             self.groups.get_mut(&FIRST).unwrap().1.command_time += Duration::from_millis(busy_ms_per_second);
             self.run(1);
@@ -74,7 +74,7 @@ impl Cluster {
 #[test]
 fn a_large_range_is_halved_once_onto_the_emptiest_nodes_and_merged_when_small() {
     let mut cluster = Cluster::with_range(2 * GIB);
-    assert_eq!(cluster.goals_after(2, 0), [Goal::Bytes(GIB)]);
+    assert_eq!(cluster.goals_after(2, 0), [ReshardingGoal::Bytes(GIB)]);
     assert_eq!([4, 5].map(|node| cluster.replicas_on(node)), [1, 1]);
     cluster.finish(None);
     assert_eq!(cluster.goals_after(10, 0), [], "the reported size belongs to the former bounds");
@@ -85,7 +85,7 @@ fn a_large_range_is_halved_once_onto_the_emptiest_nodes_and_merged_when_small() 
     assert_eq!(cluster.goals_after(40, 0), [], "the merged range could run out of idempotency keys");
     cluster.report().keys_crowded_until_ms = 1;
     assert_eq!(cluster.goals_after(25, 0), []);
-    assert_eq!(cluster.goals_after(10, 0), [Goal::Merge]);
+    assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Merge]);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn operator_defined_border_is_not_merged_away() {
     let split = RangeChange::Begin {
         range: "acme/g1:1".parse().unwrap(),
         generation: 1,
-        goal: Goal::At("m".into()),
+        goal: ReshardingGoal::At("m".into()),
         nodes,
     };
     cluster.apply(Change::Ranges(split));
@@ -113,7 +113,7 @@ fn sustained_load_splits_at_median_unless_on_one_key() {
     assert_eq!(cluster.goals_after(30, 700), []);
     cluster.assert_explains("one key");
     cluster.report().median = Some("k".into());
-    assert_eq!(cluster.goals_after(10, 700), [Goal::At("k".into())]);
+    assert_eq!(cluster.goals_after(10, 700), [ReshardingGoal::At("k".into())]);
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn obstacles_to_a_split_are_respected_and_explained() {
     cluster.finish(Some("key \"whale\" is too large"));
     assert_eq!(cluster.goals_after(590, 0), []);
     cluster.assert_explains("whale");
-    assert_eq!(cluster.goals_after(20, 0), [Goal::Bytes(GIB)]);
+    assert_eq!(cluster.goals_after(20, 0), [ReshardingGoal::Bytes(GIB)]);
 }
 
 #[test]
@@ -149,12 +149,12 @@ fn ascending_keys_are_split_near_the_top_and_never_by_load() {
     assert_eq!(cluster.goals_after(90, 700), []);
     cluster.assert_explains("use a hashed group");
     cluster.report().bytes = GIB + 100;
-    assert_eq!(cluster.goals_after(2, 0), [Goal::Bytes(100 + GIB / 10)]);
+    assert_eq!(cluster.goals_after(2, 0), [ReshardingGoal::Bytes(100 + GIB / 10)]);
 }
 
 #[test]
 fn a_range_is_not_merged_into_one_with_fewer_replicas() {
-    for (voters, expected) in [(&[1][..], &[][..]), (&[1, 2, 3], &[Goal::Merge])] {
+    for (voters, expected) in [(&[1][..], &[][..]), (&[1, 2, 3], &[ReshardingGoal::Merge])] {
         let mut cluster = Cluster::with_range(0);
         let (voters, witnesses) = (voters.iter().copied().map(NodeId).collect(), Vec::new());
         let action =

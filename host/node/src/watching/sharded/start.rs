@@ -26,7 +26,7 @@ impl From<&ShardedGroup> for RangeSet {
             group: sharded.record.id,
             ranges: sharded.groups().collect(),
             retired: sharded.retired.iter().map(|retired| retired.group).collect(),
-            removed: sharded.removed,
+            removed: sharded.removed_count,
         }
     }
 }

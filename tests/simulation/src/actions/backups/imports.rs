@@ -10,7 +10,7 @@ use crate::{
     planted::Bug,
 };
 use quorate_backup_plan::{History, HistoryId, Selector, Target};
-use quorate_catalog::{CatalogState, Group, LifecycleChange, NewGroup, NewImport, Phase, Source};
+use quorate_catalog::{CatalogState, Group, LifecycleChange, NewGroup, NewImport, Phase, ImportSource};
 use quorate_replica::{ports::SnapshotTail, replayer::StateSummary};
 use quorate_types::{CheckpointMode, GroupPlacement, NodeId};
 use std::{mem, time::Duration};
@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// A client with an import in progress.
 pub(super) struct Import {
-    source: Source,
+    source: ImportSource,
     /// The state to upload. `None` once it is uploaded.
     payload: Option<Payload>,
     /// The requested number of voters, including witnesses.
@@ -126,7 +126,7 @@ impl Simulation {
         };
         // The catalog stores only the source cluster's ID, so a unique ID lets the client recognize its own
         // import.
-        let source = Source {
+        let source = ImportSource {
             cluster: ticket.to_string(),
             group: id.group,
             name: id.name.clone(),
