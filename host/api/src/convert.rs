@@ -284,7 +284,7 @@ pub(super) fn upgrade(upgrade: &Upgrade) -> v1::Upgrade {
         rollback: upgrade.is_rollback,
         settings: upgrade.edit.as_ref().map(settings_change),
         actor: upgrade.actor.clone(),
-        asked_ms: upgrade.asked_ms,
+        asked_ms: upgrade.requested_ms,
         prepared_nodes: upgrade.prepared.iter().map(|node| node.0).collect(),
         outcome: upgrade.outcome.as_ref().map(|outcome| v1::UpgradeOutcome {
             index: outcome.index.unwrap_or_default(),
@@ -311,7 +311,7 @@ fn alarm(alarm: &Alarm) -> v1::Alarm {
         kind: v1::AlarmKind::Unspecified.into(),
         node: alarm.node.0,
         replica: alarm.replica.0,
-        what: alarm.what.clone(),
+        what: alarm.description.clone(),
         raised_ms: alarm.raised_ms,
         ended_ms: alarm.ended_ms,
     }

@@ -79,7 +79,7 @@ pub fn reconcile(
         let Some(replica) = group.replica_on(node) else { continue };
         // A witness runs no plugin, so it needs neither the plugin's file nor a matching engine.
         let is_witness = group.is_witness(replica);
-        if !is_witness && !group.runs_on(&inventory.engine_fingerprint) {
+        if !is_witness && !group.supports_engine(&inventory.engine_fingerprint) {
             let engine_fingerprint = group.engine_fingerprint.clone();
             instructions.push(Instruction::EngineMismatch { group: group.id, replica, engine_fingerprint });
             continue;
@@ -124,7 +124,7 @@ pub fn plugin_sources(
 ) -> Vec<NodeId> {
     let published = state.plugin_with_digest(digest).map_or(&[][..], |plugin| &plugin.held_by);
     let mut sources = Vec::new();
-    let members = group.into_iter().flat_map(Group::placed);
+    let members = group.into_iter().flat_map(Group::placed_members);
     let with_data = members.filter(|member| !member.role.is_witness()).map(|member| member.node);
     for holder in published.iter().copied().chain(with_data).chain(state.nodes().map(|other| other.id)) {
         if holder != node && !sources.contains(&holder) {

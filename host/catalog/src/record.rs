@@ -85,20 +85,20 @@ pub struct Group {
     /// The engine that the group's data replicas need on execution version 1.
     pub engine_fingerprint: String,
     /// The membership at the start of the group's log.
-    pub founders: Vec<Member>,
+    pub initial_members: Vec<Member>,
     /// The membership as of the last completed change.
     pub members: Vec<Member>,
     /// The number of membership changes requested so far, which is also the sequence number of the latest.
-    pub changes: u64,
+    pub membership_changes: u64,
     /// The latest membership change, until it completes.
-    pub change: Option<MembersChange>,
+    pub pending_change: Option<MembersChange>,
     /// The number of times the group was recovered from quorum loss.
     pub epoch: u64,
     /// The digest of the plugin that the group was created with.
     pub initial_plugin: PluginDigest,
     /// The number of upgrades and reconfigurations requested so far, which is also the sequence number of the
     /// latest.
-    pub upgrades_asked: u64,
+    pub upgrades_requested: u64,
     /// The most recent upgrades and reconfigurations, oldest first. Only the last can be in progress.
     pub upgrades: Vec<Upgrade>,
     /// The most recent alarms about broken replicas, oldest first.
@@ -141,13 +141,13 @@ impl Group {
 
     /// The target of the pending membership change, or the current members if there is none.
     #[must_use]
-    pub fn wanted(&self) -> &[Member] {
-        self.change.as_ref().map_or(&self.members, |change| &change.wanted)
+    pub fn desired_members(&self) -> &[Member] {
+        self.pending_change.as_ref().map_or(&self.members, |change| &change.desired)
     }
 
     /// The nodes of the desired members that have this role.
     pub fn wanted_nodes(&self, role: MemberRole) -> impl Iterator<Item = NodeId> + Clone {
-        self.wanted().iter().filter(move |member| member.role == role).map(|member| member.node)
+        self.desired_members().iter().filter(move |member| member.role == role).map(|member| member.node)
     }
 
     /// Compares the number of desired voters with [`GroupPlacement::replicas`]. Returns `Equal` if that is
@@ -161,14 +161,14 @@ impl Group {
     /// The membership change in flight, if it is a move by the placement driver.
     #[must_use]
     pub fn driven_move(&self) -> Option<DrivenMove> {
-        self.change.as_ref()?.driven
+        self.pending_change.as_ref()?.driven
     }
 
     /// Returns every replica that must currently exist: the members, the joining replicas, and the leaving
     /// replicas that may have joined in an earlier change. A node hosts at most one of them.
-    pub fn placed(&self) -> impl Iterator<Item = &Member> {
-        let change = self.change.iter();
-        let others = change.flat_map(|change| change.wanted.iter().chain(&change.leaving));
+    pub fn placed_members(&self) -> impl Iterator<Item = &Member> {
+        let change = self.pending_change.iter();
+        let others = change.flat_map(|change| change.desired.iter().chain(&change.leaving));
         let known = |member: &&Member| self.members.iter().any(|known| known.replica == member.replica);
         self.members.iter().chain(others.filter(move |member| !known(member)))
     }
@@ -209,7 +209,7 @@ impl Group {
 
     /// Whether a node with this engine fingerprint can host a data replica.
     #[must_use]
-    pub fn runs_on(&self, engine_fingerprint: &str) -> bool {
+    pub fn supports_engine(&self, engine_fingerprint: &str) -> bool {
         self.required_engine().is_none_or(|required| required == engine_fingerprint)
     }
 
@@ -230,7 +230,7 @@ impl Group {
     pub fn previous_plugins(&self) -> Vec<&PluginReference> {
         let mut previous: Vec<_> =
             self.origin.iter().flat_map(|origin| &origin.source.previous_plugins).collect();
-        for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.is_done() && upgrade.edit.is_none()) {
+        for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.has_succeeded() && upgrade.edit.is_none()) {
             if upgrade.is_rollback {
                 previous.pop();
             } else if !self.is_sharded() || upgrade.from != upgrade.to {
@@ -255,20 +255,20 @@ impl Group {
     /// Returns the group's replica on a node, including one that is joining or leaving.
     #[must_use]
     pub fn replica_on(&self, node: NodeId) -> Option<ReplicaId> {
-        self.placed().find(|member| member.node == node).map(|member| member.replica)
+        self.placed_members().find(|member| member.node == node).map(|member| member.replica)
     }
 
     /// Whether this replica is a witness, which stores no commands and no state.
     #[must_use]
     pub fn is_witness(&self, replica: ReplicaId) -> bool {
-        self.placed().any(|member| member.replica == replica && member.role.is_witness())
+        self.placed_members().any(|member| member.replica == replica && member.role.is_witness())
     }
 
     /// Whether this replica is a member at the start of the group's log. All other replicas join a running
     /// group.
     #[must_use]
-    pub fn is_founder(&self, replica: ReplicaId) -> bool {
-        self.founders.iter().any(|member| member.replica == replica)
+    pub fn is_initial_member(&self, replica: ReplicaId) -> bool {
+        self.initial_members.iter().any(|member| member.replica == replica)
     }
 
     /// How far the first index of an imported group was ahead of the catalog's clock; 0 for other groups.
@@ -290,14 +290,14 @@ pub struct MembersChange {
     /// The change's sequence number within the group.
     pub number: u64,
     /// The target membership.
-    pub wanted: Vec<Member>,
+    pub desired: Vec<Member>,
     /// Replicas added by a superseded change, which may already have joined and must be removed.
     pub leaving: Vec<Member>,
     /// The time of the request, in milliseconds since the Unix epoch.
-    pub began_ms: u64,
+    pub started_ms: u64,
     /// The node and role of a new replica to add once this change completes, as the replacement for a broken
     /// one.
-    pub renews: Option<(NodeId, MemberRole)>,
+    pub replacement: Option<(NodeId, MemberRole)>,
     /// Set if this is a move by the placement driver. A change that supersedes the move does not inherit it.
     pub driven: Option<DrivenMove>,
 }
@@ -308,7 +308,7 @@ pub struct Alarm {
     pub node: NodeId,
     pub replica: ReplicaId,
     /// A description of the fault.
-    pub what: String,
+    pub description: String,
     /// When the alarm was raised, in milliseconds since the Unix epoch.
     pub raised_ms: u64,
     /// When the replica was replaced or removed, in milliseconds since the Unix epoch. 0 while the alarm is
@@ -348,7 +348,7 @@ pub struct Upgrade {
     /// The name of the requester.
     pub actor: String,
     /// The time of the request, in milliseconds since the Unix epoch.
-    pub asked_ms: u64,
+    pub requested_ms: u64,
     /// The nodes that have compiled the target version, sorted by ID.
     pub prepared: Vec<NodeId>,
     /// `None` while the upgrade is in progress.
@@ -359,14 +359,14 @@ impl Upgrade {
     /// Creates the record of the group's next upgrade, initially with the current plugin as its target.
     pub(crate) fn next(group: &Group, actor: &str, requested_ms: u64) -> Self {
         Self {
-            number: group.upgrades_asked.saturating_add(1),
+            number: group.upgrades_requested.saturating_add(1),
             from: group.plugin.clone(),
             to: group.plugin.clone(),
             digest: group.digest,
             is_rollback: false,
             edit: None,
             actor: actor.to_owned(),
-            asked_ms: requested_ms,
+            requested_ms,
             prepared: Vec::new(),
             outcome: None,
         }
@@ -380,7 +380,7 @@ impl Upgrade {
 
     /// Whether the upgrade was activated successfully.
     #[must_use]
-    pub fn is_done(&self) -> bool {
+    pub fn has_succeeded(&self) -> bool {
         self.outcome.as_ref().is_some_and(|outcome| outcome.failure.is_none())
     }
 }
@@ -405,7 +405,7 @@ pub struct Tombstone {
     /// The deletion time, in milliseconds since the Unix epoch.
     pub deleted_ms: u64,
     /// The group's [`Group::clock_lead_ms`].
-    pub lead_ms: u64,
+    pub clock_lead_ms: u64,
 }
 
 /// An audit log record of one catalog change.

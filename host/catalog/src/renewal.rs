@@ -41,16 +41,16 @@ impl Group {
         let votes = |members: &[Member]| {
             members.iter().any(|member| member.replica == replica && member.role.votes())
         };
-        match &self.change {
+        match &self.pending_change {
             None if may_go => Renewal::Member,
             None => Renewal::Never,
-            Some(change) => match (has(&self.members), has(&change.wanted)) {
+            Some(change) => match (has(&self.members), has(&change.desired)) {
                 (false, true) => Renewal::Newcomer,
                 // The pending change removes the replica anyway.
                 (_, false) => Renewal::Later,
                 // The change promotes the broken learner, so it would wait forever for it to catch up.
-                (true, true) if votes(&change.wanted) && !votes(&self.members) => Renewal::Member,
-                (true, true) if can_spare(&change.wanted, is_broken) => Renewal::Later,
+                (true, true) if votes(&change.desired) && !votes(&self.members) => Renewal::Member,
+                (true, true) if can_spare(&change.desired, is_broken) => Renewal::Later,
                 (true, true) if may_go => Renewal::Member,
                 (true, true) => Renewal::Never,
             },

@@ -112,7 +112,7 @@ pub fn first_snapshot(
         range: group.initial_range(),
         timers,
         poison: Poison::freezing_after(group.freeze_after_traps),
-        ..AppliedPoint::initial(Configuration::new(group.founders.clone()))
+        ..AppliedPoint::initial(Configuration::new(group.initial_members.clone()))
     };
     Ok(SnapshotHeader { point, kind: group.kind, plugin: group.initial_plugin, state_version, tail: None })
 }

@@ -107,10 +107,10 @@ impl ReplicaSpec {
 /// the replica fails to open, rather than starting empty.
 #[must_use]
 pub fn new_log(group: &Group, replica: ReplicaId) -> RaftState {
-    if !group.is_founder(replica) {
+    if !group.is_initial_member(replica) {
         return RaftState::joining(group.id, replica);
     }
-    let log = RaftState::bootstrap(group.id, replica, group.founders.clone());
+    let log = RaftState::bootstrap(group.id, replica, group.initial_members.clone());
     let Some(origin) = group.origin.as_ref().filter(|_| !planted!(ImportFoundsEmpty)) else { return log };
     let (index, term) = (origin.index, origin.term);
     RaftState {

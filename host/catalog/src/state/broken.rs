@@ -41,7 +41,7 @@ impl CatalogState {
         if !is_noted {
             let what = cut(what, ALARM_BYTES_MAX);
             let _ = write!(text, ": {what}");
-            group.alarms.push(Alarm { node, replica, what, raised_ms: time_ms, ended_ms: 0 });
+            group.alarms.push(Alarm { node, replica, description: what, raised_ms: time_ms, ended_ms: 0 });
             let old = group.alarms.len().saturating_sub(GROUP_ALARMS_MAX);
             group.alarms.drain(..old);
         }
@@ -58,7 +58,7 @@ impl CatalogState {
             }
             Renewal::Newcomer => {
                 take_back(&mut group, time_ms);
-                let members = members_text(group.wanted());
+                let members = members_text(group.desired_members());
                 let _ = write!(text, "; the change of members that wanted it is taken back: {members}");
             }
             _ => {}
@@ -74,9 +74,9 @@ fn take_out(group: &mut Group, replica: ReplicaId, time_ms: u64) {
     let renews = group.members.iter().find(|member| member.replica == replica);
     let renews = renews.map(|member| (member.node, member.role));
     take_back(group, time_ms);
-    if let Some(change) = &mut group.change {
-        change.wanted.retain(|member| member.replica != replica);
-        change.renews = renews;
+    if let Some(change) = &mut group.pending_change {
+        change.desired.retain(|member| member.replica != replica);
+        change.replacement = renews;
     }
 }
 
@@ -84,13 +84,13 @@ fn take_out(group: &mut Group, replica: ReplicaId, time_ms: u64) {
 /// being replaced.
 fn take_back(group: &mut Group, time_ms: u64) {
     let is_member = |member: &Member| group.members.iter().any(|known| known.replica == member.replica);
-    let leaving = group.placed().filter(|member| !is_member(member)).copied().collect();
-    let renews = group.change.as_ref().and_then(|change| change.renews);
+    let leaving = group.placed_members().filter(|member| !is_member(member)).copied().collect();
+    let renews = group.pending_change.as_ref().and_then(|change| change.replacement);
     let stays = |member: &&Member| renews.is_none_or(|(node, _)| node != member.node);
     let wanted = group.members.iter().filter(stays).copied().collect();
-    group.changes = group.changes.saturating_add(1);
-    let number = group.changes;
-    group.change = Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews, driven: None });
+    group.membership_changes = group.membership_changes.saturating_add(1);
+    let number = group.membership_changes;
+    group.pending_change = Some(MembersChange { number, desired: wanted, leaving, started_ms: time_ms, replacement: renews, driven: None });
 }
 
 /// Substitutes a new replica on the same node for one that is still joining.
@@ -98,10 +98,10 @@ fn take_back(group: &mut Group, time_ms: u64) {
 /// The change gets a new number, so that a leader cannot complete the old one. The old replica is destroyed
 /// immediately, so it never votes again even if Raft already counts it as a voter.
 fn exchange(group: &mut Group, replica: ReplicaId, by: ReplicaId) {
-    let Some(change) = &mut group.change else { return };
-    group.changes = group.changes.saturating_add(1);
-    change.number = group.changes;
-    for member in change.wanted.iter_mut().filter(|member| member.replica == replica) {
+    let Some(change) = &mut group.pending_change else { return };
+    group.membership_changes = group.membership_changes.saturating_add(1);
+    change.number = group.membership_changes;
+    for member in change.desired.iter_mut().filter(|member| member.replica == replica) {
         member.replica = by;
     }
 }

@@ -54,7 +54,7 @@ impl CatalogState {
         if decision.group.is_catalog() {
             return Some((catalog_group().name, self.set_catalog_voters(decision)?));
         }
-        let group = self.group(decision.group).filter(|group| group.changes == decision.changes)?.clone();
+        let group = self.group(decision.group).filter(|group| group.membership_changes == decision.changes)?.clone();
         let action = match decision.action {
             PlacementAction::Move { from, to } => {
                 self.start_move(&group, DrivenMove { from, to, rule: decision.rule }, time_ms)
@@ -109,7 +109,7 @@ impl CatalogState {
     /// replicas. Returns whether it did.
     fn resize(&mut self, group: &Group, expected: Ordering, edit: &MembersEdit, time_ms: u64) -> bool {
         group.compare_replicas() == expected
-            && group.change.is_none()
+            && group.pending_change.is_none()
             && group.phase.is_active()
             && self.free_resizing_slots() > 0
             && matches!(self.change_members(&group.name, edit, &[], time_ms), Ok((_, Some(_))))
@@ -152,7 +152,7 @@ impl CatalogState {
             PlacementRule::Repair | PlacementRule::Drain => {
                 group.driven_move().is_none() && !group.phase.awaits_state()
             }
-            _ => group.change.is_none() && group.phase.is_active() && !group.placement.is_pinned,
+            _ => group.pending_change.is_none() && group.phase.is_active() && !group.placement.is_pinned,
         };
         if !may_move || group.replica_on(to).is_some() || !self.has_move_slot(driven) {
             return None;
@@ -161,7 +161,7 @@ impl CatalogState {
         // Replacing a joining replica adds no extra copy to an operator's change. Such a move holds no slot,
         // so that the change's other dead joining replicas can be replaced too.
         let replaces_member = group.members.iter().any(|member| member.node == from);
-        if let Some(change) = group.change.as_mut().filter(|_| replaces_member) {
+        if let Some(change) = group.pending_change.as_mut().filter(|_| replaces_member) {
             change.driven = Some(driven);
         }
         group.moved_ms = time_ms;
@@ -192,7 +192,7 @@ impl CatalogState {
     }
 
     fn replace_member(&mut self, group: &Group, old: NodeId, new: NodeId, time_ms: u64) -> Option<Group> {
-        let role = group.wanted().iter().find(|member| member.node == old)?.role;
+        let role = group.desired_members().iter().find(|member| member.node == old)?.role;
         let edit = MembersEdit::Partial { add: vec![(new, role)], remove: vec![old], promote: Vec::new() };
         self.change_members(&group.name, &edit, &[], time_ms).ok().map(|(group, _)| group)
     }

@@ -168,7 +168,7 @@ impl CatalogState {
     pub(super) fn purge(&mut self, name: &GroupName, time_ms: u64) -> Option<Tombstone> {
         let group = self.record_named(name)?;
         let tombstone =
-            Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, lead_ms: group.clock_lead_ms() };
+            Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, clock_lead_ms: group.clock_lead_ms() };
         if group.is_sharded() {
             for range in self.ranges_of(group) {
                 self.purge(&range.name, time_ms);

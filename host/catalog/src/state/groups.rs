@@ -11,7 +11,7 @@ use std::{
 };
 
 /// The number of consecutive IDs per page. A change copies one page, and a comparison skips shared pages.
-const PAGE_IDS: u64 = 128;
+const IDS_PER_PAGE: u64 = 128;
 
 type Page = BTreeMap<GroupId, Arc<Group>>;
 
@@ -20,10 +20,10 @@ pub(super) struct GroupTable {
     /// No page is empty and no count is zero, so that equal contents compare equal.
     pages: RedBlackTreeMapSync<u64, Arc<Page>>,
     len: usize,
-    replicas: RedBlackTreeMapSync<NodeId, usize>,
-    first_choices: RedBlackTreeMapSync<NodeId, usize>,
+    replica_counts: RedBlackTreeMapSync<NodeId, usize>,
+    initial_leaders: RedBlackTreeMapSync<NodeId, usize>,
     /// The number of groups that are not deleted, by tenant.
-    live: RedBlackTreeMapSync<String, usize>,
+    live_counts: RedBlackTreeMapSync<String, usize>,
     changing: RedBlackTreeSetSync<GroupId>,
     /// Deleted groups and imports, by expiry time.
     expiries: RedBlackTreeSetSync<(u64, GroupId)>,
@@ -32,13 +32,13 @@ pub(super) struct GroupTable {
 }
 
 #[derive(Clone, Copy)]
-enum Edit {
+enum IndexOp {
     Add,
     Remove,
 }
 
-impl Edit {
-    fn count<K: Ord + Clone>(self, counts: &mut RedBlackTreeMapSync<K, usize>, key: K) {
+impl IndexOp {
+    fn update_count<K: Ord + Clone>(self, counts: &mut RedBlackTreeMapSync<K, usize>, key: K) {
         match (self, counts.get(&key).copied().unwrap_or_default()) {
             (Self::Add, count) => counts.insert_mut(key, count + 1),
             (Self::Remove, 0 | 1) => _ = counts.remove_mut(&key),
@@ -46,7 +46,7 @@ impl Edit {
         }
     }
 
-    fn mark<K: Ord + Clone>(self, set: &mut RedBlackTreeSetSync<K>, key: K) {
+    fn update_set<K: Ord + Clone>(self, set: &mut RedBlackTreeSetSync<K>, key: K) {
         match self {
             Self::Add => set.insert_mut(key),
             Self::Remove => _ = set.remove_mut(&key),
@@ -60,7 +60,7 @@ impl GroupTable {
     }
 
     pub(super) fn get(&self, id: GroupId) -> Option<&Group> {
-        self.pages.get(&(id.0 / PAGE_IDS))?.get(&id).map(Arc::as_ref)
+        self.pages.get(&(id.0 / IDS_PER_PAGE))?.get(&id).map(Arc::as_ref)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Group> {
@@ -70,29 +70,29 @@ impl GroupTable {
     /// Adds a group, or replaces the one with its ID.
     pub(super) fn insert(&mut self, group: Group) {
         self.remove(group.id);
-        self.index(&group, Edit::Add);
+        self.update_indexes(&group, IndexOp::Add);
         self.len += 1;
-        let (number, id, group) = (group.id.0 / PAGE_IDS, group.id, Arc::new(group));
-        match self.pages.get_mut(&number) {
+        let (page_index, id, group) = (group.id.0 / IDS_PER_PAGE, group.id, Arc::new(group));
+        match self.pages.get_mut(&page_index) {
             Some(page) => _ = Arc::make_mut(page).insert(id, group),
-            None => self.pages.insert_mut(number, Arc::new(Page::from([(id, group)]))),
+            None => self.pages.insert_mut(page_index, Arc::new(Page::from([(id, group)]))),
         }
     }
 
     pub(super) fn remove(&mut self, id: GroupId) {
-        let number = id.0 / PAGE_IDS;
-        let Some(page) = self.pages.get_mut(&number) else { return };
+        let page_index = id.0 / IDS_PER_PAGE;
+        let Some(page) = self.pages.get_mut(&page_index) else { return };
         let Some(group) = Arc::make_mut(page).remove(&id) else { return };
         if page.is_empty() {
-            self.pages.remove_mut(&number);
+            self.pages.remove_mut(&page_index);
         }
-        self.index(&group, Edit::Remove);
+        self.update_indexes(&group, IndexOp::Remove);
         self.len -= 1;
     }
 
     /// The number of groups that count towards a tenant's quota.
     pub(super) fn live_count(&self, tenant: &str) -> usize {
-        self.live.get(tenant).copied().unwrap_or_default()
+        self.live_counts.get(tenant).copied().unwrap_or_default()
     }
 
     /// A tenant's deleted groups and imports, by expiry time and then by ID.
@@ -101,31 +101,31 @@ impl GroupTable {
         keys.take_while(move |(owner, ..)| owner == tenant).filter_map(|(.., id)| self.get(*id))
     }
 
-    fn index(&mut self, group: &Group, edit: Edit) {
+    fn update_indexes(&mut self, group: &Group, op: IndexOp) {
         let tenant = group.name.tenant();
-        group.placed().for_each(|member| edit.count(&mut self.replicas, member.node));
+        group.placed_members().for_each(|member| op.update_count(&mut self.replica_counts, member.node));
         if let Some(first) = group.members.first() {
-            edit.count(&mut self.first_choices, first.node);
+            op.update_count(&mut self.initial_leaders, first.node);
         }
         if !group.phase.is_deleted() {
-            edit.count(&mut self.live, tenant.to_owned());
+            op.update_count(&mut self.live_counts, tenant.to_owned());
         }
-        if group.change.is_some() {
-            edit.mark(&mut self.changing, group.id);
+        if group.pending_change.is_some() {
+            op.update_set(&mut self.changing, group.id);
         }
-        if let Some(at_ms) = group.phase.expires_ms() {
-            edit.mark(&mut self.expiries, (at_ms, group.id));
-            edit.mark(&mut self.detached, (tenant.to_owned(), at_ms, group.id));
+        if let Some(expires_ms) = group.phase.expires_ms() {
+            op.update_set(&mut self.expiries, (expires_ms, group.id));
+            op.update_set(&mut self.detached, (tenant.to_owned(), expires_ms, group.id));
         }
     }
 
     /// The groups that `other` lacks, or has with a different record.
     fn difference<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = GroupId> {
-        let pages = self.pages.iter().map(|(number, page)| (page, other.pages.get(number)));
-        let unshared = pages.filter(|(page, theirs)| theirs.is_none_or(|theirs| !Arc::ptr_eq(page, theirs)));
-        unshared.flat_map(|(page, theirs)| {
+        let pages = self.pages.iter().map(|(page_index, page)| (page, other.pages.get(page_index)));
+        let unshared = pages.filter(|(page, other_page)| other_page.is_none_or(|other_page| !Arc::ptr_eq(page, other_page)));
+        unshared.flat_map(|(page, other_page)| {
             let differing =
-                page.iter().filter(move |(id, group)| theirs.and_then(|page| page.get(*id)) != Some(*group));
+                page.iter().filter(move |(id, group)| other_page.and_then(|page| page.get(*id)) != Some(*group));
             differing.map(|(id, _)| *id)
         })
     }
@@ -157,20 +157,20 @@ impl CatalogState {
     /// When the next deleted group or stalled import expires, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn next_expiry_ms(&self) -> Option<u64> {
-        self.groups.expiries.first().map(|(at_ms, _)| *at_ms)
+        self.groups.expiries.first().map(|(expires_ms, _)| *expires_ms)
     }
 
     /// The number of replicas on every node, including those that join or leave, but not the catalog's own.
     #[must_use]
     pub fn replicas_by_node(&self) -> BTreeMap<NodeId, usize> {
-        self.by_node(&self.groups.replicas)
+        self.by_node(&self.groups.replica_counts)
     }
 
     /// For every node, the number of groups whose first member it hosts. The first member is a new group's
     /// initial leader.
     #[must_use]
-    pub fn first_choices_by_node(&self) -> BTreeMap<NodeId, usize> {
-        self.by_node(&self.groups.first_choices)
+    pub fn initial_leaders_by_node(&self) -> BTreeMap<NodeId, usize> {
+        self.by_node(&self.groups.initial_leaders)
     }
 
     fn by_node(&self, counts: &RedBlackTreeMapSync<NodeId, usize>) -> BTreeMap<NodeId, usize> {

@@ -59,7 +59,7 @@ impl Admission {
     fn detach(&self, group: &mut Group, new: &NewGroup, source: &ImportSource) {
         group.name = group.name.detached(group.id);
         group.members.truncate(1);
-        group.founders.truncate(1);
+        group.initial_members.truncate(1);
         // Terms need the same headroom as indexes, because a recovery from quorum loss skips 2^24 of them.
         let index = self.start_ms.saturating_mul(INDEXES_PER_MS);
         let mut source = source.clone();
@@ -166,7 +166,7 @@ impl CatalogState {
             return Err(CatalogError::Malformed { cause });
         }
         let existing = self.detached_from(name).chain(self.record_named(name)).map(Group::clock_lead_ms);
-        let purged = self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.lead_ms);
+        let purged = self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.clock_lead_ms);
         let clock_lead_ms = existing.chain(purged).max().unwrap_or(0);
         Ok(time_ms.saturating_add(clock_lead_ms).max(source_ms).saturating_add(1))
     }
@@ -280,7 +280,7 @@ impl CatalogState {
 fn is_complete(group: &Group) -> bool {
     let Phase::Importing(import) = &group.phase else { return false };
     let voters = group.members.iter().filter(|member| member.role.votes()).count();
-    import.has_state && group.change.is_none() && voters >= import.nodes.len() + import.witnesses.len()
+    import.has_state && group.pending_change.is_none() && voters >= import.nodes.len() + import.witnesses.len()
 }
 
 fn is_import(group: &&Group) -> bool {

@@ -38,14 +38,14 @@ impl CatalogState {
         time_ms: u64,
     ) -> Result<(Group, Option<String>), CatalogError> {
         let group = self.known_group_named(name)?;
-        let before = roles(group.wanted());
+        let before = roles(group.desired_members());
         let after = edited(name, &before, edit)?;
         if after == before {
             return Ok((group.clone(), None));
         }
         self.check_roles(group, &after, promised)?;
 
-        for member in group.placed() {
+        for member in group.placed_members() {
             let is_witness = member.role.is_witness();
             if after.get(&member.node).is_some_and(|role| role.is_witness() != is_witness) {
                 let (node, role) = (member.node, member.role);
@@ -74,18 +74,18 @@ impl CatalogState {
             let mut kept = wanted.iter().chain(&group.members);
             kept.any(|kept| kept.replica == member.replica)
         };
-        let leaving = group.placed().filter(|member| !stays(member)).copied().collect();
-        let number = group.changes.saturating_add(1);
+        let leaving = group.placed_members().filter(|member| !stays(member)).copied().collect();
+        let number = group.membership_changes.saturating_add(1);
         let mut group = group.clone();
-        group.changes = number;
+        group.membership_changes = number;
         // A pending replacement of a broken replica carries over, unless the edit sets the full membership or
         // adds that node itself.
-        let renews = group.change.take().and_then(|change| change.renews);
+        let renews = group.pending_change.take().and_then(|change| change.replacement);
         let renews =
             renews.filter(|(node, _)| matches!(edit, MembersEdit::Partial { .. }) && !after.contains_key(node));
-        group.change =
-            Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews, driven: None });
-        let change = format!("group {name} is to have {}", members_text(group.wanted()));
+        group.pending_change =
+            Some(MembersChange { number, desired: wanted, leaving, started_ms: time_ms, replacement: renews, driven: None });
+        let change = format!("group {name} is to have {}", members_text(group.desired_members()));
         self.last_replica = last_replica;
         self.put_group(&group);
         Ok((group, Some(change)))
@@ -102,7 +102,7 @@ impl CatalogState {
         for (id, role) in roles.iter().filter(|(node, _)| group.replica_on(**node).is_none()) {
             let node = if promised.contains(id) { self.known_node(*id) } else { self.active_node(*id) }?;
             // A witness runs no plugin, so its engine does not matter.
-            if !group.runs_on(&node.engine_fingerprint) && !role.is_witness() {
+            if !group.supports_engine(&node.engine_fingerprint) && !role.is_witness() {
                 return Err(unfit(format!(
                     "node {id} runs another engine ({}) than the group ({}), on which its plugin may behave \
                     differently",
@@ -117,23 +117,23 @@ impl CatalogState {
         let group = self.known_group(id)?;
         let mut group = group.clone();
         // Ignore a duplicate report, or one for a superseded change.
-        let Some(change) = group.change.take_if(|change| change.number == number) else {
+        let Some(change) = group.pending_change.take_if(|change| change.number == number) else {
             return Ok((CatalogReply::Group(group), None));
         };
-        let mut text = format!("group {} has {}", group.name, members_text(&change.wanted));
-        group.members = change.wanted;
+        let mut text = format!("group {} has {}", group.name, members_text(&change.desired));
+        group.members = change.desired;
         if change.driven.is_some() {
             group.moved_ms = time_ms;
         }
         for alarm in group.alarms.iter_mut().filter(|alarm| alarm.ended_ms == 0) {
             // End the alarm once the broken replica has left, unless its replacement has yet to be added.
-            if !group.members.iter().any(|member| member.replica == alarm.replica) && change.renews.is_none()
+            if !group.members.iter().any(|member| member.replica == alarm.replica) && change.replacement.is_none()
             {
                 alarm.ended_ms = time_ms.max(1);
             }
         }
         self.put_group(&group);
-        if let Some(renewed) = change.renews {
+        if let Some(renewed) = change.replacement {
             let edit = MembersEdit::Partial { add: vec![renewed], remove: Vec::new(), promote: Vec::new() };
             // The driver moves replicas but never adds one, so a draining node must take its replica back first.
             let node = self.has_placement().then_some(renewed.0);
@@ -176,17 +176,17 @@ impl CatalogState {
             return Ok((CatalogReply::Group(group.clone()), None));
         }
         let known = |survivor: &Member| {
-            group.placed().any(|member| (member.replica, member.node) == (survivor.replica, survivor.node))
+            group.placed_members().any(|member| (member.replica, member.node) == (survivor.replica, survivor.node))
         };
         if survivors.is_empty() || !survivors.iter().all(known) {
             return Err(CatalogError::Malformed { cause: "a survivor is no member of its group".into() });
         }
         let lost = |member: &&Member| !survivors.iter().any(|survivor| survivor.replica == member.replica);
-        let lost: Vec<String> = group.placed().filter(lost).map(|member| member.node.to_string()).collect();
+        let lost: Vec<String> = group.placed_members().filter(lost).map(|member| member.node.to_string()).collect();
         let mut group = group.clone();
         if self.level >= Level::RELEASE_0_4 && !group.placement.is_pinned {
             // The driver regrows the group. It adds no witnesses, so voters with data take the place of lost ones.
-            let voters = group.wanted().iter().filter(|member| member.role.votes()).count();
+            let voters = group.desired_members().iter().filter(|member| member.role.votes()).count();
             let witnesses = survivors.iter().filter(|member| member.role.is_witness()).count();
             let replicas = u32::try_from(voters.saturating_sub(witnesses)).ok();
             group.placement.replicas = group.placement.replicas.max(replicas);
@@ -194,8 +194,8 @@ impl CatalogState {
         group.members = survivors.to_vec();
         group.members.sort_unstable_by_key(|member| member.node);
         // Advance the change number, so that a leader cannot complete the change that was pending.
-        group.changes = group.changes.saturating_add(1);
-        group.change = None;
+        group.membership_changes = group.membership_changes.saturating_add(1);
+        group.pending_change = None;
         group.epoch = epoch;
         let text = format!(
             "group {} is recovered in epoch {epoch}, with {}; lost are its replicas on {}",

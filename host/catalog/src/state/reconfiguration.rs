@@ -32,11 +32,11 @@ impl CatalogState {
         }
         self.check_edit(group, &edit)?;
         let mut group = group.clone();
-        let change = format!("reconfiguration of group {name} requested: {edit}");
+        let audit_text = format!("reconfiguration of group {name} requested: {edit}");
         let upgrade = Upgrade { edit: Some(edit), ..Upgrade::next(&group, actor, time_ms) };
         request(&mut group, upgrade);
         self.put_group(&group);
-        Ok((CatalogReply::Group(group), Some(change)))
+        Ok((CatalogReply::Group(group), Some(audit_text)))
     }
 
     /// Checks the edited settings against their valid ranges, the tenant's quotas and the nodes' engines.
@@ -58,7 +58,7 @@ impl CatalogState {
 
     /// Checks that all replicas with data are on the engine that the group needs for execution version 1.
     fn check_engines(&self, group: &Group) -> Result<(), CatalogError> {
-        for member in group.placed().filter(|member| !member.role.is_witness()) {
+        for member in group.placed_members().filter(|member| !member.role.is_witness()) {
             let node = self.known_node(member.node)?;
             if node.engine_fingerprint != group.engine_fingerprint {
                 return Err(unfit(format!(

@@ -33,7 +33,7 @@ impl CatalogState {
         let record = &sharded.record;
         let last = record.upgrades.iter().rfind(|upgrade| upgrade.edit.is_none());
         let unfinished =
-            last.filter(|last| last.is_rollback && !last.is_done() && self.level() >= Level::RELEASE_0_4);
+            last.filter(|last| last.is_rollback && !last.has_succeeded() && self.level() >= Level::RELEASE_0_4);
         let (to, is_rollback) = match (plugin, unfinished) {
             (Some(plugin), _) => (plugin, false),
             // The ranges that differ from the record have already been rolled back.
@@ -82,9 +82,9 @@ impl CatalogState {
         if is_repeat || !all().any(|group| would_change(&upgrade, group)) {
             return Ok((CatalogReply::Group(record), None));
         }
-        upgrade.number = all().map(|group| group.upgrades_asked).fold(0, u64::max).saturating_add(1);
+        upgrade.number = all().map(|group| group.upgrades_requested).fold(0, u64::max).saturating_add(1);
         let audit_text = format!("rollout to the ranges of group {} started: {}", record.name, upgrade.target());
-        let time_ms = upgrade.asked_ms;
+        let time_ms = upgrade.requested_ms;
         request(&mut record, upgrade);
         self.put_group(&record);
         self.advance_rollout_of(sharded.ranges[0].group, time_ms);

@@ -263,9 +263,9 @@ fn single_range_group(first: &Group) -> ShardedGroup {
     ShardedGroup {
         record: Group {
             name: if first.phase.is_active() { name } else { name.detached(first.id) },
-            founders: Vec::new(),
+            initial_members: Vec::new(),
             members: Vec::new(),
-            change: None,
+            pending_change: None,
             alarms: Vec::new(),
             range: None,
             ..first.clone()

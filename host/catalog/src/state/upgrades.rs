@@ -148,7 +148,7 @@ impl CatalogState {
         } else {
             // The request was lost in a recovery of the catalog, so reconstruct it.
             let published = self.plugin_with_digest(record.plugin);
-            let Some(published) = published.filter(|_| record.number > group.upgrades_asked) else {
+            let Some(published) = published.filter(|_| record.number > group.upgrades_requested) else {
                 return Ok((CatalogReply::Group(group), None));
             };
             let upgrade = Upgrade {
@@ -216,7 +216,7 @@ pub(super) fn give_up(upgrade: &mut Upgrade, why: &str, time_ms: u64) {
 pub(super) fn request(group: &mut Group, upgrade: Upgrade) {
     let reconfigures = upgrade.edit.is_some();
     let is_of_kind = |other: &Upgrade| other.edit.is_some() == reconfigures;
-    group.upgrades_asked = upgrade.number;
+    group.upgrades_requested = upgrade.number;
     group.upgrades.push(upgrade);
     let max = if reconfigures { RECONFIGURATIONS_MAX } else { UPGRADES_MAX };
     if group.upgrades.iter().filter(|other| is_of_kind(other)).count() > max

@@ -13,13 +13,13 @@ fn check(state: &CatalogState, older: &CatalogState) {
     for (node, count) in state.replicas_by_node() {
         assert_eq!(
             count,
-            state.groups().flat_map(Group::placed).filter(|member| member.node == node).count()
+            state.groups().flat_map(Group::placed_members).filter(|member| member.node == node).count()
         );
     }
-    for (node, count) in state.first_choices_by_node() {
+    for (node, count) in state.initial_leaders_by_node() {
         assert_eq!(count, state.groups().filter(|group| group.members[0].node == node).count());
     }
-    assert!(state.changing_groups().eq(state.groups().filter(|group| group.change.is_some())));
+    assert!(state.changing_groups().eq(state.groups().filter(|group| group.pending_change.is_some())));
     assert_eq!(state.next_expiry_ms(), state.groups().filter_map(|group| group.phase.expires_ms()).min());
     let deleted = state.groups().filter(|group| group.phase.is_deleted()).count();
     assert_eq!(state.deleted_groups("acme").len(), deleted);
@@ -28,7 +28,7 @@ fn check(state: &CatalogState, older: &CatalogState) {
 }
 
 #[test]
-fn indexes_and_differences_follow_every_change_and_survive_a_snapshot() {
+fn indexes_and_diffs_match_scans_across_changes_and_snapshots() {
     let mut state = furnished();
     must(&mut state, [Change::Lifecycle(LifecycleChange::SetRetention { retention_ms: 1_000 })]);
     must(&mut state, (1..=GROUPS).map(|id| create(&format!("acme/g{id}"), "acme/kv@1", &[1, 2, 3])));

@@ -23,7 +23,7 @@ fn voter(replica: u64, node: u64) -> Member {
 }
 
 fn pending_change(state: &CatalogState) -> MembersChange {
-    group(state, "acme/a").change.expect("a change is pending")
+    group(state, "acme/a").pending_change.expect("a change is pending")
 }
 
 fn replica_id_on(state: &CatalogState, node: u64) -> Option<u64> {
@@ -36,20 +36,20 @@ fn added_node_gets_new_replica_id_before_joining() {
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[])]);
     let before = group(&state, "acme/a");
     assert_eq!(before.members, [voter(1, 1), voter(2, 2), voter(3, 3)]);
-    assert_eq!(pending_change(&state).wanted, [voter(1, 1), voter(2, 2), voter(3, 3), voter(4, 4)]);
+    assert_eq!(pending_change(&state).desired, [voter(1, 1), voter(2, 2), voter(3, 3), voter(4, 4)]);
     assert_eq!(replica_id_on(&state, 4), Some(4));
-    assert!(!before.is_founder(ReplicaId(4)) && before.is_founder(ReplicaId(3)));
+    assert!(!before.is_initial_member(ReplicaId(4)) && before.is_initial_member(ReplicaId(3)));
     must(&mut state, [complete(1, 1)]);
     let after = group(&state, "acme/a");
-    assert_eq!((after.members.len(), after.change), (4, None));
-    assert_eq!(after.founders, before.founders, "the initial members never change");
+    assert_eq!((after.members.len(), after.pending_change), (4, None));
+    assert_eq!(after.initial_members, before.initial_members, "the initial members never change");
 }
 
 #[test]
 fn removed_replica_stays_until_change_completes() {
     let mut state = with_three_replicas();
     must(&mut state, [edit("acme/a", &[], &[3], &[])]);
-    assert_eq!(pending_change(&state).wanted, [voter(1, 1), voter(2, 2)]);
+    assert_eq!(pending_change(&state).desired, [voter(1, 1), voter(2, 2)]);
     assert_eq!(replica_id_on(&state, 3), Some(3));
     must(&mut state, [complete(1, 1)]);
     assert_eq!(replica_id_on(&state, 3), None);
@@ -62,7 +62,7 @@ fn removed_replica_stays_until_change_completes() {
 fn readded_replica_keeps_its_id_if_not_yet_removed() {
     let mut state = with_three_replicas();
     must(&mut state, [edit("acme/a", &[], &[3], &[]), edit("acme/a", &learners(&[3]), &[], &[])]);
-    assert_eq!(pending_change(&state).wanted[2], member(3, 3, MemberRole::Learner));
+    assert_eq!(pending_change(&state).desired[2], member(3, 3, MemberRole::Learner));
     // The same holds for a replica that was still joining.
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[]), edit("acme/a", &[], &[4], &[])]);
     assert_eq!(pending_change(&state).leaving, [voter(4, 4)]);
@@ -76,21 +76,21 @@ fn reverted_change_must_still_be_completed_by_leader() {
     let mut state = with_three_replicas();
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[]), edit("acme/a", &[], &[4], &[])]);
     let change = pending_change(&state);
-    assert_eq!((change.number, &change.wanted), (2, &group(&state, "acme/a").members));
+    assert_eq!((change.number, &change.desired), (2, &group(&state, "acme/a").members));
     // A leader that has not seen the revert completes the old change.
     must(&mut state, [complete(1, 1)]);
     assert_eq!(pending_change(&state), change);
     must(&mut state, [complete(1, 2)]);
-    assert_eq!((group(&state, "acme/a").change, replica_id_on(&state, 4)), (None, None));
+    assert_eq!((group(&state, "acme/a").pending_change, replica_id_on(&state, 4)), (None, None));
 }
 
 #[test]
 fn requesting_the_desired_membership_is_a_no_op() {
     let mut state = with_three_replicas();
     must(&mut state, [edit("acme/a", &voters(&[1]), &[], &[2]), set_members("acme/a", voters(&[3, 2, 1]))]);
-    assert_eq!(group(&state, "acme/a").changes, 0);
+    assert_eq!(group(&state, "acme/a").membership_changes, 0);
     must(&mut state, [edit("acme/a", &learners(&[4]), &[], &[]), edit("acme/a", &learners(&[4]), &[], &[])]);
-    assert_eq!(group(&state, "acme/a").changes, 1);
+    assert_eq!(group(&state, "acme/a").membership_changes, 1);
     let audit = state.audit().count();
     must(&mut state, [complete(1, 7)]);
     assert_eq!(state.audit().count(), audit, "a stale completion adds no audit record");
@@ -101,9 +101,9 @@ fn one_change_can_promote_and_remove_several_members() {
     let mut state = with_three_replicas();
     must(&mut state, [edit("acme/a", &learners(&[4]), &[], &[]), complete(1, 1)]);
     must(&mut state, [edit("acme/a", &[], &[1, 2], &[4])]);
-    assert_eq!(pending_change(&state).wanted, [voter(3, 3), voter(4, 4)]);
+    assert_eq!(pending_change(&state).desired, [voter(3, 3), voter(4, 4)]);
     must(&mut state, [set_members("acme/a", voters(&[1, 2]))]);
-    assert_eq!(pending_change(&state).wanted, [voter(1, 1), voter(2, 2)]);
+    assert_eq!(pending_change(&state).desired, [voter(1, 1), voter(2, 2)]);
     let last = state.audit().next_back().expect("a record").change.clone();
     assert_eq!(last, "group acme/a is to have voters on 1, 2");
 }
@@ -167,7 +167,7 @@ fn recovery_keeps_only_survivors_and_drops_pending_change() {
     must(&mut state, [edit("acme/a", &voters(&[4]), &[1], &[])]);
     must(&mut state, [note_recovery(1, 1, &[voter(3, 3)])]);
     let after = group(&state, "acme/a");
-    assert_eq!((&after.members[..], &after.change, after.epoch), (&[voter(3, 3)][..], &None, 1));
+    assert_eq!((&after.members[..], &after.pending_change, after.epoch), (&[voter(3, 3)][..], &None, 1));
     assert!(
         [1, 2, 4].iter().all(|node| replica_id_on(&state, *node).is_none()),
         "lost replicas are destroyed when their nodes return"

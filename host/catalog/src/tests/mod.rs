@@ -14,7 +14,7 @@ mod ranges;
 mod reconcile;
 mod reconfiguration;
 mod removed_nodes;
-mod renewal;
+mod replacement;
 mod upgrades;
 mod wire;
 mod witnesses;

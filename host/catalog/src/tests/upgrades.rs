@@ -42,7 +42,7 @@ fn upgrade_takes_effect_when_activation_is_reported() {
         [upgrade("acme/a", "acme/kv@2"), prepared(1, 1, 3), prepared(1, 1, 1), prepared(1, 1, 3)],
     );
     let requested = last_upgrade(&state);
-    assert_eq!((requested.number, requested.actor.as_str(), requested.asked_ms), (1, "ada", 1_234));
+    assert_eq!((requested.number, requested.actor.as_str(), requested.requested_ms), (1, "ada", 1_234));
     assert_eq!(requested.prepared, [NodeId(1), NodeId(3)]);
     assert_eq!(group(&state, "acme/a").upgrade(), Some(&requested));
     assert_eq!(current_plugin(&state), ("acme/kv@1".into(), PluginDigest::of(b"kv 1")), "still");
@@ -99,7 +99,7 @@ fn new_upgrade_supersedes_pending_one() {
     let mut state = three_versions();
     must(&mut state, [upgrade("acme/a", "acme/kv@2"), upgrade("acme/a", "acme/kv@3")]);
     let group = group(&state, "acme/a");
-    assert_eq!((group.upgrades.len(), group.upgrades_asked), (2, 2));
+    assert_eq!((group.upgrades.len(), group.upgrades_requested), (2, 2));
     assert!(group.upgrades[0].outcome.as_ref().is_some_and(|outcome| outcome.index.is_none()));
     must(&mut state, [prepared(1, 1, 1)]);
     assert_eq!(last_upgrade(&state).prepared, [], "the report was for the superseded upgrade");
@@ -180,7 +180,7 @@ fn activation_restores_upgrade_that_catalog_lost() {
     let mut state = three_versions();
     must(&mut state, [activated(1, 4, b"kv 2", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
-    assert_eq!(group(&state, "acme/a").upgrades_asked, 4, "numbering continues after the restored upgrade");
+    assert_eq!(group(&state, "acme/a").upgrades_requested, 4, "numbering continues after the restored upgrade");
     must(&mut state, [activated(1, 3, b"kv 3", None), activated(1, 5, b"nobody knows", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
 }

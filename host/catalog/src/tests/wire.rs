@@ -145,8 +145,8 @@ fn state_round_trips() {
     must(&mut state, [delete("acme/a"), edit("acme/b", &learners(&[1]), &[], &[])]);
     must(&mut state, [complete(2, 1), edit("acme/b", &voters(&[2]), &[], &[])]);
     must(&mut state, [edit("acme/b", &[], &[2, 4], &[1])]);
-    let change = group(&state, "acme/b").change.expect("a change is pending");
-    assert_eq!((change.wanted.len(), change.leaving.len()), (1, 1));
+    let change = group(&state, "acme/b").pending_change.expect("a change is pending");
+    assert_eq!((change.desired.len(), change.leaving.len()), (1, 1));
     let mut decoded = CatalogState::decode(&state.encode()).expect("just written");
     assert_eq!(decoded, state);
     // The private ID counters are restored too.

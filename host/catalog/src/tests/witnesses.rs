@@ -44,7 +44,7 @@ fn group_can_be_created_with_witnesses() {
     let roles: Vec<_> = group.members.iter().map(|member| (member.node.0, member.role)).collect();
     assert_eq!(roles, [(1, MemberRole::Voter), (2, MemberRole::Voter), (3, MemberRole::Witness)]);
     assert!(group.is_witness(ReplicaId(3)) && !group.is_witness(ReplicaId(2)));
-    assert_eq!(group.founders, group.members);
+    assert_eq!(group.initial_members, group.members);
 }
 
 #[test]

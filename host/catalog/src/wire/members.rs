@@ -45,11 +45,11 @@ pub(super) fn read(members: &[v1::Member]) -> Vec<Member> {
 pub(super) fn wire_under_way(change: &MembersChange) -> v1::MembersChange {
     v1::MembersChange {
         number: change.number,
-        wanted: wire(&change.wanted),
+        wanted: wire(&change.desired),
         leaving: wire(&change.leaving),
-        began_ms: change.began_ms,
+        began_ms: change.started_ms,
         driven: change.driven.map(Into::into),
-        renews: change.renews.map(|(node, role)| v1::Member {
+        renews: change.replacement.map(|(node, role)| v1::Member {
             replica: 0,
             node: node.0,
             role: wire_role(role),
@@ -61,7 +61,7 @@ pub(super) fn wire_alarms(alarms: &[Alarm]) -> Vec<v1::Alarm> {
     let one = |alarm: &Alarm| v1::Alarm {
         node: alarm.node.0,
         replica: alarm.replica.0,
-        what: alarm.what.clone(),
+        what: alarm.description.clone(),
         raised_ms: alarm.raised_ms,
         ended_ms: alarm.ended_ms,
     };
@@ -72,7 +72,7 @@ pub(super) fn alarms(alarms: Vec<v1::Alarm>) -> Vec<Alarm> {
     let one = |alarm: v1::Alarm| Alarm {
         node: NodeId(alarm.node),
         replica: ReplicaId(alarm.replica),
-        what: alarm.what,
+        description: alarm.what,
         raised_ms: alarm.raised_ms,
         ended_ms: alarm.ended_ms,
     };
@@ -82,10 +82,10 @@ pub(super) fn alarms(alarms: Vec<v1::Alarm>) -> Vec<Alarm> {
 pub(super) fn under_way(change: &v1::MembersChange) -> Result<MembersChange, CatalogError> {
     Ok(MembersChange {
         number: change.number,
-        wanted: read(&change.wanted),
+        desired: read(&change.wanted),
         leaving: read(&change.leaving),
-        began_ms: change.began_ms,
-        renews: change.renews.as_ref().map(|member| (NodeId(member.node), role(member))),
+        started_ms: change.began_ms,
+        replacement: change.renews.as_ref().map(|member| (NodeId(member.node), role(member))),
         driven: change.driven.as_ref().map(TryInto::try_into).transpose()?,
     })
 }

@@ -87,12 +87,12 @@ impl From<&Group> for v1::Group {
             kind: wire_kind(group.kind),
             engine_fingerprint: group.engine_fingerprint.clone(),
             members: members::wire(&group.members),
-            founders: members::wire(&group.founders),
-            changes: group.changes,
-            change: group.change.as_ref().map(members::wire_under_way),
+            founders: members::wire(&group.initial_members),
+            changes: group.membership_changes,
+            change: group.pending_change.as_ref().map(members::wire_under_way),
             epoch: group.epoch,
             founding: digest_bytes(group.initial_plugin),
-            upgrades_asked: group.upgrades_asked,
+            upgrades_asked: group.upgrades_requested,
             upgrades: group.upgrades.iter().map(Into::into).collect(),
             freeze_after_traps: group.freeze_after_traps,
             alarms: members::wire_alarms(&group.alarms),
@@ -126,13 +126,13 @@ impl TryFrom<v1::Group> for Group {
             digest: digest(&group.digest)?,
             kind,
             engine_fingerprint: group.engine_fingerprint,
-            founders: initial_members,
+            initial_members,
             members,
-            changes: group.changes,
-            change: group.change.as_ref().map(members::under_way).transpose()?,
+            membership_changes: group.changes,
+            pending_change: group.change.as_ref().map(members::under_way).transpose()?,
             epoch: group.epoch,
             initial_plugin: digest(if group.founding.is_empty() { &group.digest } else { &group.founding })?,
-            upgrades_asked: group.upgrades_asked,
+            upgrades_requested: group.upgrades_asked,
             upgrades: group.upgrades.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             freeze_after_traps: group.freeze_after_traps,
             alarms: members::alarms(group.alarms),
@@ -178,7 +178,7 @@ impl From<&Tombstone> for v1::Tombstone {
             id: tombstone.id.0,
             name: tombstone.name.to_string(),
             deleted_ms: tombstone.deleted_ms,
-            lead_ms: tombstone.lead_ms,
+            lead_ms: tombstone.clock_lead_ms,
         }
     }
 }
@@ -192,7 +192,7 @@ impl TryFrom<v1::Tombstone> for Tombstone {
             id: GroupId(tombstone.id),
             name,
             deleted_ms: tombstone.deleted_ms,
-            lead_ms: tombstone.lead_ms,
+            clock_lead_ms: tombstone.lead_ms,
         })
     }
 }

@@ -47,7 +47,7 @@ impl From<&Upgrade> for v1::Upgrade {
             is_rollback: upgrade.is_rollback,
             edit: upgrade.edit.as_ref().map(Into::into),
             actor: upgrade.actor.clone(),
-            asked_ms: upgrade.asked_ms,
+            asked_ms: upgrade.requested_ms,
             prepared: numbers(&upgrade.prepared),
             outcome: upgrade.outcome.as_ref().map(|outcome| v1::UpgradeOutcome {
                 index: outcome.index.unwrap_or_default(),
@@ -70,7 +70,7 @@ impl TryFrom<v1::Upgrade> for Upgrade {
             is_rollback: upgrade.is_rollback,
             edit: optional(upgrade.edit)?,
             actor: upgrade.actor,
-            asked_ms: upgrade.asked_ms,
+            requested_ms: upgrade.asked_ms,
             prepared: nodes(upgrade.prepared),
             outcome: upgrade.outcome.map(|outcome| UpgradeOutcome {
                 index: Some(outcome.index).filter(|index| *index > 0),

@@ -156,7 +156,7 @@ impl Hosting {
             && matches!(self.states.get(&id), Some(ReplicaState::Running | ReplicaState::Failed { .. }));
         (has_started || self.tasks.is_in_flight(id))
             && (group.is_witness(replica) || view.plugins.contains(&group.digest))
-            && group.change.is_none()
+            && group.pending_change.is_none()
             && group.upgrade().is_none()
     }
 

@@ -77,8 +77,8 @@ impl<'a> DesiredMembers<'a> {
             return Some(Self { number, members: members.into(), awaits_report: false });
         }
         let group = catalog.group(group)?;
-        let (members, awaits_report) = (group.wanted().into(), group.change.is_some());
-        Some(Self { number: group.changes, members, awaits_report })
+        let (members, awaits_report) = (group.desired_members().into(), group.pending_change.is_some());
+        Some(Self { number: group.membership_changes, members, awaits_report })
     }
 }
 
@@ -183,7 +183,7 @@ impl ChangeProgress {
 /// Returns the node whose broken replica is being replaced, provided that all nodes support reserved
 /// priorities.
 fn node_being_replaced(catalog: &CatalogState, group: GroupId) -> Option<NodeId> {
-    let (node, _) = catalog.group(group)?.change.as_ref()?.renews?;
+    let (node, _) = catalog.group(group)?.pending_change.as_ref()?.replacement?;
     (catalog.level() >= Level::SAFEGUARDS).then_some(node)
 }
 

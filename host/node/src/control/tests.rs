@@ -205,7 +205,7 @@ impl Node {
     /// Completes all pending membership changes, as the group's leader would.
     fn complete_membership_changes(&mut self) {
         while let Some(number) =
-            self.catalog.group(GROUP).and_then(|group| Some(group.change.as_ref()?.number))
+            self.catalog.group(GROUP).and_then(|group| Some(group.pending_change.as_ref()?.number))
         {
             self.change(Change::CompleteMembersChange { group: GROUP, number });
         }
@@ -231,7 +231,7 @@ fn broken_replica_is_replaced_once_its_group_can_spare_it() {
     node.change(broken(2, 2, false));
     node.break_replica(3);
     assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)), "the broken replica is reported");
-    assert_eq!(node.catalog.group(GROUP).expect("the group").change, None, "a replacement would lose the quorum");
+    assert_eq!(node.catalog.group(GROUP).expect("the group").pending_change, None, "a replacement would lose the quorum");
     assert_eq!(node.apply_proposed_change(), None, "no further change is possible");
     // An operator replaces the other broken replica.
     let edit = |add: &[u64], remove: &[u64]| Change::ChangeMembers {
@@ -245,7 +245,7 @@ fn broken_replica_is_replaced_once_its_group_can_spare_it() {
     node.change(edit(&[4], &[2]));
     node.complete_membership_changes();
     assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)));
-    assert!(node.catalog.group(GROUP).expect("the group").change.is_some(), "the replacement has started");
+    assert!(node.catalog.group(GROUP).expect("the group").pending_change.is_some(), "the replacement has started");
     node.complete_membership_changes();
     assert_eq!(node.apply_proposed_change(), None);
     assert_eq!(node.decide_for_group(false), [], "the replaced replica is no longer tracked");

@@ -137,7 +137,7 @@ fn unreported_activation<'a>(group: &Group, replica: &'a LeadingReplica) -> Opti
 fn is_reported(group: &Group, record: &ActivationRecord) -> bool {
     match group.upgrades.iter().find(|upgrade| upgrade.number == record.number) {
         Some(upgrade) => upgrade.outcome.as_ref().is_some_and(|outcome| outcome.index >= Some(record.index)),
-        None => record.number <= group.upgrades_asked,
+        None => record.number <= group.upgrades_requested,
     }
 }
 
@@ -146,7 +146,7 @@ fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingRepli
     let last = replica.applied.activation.as_ref().map_or(0, |record| record.number);
     // A recovery can undo an upgrade. The group repeats it, so that it runs the version that the catalog reports.
     let was_recovered = group.epoch > 0 && view.catalog.repeats_lost_upgrades(group);
-    let may_be_lost = |upgrade: &&Upgrade| was_recovered && upgrade.is_done();
+    let may_be_lost = |upgrade: &&Upgrade| was_recovered && upgrade.has_succeeded();
     group.upgrades.iter().filter(may_be_lost).chain(group.upgrade()).find(|upgrade| upgrade.number > last)
 }
 
@@ -154,10 +154,10 @@ fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingRepli
 fn nodes_to_wait_for(view: &View<'_>, group: &Group, upgrade: &Upgrade) -> Option<UpgradeWait> {
     let is_ready = |node: NodeId| upgrade.prepared.contains(&node);
     // Witnesses run no plugin.
-    let with_data = group.placed().filter(|member| !member.role.is_witness());
+    let with_data = group.placed_members().filter(|member| !member.role.is_witness());
     let waiting: Vec<NodeId> = with_data.map(|member| member.node).filter(|node| !is_ready(*node)).collect();
     // No node prepares a repeated upgrade. A replica compiles the plugin when it reaches the entry.
-    if waiting.is_empty() || upgrade.is_done() || planted!(ActivateUnprepared) {
+    if waiting.is_empty() || upgrade.has_succeeded() || planted!(ActivateUnprepared) {
         return None;
     }
     let voters = || group.members.iter().filter(|member| member.role.votes());

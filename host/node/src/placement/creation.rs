@@ -21,7 +21,7 @@ pub fn creation_facts(
     full: &[NodeId],
 ) -> Vec<Candidate> {
     let replicas = catalog.replicas_by_node();
-    let first_choices = catalog.first_choices_by_node();
+    let first_choices = catalog.initial_leaders_by_node();
     let candidate = |node: &Node| {
         let health = if reachable.contains(&node.id) { NodeHealth::Live } else { NodeHealth::Silent };
         Candidate {

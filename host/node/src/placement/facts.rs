@@ -91,13 +91,13 @@ impl Observations {
         let has_new_leader =
             elected_at.is_some_and(|at| horizon.is_before(at + policy.rounds(NEW_LEADER_ROUNDS)));
         let hold = self.transfers.hold(group.id, Duration::from_millis(settings.cooldown_ms), horizon);
-        let change = group.change.as_ref().filter(|_| !planted!(ForgetMovesUnderWay));
+        let change = group.pending_change.as_ref().filter(|_| !planted!(ForgetMovesUnderWay));
         GroupFacts {
             id: group.id,
-            changes: group.changes,
+            changes: group.membership_changes,
             members: group.members.clone(),
             change: change.map(|change| ChangeFacts {
-                wanted: change.wanted.clone(),
+                wanted: change.desired.clone(),
                 leaving: change.leaving.iter().map(|member| member.node).collect(),
                 rule: change.driven.map(|driven| driven.rule),
                 is_stalled: self.moves.is_stalled(group.id),

@@ -56,9 +56,9 @@ struct FinishedMove {
 
 /// Returns the group's membership change in flight, if it is a move by the driver.
 pub(super) fn move_in_flight(group: &Group) -> Option<MoveInFlight> {
-    let change = group.change.as_ref()?;
+    let change = group.pending_change.as_ref()?;
     let DrivenMove { from, to, rule } = change.driven?;
-    Some(MoveInFlight { group: group.id, from, to, rule, began_ms: change.began_ms })
+    Some(MoveInFlight { group: group.id, from, to, rule, began_ms: change.started_ms })
 }
 
 impl Moves {
@@ -74,7 +74,7 @@ impl Moves {
             let (Some(group), details) = (catalog.group(id), tracked.details) else { continue };
             if move_in_flight(group) == Some(details) {
                 self.in_flight.insert(id, tracked);
-            } else if group.wanted().iter().any(|member| member.node == details.to) {
+            } else if group.desired_members().iter().any(|member| member.node == details.to) {
                 self.failures.remove(&id);
                 self.finished.push(FinishedMove { details, bytes: stats.bytes(id), at: now });
             } else {

@@ -183,7 +183,7 @@ fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<ExportBase, Req
             let point = AppliedPoint {
                 range: record.initial_range(),
                 poison: Poison::freezing_after(record.freeze_after_traps),
-                ..AppliedPoint::initial(Configuration::new(record.founders.clone()))
+                ..AppliedPoint::initial(Configuration::new(record.initial_members.clone()))
             };
             let header = SnapshotHeader {
                 point,

@@ -142,12 +142,12 @@ impl Catalog {
             ),
             members: group.members.clone(),
             placement: group.placement.clone(),
-            member_changes_requested: group.changes,
+            member_changes_requested: group.membership_changes,
             pending_member_change: group
-                .change
+                .pending_change
                 .as_ref()
-                .map(|change| MembersChangeView { target: change.wanted.clone(), started_ms: change.began_ms }),
-            upgrades_requested: group.upgrades_asked,
+                .map(|change| MembersChangeView { target: change.desired.clone(), started_ms: change.started_ms }),
+            upgrades_requested: group.upgrades_requested,
             upgrades: group.upgrades.clone(),
             leader: status.leader_of(group.id, &group.members, reachable).filter(|_| !group.is_sharded()),
             sharded,

@@ -340,7 +340,7 @@ fn records(state: &CatalogState) -> Vec<&Group> {
 fn matches_request(group: &Group, request: &CreateGroup) -> bool {
     let members_match = |are_witnesses: bool, count: Option<usize>, named: &[NodeId]| {
         // An imported group has only one initial member, so compare its current members instead.
-        let initial_members = if group.origin.is_some() { &group.members } else { &group.founders };
+        let initial_members = if group.origin.is_some() { &group.members } else { &group.initial_members };
         let members = initial_members.iter().filter(|member| member.role.is_witness() == are_witnesses);
         let nodes: BTreeSet<NodeId> = members.map(|member| member.node).collect();
         if named.is_empty() {

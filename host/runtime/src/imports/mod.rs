@@ -173,7 +173,7 @@ impl Imports {
         let group = found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
         if group.phase != Phase::Active
             && !group.is_sharded()
-            && !group.placed().chain(&group.founders).any(|member| member.node == self.catalog.cluster.node())
+            && !group.placed_members().chain(&group.initial_members).any(|member| member.node == self.catalog.cluster.node())
         {
             let why = format!("this node holds no replica of {name}; call the node that Begin named");
             return Err(RequestError::InvalidArgument { argument: "the node", why });
@@ -186,8 +186,8 @@ impl Imports {
             // The catalog refuses to finish while a range is incomplete.
             return Ok(None);
         }
-        if let Some(alarm) = group.alarms.iter().find(|alarm| group.is_founder(alarm.replica)) {
-            return Err(invalid(&group.name, &alarm.what));
+        if let Some(alarm) = group.alarms.iter().find(|alarm| group.is_initial_member(alarm.replica)) {
+            return Err(invalid(&group.name, &alarm.description));
         }
         // A read succeeds only once the plugin has loaded the state, and a majority follows a leader.
         // If a drain has moved this node's replica, both have happened.
@@ -196,7 +196,7 @@ impl Imports {
             return Ok(Some(format!("the first replica to start: {error}")));
         }
         let step = || self.control.lock().members_wait_reason(group.id);
-        Ok(group.change.is_some().then(|| step().unwrap_or_else(|| "the other replicas to join".to_owned())))
+        Ok(group.pending_change.is_some().then(|| step().unwrap_or_else(|| "the other replicas to join".to_owned())))
     }
 
     fn finished_progress(&self, group: GroupView) -> ImportProgress {

@@ -179,7 +179,7 @@ impl Placement {
         let nodes = || candidates.iter().map(|candidate| &candidate.node);
         let members = group.pending_member_change.as_ref().map_or(&group.members, |change| &change.target);
         let first_range = group.sharded.as_ref().and_then(|sharded| state.group(sharded.ranges[0].group));
-        let members = first_range.map_or(&members[..], |range| range.wanted());
+        let members = first_range.map_or(&members[..], |range| range.desired_members());
         let mut warnings = placement_warnings(nodes(), members, &group.placement);
         warnings.extend(disk_warnings(nodes(), members, state.placement_settings().disk_fill_percent));
         let voters = members.iter().filter(|member| member.role == MemberRole::Voter).count();

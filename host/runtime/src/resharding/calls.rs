@@ -51,7 +51,7 @@ impl Resharders {
     fn candidates(&self, range: GroupId) -> Vec<NodeId> {
         let (cluster, leader) = (&self.catalog.cluster, self.likely_leader(range));
         let catalog = cluster.catalog_state();
-        let members = catalog.group(range).into_iter().flat_map(quorate_catalog::Group::placed);
+        let members = catalog.group(range).into_iter().flat_map(quorate_catalog::Group::placed_members);
         let mut nodes: Vec<_> =
             members.filter(|member| !member.role.is_witness()).map(|member| member.node).collect();
         nodes.retain(|node| cluster.is_reachable(*node));

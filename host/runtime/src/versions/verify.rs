@@ -211,11 +211,11 @@ impl Versions {
                 activation.index
             ));
         }
-        let initial = if group.is_founder(shared.replica) {
+        let initial = if group.is_initial_member(shared.replica) {
             AppliedPoint {
                 poison: Poison::freezing_after(group.freeze_after_traps),
                 range: group.initial_range(),
-                ..AppliedPoint::initial(Configuration::new(group.founders.clone()))
+                ..AppliedPoint::initial(Configuration::new(group.initial_members.clone()))
             }
         } else {
             AppliedPoint::joining()

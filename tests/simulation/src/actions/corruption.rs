@@ -48,7 +48,7 @@ impl Simulation {
     /// is broken, or the catalog does not manage members in this run.
     pub(super) fn well_members(&self, group: GroupId) -> Option<Configuration> {
         let catalog = self.catalog();
-        let is_settled = catalog.group(group).is_some_and(|group| group.change.is_none());
+        let is_settled = catalog.group(group).is_some_and(|group| group.pending_change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint())?;
         let is_free = is_settled && self.disaster.is_none() && !self.is_hurt(group);
         (is_free && self.plan.members_by_catalog).then_some(current)
@@ -98,7 +98,7 @@ impl Simulation {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
         let is_free = self.plan.members_by_catalog && self.disaster.is_none() && !self.is_hurt(group);
         let catalog = self.catalog();
-        let Some(wanted) = catalog.group(group).filter(|group| is_free && group.change.is_some()) else {
+        let Some(wanted) = catalog.group(group).filter(|group| is_free && group.pending_change.is_some()) else {
             return;
         };
         if self.random.upsets.chance(500) {
@@ -107,9 +107,9 @@ impl Simulation {
         let is_member = |member: &Member| wanted.members.iter().any(|known| known.replica == member.replica);
         let votes =
             |member: &Member| current.member(member.replica).is_some_and(|member| member.role.votes());
-        let newcomers = wanted.wanted().iter().filter(|member| !is_member(member) && !votes(member));
+        let newcomers = wanted.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
         let newcomers: Vec<Member> =
-            newcomers.filter(|member| can_spare(wanted.wanted(), member.replica)).copied().collect();
+            newcomers.filter(|member| can_spare(wanted.desired_members(), member.replica)).copied().collect();
         let Some(newcomer) = self.random.upsets.pick(&newcomers) else { return };
         if self.faults.has(FaultKind::Damage) && self.random.upsets.chance(600) {
             self.damage_member(group, newcomer);
@@ -127,7 +127,7 @@ impl Simulation {
     /// Makes the on-disk data of a member that stays in the group unreadable. The member is replaced after
     /// the membership change.
     fn damage_staying(&mut self, group: &Group, current: &Configuration) {
-        let all = [&current.members[..], &group.members, group.wanted()];
+        let all = [&current.members[..], &group.members, group.desired_members()];
         let may_go = |member: &&Member| all.iter().all(|members| can_spare(members, member.replica));
         let staying: Vec<Member> = current.members.iter().filter(may_go).copied().collect();
         if let Some(member) = self.random.upsets.pick(&staying) {
@@ -238,7 +238,7 @@ impl Simulation {
     /// divergence.
     fn decide(&mut self, group: GroupId) {
         let catalog = self.catalog();
-        let Some(group) = catalog.group(group).filter(|group| group.change.is_none()) else { return };
+        let Some(group) = catalog.group(group).filter(|group| group.pending_change.is_none()) else { return };
         let is_sound = |member: &&Member| {
             member.role == MemberRole::Voter && !self.checks.is_corrupted(group.id, member.replica)
         };

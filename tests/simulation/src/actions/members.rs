@@ -110,7 +110,7 @@ impl Simulation {
         for node in self.plan.node_ids() {
             let (wanted, votes) = (self.random.upsets.chance(700), self.random.upsets.chance(800));
             let as_witness = self.random.upsets.chance(200);
-            let held = group.placed().find(|member| member.node == node);
+            let held = group.placed_members().find(|member| member.node == node);
             let is_witness = held.map_or(as_witness, |member| member.role.is_witness());
             let role = match (is_witness, votes) {
                 (true, _) => MemberRole::Witness,

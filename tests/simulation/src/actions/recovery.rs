@@ -81,7 +81,7 @@ impl Simulation {
     /// Crashes a majority of the group's voters and destroys their replicas. Sometimes one of the replicas
     /// stays intact, and returns after the group has been recovered without it.
     pub(crate) fn lose_majority(&mut self, group: GroupId) {
-        let is_settled = self.catalog().group(group).is_some_and(|group| group.change.is_none());
+        let is_settled = self.catalog().group(group).is_some_and(|group| group.pending_change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint());
         let is_free = is_settled && self.disaster.is_none() && !self.is_hurt(group);
         let Some(current) = current.filter(|_| is_free) else { return };

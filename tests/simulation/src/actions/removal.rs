@@ -53,12 +53,12 @@ impl Simulation {
     }
 
     fn move_away(&mut self, catalog: &CatalogState, group: &Group, id: NodeId) {
-        if group.change.is_some() || self.is_hurt(group.id) {
+        if group.pending_change.is_some() || self.is_hurt(group.id) {
             return;
         }
-        let is_free = |node: &NodeId| *node != id && group.placed().all(|member| member.node != *node);
+        let is_free = |node: &NodeId| *node != id && group.placed_members().all(|member| member.node != *node);
         let free: Vec<NodeId> = catalog.nodes().map(|node| node.id).filter(is_free).collect();
-        let role = group.placed().find(|member| member.node == id).map(|member| member.role);
+        let role = group.placed_members().find(|member| member.node == id).map(|member| member.role);
         let add = self.random.operators.pick(&free).zip(role).into_iter().collect();
         let edit = MembersEdit::Partial { add, remove: vec![id], promote: Vec::new() };
         self.change_catalog(Change::ChangeMembers { name: group.name.clone(), edit });

@@ -264,7 +264,7 @@ impl Simulation {
             Some(line(node.id, local))
         });
         let catalog = self.catalog();
-        let known = catalog.group(group).map(|group| (&group.members, &group.change));
+        let known = catalog.group(group).map(|group| (&group.members, &group.pending_change));
         let held = self.nodes.values().map(|node| {
             (node.id, node.disk.replicas().get(&group).copied(), node.disk.damaged().contains_key(&group))
         });

@@ -148,7 +148,7 @@ impl Simulation {
             }
             ControlEffect::Notice(Notice::Broken { group, renewal, .. }) => {
                 let catalog = self.known_catalog(id);
-                let is_changing = catalog.group(group).is_some_and(|group| group.change.is_some());
+                let is_changing = catalog.group(group).is_some_and(|group| group.pending_change.is_some());
                 match renewal {
                     Renewal::Newcomer => self.coverage.newcomers_replaced += 1,
                     Renewal::Member if is_changing => self.coverage.changes_taken_back += 1,
@@ -204,9 +204,9 @@ impl Simulation {
 fn as_wanted(catalog: &CatalogState, group: GroupId, applied: Arc<AppliedPoint>) -> Arc<AppliedPoint> {
     let Some(group) = catalog.group(group) else { return applied };
     let now = &applied.configuration;
-    if !now.is_joint() && same_members(&now.members, group.wanted()) {
+    if !now.is_joint() && same_members(&now.members, group.desired_members()) {
         return applied;
     }
-    let configuration = Configuration::new(group.wanted().to_vec());
+    let configuration = Configuration::new(group.desired_members().to_vec());
     Arc::new(AppliedPoint { configuration, ..AppliedPoint::clone(&applied) })
 }

@@ -18,10 +18,10 @@ impl Simulation {
             return (!same_members(&now.members, &wanted)).then(|| format!("it is to have {wanted:?}"));
         }
         let group = catalog.group(group)?;
-        if let Some(change) = &group.change {
+        if let Some(change) = &group.pending_change {
             return Some(format!("a change of its members is under way: {change:?}"));
         }
-        let now = now.map_or_else(|| group.founders.clone(), |now| now.members);
+        let now = now.map_or_else(|| group.initial_members.clone(), |now| now.members);
         (!same_members(&now, &group.members))
             .then(|| format!("its members are {now:?}, the catalog has {:?}", group.members))
     }

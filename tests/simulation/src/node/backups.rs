@@ -125,7 +125,7 @@ impl Simulation {
         state: &State,
         tail: Option<&SnapshotTail>,
     ) -> Option<AppliedPoint> {
-        let founder = group.founders.first()?;
+        let founder = group.initial_members.first()?;
         let node = self.node(founder.node);
         if node.running.is_none() || !node.disk.holds(group.id, founder.replica) {
             return None;
@@ -179,7 +179,7 @@ fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes
         return Some((header, Some(content)));
     }
     let poison = Poison::freezing_after(group.freeze_after_traps);
-    let point = AppliedPoint { poison, ..AppliedPoint::initial(Configuration::new(group.founders.clone())) };
+    let point = AppliedPoint { poison, ..AppliedPoint::initial(Configuration::new(group.initial_members.clone())) };
     let state_version = local.replica().plugin().state_version();
     Some((
         SnapshotHeader { point, kind: group.kind, plugin: group.initial_plugin, state_version, tail: None },

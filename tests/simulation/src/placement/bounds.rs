@@ -57,7 +57,7 @@ fn admit(
     let changes = if group.is_catalog() {
         Some(catalog.own_members().changes)
     } else {
-        catalog.group(group).map(|group| group.changes)
+        catalog.group(group).map(|group| group.membership_changes)
     };
     if changes != Some(decision.changes) {
         return Err(format!("the group has had {changes:?} membership changes"));
@@ -119,7 +119,7 @@ impl Simulation {
         let used = self.driver(id).and_then(|local| local.reported_disk_bytes.get(&to).copied());
         let used = used.ok_or("the target has never reported")?;
         let carries_state = |one: &&Move| {
-            let mut members = catalog.group(one.group).into_iter().flat_map(Group::placed);
+            let mut members = catalog.group(one.group).into_iter().flat_map(Group::placed_members);
             one.to == to && members.any(|member| member.node == one.from && !member.role.is_witness())
         };
         let incoming: u64 = moves

@@ -64,7 +64,7 @@ impl Simulation {
         self.configure_placement(catalog);
         let is_open = |id: &NodeId| catalog.node(*id).is_none_or(|node| node.drain.is_none());
         let own = self.checks.configuration(GroupId::CATALOG).map_or(3, |now| now.voters().count());
-        let needed = catalog.groups().map(|group| group.wanted().len()).fold(own, usize::max);
+        let needed = catalog.groups().map(|group| group.desired_members().len()).fold(own, usize::max);
         if self.surviving_nodes().into_iter().filter(is_open).count() < needed {
             self.join();
         }

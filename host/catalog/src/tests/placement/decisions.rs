@@ -116,11 +116,11 @@ fn a_pause_stops_everything_until_it_expires_or_is_ended() {
 fn repair_amends_a_manual_change_and_a_cancellation_restores_it() {
     let mut catalog = Catalog::acting();
     catalog.must(edit("acme/1", &witnesses(&[4]), &[], &[]));
-    let requested = catalog.group(1).wanted().to_vec();
+    let requested = catalog.group(1).desired_members().to_vec();
     assert!(catalog.accepts(1, Repair, moving(3, 5)));
     assert_eq!(catalog.wanted(1), [1, 2, 4, 5]);
     assert!(catalog.accepts(1, Repair, CancelMove));
-    assert_eq!(catalog.group(1).wanted(), requested);
+    assert_eq!(catalog.group(1).desired_members(), requested);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn repair_replaces_every_joining_replica_of_a_manual_change() {
     catalog.must(edit("acme/1", &witnesses(&[4, 5]), &[], &[]));
     assert!(catalog.accepts(1, Repair, moving(4, 6)) && catalog.accepts(1, Repair, moving(5, 7)));
     assert_eq!(catalog.wanted(1), [1, 2, 3, 6, 7]);
-    assert_eq!(catalog.group(1).wanted()[3].role, MemberRole::Witness);
+    assert_eq!(catalog.group(1).desired_members()[3].role, MemberRole::Witness);
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn move_survives_target_replacement_but_no_other_change() {
     ] {
         catalog.state = before.clone();
         catalog.must(change);
-        assert_eq!((catalog.group(1).changes, catalog.group(1).driven_move().is_some()), (2, survives));
+        assert_eq!((catalog.group(1).membership_changes, catalog.group(1).driven_move().is_some()), (2, survives));
     }
 }
 

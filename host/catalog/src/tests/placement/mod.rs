@@ -59,12 +59,12 @@ impl Catalog {
     }
 
     fn wanted(&self, id: u64) -> Vec<u64> {
-        self.group(id).wanted().iter().map(|member| member.node.0).collect()
+        self.group(id).desired_members().iter().map(|member| member.node.0).collect()
     }
 
     /// Builds a decision that is based on the current state.
     fn plan(&self, id: u64, rule: PlacementRule, action: PlacementAction) -> PlacementDecision {
-        let changes = if id == 0 { self.state.own_members().changes } else { self.group(id).changes };
+        let changes = if id == 0 { self.state.own_members().changes } else { self.group(id).membership_changes };
         PlacementDecision { group: GroupId(id), changes, action, rule, reason: "figures".into() }
     }
 

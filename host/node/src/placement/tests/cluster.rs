@@ -209,7 +209,7 @@ impl Cluster {
     fn finish_moves(&mut self) {
         for group in self.catalog.clone().changing_groups() {
             if self.finishes_moves || group.driven_move().is_none() {
-                self.apply(Change::CompleteMembersChange { group: group.id, number: group.changes });
+                self.apply(Change::CompleteMembersChange { group: group.id, number: group.membership_changes });
             }
         }
     }
