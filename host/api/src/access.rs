@@ -60,7 +60,7 @@ impl TenantUsage {
 
     fn describe(&self, tenant: &Tenant) -> v1::Tenant {
         let used = self.used.as_ref().map(|used| used.get(&tenant.name).copied().unwrap_or_default());
-        tenancy::tenant(tenant, self.state.usage(tenant.name.as_str()), used)
+        tenancy::tenant(tenant, self.state.tenant_usage(tenant.name.as_str()), used)
     }
 }
 

@@ -95,7 +95,7 @@ fn changes_after(
     tenant: &str,
     seen: &mut AuditPosition,
 ) -> Vec<Option<Message>> {
-    let records = state.audit_behind(Some(*seen));
+    let records = state.audit_after(Some(*seen));
     let Some(last) = records.last() else { return Vec::new() };
     let gap = state.audit_has_gap_after(*seen).then_some(Message::Missed(v1::EventsMissed { count: 0 }));
     *seen = (last.position.index, last.position.ordinal);

@@ -200,7 +200,7 @@ pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
         token: requester.and_then(|requester| requester.token).map_or(0, |token| token.0),
         from: requester.map(|requester| requester.address.clone()).unwrap_or_default(),
         tenant: record.tenant.clone(),
-        change: record.change.clone(),
+        change: record.description.clone(),
         ordinal: record.position.ordinal,
     }
 }

@@ -1,7 +1,7 @@
 //! Defines the commands that change the catalog, and their replies.
 
 use crate::{
-    AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, OwnMembers, PlacementChange,
+    AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, CatalogMembers, PlacementChange,
     PublishedPlugin, RangeChange, Requester, Resharding, Tenant, Token, Tombstone, wire,
 };
 use bytes::Bytes;
@@ -263,7 +263,7 @@ pub enum CatalogReply {
     Group(Group),
     GroupDeleted(Tombstone),
     /// The desired membership of the catalog's own Raft group.
-    CatalogMembers(OwnMembers),
+    CatalogMembers(CatalogMembers),
     /// The catalog's epoch after its own recovery.
     Recovered { epoch: u64 },
     /// The cluster's protocol level after the change.

@@ -15,7 +15,7 @@ mod plugin;
 mod ranges;
 mod reconcile;
 mod record;
-mod renewal;
+mod replacement;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -36,8 +36,8 @@ pub use ranges::{
 };
 pub use reconcile::{NodeInventory, Instruction, plugin_sources, reconcile, unused_plugins};
 pub use record::{
-    Alarm, AuditRecord, Group, MembersChange, Node, NodeStatus, OwnMembers, PublishedPlugin, Tombstone,
+    Alarm, AuditRecord, Group, MembersChange, Node, NodeStatus, CatalogMembers, PublishedPlugin, Tombstone,
     Upgrade, UpgradeOutcome,
 };
-pub use renewal::Renewal;
+pub use replacement::ReplacementPlan;
 pub use state::{BackupRecord, BackupScope, CatalogState};

@@ -84,7 +84,7 @@ pub fn reconcile(
             instructions.push(Instruction::EngineMismatch { group: group.id, replica, engine_fingerprint });
             continue;
         }
-        let pending = group.upgrade().filter(|_| !is_witness);
+        let pending = group.pending_upgrade().filter(|_| !is_witness);
         for digest in [Some(group.digest).filter(|_| !is_witness), pending.map(|upgrade| upgrade.digest)]
             .into_iter()
             .flatten()
@@ -108,7 +108,7 @@ pub fn reconcile(
 
 fn is_removed(state: &CatalogState, node: NodeId, group: GroupId, replica: ReplicaId) -> bool {
     match state.group(group) {
-        Some(group) => group.replica_on(node) != Some(replica) && state.knows_replica(replica),
+        Some(group) => group.replica_on(node) != Some(replica) && state.is_replica_id_assigned(replica),
         None => state.was_deleted(group),
     }
 }
@@ -122,7 +122,7 @@ pub fn plugin_sources(
     group: Option<&Group>,
     digest: PluginDigest,
 ) -> Vec<NodeId> {
-    let published = state.plugin_with_digest(digest).map_or(&[][..], |plugin| &plugin.held_by);
+    let published = state.plugin_with_digest(digest).map_or(&[][..], |plugin| &plugin.stored_on);
     let mut sources = Vec::new();
     let members = group.into_iter().flat_map(Group::placed_members);
     let with_data = members.filter(|member| !member.role.is_witness()).map(|member| member.node);

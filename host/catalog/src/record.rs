@@ -65,7 +65,7 @@ pub struct PublishedPlugin {
     /// The version of `quorate:machine` that the plugin was built against.
     pub contract_version: String,
     /// The nodes that had stored the plugin's file at publication, sorted by ID.
-    pub held_by: Vec<NodeId>,
+    pub stored_on: Vec<NodeId>,
     /// The publication time, in milliseconds since the Unix epoch.
     pub published_ms: u64,
 }
@@ -146,7 +146,7 @@ impl Group {
     }
 
     /// The nodes of the desired members that have this role.
-    pub fn wanted_nodes(&self, role: MemberRole) -> impl Iterator<Item = NodeId> + Clone {
+    pub fn desired_nodes(&self, role: MemberRole) -> impl Iterator<Item = NodeId> + Clone {
         self.desired_members().iter().filter(move |member| member.role == role).map(|member| member.node)
     }
 
@@ -154,7 +154,7 @@ impl Group {
     /// not set.
     #[must_use]
     pub fn compare_replicas(&self) -> Ordering {
-        let count = |replicas: u32| self.wanted_nodes(MemberRole::Voter).count().cmp(&(replicas as usize));
+        let count = |replicas: u32| self.desired_nodes(MemberRole::Voter).count().cmp(&(replicas as usize));
         self.placement.replicas.map_or(Ordering::Equal, count)
     }
 
@@ -195,7 +195,7 @@ impl Group {
     /// if any, has succeeded.
     #[must_use]
     pub fn desired_code(&self) -> CodeId {
-        let Some(upgrade) = self.upgrade() else { return self.code() };
+        let Some(upgrade) = self.pending_upgrade() else { return self.code() };
         let execution = upgrade.edit.as_ref().and_then(SettingsEdit::execution).unwrap_or(self.execution);
         CodeId { plugin: upgrade.digest, execution }
     }
@@ -215,7 +215,7 @@ impl Group {
 
     /// The upgrade or reconfiguration that is in progress.
     #[must_use]
-    pub fn upgrade(&self) -> Option<&Upgrade> {
+    pub fn pending_upgrade(&self) -> Option<&Upgrade> {
         self.upgrades.last().filter(|upgrade| upgrade.outcome.is_none())
     }
 
@@ -246,8 +246,8 @@ impl Group {
     /// A deleted group releases its own tenant's plugins, but not shared ones: another tenant must not be
     /// able to prevent an undelete.
     #[must_use]
-    pub fn needs(&self, plugin: &PluginReference) -> bool {
-        let target = self.upgrade().map(|upgrade| &upgrade.to);
+    pub fn needs_plugin(&self, plugin: &PluginReference) -> bool {
+        let target = self.pending_upgrade().map(|upgrade| &upgrade.to);
         let is_released = self.phase.is_deleted() && plugin.name.tenant() == self.name.tenant();
         !is_released && (self.plugin == *plugin || target == Some(plugin) || self.rollback_target() == Some(plugin))
     }
@@ -319,7 +319,7 @@ pub struct Alarm {
 /// The desired membership of the catalog's own Raft group. Every registered node that is neither a voter nor
 /// lost is a learner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OwnMembers {
+pub struct CatalogMembers {
     /// Sorted by ID. Empty while the voters are still the cluster's initial nodes.
     pub voters: Vec<NodeId>,
     /// The number of times the voters were changed.
@@ -417,7 +417,7 @@ pub struct AuditRecord {
     /// The name of the client or node that requested the change.
     pub actor: String,
     /// A human-readable description of the change.
-    pub change: String,
+    pub description: String,
     /// The client on whose behalf the change was made. `None` if a node acted on its own, or for a client
     /// without a token while the cluster was below `Level::NOTED`.
     pub requester: Option<Requester>,

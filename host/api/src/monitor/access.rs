@@ -21,7 +21,7 @@ pub(super) async fn tenants(
     let (tenants, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     let tenants = tenants.into_iter().map(|tenant| {
         let share = usage.as_ref().map(|usage| usage.get(&tenant.name).copied().unwrap_or_default());
-        tenancy::tenant(tenant, state.usage(tenant.name.as_str()), share)
+        tenancy::tenant(tenant, state.tenant_usage(tenant.name.as_str()), share)
     });
     Ok(v1::SearchTenantsResponse {
         tenants: tenants.collect(),

@@ -32,7 +32,7 @@ pub(super) async fn list(
     );
     for tenant in state.access().tenants().filter(|tenant| matches_tenant(tenant.name.as_str(), &request.tenant)) {
         let (name, share) = (tenant.name.as_str(), usage.get(&tenant.name).copied().unwrap_or_default());
-        conditions.extend(quota_conditions(name, &tenant.quotas, state.usage(name), share));
+        conditions.extend(quota_conditions(name, &tenant.quotas, state.tenant_usage(name), share));
     }
     for group in state.groups().filter(|group| matches_tenant(group.name.tenant(), &request.tenant)) {
         let issues = observations.status(group).issues;

@@ -44,7 +44,7 @@ impl CatalogState {
         let text = tenant_created_text(&tenant.name);
         let creation = self
             .audit()
-            .rfind(|record| record.position.time_ms == tenant.created_ms && record.change == text);
+            .rfind(|record| record.position.time_ms == tenant.created_ms && record.description == text);
         AuditView(Scope::Tenant { tenant, created: creation.map(|record| record.position), access })
     }
 }

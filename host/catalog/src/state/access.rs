@@ -2,7 +2,7 @@
 
 use super::{
     CatalogState,
-    apply::{Changed, check_room, check_text, next},
+    apply::{ChangeResult, check_capacity, check_text, next_id},
 };
 use crate::{
     AccessState, AccessChange, CatalogError, CatalogReply, Grant, Group, NewToken, PublishedPlugin, Quotas,
@@ -17,21 +17,21 @@ use quorate_types::{
 use std::sync::Arc;
 
 /// The tenant name that is reserved for the cluster's built-in groups.
-const OWN_TENANT: &str = "quorate";
+const RESERVED_TENANT: &str = "quorate";
 
-const TOKEN_NAME: &str = "the name of a token";
+const TOKEN_NAME_FIELD: &str = "the name of a token";
 
 /// The name of the limit that has no effect while retention is disabled.
-pub(super) const RETENTION_BYTES: &str = "event_retention_bytes_max";
+pub(super) const RETENTION_BYTES_LIMIT: &str = "event_retention_bytes_max";
 
 impl NewToken {
     /// Validates a token name before the change is proposed. A secret in the name would otherwise stay in the
     /// Raft log, even if the catalog rejected the command.
     pub fn check_name(name: &str) -> Result<(), CatalogError> {
         if mask_tokens(name) != name {
-            return Err(CatalogError::Malformed { cause: format!("{TOKEN_NAME} must not contain a token") });
+            return Err(CatalogError::Malformed { cause: format!("{TOKEN_NAME_FIELD} must not contain a token") });
         }
-        check_text(TOKEN_NAME, name, TOKEN_NAME_BYTES_MAX)
+        check_text(TOKEN_NAME_FIELD, name, TOKEN_NAME_BYTES_MAX)
     }
 }
 
@@ -44,9 +44,9 @@ impl CatalogState {
 
     /// Returns a tenant's number of groups, and the total size of its plugins in bytes.
     #[must_use]
-    pub fn usage(&self, tenant: &str) -> (u64, u64) {
+    pub fn tenant_usage(&self, tenant: &str) -> (u64, u64) {
         let plugins = self.plugins().filter(|plugin| plugin.reference.name.tenant() == tenant);
-        (count(self.groups.live_count(tenant)), plugins.map(|plugin| plugin.bytes).sum())
+        (to_u64(self.groups.live_count(tenant)), plugins.map(|plugin| plugin.bytes).sum())
     }
 
     /// The groups that count towards a tenant's quota.
@@ -66,7 +66,7 @@ impl CatalogState {
         change: &AccessChange,
         actor: &str,
         position: Position,
-    ) -> Changed {
+    ) -> ChangeResult {
         match change {
             AccessChange::CreateTenant { name } => self.create_tenant(name, position.time_ms),
             AccessChange::ChangeTenant { name, shares_plugins, paused, quotas } => {
@@ -79,19 +79,19 @@ impl CatalogState {
             AccessChange::ChangeToken { token, grant } => self.change_token(*token, grant),
             AccessChange::RevokeToken { token } => self.revoke_token(*token),
             AccessChange::SetSecurity { step } => self.set_security(*step),
-            AccessChange::RecordSecurityPersisted { node } => self.note_security_kept(*node),
+            AccessChange::RecordSecurityPersisted { node } => self.record_security_persisted(*node),
         }
     }
 
-    fn create_tenant(&mut self, name: &TenantName, time_ms: u64) -> Changed {
+    fn create_tenant(&mut self, name: &TenantName, time_ms: u64) -> ChangeResult {
         if let Some(tenant) = self.access.tenant(name.as_str()) {
             return Ok((CatalogReply::Tenant(tenant.clone()), None));
         }
-        if name.as_str() == OWN_TENANT {
-            let cause = format!("{OWN_TENANT} is the part of names that the cluster's own groups have");
+        if name.as_str() == RESERVED_TENANT {
+            let cause = format!("{RESERVED_TENANT} is the part of names that the cluster's own groups have");
             return Err(CatalogError::Malformed { cause });
         }
-        check_room("tenants", self.access.tenants.len(), TENANTS_MAX)?;
+        check_capacity("tenants", self.access.tenants.len(), TENANTS_MAX)?;
         let tenant = Tenant {
             name: name.clone(),
             shares_plugins: false,
@@ -109,8 +109,8 @@ impl CatalogState {
         shares_plugins: Option<bool>,
         paused: Option<bool>,
         quotas: Option<&Quotas>,
-    ) -> Changed {
-        let before = self.tenant(name)?;
+    ) -> ChangeResult {
+        let before = self.require_tenant(name)?;
         let names = quotas.into_iter().flat_map(|quotas| quotas.limits_max.keys());
         for name in names {
             let known = GroupLimits::default().get(name);
@@ -122,7 +122,7 @@ impl CatalogState {
             quotas: quotas.unwrap_or(&before.quotas).clone(),
             ..before.clone()
         };
-        let what = [
+        let effects = [
             (tenant.shares_plugins != before.shares_plugins).then_some(if tenant.shares_plugins {
                 "shares its plugins"
             } else {
@@ -131,72 +131,72 @@ impl CatalogState {
             (tenant.paused != before.paused).then_some(if tenant.paused { "paused" } else { "resumed" }),
             (tenant.quotas != before.quotas).then_some("has other quotas"),
         ];
-        let what: Vec<&str> = what.into_iter().flatten().collect();
-        let change = (!what.is_empty()).then(|| format!("tenant {name} {}", what.join(", ")));
-        if change.is_some() {
+        let effects: Vec<&str> = effects.into_iter().flatten().collect();
+        let audit_text = (!effects.is_empty()).then(|| format!("tenant {name} {}", effects.join(", ")));
+        if audit_text.is_some() {
             Arc::make_mut(&mut self.access).tenants.insert(name.clone(), tenant.clone());
         }
-        Ok((CatalogReply::Tenant(tenant), change))
+        Ok((CatalogReply::Tenant(tenant), audit_text))
     }
 
     /// Also removes the tenant's plugins, tokens and retained groups, so that a later tenant with the same
     /// name does not inherit them.
-    fn delete_tenant(&mut self, name: &TenantName, time_ms: u64) -> Changed {
-        self.tenant(name)?;
+    fn delete_tenant(&mut self, name: &TenantName, time_ms: u64) -> ChangeResult {
+        self.require_tenant(name)?;
         let is_own = |plugin: &PluginReference| plugin.name.tenant() == name.as_str();
-        let own: Vec<PluginReference> =
+        let own_plugins: Vec<PluginReference> =
             self.plugins().map(|plugin| plugin.reference.clone()).filter(is_own).collect();
-        let needs = |group: &&Group| {
-            group.name.tenant() != name.as_str() && own.iter().any(|plugin| group.needs(plugin))
+        let needs_own_plugin = |group: &&Group| {
+            group.name.tenant() != name.as_str() && own_plugins.iter().any(|plugin| group.needs_plugin(plugin))
         };
         // Report other tenants' groups first: while one exists, deleting the tenant's own groups would not
         // help.
-        let foreign = self.groups().find(needs);
+        let foreign = self.groups().find(needs_own_plugin);
         if let Some(group) = foreign.or_else(|| self.live_groups_of(name.as_str()).next()) {
             return Err(CatalogError::TenantInUse { tenant: name.clone(), group: group.name.clone() });
         }
-        let purged = self.keep_deleted_at_most(name.as_str(), 0, time_ms);
+        let purged = self.trim_deleted(name.as_str(), 0, time_ms);
         let plugins = Arc::make_mut(&mut self.plugins);
-        own.iter().for_each(|plugin| drop(plugins.remove(plugin)));
+        own_plugins.iter().for_each(|plugin| drop(plugins.remove(plugin)));
         let access = Arc::make_mut(&mut self.access);
         access.tenants.remove(name);
         access.tokens.retain(|_, token| token.grant.tenant() != Some(name));
         Ok((CatalogReply::TenantDeleted(name.clone()), Some(format!("tenant {name} deleted{purged}"))))
     }
 
-    fn pause_group(&mut self, name: &GroupName, paused: bool) -> Changed {
-        let id = self.known_whole(name)?.id;
+    fn pause_group(&mut self, name: &GroupName, paused: bool) -> ChangeResult {
+        let id = self.require_top_level(name)?.id;
         let ids = self.sharded_named(name).map_or_else(|| vec![id], |sharded| sharded.groups().collect());
-        let done = CatalogReply::GroupPaused(name.clone());
+        let reply = CatalogReply::GroupPaused(name.clone());
         if ids.iter().all(|id| self.access.paused_groups.contains(id) == paused) {
-            return Ok((done, None));
+            return Ok((reply, None));
         }
         let groups = &mut Arc::make_mut(&mut self.access).paused_groups;
-        let what = if paused {
+        let verb = if paused {
             groups.extend(ids);
             "paused"
         } else {
             ids.iter().for_each(|id| _ = groups.remove(id));
             "resumed"
         };
-        Ok((done, Some(format!("group {name} {what}"))))
+        Ok((reply, Some(format!("group {name} {verb}"))))
     }
 
     /// Removes a purged group from the set of paused groups.
-    pub(super) fn forget_pause(&mut self, group: GroupId) {
+    pub(super) fn clear_pause(&mut self, group: GroupId) {
         if self.access.paused_groups.contains(&group) {
             Arc::make_mut(&mut self.access).paused_groups.remove(&group);
         }
     }
 
-    fn create_token(&mut self, new: &NewToken, actor: &str, position: Position) -> Changed {
-        check_text(TOKEN_NAME, &new.name, TOKEN_NAME_BYTES_MAX)?;
+    fn create_token(&mut self, new: &NewToken, actor: &str, position: Position) -> ChangeResult {
+        check_text(TOKEN_NAME_FIELD, &new.name, TOKEN_NAME_BYTES_MAX)?;
         if let Some(tenant) = new.grant.tenant() {
-            self.tenant(tenant)?;
+            self.require_tenant(tenant)?;
         }
-        let lost = new.replaces.map(|lost| self.token(lost).map(|token| token.id)).transpose()?;
-        check_room("tokens", self.access.tokens.len(), TOKENS_MAX)?;
-        let id = TokenId(next(self.access.last_token_id, "tokens")?);
+        let replaced = new.replaces.map(|replaced| self.require_token(replaced).map(|token| token.id)).transpose()?;
+        check_capacity("tokens", self.access.tokens.len(), TOKENS_MAX)?;
+        let id = TokenId(next_id(self.access.last_token_id, "tokens")?);
         let token = Token {
             id,
             name: new.name.clone(),
@@ -210,49 +210,49 @@ impl CatalogState {
         let access = Arc::make_mut(&mut self.access);
         access.last_token_id = id.0;
         access.tokens.insert(id, token.clone());
-        let mut change = format!("token {id} ({}) made: {}", token.name, token.grant);
-        if let Some(lost) = lost {
-            access.tokens.remove(&lost);
-            change += &format!("; token {lost} revoked");
+        let mut audit_text = format!("token {id} ({}) made: {}", token.name, token.grant);
+        if let Some(replaced) = replaced {
+            access.tokens.remove(&replaced);
+            audit_text += &format!("; token {replaced} revoked");
         }
-        Ok((CatalogReply::Token(token), Some(change)))
+        Ok((CatalogReply::Token(token), Some(audit_text)))
     }
 
-    fn change_token(&mut self, id: TokenId, grant: &Grant) -> Changed {
-        let before = self.token(id)?;
+    fn change_token(&mut self, id: TokenId, grant: &Grant) -> ChangeResult {
+        let before = self.require_token(id)?;
         if grant.tenant() != before.grant.tenant() {
             let cause = format!("token {id} is {}, and stays where it is", before.grant);
             return Err(CatalogError::Malformed { cause });
         }
         let token = Token { grant: grant.clone(), ..before.clone() };
-        let change = (before.grant != *grant)
+        let audit_text = (before.grant != *grant)
             .then(|| format!("token {id} ({}) changed to {grant}, and was {}", token.name, before.grant));
-        if change.is_some() {
+        if audit_text.is_some() {
             Arc::make_mut(&mut self.access).tokens.insert(id, token.clone());
         }
-        Ok((CatalogReply::Token(token), change))
+        Ok((CatalogReply::Token(token), audit_text))
     }
 
-    fn revoke_token(&mut self, id: TokenId) -> Changed {
-        let change = format!("token {id} ({}) revoked", self.token(id)?.name);
+    fn revoke_token(&mut self, id: TokenId) -> ChangeResult {
+        let audit_text = format!("token {id} ({}) revoked", self.require_token(id)?.name);
         Arc::make_mut(&mut self.access).tokens.remove(&id);
-        Ok((CatalogReply::TokenRevoked(id), Some(change)))
+        Ok((CatalogReply::TokenRevoked(id), Some(audit_text)))
     }
 
-    fn set_security(&mut self, step: SecurityStep) -> Changed {
+    fn set_security(&mut self, step: SecurityStep) -> ChangeResult {
         let before = self.access.security;
         if before.step == step {
             return Ok((CatalogReply::Security(before), None));
         }
         let security = &mut Arc::make_mut(&mut self.access).security;
         (security.changes, security.step) = (before.changes.saturating_add(1), step);
-        let change = format!("clients without a token: {step}, and before {}", before.step);
-        Ok((CatalogReply::Security(*security), Some(change)))
+        let audit_text = format!("clients without a token: {step}, and before {}", before.step);
+        Ok((CatalogReply::Security(*security), Some(audit_text)))
     }
 
     /// This is internal bookkeeping, so it writes no audit record.
-    fn note_security_kept(&mut self, node: NodeId) -> Changed {
-        self.known_node(node)?;
+    fn record_security_persisted(&mut self, node: NodeId) -> ChangeResult {
+        self.require_node(node)?;
         if !self.access.is_security_persisted_by(node) {
             Arc::make_mut(&mut self.access).security_persisted_by.insert(node);
         }
@@ -260,26 +260,26 @@ impl CatalogState {
     }
 
     /// Drops a removed node from the nodes that have persisted the security setting.
-    pub(super) fn forget_security_kept(&mut self, node: NodeId) {
+    pub(super) fn clear_security_persisted(&mut self, node: NodeId) {
         if self.access.is_security_persisted_by(node) {
             Arc::make_mut(&mut self.access).security_persisted_by.remove(&node);
         }
     }
 
-    pub(super) fn tenant(&self, name: &TenantName) -> Result<&Tenant, CatalogError> {
+    pub(super) fn require_tenant(&self, name: &TenantName) -> Result<&Tenant, CatalogError> {
         let unknown = || CatalogError::TenantUnknown { tenant: name.clone() };
         self.access.tenant(name.as_str()).ok_or_else(unknown)
     }
 
-    fn token(&self, id: TokenId) -> Result<&Token, CatalogError> {
+    fn require_token(&self, id: TokenId) -> Result<&Token, CatalogError> {
         self.access.token(id).ok_or(CatalogError::TokenUnknown { token: id })
     }
 
     /// Checks that a tenant may have one more token. This runs only before the change is proposed: older
     /// nodes lack the check, so running it during apply would make replicas diverge.
-    pub fn check_tokens_of(&self, tenant: &TenantName) -> Result<(), CatalogError> {
-        let own = self.access.tokens().filter(|token| token.grant.tenant() == Some(tenant));
-        check_room(&format!("tokens of the tenant {tenant}"), own.count(), TENANT_TOKENS_MAX)
+    pub fn check_token_limit(&self, tenant: &TenantName) -> Result<(), CatalogError> {
+        let tokens = self.access.tokens().filter(|token| token.grant.tenant() == Some(tenant));
+        check_capacity(&format!("tokens of the tenant {tenant}"), tokens.count(), TENANT_TOKENS_MAX)
     }
 
     /// Checks that the tenant's quotas allow one more group with these limits, which replaces `replaced`
@@ -293,7 +293,7 @@ impl CatalogState {
         let Some(tenant) = self.access.tenant(name.tenant()) else { return Ok(()) };
         self.check_group_count(name.tenant(), 1, replaced)?;
         // The size of retained events is checked when retention is enabled.
-        let applies = |name: &str| name != RETENTION_BYTES || limits.event_retention_ms > 0;
+        let applies = |name: &str| name != RETENTION_BYTES_LIMIT || limits.event_retention_ms > 0;
         for (name, max) in tenant.quotas.limits_max.iter().filter(|(name, _)| applies(name)) {
             check_quota(tenant, name, limits.get(name).unwrap_or_default(), *max)?;
         }
@@ -309,7 +309,7 @@ impl CatalogState {
         replaced: usize,
     ) -> Result<(), CatalogError> {
         let Some(tenant) = self.access.tenant(name) else { return Ok(()) };
-        let groups = count(self.groups.live_count(name) - replaced + added);
+        let groups = to_u64(self.groups.live_count(name) - replaced + added);
         tenant.quotas.groups_max.map_or(Ok(()), |max| check_quota(tenant, "groups", groups, max))
     }
 
@@ -336,9 +336,9 @@ impl CatalogState {
     ) -> Result<(), CatalogError> {
         let Some(tenant) = self.access.tenant(reference.name.tenant()) else { return Ok(()) };
         let Some(max) = tenant.quotas.plugin_bytes_max else { return Ok(()) };
-        let own = self.plugins().filter(|plugin| plugin.reference.name.tenant() == tenant.name.as_str());
-        let held: u64 = own.map(|plugin: &PublishedPlugin| plugin.bytes).sum();
-        check_quota(tenant, "plugin_bytes", held.saturating_add(bytes), max)
+        let plugins = self.plugins().filter(|plugin| plugin.reference.name.tenant() == tenant.name.as_str());
+        let used_bytes: u64 = plugins.map(|plugin: &PublishedPlugin| plugin.bytes).sum();
+        check_quota(tenant, "plugin_bytes", used_bytes.saturating_add(bytes), max)
     }
 }
 
@@ -349,6 +349,6 @@ fn check_quota(tenant: &Tenant, quota: &str, value: u64, max: u64) -> Result<(),
     Err(CatalogError::QuotaExceeded { tenant: tenant.name.clone(), quota: quota.to_owned(), value, max })
 }
 
-fn count(number: usize) -> u64 {
+fn to_u64(number: usize) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
 }

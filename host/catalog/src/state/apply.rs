@@ -14,7 +14,7 @@ use quorate_types::{CheckpointMode, FolderId, GroupName, Level, NodeId, PluginRe
 use std::sync::Arc;
 
 /// The reply to a change, and its audit log text, which is `None` if there is nothing to record.
-pub(super) type Changed = Result<(CatalogReply, Option<String>), CatalogError>;
+pub(super) type ChangeResult = Result<(CatalogReply, Option<String>), CatalogError>;
 
 impl CatalogState {
     /// Applies a command. If it is refused, the state is unchanged.
@@ -28,13 +28,13 @@ impl CatalogState {
         // with a requester record a tenant, because older nodes do not write the field.
         let requester = command.requester.clone();
         let tenant = requester.as_ref().map(|_| self.tenant_of(&command.change)).unwrap_or_default();
-        let given = (self.last_group, self.last_replica);
+        let last_ids = (self.last_group_id, self.last_replica_id);
         let (reply, change) = match &command.change {
-            Change::RegisterNode { node, address, engine_fingerprint, directory: folder } => {
-                self.register_node(*node, address, engine_fingerprint, *folder)
+            Change::RegisterNode { node, address, engine_fingerprint, directory } => {
+                self.register_node(*node, address, engine_fingerprint, *directory)
             }
             Change::SetNodeStatus { node, status } => self.set_node_status(*node, *status),
-            Change::PublishPlugin(plugin) => self.publish(plugin, position.time_ms),
+            Change::PublishPlugin(plugin) => self.publish_plugin(plugin, position.time_ms),
             Change::RemovePlugin { reference } => self.remove_plugin(reference),
             Change::CreateGroup(new) => self.create_group(new, position.time_ms),
             Change::Lifecycle(change) => self.change_lifecycle(change, position.time_ms),
@@ -43,13 +43,13 @@ impl CatalogState {
                 self.upgrade_group(name, plugin.as_ref(), &command.actor, position.time_ms)
             }
             Change::RecordPrepared { group, number, node, failure } => {
-                self.note_prepared(*group, *number, *node, failure.as_deref(), position.time_ms)
+                self.record_prepared(*group, *number, *node, failure.as_deref(), position.time_ms)
             }
             Change::ReconfigureGroup { name, edit } => {
                 self.reconfigure_group(name, edit, &command.actor, position.time_ms)
             }
             Change::RecordActivation { group, record, settings } => {
-                self.note_activation(*group, record, settings.as_deref())
+                self.record_activation(*group, record, settings.as_deref())
             }
             Change::CancelUpgrade { name } => self.cancel_upgrade(name, position.time_ms),
             Change::ChangeMembers { name, edit } => {
@@ -58,16 +58,16 @@ impl CatalogState {
             Change::CompleteMembersChange { group, number } => {
                 self.complete_members_change(*group, *number, position.time_ms)
             }
-            Change::RecordBrokenReplica { group, node, replica, description: what, replace: renew } => {
+            Change::RecordBrokenReplica { group, node, replica, description, replace } => {
                 let member = (*node, *replica);
-                self.note_broken(*group, member, what, *renew, position.time_ms)
+                self.record_broken_replica(*group, member, description, *replace, position.time_ms)
             }
-            Change::RecordRecovery { group, epoch, survivors } => self.note_recovery(*group, *epoch, survivors),
-            Change::ChangeCatalogVoters { voters, changes } => self.change_own_voters_manually(voters, *changes),
+            Change::RecordRecovery { group, epoch, survivors } => self.record_recovery(*group, *epoch, survivors),
+            Change::ChangeCatalogVoters { voters, changes } => self.change_catalog_voters_manually(voters, *changes),
             Change::DeleteGroup { name } => self.delete_group(name, position.time_ms),
             Change::RemoveNode { node } => self.remove_node(*node),
-            Change::RaiseLevel { level, cluster, supported_by: readers, is_new_cluster: is_new, placement_mode } => {
-                self.raise_level(*level, *cluster, readers, *is_new, *placement_mode)
+            Change::RaiseLevel { level, cluster, supported_by, is_new_cluster, placement_mode } => {
+                self.raise_level(*level, *cluster, supported_by, *is_new_cluster, *placement_mode)
             }
             Change::Placement(change) => self.change_placement(change, &command.actor, position),
             Change::Ranges(change) => self.change_ranges(change, position.time_ms),
@@ -81,15 +81,15 @@ impl CatalogState {
             self.advance_rollout_of(group.id, position.time_ms);
         }
         // IDs must never be reused, because the previous owner may have left data on a disk.
-        let is_kept = self.last_group >= given.0 && self.last_replica >= given.1;
-        assert!(is_kept, "the last group and replica IDs fell below {given:?}, so IDs would be reused");
-        if let Some(change) = change {
-            self.remember(AuditRecord { position, actor: command.actor.clone(), change, requester, tenant });
+        let is_monotonic = self.last_group_id >= last_ids.0 && self.last_replica_id >= last_ids.1;
+        assert!(is_monotonic, "the last group and replica IDs fell below {last_ids:?}, so IDs would be reused");
+        if let Some(description) = change {
+            self.append_audit_record(AuditRecord { position, actor: command.actor.clone(), description, requester, tenant });
         }
         Ok(reply)
     }
 
-    fn change_lifecycle(&mut self, change: &LifecycleChange, time_ms: u64) -> Changed {
+    fn change_lifecycle(&mut self, change: &LifecycleChange, time_ms: u64) -> ChangeResult {
         match change {
             LifecycleChange::SoftDelete(name) => self.soft_delete(name, time_ms),
             LifecycleChange::Undelete(name) => self.undelete(name),
@@ -104,25 +104,25 @@ impl CatalogState {
         }
     }
 
-    pub(super) fn remember(&mut self, mut record: AuditRecord) {
+    pub(super) fn append_audit_record(&mut self, mut record: AuditRecord) {
         // Readers resume after a position, so the records of a batch of decisions must not share one.
-        if self.has_placement() {
-            for last in [self.audit.newest(), self.own_audit.newest()].into_iter().flatten() {
+        if self.is_placement_enabled() {
+            for last in [self.audit.newest(), self.system_audit.newest()].into_iter().flatten() {
                 if last.position.index == record.position.index {
                     record.position.ordinal =
                         record.position.ordinal.max(last.position.ordinal.saturating_add(1));
                 }
             }
         }
-        let records = if record.requester.is_some() { &mut self.audit } else { &mut self.own_audit };
-        let kept_since_ms = record.position.time_ms.saturating_sub(AUDIT_RETENTION_MS);
+        let records = if record.requester.is_some() { &mut self.audit } else { &mut self.system_audit };
+        let cutoff_ms = record.position.time_ms.saturating_sub(AUDIT_RETENTION_MS);
         records.push_bounded(record, AUDIT_RECORDS_MAX);
-        while records.oldest().is_some_and(|first| first.position.time_ms < kept_since_ms) {
+        while records.oldest().is_some_and(|first| first.position.time_ms < cutoff_ms) {
             records.drop_oldest();
         }
     }
 
-    fn register_node(&mut self, id: NodeId, address: &str, fingerprint: &str, folder: FolderId) -> Changed {
+    fn register_node(&mut self, id: NodeId, address: &str, fingerprint: &str, directory: FolderId) -> ChangeResult {
         check_text("the address", address, ADDRESS_BYTES_MAX)?;
         check_text("the engine's fingerprint", fingerprint, FINGERPRINT_BYTES_MAX)?;
         if id.0 == 0 {
@@ -138,18 +138,18 @@ impl CatalogState {
             return Err(CatalogError::AddressTaken { address: address.to_owned(), node: other.id });
         }
         let before = self.node(id);
-        if before.is_some_and(|before| before.directory != folder) {
+        if before.is_some_and(|before| before.directory != directory) {
             return Err(CatalogError::DirectoryMismatch { node: id });
         }
         if before.is_none() {
-            check_room("nodes", self.nodes.len(), NODES_MAX)?;
+            check_capacity("nodes", self.nodes.len(), NODES_MAX)?;
         }
         let node = Node {
             id,
             address: address.to_owned(),
             engine_fingerprint: fingerprint.to_owned(),
             status: before.map_or(NodeStatus::Active, |before| before.status),
-            directory: folder,
+            directory,
             configured_labels: before.map(|before| before.configured_labels.clone()).unwrap_or_default(),
             assigned_labels: before.map(|before| before.assigned_labels.clone()).unwrap_or_default(),
             drain: before.and_then(|before| before.drain),
@@ -157,8 +157,8 @@ impl CatalogState {
         Ok(self.put_node(node, format!("node {id} registered at {address}")))
     }
 
-    fn set_node_status(&mut self, id: NodeId, status: NodeStatus) -> Changed {
-        let before = self.known_node(id)?;
+    fn set_node_status(&mut self, id: NodeId, status: NodeStatus) -> ChangeResult {
+        let before = self.require_node(id)?;
         let text = match status {
             NodeStatus::Active => format!("node {id} made active"),
             NodeStatus::Draining if before.drain.is_some() => format!("drain of node {id} stopped"),
@@ -176,10 +176,10 @@ impl CatalogState {
         (CatalogReply::Node(node), is_changed.then_some(text))
     }
 
-    fn publish(&mut self, plugin: &PluginToPublish, time_ms: u64) -> Changed {
+    fn publish_plugin(&mut self, plugin: &PluginToPublish, time_ms: u64) -> ChangeResult {
         check_text("the version of the contract", &plugin.contract_version, CONTRACT_VERSION_BYTES_MAX)?;
         for node in &plugin.stored_on {
-            self.known_node(*node)?;
+            self.require_node(*node)?;
         }
         let reference = &plugin.reference;
         if let Some(published) = self.plugin(reference) {
@@ -189,7 +189,7 @@ impl CatalogState {
             let digest = published.digest;
             return Err(CatalogError::VersionTaken { reference: reference.clone(), digest });
         }
-        check_room("plugins", self.plugins.len(), PLUGINS_MAX)?;
+        check_capacity("plugins", self.plugins.len(), PLUGINS_MAX)?;
         self.check_plugin_quota(reference, plugin.bytes)?;
         let mut held_by = plugin.stored_on.clone();
         held_by.sort_unstable();
@@ -202,56 +202,56 @@ impl CatalogState {
             has_lifecycle: plugin.has_lifecycle,
             has_timers: plugin.has_timers,
             contract_version: plugin.contract_version.clone(),
-            held_by,
+            stored_on: held_by,
             published_ms: time_ms,
         };
         Arc::make_mut(&mut self.plugins).insert(reference.clone(), Arc::new(published.clone()));
-        let change = format!("plugin {reference} published with digest {}", plugin.digest);
-        Ok((CatalogReply::Plugin(published), Some(change)))
+        let audit_text = format!("plugin {reference} published with digest {}", plugin.digest);
+        Ok((CatalogReply::Plugin(published), Some(audit_text)))
     }
 
-    fn remove_plugin(&mut self, reference: &PluginReference) -> Changed {
-        self.known_plugin(reference)?;
+    fn remove_plugin(&mut self, reference: &PluginReference) -> ChangeResult {
+        self.require_plugin(reference)?;
         let sharded = self.sharded_groups().map(|sharded| &sharded.record);
-        if let Some(group) = sharded.chain(self.groups()).find(|group| group.needs(reference)) {
+        if let Some(group) = sharded.chain(self.groups()).find(|group| group.needs_plugin(reference)) {
             let group = group.name.clone();
             return Err(CatalogError::PluginInUse { reference: reference.clone(), group });
         }
         Arc::make_mut(&mut self.plugins).remove(reference);
-        let change = format!("plugin {reference} removed");
-        Ok((CatalogReply::PluginRemoved(reference.clone()), Some(change)))
+        let audit_text = format!("plugin {reference} removed");
+        Ok((CatalogReply::PluginRemoved(reference.clone()), Some(audit_text)))
     }
 
-    fn set_checkpoints(&mut self, name: &GroupName, checkpoints: CheckpointMode) -> Changed {
+    fn set_checkpoints(&mut self, name: &GroupName, checkpoints: CheckpointMode) -> ChangeResult {
         let (group, is_changed) =
             self.edit_with_ranges(name, |group| Ok(Group { checkpoints, ..group.clone() }))?;
-        let change = is_changed.then(|| format!("checkpoints of group {name} are taken {checkpoints}"));
-        Ok((CatalogReply::Group(group), change))
+        let audit_text = is_changed.then(|| format!("checkpoints of group {name} are taken {checkpoints}"));
+        Ok((CatalogReply::Group(group), audit_text))
     }
 }
 
 /// Truncates `text` to at most `bytes_max` bytes, at a character boundary.
-pub(super) fn cut(text: &str, bytes_max: usize) -> String {
+pub(super) fn truncate_text(text: &str, bytes_max: usize) -> String {
     text[..text.floor_char_boundary(bytes_max)].to_owned()
 }
 
-pub(super) fn check_text(what: &str, text: &str, bytes_max: usize) -> Result<(), CatalogError> {
+pub(super) fn check_text(field: &str, text: &str, bytes_max: usize) -> Result<(), CatalogError> {
     if !text.is_empty() && text.len() <= bytes_max && !text.chars().any(char::is_control) {
         return Ok(());
     }
-    let cause = format!("{what} must have 1 to {bytes_max} bytes and no control characters");
+    let cause = format!("{field} must have 1 to {bytes_max} bytes and no control characters");
     Err(CatalogError::Malformed { cause })
 }
 
-pub(super) fn check_room(what: &str, held: usize, max: usize) -> Result<(), CatalogError> {
-    if held < max { Ok(()) } else { Err(full(what, max)) }
+pub(super) fn check_capacity(resource: &str, count: usize, max: usize) -> Result<(), CatalogError> {
+    if count < max { Ok(()) } else { Err(capacity_exceeded(resource, max)) }
 }
 
-fn full(what: &str, max: usize) -> CatalogError {
-    CatalogError::CapacityExceeded { resource: what.to_owned(), max: u64::try_from(max).unwrap_or(u64::MAX) }
+fn capacity_exceeded(resource: &str, max: usize) -> CatalogError {
+    CatalogError::CapacityExceeded { resource: resource.to_owned(), max: u64::try_from(max).unwrap_or(u64::MAX) }
 }
 
 /// Returns the ID after `last`, or an error on overflow.
-pub(super) fn next(last: u64, what: &str) -> Result<u64, CatalogError> {
-    last.checked_add(1).ok_or_else(|| full(what, usize::MAX))
+pub(super) fn next_id(last: u64, resource: &str) -> Result<u64, CatalogError> {
+    last.checked_add(1).ok_or_else(|| capacity_exceeded(resource, usize::MAX))
 }

@@ -1,6 +1,6 @@
 //! The latest backup of each scope, as reported by backup clients.
 
-use super::{CatalogState, apply::Changed};
+use super::{CatalogState, apply::ChangeResult};
 use crate::{CatalogError, CatalogReply, Scoped, ResourceScope, wire};
 use quorate_proto::catalog::v1;
 use quorate_types::{GroupName, NameError, TenantName};
@@ -89,7 +89,7 @@ impl CatalogState {
             BackupScope::Tenant(name) => match self.access().tenant(name.as_str()) {
                 Some(tenant) => Some(tenant.created_ms),
                 // In a cluster without tokens, a tenant needs no record.
-                None => (self.usage(name.as_str()) != (0, 0)).then_some(0),
+                None => (self.tenant_usage(name.as_str()) != (0, 0)).then_some(0),
             },
             BackupScope::Group(name) => self.record_named(name).map(|group| group.created_ms),
         }
@@ -100,15 +100,15 @@ impl CatalogState {
         self.scope_created_ms(&record.scope).is_some_and(|created_ms| created_ms <= record.archived_until_ms)
     }
 
-    pub(super) fn record_backup(&mut self, record: &BackupRecord, time_ms: u64) -> Changed {
+    pub(super) fn record_backup(&mut self, record: &BackupRecord, time_ms: u64) -> ChangeResult {
         let scope = &record.scope;
         if record.archived_until_ms == 0 {
             Arc::make_mut(&mut self.backups).remove(scope);
             return Ok((CatalogReply::Acknowledged, None));
         }
         match (scope, self.scope_created_ms(scope)) {
-            (BackupScope::Group(name), None) => _ = self.known_group_named(name)?,
-            (BackupScope::Tenant(name), None) => _ = self.tenant(name)?,
+            (BackupScope::Group(name), None) => _ = self.require_group_named(name)?,
+            (BackupScope::Tenant(name), None) => _ = self.require_tenant(name)?,
             _ => {}
         }
         if !self.backups.contains_key(scope) {

@@ -5,7 +5,7 @@
 
 use super::{
     CatalogState,
-    apply::{Changed, cut},
+    apply::{ChangeResult, truncate_text},
 };
 use crate::{
     AuditRecord, CatalogError, CatalogReply, DrivenMove, ReshardingGoal, Group, MembersEdit, PlacementRecord,
@@ -26,7 +26,7 @@ impl CatalogState {
         decisions: &[PlacementDecision],
         actor: &str,
         position: Position,
-    ) -> Changed {
+    ) -> ChangeResult {
         if decisions.len() > DECISIONS_PER_CHANGE_MAX {
             let cause = format!("a change has at most {DECISIONS_PER_CHANGE_MAX} placement decisions");
             return Err(CatalogError::Malformed { cause });
@@ -201,17 +201,17 @@ impl CatalogState {
         let PlacementAction::SetCatalogVoters(voters) = &decision.action else { return None };
         // The initial voters are not recorded, so any node may be one of them.
         let loses_vote =
-            |node| (self.own.voters.is_empty() || self.own.voters.contains(&node)) && !voters.contains(&node);
+            |node| (self.catalog_members.voters.is_empty() || self.catalog_members.voters.contains(&node)) && !voters.contains(&node);
         let is_allowed = match decision.rule {
             PlacementRule::Repair => true,
             PlacementRule::Drain => self.nodes().any(|node| node.drain.is_some() && loses_vote(node.id)),
-            _ => !self.own.is_pinned,
+            _ => !self.catalog_members.is_pinned,
         };
         if !is_allowed {
             return None;
         }
         let (_, changed) = self.change_own_voters(voters, decision.changes).ok()?;
-        let nodes: Vec<String> = self.own.voters.iter().map(NodeId::to_string).collect();
+        let nodes: Vec<String> = self.catalog_members.voters.iter().map(NodeId::to_string).collect();
         changed.map(|_| format!("set the voters to nodes {}", nodes.join(", ")))
     }
 
@@ -223,11 +223,11 @@ impl CatalogState {
         actor: &str,
         position: Position,
     ) {
-        let reason = cut(&decision.reason, DECISION_REASON_BYTES_MAX);
-        self.remember(AuditRecord {
+        let reason = truncate_text(&decision.reason, DECISION_REASON_BYTES_MAX);
+        self.append_audit_record(AuditRecord {
             position,
             actor: format!("placement driver on {actor}"),
-            change: format!("group {name}: {action} ({}: {reason})", decision.rule),
+            description: format!("group {name}: {action} ({}: {reason})", decision.rule),
             requester: None,
             tenant: if decision.group.is_catalog() { String::new() } else { name.tenant().to_owned() },
         });

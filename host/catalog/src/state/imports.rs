@@ -6,8 +6,8 @@
 
 use super::{
     CatalogState,
-    apply::{Changed, check_room, check_text},
-    known::check_is_no_range,
+    apply::{ChangeResult, check_capacity, check_text},
+    lookup::check_not_range,
 };
 use crate::{
     CatalogError, CatalogReply, Group, Import, MembersEdit, NewGroup, NewImport, NewShardedImport, ImportOrigin,
@@ -98,9 +98,9 @@ impl CatalogState {
             self.check_name_is_free(name)?;
         }
         // Two imports could finish in the wrong order, and so make the name's indexes go backwards.
-        let aborted: Vec<_> = self.detached_from(name).filter(is_import).collect();
-        let imports = self.whole_names(self.groups.detached_of(name.tenant()).filter(is_import)).len();
-        check_room("unfinished imports of this tenant", imports - aborted.len(), TENANT_IMPORTS_MAX)?;
+        let aborted: Vec<_> = self.detached_named(name).filter(is_import).collect();
+        let imports = self.top_level_names(self.groups.detached_of(name.tenant()).filter(is_import)).len();
+        check_capacity("unfinished imports of this tenant", imports - aborted.len(), TENANT_IMPORTS_MAX)?;
         Ok(Admission {
             replaces: replaces.map(|group| group.id),
             aborted: aborted.iter().map(|group| group.name.clone()).collect(),
@@ -111,7 +111,7 @@ impl CatalogState {
         })
     }
 
-    pub(super) fn begin_sharded_import(&mut self, new: &NewShardedImport, time_ms: u64) -> Changed {
+    pub(super) fn begin_sharded_import(&mut self, new: &NewShardedImport, time_ms: u64) -> ChangeResult {
         let (name, ranges) = (new.sharded.validate()?, &new.sharded.ranges);
         if new.sources.len() != ranges.len() {
             return Err(CatalogError::Malformed { cause: "each imported range needs a source".into() });
@@ -134,12 +134,12 @@ impl CatalogState {
         Ok((CatalogReply::Group(record), Some(audit_text)))
     }
 
-    pub(super) fn begin_import(&mut self, new: &NewImport, time_ms: u64) -> Changed {
+    pub(super) fn begin_import(&mut self, new: &NewImport, time_ms: u64) -> ChangeResult {
         let source = &new.source;
         let admission =
             self.admit_import(&new.group.name, std::slice::from_ref(source), new.replace, time_ms)?;
         admission.check_previous_plugins(&new.group, source)?;
-        let mut group = self.plan_group(&new.group, Some(admission.replaced_count), time_ms)?;
+        let mut group = self.build_group(&new.group, Some(admission.replaced_count), time_ms)?;
         admission.detach(&mut group, &new.group, source);
         let purged = self.purge_all(&admission.aborted, time_ms);
         self.add_group(&group);
@@ -165,18 +165,18 @@ impl CatalogState {
             let cause = "the source is more than a day ahead of this cluster; check the nodes' clocks".into();
             return Err(CatalogError::Malformed { cause });
         }
-        let existing = self.detached_from(name).chain(self.record_named(name)).map(Group::clock_lead_ms);
+        let existing = self.detached_named(name).chain(self.record_named(name)).map(Group::clock_lead_ms);
         let purged = self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.clock_lead_ms);
         let clock_lead_ms = existing.chain(purged).max().unwrap_or(0);
         Ok(time_ms.saturating_add(clock_lead_ms).max(source_ms).saturating_add(1))
     }
 
-    pub(super) fn renew_import(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+    pub(super) fn renew_import(&mut self, name: &GroupName, time_ms: u64) -> ChangeResult {
         let (group, import) = self.require_import(name)?;
         Ok((CatalogReply::Group(self.put_import(group, import, time_ms)), None))
     }
 
-    pub(super) fn record_state_uploaded(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+    pub(super) fn record_state_uploaded(&mut self, name: &GroupName, time_ms: u64) -> ChangeResult {
         let (_, import) = self.require_import(name)?;
         if !import.has_state {
             let voters = import.nodes.iter().map(|node| (*node, MemberRole::Voter));
@@ -191,8 +191,8 @@ impl CatalogState {
         Ok((CatalogReply::Group(self.put_import(group, Import { has_state: true, ..import }, time_ms)), None))
     }
 
-    pub(super) fn finish_import(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        check_is_no_range(name)?;
+    pub(super) fn finish_import(&mut self, name: &GroupName, time_ms: u64) -> ChangeResult {
+        check_not_range(name)?;
         let (group, _) = self.require_import(name)?;
         let ranges = self.ranges_of(&group);
         if !ranges.iter().chain([&group]).all(|part| part.is_sharded() || is_complete(part)) {
@@ -219,14 +219,14 @@ impl CatalogState {
 
     /// Refuses a membership change that no leader could carry out, and that the upload would overwrite.
     pub(super) fn check_has_state(&self, name: &GroupName) -> Result<(), CatalogError> {
-        if self.known_group_named(name)?.phase.awaits_state() {
+        if self.require_group_named(name)?.phase.awaits_state() {
             return Err(CatalogError::ImportIncomplete { name: name.clone() });
         }
         Ok(())
     }
 
     fn require_import(&self, name: &GroupName) -> Result<(Group, Import), CatalogError> {
-        let group = self.known_record(name)?;
+        let group = self.require_record(name)?;
         match &group.phase {
             Phase::Importing(import) => Ok((group.clone(), Import::clone(import))),
             _ => Err(CatalogError::GroupUnknown { name: name.clone() }),
@@ -253,7 +253,7 @@ impl CatalogState {
         group
     }
 
-    pub(super) fn import_tokens(&mut self, tokens: &[Token], position: Position) -> Changed {
+    pub(super) fn import_tokens(&mut self, tokens: &[Token], position: Position) -> ChangeResult {
         let mut access = self.access().clone();
         for token in tokens {
             if access.token(token.id).is_some_and(|existing| existing.secret == token.secret) {
@@ -265,8 +265,8 @@ impl CatalogState {
             }
             check_text("a token's name", &token.name, TOKEN_NAME_BYTES_MAX)?;
             check_text("a token's creator", &token.created_by, ACTOR_BYTES_MAX)?;
-            token.grant.tenant().map(|tenant| self.tenant(tenant)).transpose()?;
-            check_room("tokens", access.tokens.len(), TOKENS_MAX)?;
+            token.grant.tenant().map(|tenant| self.require_tenant(tenant)).transpose()?;
+            check_capacity("tokens", access.tokens.len(), TOKENS_MAX)?;
             access.last_token_id = token.id.0;
             access.tokens.insert(token.id, Token { index: position.index, ..token.clone() });
         }

@@ -1,6 +1,6 @@
 //! Tracks the cluster's protocol level and its ID.
 
-use super::{CatalogState, apply::Changed};
+use super::{CatalogState, apply::ChangeResult};
 use crate::{CatalogReply, limits::DELETE_RETENTION_MS_DEFAULT};
 use quorate_types::{ClusterId, Level, NodeId, PlacementMode};
 
@@ -27,12 +27,12 @@ impl CatalogState {
         readers: &[NodeId],
         is_new: bool,
         placement_mode: PlacementMode,
-    ) -> Changed {
+    ) -> ChangeResult {
         let is_read = self.nodes().all(|node| readers.contains(&node.id));
         if level <= self.level || !is_read {
             return Ok((CatalogReply::Level(self.level), None));
         }
-        if level >= Level::PLACEMENT && !self.has_placement() {
+        if level >= Level::PLACEMENT && !self.is_placement_enabled() {
             // Nothing records which groups of an upgraded cluster were placed manually.
             self.start_placement(if is_new { placement_mode } else { PlacementMode::Advise });
         }

@@ -3,7 +3,7 @@
 
 use super::{
     CatalogState,
-    apply::{Changed, next},
+    apply::{ChangeResult, next_id},
 };
 use crate::{
     CatalogError, CatalogReply, Group, MembersChange, MembersEdit, ShardedGroup,
@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, fmt::Write};
 
 /// The number of group, replica and resharding IDs to skip after a recovery of the catalog. It exceeds the
 /// number that the lost log entries could have assigned.
-const RECOVERY_NUMBERS_SKIPPED: u64 = 1 << 32;
+const RECOVERY_IDS_SKIPPED: u64 = 1 << 32;
 
 /// The role of each node's replica in a group.
 type Roles = BTreeMap<NodeId, MemberRole>;
@@ -23,7 +23,7 @@ fn roles(members: &[Member]) -> Roles {
     members.iter().map(|member| (member.node, member.role)).collect()
 }
 
-pub(super) fn unfit(cause: impl Into<String>) -> CatalogError {
+pub(super) fn invalid_membership(cause: impl Into<String>) -> CatalogError {
     CatalogError::InvalidMembership { cause: cause.into() }
 }
 
@@ -34,45 +34,45 @@ impl CatalogState {
         &mut self,
         name: &GroupName,
         edit: &MembersEdit,
-        promised: &[NodeId],
+        draining_allowed: &[NodeId],
         time_ms: u64,
     ) -> Result<(Group, Option<String>), CatalogError> {
-        let group = self.known_group_named(name)?;
+        let group = self.require_group_named(name)?;
         let before = roles(group.desired_members());
-        let after = edited(name, &before, edit)?;
+        let after = apply_edit(name, &before, edit)?;
         if after == before {
             return Ok((group.clone(), None));
         }
-        self.check_roles(group, &after, promised)?;
+        self.check_roles(group, &after, draining_allowed)?;
 
         for member in group.placed_members() {
             let is_witness = member.role.is_witness();
             if after.get(&member.node).is_some_and(|role| role.is_witness() != is_witness) {
                 let (node, role) = (member.node, member.role);
-                return Err(unfit(format!(
+                return Err(invalid_membership(format!(
                     "node {node} holds a {role}, which never becomes a replica of another kind: remove it, and add the \
                      other when it is gone"
                 )));
             }
         }
 
-        let mut last_replica = self.last_replica;
-        let mut wanted = Vec::with_capacity(after.len());
+        let mut last_replica = self.last_replica_id;
+        let mut desired = Vec::with_capacity(after.len());
         for (node, role) in &after {
             // An existing replica keeps its ID even if it was about to leave, because it has not been removed
             // yet.
             let replica = match group.replica_on(*node) {
                 Some(replica) => replica,
                 None => {
-                    last_replica = next(last_replica, "replicas")?;
+                    last_replica = next_id(last_replica, "replicas")?;
                     ReplicaId(last_replica)
                 }
             };
-            wanted.push(Member { replica, node: *node, role: *role });
+            desired.push(Member { replica, node: *node, role: *role });
         }
         let stays = |member: &Member| {
-            let mut kept = wanted.iter().chain(&group.members);
-            kept.any(|kept| kept.replica == member.replica)
+            let mut remaining = desired.iter().chain(&group.members);
+            remaining.any(|remaining| remaining.replica == member.replica)
         };
         let leaving = group.placed_members().filter(|member| !stays(member)).copied().collect();
         let number = group.membership_changes.saturating_add(1);
@@ -80,30 +80,30 @@ impl CatalogState {
         group.membership_changes = number;
         // A pending replacement of a broken replica carries over, unless the edit sets the full membership or
         // adds that node itself.
-        let renews = group.pending_change.take().and_then(|change| change.replacement);
-        let renews =
-            renews.filter(|(node, _)| matches!(edit, MembersEdit::Partial { .. }) && !after.contains_key(node));
+        let replacement = group.pending_change.take().and_then(|change| change.replacement);
+        let replacement =
+            replacement.filter(|(node, _)| matches!(edit, MembersEdit::Partial { .. }) && !after.contains_key(node));
         group.pending_change =
-            Some(MembersChange { number, desired: wanted, leaving, started_ms: time_ms, replacement: renews, driven: None });
-        let change = format!("group {name} is to have {}", members_text(group.desired_members()));
-        self.last_replica = last_replica;
+            Some(MembersChange { number, desired, leaving, started_ms: time_ms, replacement, driven: None });
+        let change = format!("group {name} is to have {}", describe_members(group.desired_members()));
+        self.last_replica_id = last_replica;
         self.put_group(&group);
         Ok((group, Some(change)))
     }
 
     /// Checks that `roles` is a valid membership for the group.
-    fn check_roles(&self, group: &Group, roles: &Roles, promised: &[NodeId]) -> Result<(), CatalogError> {
-        let count = |role| roles.values().filter(|held| **held == role).count();
+    fn check_roles(&self, group: &Group, roles: &Roles, draining_allowed: &[NodeId]) -> Result<(), CatalogError> {
+        let count = |role| roles.values().filter(|current| **current == role).count();
         let learners = count(MemberRole::Learner);
         check_voters(count(MemberRole::Voter), count(MemberRole::Witness))?;
         if learners > GROUP_LEARNERS_MAX {
-            return Err(unfit(format!("a group has at most {GROUP_LEARNERS_MAX} learners, not {learners}")));
+            return Err(invalid_membership(format!("a group has at most {GROUP_LEARNERS_MAX} learners, not {learners}")));
         }
         for (id, role) in roles.iter().filter(|(node, _)| group.replica_on(**node).is_none()) {
-            let node = if promised.contains(id) { self.known_node(*id) } else { self.active_node(*id) }?;
+            let node = if draining_allowed.contains(id) { self.require_node(*id) } else { self.require_active_node(*id) }?;
             // A witness runs no plugin, so its engine does not matter.
             if !group.supports_engine(&node.engine_fingerprint) && !role.is_witness() {
-                return Err(unfit(format!(
+                return Err(invalid_membership(format!(
                     "node {id} runs another engine ({}) than the group ({}), on which its plugin may behave \
                     differently",
                     node.engine_fingerprint, group.engine_fingerprint
@@ -113,14 +113,14 @@ impl CatalogState {
         Ok(())
     }
 
-    pub(super) fn complete_members_change(&mut self, id: GroupId, number: u64, time_ms: u64) -> Changed {
-        let group = self.known_group(id)?;
+    pub(super) fn complete_members_change(&mut self, id: GroupId, number: u64, time_ms: u64) -> ChangeResult {
+        let group = self.require_group(id)?;
         let mut group = group.clone();
         // Ignore a duplicate report, or one for a superseded change.
         let Some(change) = group.pending_change.take_if(|change| change.number == number) else {
             return Ok((CatalogReply::Group(group), None));
         };
-        let mut text = format!("group {} has {}", group.name, members_text(&change.desired));
+        let mut audit_text = format!("group {} has {}", group.name, describe_members(&change.desired));
         group.members = change.desired;
         if change.driven.is_some() {
             group.moved_ms = time_ms;
@@ -133,52 +133,52 @@ impl CatalogState {
             }
         }
         self.put_group(&group);
-        if let Some(renewed) = change.replacement {
-            let edit = MembersEdit::Partial { add: vec![renewed], remove: Vec::new(), promote: Vec::new() };
+        if let Some(replacement) = change.replacement {
+            let edit = MembersEdit::Partial { add: vec![replacement], remove: Vec::new(), promote: Vec::new() };
             // The driver moves replicas but never adds one, so a draining node must take its replica back first.
-            let node = self.has_placement().then_some(renewed.0);
+            let node = self.is_placement_enabled().then_some(replacement.0);
             // If the node cannot host the replacement, the group continues without it.
-            text = match self.change_members(&group.name, &edit, node.as_slice(), time_ms) {
-                Ok((_, Some(more))) => format!("{text}; {more}"),
-                Ok((_, None)) => text,
-                Err(error) => format!("{text}; it gets no new replica on node {}: {error}", renewed.0),
+            audit_text = match self.change_members(&group.name, &edit, node.as_slice(), time_ms) {
+                Ok((_, Some(addition))) => format!("{audit_text}; {addition}"),
+                Ok((_, None)) => audit_text,
+                Err(error) => format!("{audit_text}; it gets no new replica on node {}: {error}", replacement.0),
             };
-            group = self.known_group(id)?.clone();
+            group = self.require_group(id)?.clone();
         }
-        Ok((CatalogReply::Group(group), Some(text)))
+        Ok((CatalogReply::Group(group), Some(audit_text)))
     }
 
     /// Records a recovery of the catalog itself. The most recently assigned IDs may have been lost with the
     /// log, yet still be in use, so a large block of IDs is skipped.
-    fn note_own_recovery(&mut self, epoch: u64, survivors: &[Member]) -> Changed {
+    fn record_catalog_recovery(&mut self, epoch: u64, survivors: &[Member]) -> ChangeResult {
         if epoch <= self.epoch {
             return Ok((CatalogReply::Recovered { epoch: self.epoch }, None));
         }
-        self.last_group = self.last_group.saturating_add(RECOVERY_NUMBERS_SKIPPED);
-        self.last_replica = self.last_replica.saturating_add(RECOVERY_NUMBERS_SKIPPED);
+        self.last_group_id = self.last_group_id.saturating_add(RECOVERY_IDS_SKIPPED);
+        self.last_replica_id = self.last_replica_id.saturating_add(RECOVERY_IDS_SKIPPED);
         if self.level >= Level::RANGES {
-            self.sharded.last_resharding = self.last_resharding().saturating_add(RECOVERY_NUMBERS_SKIPPED);
+            self.sharded.last_resharding = self.last_resharding().saturating_add(RECOVERY_IDS_SKIPPED);
         }
         self.epoch = epoch;
         self.keep_own_survivors(survivors);
-        let text = format!("the catalog is recovered in epoch {epoch}, with {}", members_text(survivors));
-        Ok((CatalogReply::Recovered { epoch }, Some(text)))
+        let audit_text = format!("the catalog is recovered in epoch {epoch}, with {}", describe_members(survivors));
+        Ok((CatalogReply::Recovered { epoch }, Some(audit_text)))
     }
 
     /// Records a recovery from quorum loss. The membership in the group's own log is authoritative, and
     /// overrides any pending change.
-    pub(super) fn note_recovery(&mut self, id: GroupId, epoch: u64, survivors: &[Member]) -> Changed {
+    pub(super) fn record_recovery(&mut self, id: GroupId, epoch: u64, survivors: &[Member]) -> ChangeResult {
         if id.is_catalog() {
-            return self.note_own_recovery(epoch, survivors);
+            return self.record_catalog_recovery(epoch, survivors);
         }
-        let group = self.known_group(id)?;
+        let group = self.require_group(id)?;
         if epoch <= group.epoch {
             return Ok((CatalogReply::Group(group.clone()), None));
         }
-        let known = |survivor: &Member| {
+        let is_member = |survivor: &Member| {
             group.placed_members().any(|member| (member.replica, member.node) == (survivor.replica, survivor.node))
         };
-        if survivors.is_empty() || !survivors.iter().all(known) {
+        if survivors.is_empty() || !survivors.iter().all(is_member) {
             return Err(CatalogError::Malformed { cause: "a survivor is no member of its group".into() });
         }
         let lost = |member: &&Member| !survivors.iter().any(|survivor| survivor.replica == member.replica);
@@ -197,14 +197,14 @@ impl CatalogState {
         group.membership_changes = group.membership_changes.saturating_add(1);
         group.pending_change = None;
         group.epoch = epoch;
-        let text = format!(
+        let audit_text = format!(
             "group {} is recovered in epoch {epoch}, with {}; lost are its replicas on {}",
             group.name,
-            members_text(&group.members),
+            describe_members(&group.members),
             lost.join(", ")
         );
         self.put_group(&group);
-        Ok((CatalogReply::Group(group), Some(text)))
+        Ok((CatalogReply::Group(group), Some(audit_text)))
     }
 
     pub(super) fn put_group(&mut self, group: &Group) {
@@ -221,47 +221,47 @@ impl CatalogState {
 ///
 /// Data voters must outnumber witnesses. Otherwise, a majority could be made up of all the witnesses and at
 /// most one data replica.
-pub(super) fn check_voters(data: usize, witnesses: usize) -> Result<(), CatalogError> {
-    if data == 0 {
-        return Err(unfit("a group has at least one voter that holds data"));
+pub(super) fn check_voters(data_voters: usize, witnesses: usize) -> Result<(), CatalogError> {
+    if data_voters == 0 {
+        return Err(invalid_membership("a group has at least one voter that holds data"));
     }
-    if data + witnesses > GROUP_REPLICAS_MAX {
-        let voters = data + witnesses;
-        return Err(unfit(format!("a group has at most {GROUP_REPLICAS_MAX} voters, not {voters}")));
+    if data_voters + witnesses > GROUP_REPLICAS_MAX {
+        let voters = data_voters + witnesses;
+        return Err(invalid_membership(format!("a group has at most {GROUP_REPLICAS_MAX} voters, not {voters}")));
     }
-    if witnesses >= data {
-        return Err(unfit(format!(
-            "a group has fewer witnesses than voters that hold data: not {witnesses} and {data}"
+    if witnesses >= data_voters {
+        return Err(invalid_membership(format!(
+            "a group has fewer witnesses than voters that hold data: not {witnesses} and {data_voters}"
         )));
     }
     Ok(())
 }
 
 /// Returns the roles that result from applying `edit` to `before`.
-fn edited(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Roles, CatalogError> {
+fn apply_edit(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Roles, CatalogError> {
     let mut after = Roles::new();
     match edit {
         MembersEdit::Full(all) => {
             for (node, role) in all {
                 if after.insert(*node, *role).is_some() {
-                    return Err(unfit(format!("node {node} is named twice")));
+                    return Err(invalid_membership(format!("node {node} is named twice")));
                 }
             }
         }
         MembersEdit::Partial { add, remove, promote } => {
-            let named = add.iter().map(|(node, _)| node).chain(remove).chain(promote);
+            let listed = add.iter().map(|(node, _)| node).chain(remove).chain(promote);
             let mut seen = Vec::new();
-            for node in named {
+            for node in listed {
                 if seen.contains(&node) {
-                    return Err(unfit(format!("node {node} is named twice")));
+                    return Err(invalid_membership(format!("node {node} is named twice")));
                 }
                 seen.push(node);
             }
             after.clone_from(before);
             for (node, role) in add {
                 match before.get(node) {
-                    Some(held) if held != role => {
-                        return Err(unfit(format!("node {node} holds a {held} already, and not a {role}")));
+                    Some(current) if current != role => {
+                        return Err(invalid_membership(format!("node {node} holds a {current} already, and not a {role}")));
                     }
                     _ => after.insert(*node, *role),
                 };
@@ -273,7 +273,7 @@ fn edited(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Roles,
             for node in promote {
                 let role = after.get_mut(node).ok_or_else(|| unknown(node))?;
                 if role.is_witness() {
-                    return Err(unfit(format!(
+                    return Err(invalid_membership(format!(
                         "node {node} holds a witness, which votes already and holds no data"
                     )));
                 }
@@ -285,7 +285,7 @@ fn edited(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Roles,
 }
 
 /// Describes a membership for the audit log, listing the nodes of each role.
-pub(super) fn members_text(members: &[Member]) -> String {
+pub(super) fn describe_members(members: &[Member]) -> String {
     let mut text = String::new();
     let plurals = [
         (MemberRole::Voter, "voters"),
@@ -299,9 +299,9 @@ pub(super) fn members_text(members: &[Member]) -> String {
             .map(|member| member.node.to_string())
             .collect();
         if !nodes.is_empty() {
-            let and = if text.is_empty() { "" } else { " and " };
+            let separator = if text.is_empty() { "" } else { " and " };
             // Writing to a `String` cannot fail.
-            let _ = write!(text, "{and}{plural} on {}", nodes.join(", "));
+            let _ = write!(text, "{separator}{plural} on {}", nodes.join(", "));
         }
     }
     text

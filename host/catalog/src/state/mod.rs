@@ -10,7 +10,7 @@ mod deletion;
 mod groups;
 mod imports;
 mod journal;
-mod known;
+mod lookup;
 mod level;
 mod members;
 mod own_members;
@@ -25,7 +25,7 @@ mod upgrades;
 
 pub use backups::{BackupRecord, BackupScope};
 
-use crate::{AccessState, AuditRecord, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
+use crate::{AccessState, AuditRecord, Group, Node, CatalogMembers, PublishedPlugin, Tombstone};
 use groups::GroupTable;
 use journal::Journal;
 use placement::PlacementState;
@@ -42,14 +42,14 @@ use std::{
 /// Cloning is cheap. A change copies only the parts that it modifies, so readers' clones are unaffected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CatalogState {
-    last_group: u64,
-    last_replica: u64,
+    last_group_id: u64,
+    last_replica_id: u64,
     /// The number of times the catalog itself was recovered.
     epoch: u64,
     level: Level,
     delete_retention_ms: u64,
     cluster: Option<ClusterId>,
-    own: Arc<OwnMembers>,
+    catalog_members: Arc<CatalogMembers>,
     nodes: Arc<BTreeMap<NodeId, Arc<Node>>>,
     removed_nodes: Arc<BTreeSet<NodeId>>,
     plugins: Arc<BTreeMap<PluginReference, Arc<PublishedPlugin>>>,
@@ -60,7 +60,7 @@ pub struct CatalogState {
     audit: Journal<AuditRecord>,
     /// The audit records of changes that nodes made on their own. These are more frequent, and are kept
     /// separately so that they do not evict `user_audit` records.
-    own_audit: Journal<AuditRecord>,
+    system_audit: Journal<AuditRecord>,
     access: Arc<AccessState>,
     placement: PlacementState,
     backups: Arc<BTreeMap<BackupScope, BackupRecord>>,
@@ -115,13 +115,13 @@ impl CatalogState {
     /// even after the tombstone is dropped. Returns false for a group that is newer than this state.
     #[must_use]
     pub fn was_deleted(&self, id: GroupId) -> bool {
-        id.0 <= self.last_group && !id.is_catalog() && self.group(id).is_none()
+        id.0 <= self.last_group_id && !id.is_catalog() && self.group(id).is_none()
     }
 
     /// Whether this replica ID had been assigned as of this state.
     #[must_use]
-    pub fn knows_replica(&self, id: ReplicaId) -> bool {
-        id.0 <= self.last_replica
+    pub fn is_replica_id_assigned(&self, id: ReplicaId) -> bool {
+        id.0 <= self.last_replica_id
     }
 
     /// Returns the number of times the catalog itself was recovered from quorum loss.
@@ -143,30 +143,30 @@ impl CatalogState {
 
     /// Returns the retained audit records, oldest first.
     pub fn audit(&self) -> impl DoubleEndedIterator<Item = &AuditRecord> {
-        self.audit_behind(None).into_iter()
+        self.audit_after(None).into_iter()
     }
 
     /// Returns the audit records after this index and ordinal of the catalog's log, oldest first. `None`
     /// selects all records.
     #[must_use]
-    pub fn audit_behind(&self, seen: Option<(u64, u32)>) -> Vec<&AuditRecord> {
-        let place = |record: &AuditRecord| (record.position.index, record.position.ordinal);
-        let mut behind = Vec::new();
-        for records in [&self.audit, &self.own_audit] {
-            let first = behind.len();
-            behind.extend(
-                records.iter().rev().take_while(|record| seen.is_none_or(|seen| place(record) > seen)),
+    pub fn audit_after(&self, seen: Option<(u64, u32)>) -> Vec<&AuditRecord> {
+        let position_of = |record: &AuditRecord| (record.position.index, record.position.ordinal);
+        let mut newer = Vec::new();
+        for records in [&self.audit, &self.system_audit] {
+            let first = newer.len();
+            newer.extend(
+                records.iter().rev().take_while(|record| seen.is_none_or(|seen| position_of(record) > seen)),
             );
-            behind[first..].reverse();
+            newer[first..].reverse();
         }
-        behind.sort_by_key(|record| place(record));
-        behind
+        newer.sort_by_key(|record| position_of(record));
+        newer
     }
 
     /// Whether the limit on the number of audit records may have evicted some after this index and ordinal.
     #[must_use]
     pub fn audit_has_gap_after(&self, seen: (u64, u32)) -> bool {
-        let full = [&self.audit, &self.own_audit]
+        let full = [&self.audit, &self.system_audit]
             .into_iter()
             .filter(|records| records.len() >= crate::limits::AUDIT_RECORDS_MAX);
         full.filter_map(Journal::oldest).any(|oldest| (oldest.position.index, oldest.position.ordinal) > seen)

@@ -3,45 +3,45 @@
 //! Every registered node has a replica. The catalog records which nodes should vote, and its leader changes
 //! the Raft configuration to match.
 
-use super::{CatalogState, apply::Changed, members::unfit};
-use crate::{CatalogReply, OwnMembers, limits::GROUP_REPLICAS_MAX};
+use super::{CatalogState, apply::ChangeResult, members::invalid_membership};
+use crate::{CatalogReply, CatalogMembers, limits::GROUP_REPLICAS_MAX};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, sync::Arc};
 
 impl CatalogState {
     /// Sets the desired voters. `changes` is the number of changes that the requester has seen, so a request
     /// that lost a race is refused.
-    pub(super) fn change_own_voters(&mut self, voters: &[NodeId], changes: u64) -> Changed {
-        if changes != self.own.changes {
-            return Err(unfit("the members of the catalog were changed by somebody else just now"));
+    pub(super) fn change_own_voters(&mut self, voters: &[NodeId], changes: u64) -> ChangeResult {
+        if changes != self.catalog_members.changes {
+            return Err(invalid_membership("the members of the catalog were changed by somebody else just now"));
         }
         let mut wanted = voters.to_vec();
         wanted.sort_unstable();
         wanted.dedup();
         if wanted.is_empty() || wanted.len() != voters.len() {
-            return Err(unfit("the catalog has at least one voter, and names each once"));
+            return Err(invalid_membership("the catalog has at least one voter, and names each once"));
         }
         if wanted.len() > GROUP_REPLICAS_MAX {
             let count = wanted.len();
-            return Err(unfit(format!("a group has at most {GROUP_REPLICAS_MAX} voters, not {count}")));
+            return Err(invalid_membership(format!("a group has at most {GROUP_REPLICAS_MAX} voters, not {count}")));
         }
         for id in &wanted {
-            self.known_node(*id)?;
-            if self.own.lost.contains(id) {
-                return Err(unfit(format!(
+            self.require_node(*id)?;
+            if self.catalog_members.lost.contains(id) {
+                return Err(invalid_membership(format!(
                     "node {id} was lost when the catalog was recovered, and cannot come back"
                 )));
             }
         }
-        if wanted == self.own.voters {
-            return Ok((CatalogReply::CatalogMembers(self.own.as_ref().clone()), None));
+        if wanted == self.catalog_members.voters {
+            return Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), None));
         }
-        let own = Arc::make_mut(&mut self.own);
+        let own = Arc::make_mut(&mut self.catalog_members);
         own.voters = wanted;
         own.changes = own.changes.saturating_add(1);
         let nodes: Vec<String> = own.voters.iter().map(NodeId::to_string).collect();
         let text = format!("the catalog is to have voters on {}", nodes.join(", "));
-        Ok((CatalogReply::CatalogMembers(self.own.as_ref().clone()), Some(text)))
+        Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), Some(text)))
     }
 
     /// Makes the survivors of a recovery the only voters, and marks all other registered nodes as lost.
@@ -49,7 +49,7 @@ impl CatalogState {
         let mut kept: Vec<NodeId> = survivors.iter().map(|member| member.node).collect();
         kept.sort_unstable();
         let lost: Vec<NodeId> = self.nodes().map(|node| node.id).filter(|id| !kept.contains(id)).collect();
-        let own = Arc::make_mut(&mut self.own);
+        let own = Arc::make_mut(&mut self.catalog_members);
         own.lost.extend(lost);
         own.lost.sort_unstable();
         own.lost.dedup();
@@ -59,8 +59,8 @@ impl CatalogState {
 
     /// Returns the catalog's desired voters, and the nodes that a recovery excluded.
     #[must_use]
-    pub fn own_members(&self) -> &OwnMembers {
-        &self.own
+    pub fn own_members(&self) -> &CatalogMembers {
+        &self.catalog_members
     }
 
     /// Returns the desired members of the catalog's Raft group, given its `current` members.
@@ -69,7 +69,7 @@ impl CatalogState {
     /// another data directory.
     #[must_use]
     pub fn own_wanted(&self, now: &[Member]) -> Vec<Member> {
-        let OwnMembers { voters, lost, .. } = self.own_members();
+        let CatalogMembers { voters, lost, .. } = self.own_members();
         // Initial nodes are members even if they have not registered yet.
         let founding = now.iter().filter(|member| voters.is_empty() && member.role.votes());
         let founding = founding.map(|member| member.node);

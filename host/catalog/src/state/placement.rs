@@ -1,6 +1,6 @@
 //! Applies changes to the placement driver's inputs: settings, pauses, labels, drains and preferences.
 
-use super::{CatalogState, apply::Changed, journal::Journal, members::check_voters};
+use super::{CatalogState, apply::ChangeResult, journal::Journal, members::check_voters};
 use crate::{
     CatalogError, CatalogReply, Drain, Group, MembersEdit, Node, NodeStatus, PlacementChange,
     PlacementRecord, catalog_group,
@@ -20,7 +20,7 @@ pub(super) struct PlacementState {
     pub(super) history: Journal<PlacementRecord>,
 }
 
-pub(super) fn invalid(cause: impl Display) -> CatalogError {
+pub(super) fn invalid_placement(cause: impl Display) -> CatalogError {
     CatalogError::InvalidPlacement { cause: cause.to_string() }
 }
 
@@ -44,14 +44,14 @@ impl CatalogState {
 
     /// Whether the cluster's level enables placement. Until it does, every command must have the same effect
     /// as in releases without a placement driver.
-    pub(super) fn has_placement(&self) -> bool {
+    pub(super) fn is_placement_enabled(&self) -> bool {
         self.level >= Level::PLACEMENT
     }
 
     pub(super) fn start_placement(&mut self, mode: PlacementMode) {
         self.placement.settings.mode = mode;
         // Earlier releases did not record who changed the voters, so assume that an operator did.
-        self.set_own_pin(self.own.changes > 0);
+        self.set_catalog_pinned(self.catalog_members.changes > 0);
     }
 
     pub(super) fn change_placement(
@@ -59,22 +59,22 @@ impl CatalogState {
         change: &PlacementChange,
         actor: &str,
         position: Position,
-    ) -> Changed {
-        if !self.has_placement() {
+    ) -> ChangeResult {
+        if !self.is_placement_enabled() {
             return Err(CatalogError::Malformed { cause: "placement requires a finalized cluster".into() });
         }
         match change {
             PlacementChange::ConfigureLabels { node, labels } => {
-                let text = format!("configured labels of node {node} set to [{labels}]");
+                let audit_text = format!("configured labels of node {node} set to [{labels}]");
                 Ok(self.put_node(
-                    Node { configured_labels: labels.clone(), ..self.known_node(*node)?.clone() },
-                    text,
+                    Node { configured_labels: labels.clone(), ..self.require_node(*node)?.clone() },
+                    audit_text,
                 ))
             }
             PlacementChange::EditLabels { node, set, remove } => self.edit_labels(*node, set, remove),
             PlacementChange::EditSettings(edit) => self.edit_placement_settings(*edit),
             PlacementChange::Pause { duration_ms } => {
-                check("pause_ms", *duration_ms, &PAUSE_MS).map_err(invalid)?;
+                check("pause_ms", *duration_ms, &PAUSE_MS).map_err(invalid_placement)?;
                 self.placement.paused_until_ms = position.time_ms.saturating_add(*duration_ms);
                 Ok((CatalogReply::Acknowledged, Some(format!("placement paused for {duration_ms} ms"))))
             }
@@ -83,46 +83,46 @@ impl CatalogState {
                 Ok((CatalogReply::Acknowledged, was_paused.then(|| "placement resumed".to_owned())))
             }
             PlacementChange::EditGroup { name, edit } if *name == catalog_group().name => {
-                self.edit_own_placement(edit)
+                self.edit_catalog_placement(edit)
             }
             PlacementChange::EditGroup { name, edit } => self.edit_group_placement(name, edit),
-            PlacementChange::Drain { node, concurrent_moves_max: at_once } => self.request_drain(*node, *at_once),
+            PlacementChange::Drain { node, concurrent_moves_max } => self.request_drain(*node, *concurrent_moves_max),
             PlacementChange::GrowCatalogVoters { voters, changes } => self.change_own_voters(voters, *changes),
             PlacementChange::Decide(decisions) => self.apply_decisions(decisions, actor, position),
         }
     }
 
-    fn edit_labels(&mut self, id: NodeId, set: &Labels, remove: &[LabelKey]) -> Changed {
-        let node = self.known_node(id)?;
+    fn edit_labels(&mut self, id: NodeId, set: &Labels, remove: &[LabelKey]) -> ChangeResult {
+        let node = self.require_node(id)?;
         for key in remove.iter().map(LabelKey::as_str) {
             if set.get(key).is_some() {
-                return Err(invalid(format_args!("label {key} is both set and removed")));
+                return Err(invalid_placement(format_args!("label {key} is both set and removed")));
             }
             if node.assigned_labels.get(key).is_none() && node.configured_labels.get(key).is_some() {
-                return Err(invalid(format_args!(
+                return Err(invalid_placement(format_args!(
                     "label {key} comes from the configuration of node {id}, and can only be removed there"
                 )));
             }
         }
         let merged = node.assigned_labels.overridden_by(set);
-        let kept = merged.iter().filter(|label| !remove.contains(&label.key));
-        let node = Node { assigned_labels: Labels::new(kept.cloned()).map_err(invalid)?, ..node.clone() };
-        let text = format!("labels of node {id} set to [{}]", node.labels());
-        Ok(self.put_node(node, text))
+        let remaining = merged.iter().filter(|label| !remove.contains(&label.key));
+        let node = Node { assigned_labels: Labels::new(remaining.cloned()).map_err(invalid_placement)?, ..node.clone() };
+        let audit_text = format!("labels of node {id} set to [{}]", node.labels());
+        Ok(self.put_node(node, audit_text))
     }
 
-    fn request_drain(&mut self, id: NodeId, at_once: u32) -> Changed {
-        check("at_once", at_once.into(), &DRAIN_AT_ONCE).map_err(invalid)?;
+    fn request_drain(&mut self, id: NodeId, concurrent_moves_max: u32) -> ChangeResult {
+        check("at_once", concurrent_moves_max.into(), &DRAIN_AT_ONCE).map_err(invalid_placement)?;
         let node = Node {
             status: NodeStatus::Draining,
-            drain: Some(Drain { concurrent_moves_max: at_once }),
-            ..self.known_node(id)?.clone()
+            drain: Some(Drain { concurrent_moves_max }),
+            ..self.require_node(id)?.clone()
         };
-        Ok(self.put_node(node, format!("drain of node {id} requested, {at_once} at once")))
+        Ok(self.put_node(node, format!("drain of node {id} requested, {concurrent_moves_max} at once")))
     }
 
-    fn edit_placement_settings(&mut self, edit: PlacementSettingsEdit) -> Changed {
-        let after = edit.applied_to(self.placement.settings).map_err(invalid)?;
+    fn edit_placement_settings(&mut self, edit: PlacementSettingsEdit) -> ChangeResult {
+        let after = edit.applied_to(self.placement.settings).map_err(invalid_placement)?;
         let before = mem::replace(&mut self.placement.settings, after);
         Ok((
             CatalogReply::Acknowledged,
@@ -130,34 +130,34 @@ impl CatalogState {
         ))
     }
 
-    fn edit_group_placement(&mut self, name: &GroupName, edit: &GroupPlacementEdit) -> Changed {
+    fn edit_group_placement(&mut self, name: &GroupName, edit: &GroupPlacementEdit) -> ChangeResult {
         let (group, is_changed) = self.edit_with_ranges(name, |group| {
             if let Some(replicas) = edit.replicas {
-                check_voters(replicas as usize, group.wanted_nodes(MemberRole::Witness).count())?;
+                check_voters(replicas as usize, group.desired_nodes(MemberRole::Witness).count())?;
             }
-            Ok(Group { placement: edit.applied_to(&group.placement).map_err(invalid)?, ..group.clone() })
+            Ok(Group { placement: edit.applied_to(&group.placement).map_err(invalid_placement)?, ..group.clone() })
         })?;
-        let text = is_changed.then(|| format!("placement of group {name} changed: {edit}"));
-        Ok((CatalogReply::Group(group), text))
+        let audit_text = is_changed.then(|| format!("placement of group {name} changed: {edit}"));
+        Ok((CatalogReply::Group(group), audit_text))
     }
 
-    fn edit_own_placement(&mut self, edit: &GroupPlacementEdit) -> Changed {
+    fn edit_catalog_placement(&mut self, edit: &GroupPlacementEdit) -> ChangeResult {
         if edit.spread.is_some() || edit.lead.is_some() {
-            return Err(invalid(
+            return Err(invalid_placement(
                 "the catalog takes no spread or leader preference; it can only be pinned or unpinned",
             ));
         }
         if edit.replicas.is_some() {
-            return Err(invalid("the catalog's number of voters follows the size of the cluster"));
+            return Err(invalid_placement("the catalog's number of voters follows the size of the cluster"));
         }
-        let is_changed = edit.is_pinned.is_some_and(|is_pinned| self.set_own_pin(is_pinned));
-        let text = is_changed.then(|| format!("placement of the catalog changed: {edit}"));
-        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), text))
+        let is_changed = edit.is_pinned.is_some_and(|is_pinned| self.set_catalog_pinned(is_pinned));
+        let audit_text = is_changed.then(|| format!("placement of the catalog changed: {edit}"));
+        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), audit_text))
     }
 
     /// Returns whether the pin changed.
-    fn set_own_pin(&mut self, is_pinned: bool) -> bool {
-        mem::replace(&mut Arc::make_mut(&mut self.own).is_pinned, is_pinned) != is_pinned
+    fn set_catalog_pinned(&mut self, is_pinned: bool) -> bool {
+        mem::replace(&mut Arc::make_mut(&mut self.catalog_members).is_pinned, is_pinned) != is_pinned
     }
 
     /// An operator's membership change pins the group, so that the driver does not undo it.
@@ -166,32 +166,32 @@ impl CatalogState {
         name: &GroupName,
         edit: &MembersEdit,
         time_ms: u64,
-    ) -> Changed {
+    ) -> ChangeResult {
         self.check_has_state(name)?;
-        let voters = self.known_group_named(name)?.wanted_nodes(MemberRole::Voter).count();
-        let (mut group, mut text) = self.change_members(name, edit, &[], time_ms)?;
+        let voters = self.require_group_named(name)?.desired_nodes(MemberRole::Voter).count();
+        let (mut group, mut audit_text) = self.change_members(name, edit, &[], time_ms)?;
         if matches!(edit, MembersEdit::Full(_))
             && !group.placement.is_pinned
             && self.level >= Level::RELEASE_0_4
         {
-            text.get_or_insert_with(|| format!("group {name} pinned to its nodes"));
+            audit_text.get_or_insert_with(|| format!("group {name} pinned to its nodes"));
         }
-        if text.is_some() && self.has_placement() {
+        if audit_text.is_some() && self.is_placement_enabled() {
             group.placement.is_pinned = true;
-            if group.compare_replicas().is_ne() && group.wanted_nodes(MemberRole::Voter).count() != voters {
+            if group.compare_replicas().is_ne() && group.desired_nodes(MemberRole::Voter).count() != voters {
                 group.placement.replicas = None;
             }
             self.put_group(&group);
         }
-        Ok((CatalogReply::Group(group), text))
+        Ok((CatalogReply::Group(group), audit_text))
     }
 
     /// An operator's change pins the catalog's voters, so that the driver does not undo it.
-    pub(super) fn change_own_voters_manually(&mut self, voters: &[NodeId], changes: u64) -> Changed {
-        let (_, text) = self.change_own_voters(voters, changes)?;
-        if text.is_some() && self.has_placement() {
-            self.set_own_pin(true);
+    pub(super) fn change_catalog_voters_manually(&mut self, voters: &[NodeId], changes: u64) -> ChangeResult {
+        let (_, audit_text) = self.change_own_voters(voters, changes)?;
+        if audit_text.is_some() && self.is_placement_enabled() {
+            self.set_catalog_pinned(true);
         }
-        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), text))
+        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), audit_text))
     }
 }

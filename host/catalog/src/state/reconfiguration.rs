@@ -2,7 +2,7 @@
 //!
 //! A reconfiguration is recorded as an [`Upgrade`] that keeps the plugin, and is carried out in the same way.
 
-use super::{CatalogState, access::RETENTION_BYTES, apply::Changed, members::unfit, upgrades::request};
+use super::{CatalogState, access::RETENTION_BYTES_LIMIT, apply::ChangeResult, members::invalid_membership, upgrades::push_upgrade};
 use crate::{CatalogError, CatalogReply, Group, Upgrade};
 use quorate_types::{ExecutionVersion, GroupName, GroupSettings, SettingsEdit};
 
@@ -13,14 +13,14 @@ impl CatalogState {
         edit: &SettingsEdit,
         actor: &str,
         time_ms: u64,
-    ) -> Changed {
+    ) -> ChangeResult {
         if let Some(sharded) = self.sharded_named(name).cloned() {
             return self.reconfigure_sharded(&sharded, edit, actor, time_ms);
         }
-        let group = self.known_group_named(name)?;
+        let group = self.require_group_named(name)?;
         self.check_no_rollout(group)?;
         let edit = edit.relative_to(&group.settings());
-        match group.upgrade() {
+        match group.pending_upgrade() {
             Some(pending) if pending.edit.as_ref() == Some(&edit) => return unchanged(group),
             // The pending request may already be in flight to the group's log, so a later one cannot safely
             // replace it.
@@ -34,7 +34,7 @@ impl CatalogState {
         let mut group = group.clone();
         let audit_text = format!("reconfiguration of group {name} requested: {edit}");
         let upgrade = Upgrade { edit: Some(edit), ..Upgrade::next(&group, actor, time_ms) };
-        request(&mut group, upgrade);
+        push_upgrade(&mut group, upgrade);
         self.put_group(&group);
         Ok((CatalogReply::Group(group), Some(audit_text)))
     }
@@ -45,7 +45,7 @@ impl CatalogState {
         let limits = edit.applied_to(&current).limits;
         limits.validate()?;
         if current.limits.event_retention_ms == 0 && limits.event_retention_ms > 0 {
-            self.check_limit_quotas(name, [(RETENTION_BYTES, limits.event_retention_bytes_max)].into_iter())?;
+            self.check_limit_quotas(name, [(RETENTION_BYTES_LIMIT, limits.event_retention_bytes_max)].into_iter())?;
         }
         // A group that is above a quota, because the quota was lowered later, can still be moved towards it.
         let raised = edit.limits().iter().filter(|(limit, value)| current.limits.get(limit) < Some(**value));
@@ -59,9 +59,9 @@ impl CatalogState {
     /// Checks that all replicas with data are on the engine that the group needs for execution version 1.
     fn check_engines(&self, group: &Group) -> Result<(), CatalogError> {
         for member in group.placed_members().filter(|member| !member.role.is_witness()) {
-            let node = self.known_node(member.node)?;
+            let node = self.require_node(member.node)?;
             if node.engine_fingerprint != group.engine_fingerprint {
-                return Err(unfit(format!(
+                return Err(invalid_membership(format!(
                     "execution version 1 needs the engine {} for all replicas, and node {} has {}",
                     group.engine_fingerprint, node.id, node.engine_fingerprint
                 )));
@@ -71,7 +71,7 @@ impl CatalogState {
     }
 }
 
-fn unchanged(group: &Group) -> Changed {
+fn unchanged(group: &Group) -> ChangeResult {
     Ok((CatalogReply::Group(group.clone()), None))
 }
 

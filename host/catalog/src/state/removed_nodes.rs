@@ -5,7 +5,7 @@
 
 use super::{
     CatalogState,
-    apply::{Changed, check_room},
+    apply::{ChangeResult, check_capacity},
 };
 use crate::{CatalogError, CatalogReply, Group, Phase, catalog_group, limits::REMOVED_NODES_MAX};
 use quorate_types::{Level, NodeId};
@@ -32,18 +32,18 @@ impl CatalogState {
 
     /// Refuses to remove a catalog voter or a node with replicas. The catalog records its voters only once
     /// they have been changed, so until then the proposer must check that the node is not an initial voter.
-    pub(super) fn remove_node(&mut self, id: NodeId) -> Changed {
+    pub(super) fn remove_node(&mut self, id: NodeId) -> ChangeResult {
         if self.was_removed(id) {
             return Ok((CatalogReply::NodeRemoved(id), None));
         }
-        self.known_node(id)?;
+        self.require_node(id)?;
         let votes = self.own_members().voters.contains(&id).then(|| catalog_group().name);
         if let Some(group) = votes.or_else(|| self.group_on(id).map(|group| group.name.clone())) {
             return Err(CatalogError::NodeInUse { node: id, group });
         }
-        check_room("removed nodes", self.removed_nodes.len(), REMOVED_NODES_MAX)?;
+        check_capacity("removed nodes", self.removed_nodes.len(), REMOVED_NODES_MAX)?;
         Arc::make_mut(&mut self.nodes).remove(&id);
-        self.forget_security_kept(id);
+        self.clear_security_persisted(id);
         Arc::make_mut(&mut self.removed_nodes).insert(id);
         Ok((CatalogReply::NodeRemoved(id), Some(format!("node {id} removed"))))
     }

@@ -2,7 +2,7 @@
 
 use super::{
     CatalogState,
-    apply::{Changed, check_room, cut, next},
+    apply::{ChangeResult, check_capacity, truncate_text, next_id},
     sharded::into_range,
 };
 use crate::{
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use quorate_types::{Bounds, GroupId, GroupName, Level, MemberRole, POSITION_BYTES_MAX};
 use std::{mem, sync::Arc};
 
-const UNCHANGED: Changed = Ok((CatalogReply::Acknowledged, None));
+const UNCHANGED: ChangeResult = Ok((CatalogReply::Acknowledged, None));
 
 pub(super) fn resharding_refused(name: &GroupName, cause: impl Into<String>) -> CatalogError {
     CatalogError::ReshardingRefused { name: name.clone(), cause: cause.into() }
@@ -27,7 +27,7 @@ impl CatalogState {
         let check_idle = |range: &Group| {
             if sharded.resharding_of(range.id).is_some() {
                 Err(resharding_refused(name, format!("range {} is being split or merged", range.name)))
-            } else if range.upgrade().or(sharded.record.upgrade()).is_some() {
+            } else if range.pending_upgrade().or(sharded.record.pending_upgrade()).is_some() {
                 Err(resharding_refused(name, "an upgrade or reconfiguration is in progress"))
             } else {
                 Ok(())
@@ -52,7 +52,7 @@ impl CatalogState {
                 Err(resharding_refused(name, "it does not own that key"))
             }
             ReshardingGoal::At(_) | ReshardingGoal::Bytes(_) => {
-                check_room("ranges of this group", sharded.groups().count(), RANGES_MAX)?;
+                check_capacity("ranges of this group", sharded.groups().count(), RANGES_MAX)?;
                 if self.level >= Level::RELEASE_0_4 {
                     // A group may keep limits above a quota that was lowered later.
                     return self.check_group_count(name.tenant(), 1, 0);
@@ -63,7 +63,7 @@ impl CatalogState {
                 let above = sharded
                     .upper_neighbor(source.id)
                     .ok_or_else(|| resharding_refused(name, "there is no higher range to merge it into"))?;
-                let target = self.known_group(above.group)?;
+                let target = self.require_group(above.group)?;
                 check_idle(target)?;
                 if target.digest != source.digest {
                     return Err(resharding_refused(name, format!("range {} runs another plugin version", target.name)));
@@ -81,13 +81,13 @@ impl CatalogState {
         nodes: &RangeNodes,
         is_manual: bool,
         time_ms: u64,
-    ) -> Changed {
+    ) -> ChangeResult {
         self.check_resharding(source, goal)?;
         let mut sharded = self.require_sharded_of(source)?.clone();
         if sharded.range(source.id).is_none_or(|range| range.generation != generation) {
             return Err(resharding_refused(&source.name, "its bounds have just changed"));
         }
-        let number = next(self.sharded.last_resharding, "reshardings")?;
+        let number = next_id(self.sharded.last_resharding, "reshardings")?;
         let target = match sharded.upper_neighbor(source.id).filter(|_| *goal == ReshardingGoal::Merge) {
             Some(above) => above.group,
             None => self.add_range(&mut sharded, source, nodes, 0, time_ms)?.id,
@@ -133,10 +133,10 @@ impl CatalogState {
         let origin = RangeOrigin { sharded: sharded.record.id, partitioning, initial };
         let is_finalized = self.level >= Level::RELEASE_0_4;
         let mut range =
-            into_range(self.plan_group(&new, (!is_finalized).then_some(replaced), time_ms)?, origin);
+            into_range(self.build_group(&new, (!is_finalized).then_some(replaced), time_ms)?, origin);
         self.add_group(&range);
-        let learners = template.wanted_nodes(MemberRole::Learner).filter(|node| {
-            is_finalized && range.replica_on(*node).is_none() && self.active_node(*node).is_ok()
+        let learners = template.desired_nodes(MemberRole::Learner).filter(|node| {
+            is_finalized && range.replica_on(*node).is_none() && self.require_active_node(*node).is_ok()
         });
         let add = learners.map(|node| (node, MemberRole::Learner)).collect();
         let edit = MembersEdit::Partial { add, remove: Vec::new(), promote: Vec::new() };
@@ -151,10 +151,10 @@ impl CatalogState {
         Ok(range)
     }
 
-    pub(super) fn stop_reshardings(&mut self, name: &GroupName) -> Changed {
+    pub(super) fn stop_reshardings(&mut self, name: &GroupName) -> ChangeResult {
         let mut sharded = match self.sharded_named(name) {
             Some(sharded) => ShardedGroup::clone(sharded),
-            None => self.require_sharded_of(self.known_group_named(name)?)?.clone(),
+            None => self.require_sharded_of(self.require_group_named(name)?)?.clone(),
         };
         let (mut stopping, mut is_changed) = (Vec::new(), false);
         for resharding in &mut sharded.reshardings {
@@ -170,8 +170,8 @@ impl CatalogState {
         ))
     }
 
-    pub(super) fn finish_resharding(&mut self, end: &ReshardingEnd, time_ms: u64) -> Changed {
-        let mut sharded = self.require_sharded_of(self.known_group(end.source)?)?.clone();
+    pub(super) fn finish_resharding(&mut self, end: &ReshardingEnd, time_ms: u64) -> ChangeResult {
+        let mut sharded = self.require_sharded_of(self.require_group(end.source)?)?.clone();
         let is_match = |pending: &Resharding| (pending.number, pending.source) == (end.number, end.source);
         let Some(index) = sharded.reshardings.iter().position(is_match) else { return UNCHANGED };
         let resharding = sharded.reshardings.remove(index);
@@ -189,7 +189,7 @@ impl CatalogState {
         let failure = end
             .failure
             .as_ref()
-            .map(|failure| FailureRecord { cause: cut(&failure.cause, FAILURE_BYTES_MAX), ..*failure });
+            .map(|failure| FailureRecord { cause: truncate_text(&failure.cause, FAILURE_BYTES_MAX), ..*failure });
         sharded.finished.push(FinishedResharding {
             resharding,
             ended_ms: time_ms,
@@ -209,8 +209,8 @@ impl CatalogState {
         border: &Bytes,
         generation: u64,
         time_ms: u64,
-    ) -> Changed {
-        let mut sharded = self.require_sharded_of(self.known_group(source)?)?.clone();
+    ) -> ChangeResult {
+        let mut sharded = self.require_sharded_of(self.require_group(source)?)?.clone();
         let is_missing = sharded.range(source).is_some_and(|range| range.bounds.ends_above(border))
             && sharded.upper_neighbor(source).is_some_and(|above| above.group == target);
         if !is_missing || sharded.resharding_of(source).is_some() {
@@ -224,7 +224,7 @@ impl CatalogState {
         Ok((CatalogReply::Acknowledged, Some(audit_text)))
     }
 
-    pub(super) fn remove_range(&mut self, id: GroupId, time_ms: u64) -> Changed {
+    pub(super) fn remove_range(&mut self, id: GroupId, time_ms: u64) -> ChangeResult {
         let Some(range) = self.group(id).filter(|range| range.phase.is_active()).cloned() else {
             return UNCHANGED;
         };
@@ -239,8 +239,8 @@ impl CatalogState {
 
     /// Replaces a lost range with an empty one. The new range starts without bounds, and adopts those in the
     /// map, as a recovered range does.
-    pub(super) fn replace_range(&mut self, name: &GroupName, nodes: &RangeNodes, time_ms: u64) -> Changed {
-        let lost = self.known_group_named(name)?.clone();
+    pub(super) fn replace_range(&mut self, name: &GroupName, nodes: &RangeNodes, time_ms: u64) -> ChangeResult {
+        let lost = self.require_group_named(name)?.clone();
         let mut sharded = self.require_sharded_of(&lost)?.clone();
         if !lost.phase.is_active() {
             return Err(resharding_refused(name, "it is deleted or being imported"));

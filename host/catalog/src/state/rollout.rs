@@ -5,9 +5,9 @@
 
 use super::{
     CatalogState,
-    apply::Changed,
+    apply::ChangeResult,
     reconfiguration::adopt_settings,
-    upgrades::{give_up, request},
+    upgrades::{abandon_upgrade, push_upgrade},
 };
 use crate::{
     CatalogError, CatalogReply, Group, ShardedGroup, Upgrade, UpgradeOutcome, limits::ROLLOUT_RANGES_MAX,
@@ -29,7 +29,7 @@ impl CatalogState {
         plugin: Option<&PluginReference>,
         actor: &str,
         time_ms: u64,
-    ) -> Changed {
+    ) -> ChangeResult {
         let record = &sharded.record;
         let last = record.upgrades.iter().rfind(|upgrade| upgrade.edit.is_none());
         let unfinished =
@@ -47,7 +47,7 @@ impl CatalogState {
                 true,
             ),
         };
-        let digest = self.plugin_for(record, to)?.digest;
+        let digest = self.compatible_plugin(record, to)?.digest;
         self.begin_rollout(
             sharded,
             Upgrade { to: to.clone(), digest, is_rollback, ..Upgrade::next(record, actor, time_ms) },
@@ -60,7 +60,7 @@ impl CatalogState {
         edit: &SettingsEdit,
         actor: &str,
         time_ms: u64,
-    ) -> Changed {
+    ) -> ChangeResult {
         for range in self.range_records(sharded) {
             self.check_edit(range, &edit.relative_to(&range.settings()))?;
         }
@@ -70,13 +70,13 @@ impl CatalogState {
         )
     }
 
-    fn begin_rollout(&mut self, sharded: &ShardedGroup, mut upgrade: Upgrade) -> Changed {
+    fn begin_rollout(&mut self, sharded: &ShardedGroup, mut upgrade: Upgrade) -> ChangeResult {
         let mut record = sharded.record.clone();
         let all = || self.range_records(sharded).chain([&sharded.record]);
         let is_repeat = record
-            .upgrade()
+            .pending_upgrade()
             .is_some_and(|pending| (&pending.to, &pending.edit) == (&upgrade.to, &upgrade.edit));
-        if !is_repeat && all().any(|group| group.upgrade().is_some()) {
+        if !is_repeat && all().any(|group| group.pending_upgrade().is_some()) {
             return Err(CatalogError::ChangeInProgress { name: record.name });
         }
         if is_repeat || !all().any(|group| would_change(&upgrade, group)) {
@@ -85,15 +85,15 @@ impl CatalogState {
         upgrade.number = all().map(|group| group.upgrades_requested).fold(0, u64::max).saturating_add(1);
         let audit_text = format!("rollout to the ranges of group {} started: {}", record.name, upgrade.target());
         let time_ms = upgrade.requested_ms;
-        request(&mut record, upgrade);
+        push_upgrade(&mut record, upgrade);
         self.put_group(&record);
         self.advance_rollout_of(sharded.ranges[0].group, time_ms);
-        Ok((CatalogReply::Group(self.known_record(&record.name)?.clone()), Some(audit_text)))
+        Ok((CatalogReply::Group(self.require_record(&record.name)?.clone()), Some(audit_text)))
     }
 
     /// Refuses a change of a single range during a rollout, which has reserved the range's next upgrade number.
     pub(super) fn check_no_rollout(&self, group: &Group) -> Result<(), CatalogError> {
-        match self.sharded_of(group).filter(|sharded| sharded.record.upgrade().is_some()) {
+        match self.sharded_of(group).filter(|sharded| sharded.record.pending_upgrade().is_some()) {
             Some(sharded) => Err(CatalogError::ChangeInProgress { name: sharded.record.name.clone() }),
             None => Ok(()),
         }
@@ -104,7 +104,7 @@ impl CatalogState {
         let Some(sharded) = self.group(range).and_then(|range| self.sharded_of(range)).cloned() else {
             return;
         };
-        let Some(rollout) = sharded.record.upgrade() else { return };
+        let Some(rollout) = sharded.record.pending_upgrade() else { return };
         let (mut waiting, mut in_flight, mut succeeded) = (Vec::new(), 0, None);
         let mut failure = None;
         for range in self.range_records(&sharded) {
@@ -137,7 +137,7 @@ impl CatalogState {
                 && range_upgrade.edit.is_none()
                 && range_upgrade.to == sharded.record.plugin
                 && range.rollback_target() == Some(&range_upgrade.to);
-            request(&mut range, range_upgrade);
+            push_upgrade(&mut range, range_upgrade);
             self.put_group(&range);
         }
     }
@@ -153,7 +153,7 @@ fn finish_rollout(mut record: Group, failure: Option<&str>, index: Option<u64>, 
     let settings = record.settings();
     let Some(upgrade) = record.upgrades.last_mut() else { return record };
     if let Some(cause) = failure {
-        give_up(upgrade, cause, time_ms);
+        abandon_upgrade(upgrade, cause, time_ms);
         return record;
     }
     upgrade.outcome = Some(UpgradeOutcome { index, time_ms, failure: None });

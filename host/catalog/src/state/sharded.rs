@@ -2,7 +2,7 @@
 
 use super::{
     CatalogState,
-    apply::{Changed, check_room},
+    apply::{ChangeResult, check_capacity},
     resharding::resharding_refused,
 };
 use crate::{
@@ -102,22 +102,22 @@ impl CatalogState {
         name: &GroupName,
         edit: impl Fn(&Group) -> Result<Group, CatalogError>,
     ) -> Result<(Group, bool), CatalogError> {
-        let record = self.known_record(name)?;
+        let record = self.require_record(name)?;
         let mut changed = Vec::new();
         for before in self.ranges_of(record).iter().chain([record]) {
             changed.extend(Some(edit(before)?).filter(|after| after != before));
         }
         changed.iter().for_each(|group| self.put_group(group));
-        Ok((self.known_record(name)?.clone(), !changed.is_empty()))
+        Ok((self.require_record(name)?.clone(), !changed.is_empty()))
     }
 
     /// Runs a multi-step change, and restores the previous state if it fails.
-    pub(super) fn atomically(&mut self, change: impl FnOnce(&mut Self) -> Changed) -> Changed {
+    pub(super) fn atomically(&mut self, change: impl FnOnce(&mut Self) -> ChangeResult) -> ChangeResult {
         let before = self.clone();
         change(self).inspect_err(|_| *self = before)
     }
 
-    pub(super) fn change_ranges(&mut self, change: &RangeChange, time_ms: u64) -> Changed {
+    pub(super) fn change_ranges(&mut self, change: &RangeChange, time_ms: u64) -> ChangeResult {
         if self.level < Level::RANGES {
             return Err(malformed("sharded groups require a finalized cluster"));
         }
@@ -126,7 +126,7 @@ impl CatalogState {
             RangeChange::BeginImport(new) => state.begin_sharded_import(new, time_ms),
             RangeChange::Shard { name, edit } => state.shard_group(name, *edit),
             RangeChange::Begin { range, generation, goal, nodes } => {
-                let source = state.known_group_named(range)?.clone();
+                let source = state.require_group_named(range)?.clone();
                 state.begin_resharding(&source, *generation, goal, nodes, true, time_ms)
             }
             RangeChange::Stop(name) => state.stop_reshardings(name),
@@ -139,7 +139,7 @@ impl CatalogState {
         })
     }
 
-    fn create_sharded(&mut self, new: &NewSharded, time_ms: u64) -> Changed {
+    fn create_sharded(&mut self, new: &NewSharded, time_ms: u64) -> ChangeResult {
         let name = new.validate()?;
         self.check_name_is_free(name)?;
         let record = self.add_sharded(new, 0, time_ms, |_, _| {})?;
@@ -163,11 +163,11 @@ impl CatalogState {
         time_ms: u64,
         adapt: impl Fn(usize, &mut Group),
     ) -> Result<Group, CatalogError> {
-        let (id, partitioning) = (GroupId(self.last_group.saturating_add(1)), new.partitioning);
+        let (id, partitioning) = (GroupId(self.last_group_id.saturating_add(1)), new.partitioning);
         let (mut ranges, mut retired) = (Vec::new(), Vec::new());
         for (index, range) in new.ranges.iter().enumerate() {
             let initial = Some(range.bounds.clone().unwrap_or(Bounds::empty()));
-            let group = self.plan_group(&range.group, Some(replaced), time_ms)?;
+            let group = self.build_group(&range.group, Some(replaced), time_ms)?;
             let mut group = into_range(group, RangeOrigin { sharded: id, partitioning, initial });
             adapt(index, &mut group);
             self.add_group(&group);
@@ -182,7 +182,7 @@ impl CatalogState {
             policy: new.policy,
             ranges,
             retired,
-            ..single_range_group(self.known_group(id)?)
+            ..single_range_group(self.require_group(id)?)
         };
         // The source may have been in the middle of a rollout, which begins with the first range. A range
         // that differs from the first had not been upgraded yet.
@@ -200,8 +200,8 @@ impl CatalogState {
         Ok(record)
     }
 
-    fn shard_group(&mut self, name: &GroupName, edit: RangePolicyEdit) -> Changed {
-        let group = self.known_whole(name)?.clone();
+    fn shard_group(&mut self, name: &GroupName, edit: RangePolicyEdit) -> ChangeResult {
+        let group = self.require_top_level(name)?.clone();
         let before = self.sharded_named(name).cloned();
         let mut sharded = before.as_deref().cloned().unwrap_or_else(|| single_range_group(&group));
         sharded.policy = edit.applied_to(sharded.policy);
@@ -211,7 +211,7 @@ impl CatalogState {
             Some(before) if before.policy == sharded.policy => None,
             Some(_) => Some(format!("sharding policy of group {name} changed: {policy}")),
             None if !group.phase.is_active() => return Err(resharding_refused(name, "it is deleted or being imported")),
-            None if group.upgrade().is_some() => {
+            None if group.pending_upgrade().is_some() => {
                 return Err(CatalogError::ChangeInProgress { name: name.clone() });
             }
             None => {
@@ -236,7 +236,7 @@ impl NewSharded {
         check_policy(&self.policy)?;
         let (first, others) =
             self.ranges.split_first().ok_or_else(|| malformed("a sharded group needs a range"))?;
-        check_room("ranges of this group", others.len(), RANGES_MAX)?;
+        check_capacity("ranges of this group", others.len(), RANGES_MAX)?;
         if others.iter().any(|range| range.group.name != first.group.name) {
             return Err(malformed("all ranges must have the name of their group"));
         }

@@ -13,8 +13,8 @@ impl CatalogState {
     pub fn encode(&self) -> Vec<u8> {
         v1::State {
             format: wire::FORMAT,
-            last_group: self.last_group,
-            last_replica: self.last_replica,
+            last_group: self.last_group_id,
+            last_replica: self.last_replica_id,
             epoch: self.epoch,
             delete_retention_ms: self.delete_retention_ms,
             backups: self.backups.values().map(Into::into).collect(),
@@ -29,7 +29,7 @@ impl CatalogState {
             cluster_id: self.cluster().map(wire::cluster_bytes).unwrap_or_default(),
             access: (*self.access != AccessState::default()).then(|| self.access().into()),
             placement_settings: self
-                .has_placement()
+                .is_placement_enabled()
                 .then(|| wire::placement::wire_settings(self.placement.settings.into())),
             sharded_groups: self.sharded_groups().map(|sharded| sharded.as_ref().into()).collect(),
             last_resharding: self.sharded.last_resharding,
@@ -44,11 +44,11 @@ impl CatalogState {
         let state = v1::State::decode(bytes).map_err(wire::damaged)?;
         wire::check_format(state.format)?;
         let mut decoded = Self {
-            last_group: state.last_group,
-            last_replica: state.last_replica,
+            last_group_id: state.last_group,
+            last_replica_id: state.last_replica,
             epoch: state.epoch,
             delete_retention_ms: state.delete_retention_ms,
-            own: Arc::new(state.own_members.unwrap_or_default().into()),
+            catalog_members: Arc::new(state.own_members.unwrap_or_default().into()),
             removed_nodes: Arc::new(state.removed_nodes.into_iter().map(NodeId).collect()),
             level: Level::from_wire(state.level),
             cluster: (!state.cluster_id.is_empty()).then(|| wire::cluster(&state.cluster_id)).transpose()?,
@@ -82,7 +82,7 @@ impl CatalogState {
             decoded.tombstones.push(tombstone.try_into()?);
         }
         for record in state.audit.into_iter().map(crate::AuditRecord::from) {
-            let records = if record.requester.is_some() { &mut decoded.audit } else { &mut decoded.own_audit };
+            let records = if record.requester.is_some() { &mut decoded.audit } else { &mut decoded.system_audit };
             records.push(record);
         }
         decoded.placement.settings = wire::placement::settings(state.placement_settings)?;

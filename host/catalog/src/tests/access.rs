@@ -274,7 +274,7 @@ fn quotas_refuse_growth_but_keep_existing_resources() {
         value,
         max,
     };
-    assert_eq!(state.usage("acme"), (1, 4));
+    assert_eq!(state.tenant_usage("acme"), (1, 4));
     assert_eq!(expect_refused(&mut state, create("acme/more", "acme/kv@1", &[1])), exceeded("groups", 2, 1));
     assert_eq!(expect_refused(&mut state, publish("acme/kv@2", b"kv 2")), exceeded("plugin_bytes", 8, 6));
     must(&mut state, [publish("acme/kv@1", b"kv 1"), delete("acme/a")]);
@@ -361,11 +361,11 @@ fn tokens_per_tenant_are_limited() {
     let mut state = with_tokens();
     let (acme, existing) = (tenant("acme"), 4);
     for _ in existing..TENANT_TOKENS_MAX {
-        assert_eq!(state.check_tokens_of(&acme), Ok(()));
+        assert_eq!(state.check_token_limit(&acme), Ok(()));
         must(&mut state, [create_token(tenant_grant(TenantRole::Read))]);
     }
-    assert!(matches!(state.check_tokens_of(&acme), Err(CatalogError::CapacityExceeded { .. })));
-    assert_eq!(state.check_tokens_of(&tenant("other")), Ok(()));
+    assert!(matches!(state.check_token_limit(&acme), Err(CatalogError::CapacityExceeded { .. })));
+    assert_eq!(state.check_token_limit(&tenant("other")), Ok(()));
 }
 
 #[test]
@@ -408,7 +408,7 @@ fn access_state_round_trips_and_is_omitted_when_empty() {
         }
     }
     let last = state.audit().next_back().expect("a record");
-    assert!(last.requester.is_some() && last.change.contains("revoked"), "{last:?}");
+    assert!(last.requester.is_some() && last.description.contains("revoked"), "{last:?}");
     assert_eq!(last.tenant, "acme");
     assert_eq!(CatalogState::decode(&state.encode()), Ok(state));
 }

@@ -92,7 +92,7 @@ fn published_plugin_keeps_its_metadata() {
     let plugin = state.plugin(&"acme/kv@1".parse().expect("a reference")).expect("published");
     assert_eq!((plugin.digest, plugin.bytes), (PluginDigest::of(b"kv 1"), 4));
     assert_eq!((plugin.kind, plugin.has_lifecycle, plugin.has_timers), (MachineKind::Store, true, true));
-    assert_eq!((plugin.held_by.clone(), plugin.published_ms), (ids(&[1, 2]), 1_234));
+    assert_eq!((plugin.stored_on.clone(), plugin.published_ms), (ids(&[1, 2]), 1_234));
     assert_eq!(state.plugin_with_digest(PluginDigest::of(b"kv 1")), Some(plugin));
     assert_eq!(state.plugin_with_digest(PluginDigest::of(b"kv 2")), None);
     must(&mut state, [publish("acme/kv@2", b"kv 2"), publish("other/kv@1", b"kv 1")]);
@@ -270,7 +270,7 @@ fn audit_log_records_actor_change_and_position() {
     must(&mut state, [register(1), register(2), publish("acme/kv@1", b"kv 1")]);
     expect_refused(&mut state, publish("acme/kv@1", b"other bytes"));
     must(&mut state, [create("acme/a", "acme/kv@1", &[1]), drain(1), drain(1), delete("acme/a")]);
-    let changes: Vec<&str> = state.audit().map(|record| record.change.as_str()).collect();
+    let changes: Vec<&str> = state.audit().map(|record| record.description.as_str()).collect();
     assert_eq!(changes.len(), 6, "{changes:?}");
     assert!(changes[2].contains("acme/kv@1") && changes[3].contains("acme/a"), "{changes:?}");
     let record = state.audit().next_back().expect("six records");
@@ -288,7 +288,7 @@ fn checkpoint_mode_can_be_changed() {
     assert_eq!(mode(&state), CheckpointMode::Background);
     must(&mut state, [checkpoints("acme/a", CheckpointMode::Inline)]);
     assert_eq!(mode(&state), CheckpointMode::Inline);
-    let last = state.audit().next_back().expect("a record").change.clone();
+    let last = state.audit().next_back().expect("a record").description.clone();
     assert!(last.contains("acme/a") && last.contains("inline"), "{last}");
     let record_count = state.audit().count();
     must(&mut state, [checkpoints("acme/a", CheckpointMode::Inline)]);
@@ -341,7 +341,7 @@ fn history_is_bounded_and_system_records_do_not_evict_user_records() {
     assert!(state.audit_has_gap_after((1, 0)) && !state.audit_has_gap_after((10, 0)));
     assert!(state.was_deleted(GroupId(1)), "the deletion is known without its tombstone");
     let user_records = |state: &CatalogState| -> Vec<String> {
-        state.audit_behind(Some((9, 1))).iter().map(|record| record.change.clone()).collect()
+        state.audit_after(Some((9, 1))).iter().map(|record| record.description.clone()).collect()
     };
     assert_eq!(user_records(&state), ["node 3 made draining"]);
     drain_for_ada(&mut state, 2, 1_234 + AUDIT_RETENTION_MS);

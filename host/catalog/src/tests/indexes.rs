@@ -24,7 +24,7 @@ fn check(state: &CatalogState, older: &CatalogState) {
     let deleted = state.groups().filter(|group| group.phase.is_deleted()).count();
     assert_eq!(state.deleted_groups("acme").len(), deleted);
     assert_eq!(state.deleted_groups("acm"), []);
-    assert_eq!(state.usage("acme").0, (state.groups().count() - deleted) as u64);
+    assert_eq!(state.tenant_usage("acme").0, (state.groups().count() - deleted) as u64);
 }
 
 #[test]

@@ -104,7 +104,7 @@ fn one_change_can_promote_and_remove_several_members() {
     assert_eq!(pending_change(&state).desired, [voter(3, 3), voter(4, 4)]);
     must(&mut state, [set_members("acme/a", voters(&[1, 2]))]);
     assert_eq!(pending_change(&state).desired, [voter(1, 1), voter(2, 2)]);
-    let last = state.audit().next_back().expect("a record").change.clone();
+    let last = state.audit().next_back().expect("a record").description.clone();
     assert_eq!(last, "group acme/a is to have voters on 1, 2");
 }
 
@@ -172,7 +172,7 @@ fn recovery_keeps_only_survivors_and_drops_pending_change() {
         [1, 2, 4].iter().all(|node| replica_id_on(&state, *node).is_none()),
         "lost replicas are destroyed when their nodes return"
     );
-    let record = state.audit().next_back().expect("an audit record").change.clone();
+    let record = state.audit().next_back().expect("an audit record").description.clone();
     assert!(record.contains("lost are its replicas on 1, 2, 4"), "{record}");
     must(&mut state, [complete(1, 1), note_recovery(1, 1, &[voter(2, 2)])]);
     assert_eq!(group(&state, "acme/a"), after, "stale and duplicate reports are ignored");

@@ -85,7 +85,7 @@ fn end(source: u64, number: u64, border: &'static str) -> Change {
 }
 
 fn upgrading(state: &CatalogState) -> Vec<u64> {
-    state.groups().filter(|range| range.upgrade().is_some()).map(|range| range.id.0).collect()
+    state.groups().filter(|range| range.pending_upgrade().is_some()).map(|range| range.id.0).collect()
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn the_map_changes_when_a_resharding_ends() {
         &mut state,
         [start(3, 5, ReshardingGoal::Merge), end(3, 2, "p"), Change::Ranges(RangeChange::Remove(GroupId(3)))],
     );
-    assert_eq!((&*map(&state), sharded(&state).removed_count, state.usage("acme").0), ("2[, p)4[p, end)", 1, 2));
+    assert_eq!((&*map(&state), sharded(&state).removed_count, state.tenant_usage("acme").0), ("2[, p)4[p, end)", 1, 2));
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn an_upgrade_starts_with_one_range_and_waits_for_reshardings() {
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@2");
     assert_refused(&mut state, remove_plugin("acme/kv@1"), "group acme/s: delete");
     must(&mut state, [rollback("acme/s"), cancel("acme/s")]);
-    assert!(upgrading(&state).is_empty() && sharded(&state).record.upgrade().is_none());
+    assert!(upgrading(&state).is_empty() && sharded(&state).record.pending_upgrade().is_none());
 }
 
 #[test]

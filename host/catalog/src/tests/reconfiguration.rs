@@ -68,7 +68,7 @@ fn settings_change_once_the_group_has_applied_them() {
     must(&mut state, [report]);
     let done = group(&state, "acme/a");
     assert_eq!(
-        (done.execution, done.limits.fuel_per_command, done.upgrade()),
+        (done.execution, done.limits.fuel_per_command, done.pending_upgrade()),
         (ExecutionVersion::V2, 20_000, None)
     );
     assert_eq!(
@@ -90,7 +90,7 @@ fn failed_or_canceled_request_changes_no_setting() {
     let report = report_outcome(&state, Some("it trapped"));
     must(&mut state, [report, reconfigure(None, &[(FUEL, 30_000)]), cancel("acme/a")]);
     let after = group(&state, "acme/a");
-    assert_eq!((after.settings(), after.upgrade()), (GroupSettings::default(), None));
+    assert_eq!((after.settings(), after.pending_upgrade()), (GroupSettings::default(), None));
 
     // The canceled request was already in flight to the group's log.
     let report = report_outcome(&state, None);
@@ -144,7 +144,7 @@ fn reconfigurations_never_displace_the_rollback_target() {
     }
     assert_eq!(group(&state, "acme/a").upgrades.len(), 1 + RECONFIGURATIONS_MAX);
     must(&mut state, [rollback("acme/a")]);
-    assert_eq!(group(&state, "acme/a").upgrade().unwrap().to.to_string(), "acme/kv@1");
+    assert_eq!(group(&state, "acme/a").pending_upgrade().unwrap().to.to_string(), "acme/kv@1");
 }
 
 /// Replicas of two releases compare their snapshots of the catalog during an upgrade.

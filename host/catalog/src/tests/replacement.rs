@@ -1,7 +1,7 @@
 //! Tests of the decision whether and when to replace a broken replica.
 
 use super::fixtures::{complete, create, edit, furnished, group, must, note_broken, set_members, voters};
-use crate::{Group, Renewal};
+use crate::{Group, ReplacementPlan};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 
 fn group_with_roles(roles: &[MemberRole]) -> Group {
@@ -18,13 +18,13 @@ fn group_with_roles(roles: &[MemberRole]) -> Group {
 #[test]
 fn member_is_replaced_only_if_others_have_quorum_and_data() {
     use MemberRole::{Learner, Voter, Witness};
-    let plan_for_first = |roles: &[MemberRole]| group_with_roles(roles).renewal(ReplicaId(1));
-    assert_eq!(plan_for_first(&[Voter, Voter, Voter]), Renewal::Member);
-    assert_eq!(plan_for_first(&[Voter, Voter, Witness]), Renewal::Member);
-    assert_eq!(plan_for_first(&[Learner, Voter]), Renewal::Member);
-    assert_eq!(plan_for_first(&[Voter, Voter]), Renewal::Never, "one of two is not a majority");
-    assert_eq!(plan_for_first(&[Voter]), Renewal::Never);
-    assert_eq!(plan_for_first(&[Voter, Witness, Witness]), Renewal::Never, "no other replica has the data");
+    let plan_for_first = |roles: &[MemberRole]| group_with_roles(roles).replacement_plan(ReplicaId(1));
+    assert_eq!(plan_for_first(&[Voter, Voter, Voter]), ReplacementPlan::ReplaceMember);
+    assert_eq!(plan_for_first(&[Voter, Voter, Witness]), ReplacementPlan::ReplaceMember);
+    assert_eq!(plan_for_first(&[Learner, Voter]), ReplacementPlan::ReplaceMember);
+    assert_eq!(plan_for_first(&[Voter, Voter]), ReplacementPlan::Impossible, "one of two is not a majority");
+    assert_eq!(plan_for_first(&[Voter]), ReplacementPlan::Impossible);
+    assert_eq!(plan_for_first(&[Voter, Witness, Witness]), ReplacementPlan::Impossible, "no other replica has the data");
 }
 
 #[test]
@@ -33,9 +33,9 @@ fn promotion_of_broken_learner_is_reverted() {
     let learner = (NodeId(4), MemberRole::Learner);
     let all = voters(&[1, 2, 3]).into_iter().chain([learner]).collect();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3]), set_members("acme/a", all), complete(1, 1)]);
-    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(4)), Renewal::Member);
+    assert_eq!(group(&state, "acme/a").replacement_plan(ReplicaId(4)), ReplacementPlan::ReplaceMember);
     must(&mut state, [edit("acme/a", &[], &[], &[4])]);
-    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(4)), Renewal::Member, "the promotion would wait for the broken learner");
+    assert_eq!(group(&state, "acme/a").replacement_plan(ReplicaId(4)), ReplacementPlan::ReplaceMember, "the promotion would wait for the broken learner");
     must(&mut state, [note_broken(4, 4, true), complete(1, 3)]);
     let wanted = group(&state, "acme/a").desired_members().to_vec();
     assert_eq!(wanted[3], Member { replica: ReplicaId(5), node: NodeId(4), role: MemberRole::Learner });
@@ -46,15 +46,15 @@ fn pending_change_continues_if_it_does_not_need_broken_replica() {
     let plan = |all: &[u64], replica: u64| {
         let mut state = furnished();
         must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3]), set_members("acme/a", voters(all))]);
-        group(&state, "acme/a").renewal(ReplicaId(replica))
+        group(&state, "acme/a").replacement_plan(ReplicaId(replica))
     };
-    assert_eq!(plan(&[1, 2, 3, 4], 3), Renewal::Later);
-    assert_eq!(plan(&[1, 2, 3, 4], 4), Renewal::Newcomer);
-    assert_eq!(plan(&[1, 2], 3), Renewal::Later, "the change removes the replica anyway");
-    assert_eq!(plan(&[1, 3], 3), Renewal::Member, "the target would lack a quorum, but the current members have one");
+    assert_eq!(plan(&[1, 2, 3, 4], 3), ReplacementPlan::Defer);
+    assert_eq!(plan(&[1, 2, 3, 4], 4), ReplacementPlan::ReplaceJoining);
+    assert_eq!(plan(&[1, 2], 3), ReplacementPlan::Defer, "the change removes the replica anyway");
+    assert_eq!(plan(&[1, 3], 3), ReplacementPlan::ReplaceMember, "the target would lack a quorum, but the current members have one");
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2]), edit("acme/a", &voters(&[3]), &[], &[])]);
-    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(2)), Renewal::Later, "two of three voters would remain");
+    assert_eq!(group(&state, "acme/a").replacement_plan(ReplicaId(2)), ReplacementPlan::Defer, "two of three voters would remain");
     must(&mut state, [set_members("acme/a", voters(&[1, 2]))]);
-    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(2)), Renewal::Never);
+    assert_eq!(group(&state, "acme/a").replacement_plan(ReplicaId(2)), ReplacementPlan::Impossible);
 }

@@ -44,16 +44,16 @@ fn upgrade_takes_effect_when_activation_is_reported() {
     let requested = last_upgrade(&state);
     assert_eq!((requested.number, requested.actor.as_str(), requested.requested_ms), (1, "ada", 1_234));
     assert_eq!(requested.prepared, [NodeId(1), NodeId(3)]);
-    assert_eq!(group(&state, "acme/a").upgrade(), Some(&requested));
+    assert_eq!(group(&state, "acme/a").pending_upgrade(), Some(&requested));
     assert_eq!(current_plugin(&state), ("acme/kv@1".into(), PluginDigest::of(b"kv 1")), "still");
 
     must(&mut state, [activated(1, 1, b"kv 2", None)]);
     assert_eq!(current_plugin(&state), ("acme/kv@2".into(), PluginDigest::of(b"kv 2")));
     let after = group(&state, "acme/a");
-    assert_eq!((after.initial_plugin, after.upgrade()), (PluginDigest::of(b"kv 1"), None));
+    assert_eq!((after.initial_plugin, after.pending_upgrade()), (PluginDigest::of(b"kv 1"), None));
     let outcome = last_upgrade(&state).outcome.expect("the upgrade has finished");
     assert_eq!((outcome.index, outcome.time_ms, outcome.failure), (Some(101), 5_000, None));
-    let audit: Vec<_> = state.audit().rev().take(2).map(|record| record.change.clone()).collect();
+    let audit: Vec<_> = state.audit().rev().take(2).map(|record| record.description.clone()).collect();
     assert_eq!(
         audit,
         [
@@ -143,7 +143,7 @@ fn upgrade_is_abandoned_on_cancel_or_prepare_failure() {
     let failure_text = last_upgrade(&state).outcome.expect("the upgrade has finished").failure.expect("the upgrade failed");
     assert_eq!(failure_text, "node 2 cannot run it: it is too large");
     must(&mut state, [prepared(1, 2, 3)]);
-    assert!(group(&state, "acme/a").upgrade().is_none());
+    assert!(group(&state, "acme/a").pending_upgrade().is_none());
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn stale_activation_report_only_updates_history() {
     assert_eq!(current_plugin(&state), ("acme/kv@3".into(), PluginDigest::of(b"kv 3")));
     let first = group(&state, "acme/a").upgrades[0].clone();
     assert_eq!(first.outcome.and_then(|outcome| outcome.index), Some(101));
-    let audit = state.audit().last().expect("an audit record").change.clone();
+    let audit = state.audit().last().expect("an audit record").description.clone();
     assert_eq!(audit, "group acme/a ran acme/kv@2 from entry 101 on");
 }
 

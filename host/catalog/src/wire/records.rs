@@ -4,7 +4,7 @@ use super::{
     checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, numbers,
     optional, parse, placement, status, wire_checkpoints, wire_kind, wire_status,
 };
-use crate::{AuditRecord, CatalogError, Drain, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
+use crate::{AuditRecord, CatalogError, Drain, Group, Node, CatalogMembers, PublishedPlugin, Tombstone};
 use quorate_proto::catalog::v1;
 use quorate_types::{FolderId, GroupId, NodeId, Position};
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl From<&PublishedPlugin> for v1::Plugin {
             has_lifecycle: plugin.has_lifecycle,
             has_timers: plugin.has_timers,
             contract_version: plugin.contract_version.clone(),
-            held_by: numbers(&plugin.held_by),
+            held_by: numbers(&plugin.stored_on),
             published_ms: plugin.published_ms,
         }
     }
@@ -71,7 +71,7 @@ impl TryFrom<v1::Plugin> for PublishedPlugin {
             has_lifecycle: plugin.has_lifecycle,
             has_timers: plugin.has_timers,
             contract_version: plugin.contract_version,
-            held_by: nodes(plugin.held_by),
+            stored_on: nodes(plugin.held_by),
             published_ms: plugin.published_ms,
         })
     }
@@ -150,8 +150,8 @@ impl TryFrom<v1::Group> for Group {
     }
 }
 
-impl From<&OwnMembers> for v1::OwnMembers {
-    fn from(members: &OwnMembers) -> Self {
+impl From<&CatalogMembers> for v1::OwnMembers {
+    fn from(members: &CatalogMembers) -> Self {
         Self {
             voters: numbers(&members.voters),
             changes: members.changes,
@@ -161,7 +161,7 @@ impl From<&OwnMembers> for v1::OwnMembers {
     }
 }
 
-impl From<v1::OwnMembers> for OwnMembers {
+impl From<v1::OwnMembers> for CatalogMembers {
     fn from(members: v1::OwnMembers) -> Self {
         Self {
             voters: nodes(members.voters),
@@ -204,7 +204,7 @@ impl From<&AuditRecord> for v1::AuditRecord {
             ordinal: record.position.ordinal,
             time_ms: record.position.time_ms,
             actor: record.actor.clone(),
-            change: record.change.clone(),
+            change: record.description.clone(),
             requester: record.requester.as_ref().map(Into::into),
             tenant: record.tenant.clone(),
         }
@@ -217,7 +217,7 @@ impl From<v1::AuditRecord> for AuditRecord {
         Self {
             position,
             actor: record.actor,
-            change: record.change,
+            description: record.change,
             requester: record.requester.map(Into::into),
             tenant: record.tenant,
         }

@@ -1,6 +1,6 @@
 //! Defines the effects that the `Controller` asks its node to execute.
 
-use quorate_catalog::{Change, Group, Renewal};
+use quorate_catalog::{Change, Group, ReplacementPlan};
 use quorate_consensus::Request;
 use quorate_types::{ClusterId, CodeId, GroupId, Level, Member, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
@@ -131,7 +131,7 @@ pub enum Notice {
         /// The fault that broke the replica.
         why: String,
         /// Whether and when the group can replace the replica.
-        renewal: Renewal,
+        renewal: ReplacementPlan,
         /// Whether this node will host the replacement.
         renew: bool,
     },

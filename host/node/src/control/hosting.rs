@@ -157,7 +157,7 @@ impl Hosting {
         (has_started || self.tasks.is_in_flight(id))
             && (group.is_witness(replica) || view.plugins.contains(&group.digest))
             && group.pending_change.is_none()
-            && group.upgrade().is_none()
+            && group.pending_upgrade().is_none()
     }
 
     /// Returns whether the local catalog is recent enough to open replicas. Groups may have been deleted or

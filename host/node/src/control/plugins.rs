@@ -204,7 +204,7 @@ impl Plugins {
 /// Returns why this node cannot provide the limits of a group's pending reconfiguration, if it cannot. Its
 /// replica would stop at that entry.
 fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
-    let wanted = group.upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;
+    let wanted = group.pending_upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;
     let max = policy.group_memory_bytes_max;
     (wanted > max)
         .then(|| format!("its address space limits memory_bytes_max to {max}, but {wanted} is required"))
@@ -215,5 +215,5 @@ fn is_upgrade_target(view: &View<'_>, plugin: CodeId) -> bool {
     // A group stays on the agenda during its upgrade.
     let groups = view.groups.iter().filter_map(|id| view.catalog.group(*id));
     let mut upgrades = groups.filter(|group| group.replica_on(view.node).is_some());
-    upgrades.any(|group| group.upgrade().is_some() && group.desired_code() == plugin)
+    upgrades.any(|group| group.pending_upgrade().is_some() && group.desired_code() == plugin)
 }

@@ -3,7 +3,7 @@
 
 use super::{BrokenReplica, ChangeId, ControlEffect, Pass, Notice, View};
 use crate::planted::planted;
-use quorate_catalog::{Change, Group, Renewal};
+use quorate_catalog::{Change, Group, ReplacementPlan};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ impl Repair {
             match local.filter(|(_, replica)| broken.replica.is_none_or(|known| known == *replica)) {
                 Some((group, replica)) => {
                     broken.decide(view, (group, replica), replacements.get(id).copied().unwrap_or(0), pass);
-                    let is_replaceable = matches!(group.renewal(replica), Renewal::Member | Renewal::Newcomer);
+                    let is_replaceable = matches!(group.replacement_plan(replica), ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining);
                     is_replaceable || !planted!(ForgetBroken)
                 }
                 // A stale catalog may not list the replica yet.
@@ -85,13 +85,13 @@ impl RepairTask {
         replacements: u32,
         pass: &mut Pass<'_>,
     ) {
-        let renewal = group.renewal(replica);
-        let replaces = matches!(renewal, Renewal::Member | Renewal::Newcomer);
+        let renewal = group.replacement_plan(replica);
+        let replaces = matches!(renewal, ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining);
         let exceeds_limit = replaces && replacements >= pass.policy.replacements_per_group_max;
         let renew = pass.policy.rebuild_replicas && !exceeds_limit;
         // A membership change is waiting for a broken new member, so it must continue with a replacement, or
         // be reverted.
-        let is_due = renewal == Renewal::Newcomer || (renewal == Renewal::Member && renew);
+        let is_due = renewal == ReplacementPlan::ReplaceJoining || (renewal == ReplacementPlan::ReplaceMember && renew);
         let id = ChangeId::Broken(group.id);
         let is_reported = group.has_alarm(replica) && !is_due;
         if is_reported || self.evidence == Evidence::InProgress || !pass.may_change(view, id) {

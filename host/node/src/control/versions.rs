@@ -147,7 +147,7 @@ fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingRepli
     // A recovery can undo an upgrade. The group repeats it, so that it runs the version that the catalog reports.
     let was_recovered = group.epoch > 0 && view.catalog.repeats_lost_upgrades(group);
     let may_be_lost = |upgrade: &&Upgrade| was_recovered && upgrade.has_succeeded();
-    group.upgrades.iter().filter(may_be_lost).chain(group.upgrade()).find(|upgrade| upgrade.number > last)
+    group.upgrades.iter().filter(may_be_lost).chain(group.pending_upgrade()).find(|upgrade| upgrade.number > last)
 }
 
 /// Returns the nodes that have yet to compile the plugin, or `None` if there is no need to wait.

@@ -50,7 +50,7 @@ pub fn range_nodes(
     let engine_fingerprint =
         model.required_engine().or_else(|| prevailing_engine(candidates)).unwrap_or_default();
     let choose = |role: MemberRole, taken: &[NodeId]| {
-        let model_nodes: Vec<NodeId> = model.wanted_nodes(role).collect();
+        let model_nodes: Vec<NodeId> = model.desired_nodes(role).collect();
         let wanted = Wanted {
             replicas: model_nodes.len(),
             engine_fingerprint,

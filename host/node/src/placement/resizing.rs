@@ -12,7 +12,7 @@ pub(super) fn next_step(
     facts: &GroupFacts,
     disk_fill_percent: u32,
 ) -> Result<PlacementAction, String> {
-    let voters: Vec<NodeId> = group.wanted_nodes(MemberRole::Voter).collect();
+    let voters: Vec<NodeId> = group.desired_nodes(MemberRole::Voter).collect();
     let wanted = Wanted {
         replicas: 1,
         engine_fingerprint: group

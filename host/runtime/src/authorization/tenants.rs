@@ -55,7 +55,7 @@ impl Tenants {
         NewToken::check_name(&spec.name)
             .map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
         if let Some(tenant) = spec.grant.tenant().filter(|_| spec.replaces.is_none()) {
-            let limit_check = self.local_state().check_tokens_of(tenant);
+            let limit_check = self.local_state().check_token_limit(tenant);
             limit_check.map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
         }
         let mut random = [0; 32];

@@ -45,7 +45,7 @@ impl NodeMetrics {
         let shown = if shares.is_some() { self.config.current().metrics_groups_max } else { 0 };
         for tenant in state.access().tenants().take(shown) {
             let share = shares.as_ref().and_then(|shares| shares.get(&tenant.name)).copied();
-            let usage = state.usage(tenant.name.as_str());
+            let usage = state.tenant_usage(tenant.name.as_str());
             for (quota, value, max) in quotas(tenant, usage, share.unwrap_or_default()) {
                 let labels: Labels = vec![("tenant", tenant.name.to_string()), ("quota", quota.to_owned())];
                 allowed.extend(max.map(|max| (labels.clone(), max)));

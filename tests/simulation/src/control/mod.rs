@@ -11,7 +11,7 @@ pub(crate) use questions::{Asked, Refresh};
 
 use crate::cluster::Simulation;
 use questions::Question;
-use quorate_catalog::{CatalogState, Change, Renewal};
+use quorate_catalog::{CatalogState, Change, ReplacementPlan};
 use quorate_consensus::{Configuration, Input, ReplicaStatus, Request};
 use quorate_node::control::{
     BrokenReplica, ChangeId, ControlEffect, ControlInput, LeadingReplica, Notice, View,
@@ -150,8 +150,8 @@ impl Simulation {
                 let catalog = self.known_catalog(id);
                 let is_changing = catalog.group(group).is_some_and(|group| group.pending_change.is_some());
                 match renewal {
-                    Renewal::Newcomer => self.coverage.newcomers_replaced += 1,
-                    Renewal::Member if is_changing => self.coverage.changes_taken_back += 1,
+                    ReplacementPlan::ReplaceJoining => self.coverage.newcomers_replaced += 1,
+                    ReplacementPlan::ReplaceMember if is_changing => self.coverage.changes_taken_back += 1,
                     _ => {}
                 }
             }

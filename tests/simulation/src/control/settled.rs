@@ -30,7 +30,7 @@ impl Simulation {
     pub(crate) fn unversioned(&mut self, group: GroupId) -> Option<String> {
         let catalog = self.catalog();
         let known = catalog.group(group)?;
-        if let Some(upgrade) = known.upgrade() {
+        if let Some(upgrade) = known.pending_upgrade() {
             return Some(format!("an upgrade is under way: {upgrade:?}"));
         }
         for id in self.members_of(group) {

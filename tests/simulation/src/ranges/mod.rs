@@ -154,7 +154,7 @@ impl Simulation {
         let Ranges { model, clients, watcher, .. } = &self.ranges;
         if !sharded.reshardings.is_empty()
             || !sharded.retired.is_empty()
-            || sharded.record.upgrade().is_some()
+            || sharded.record.pending_upgrade().is_some()
         {
             return Some(format!("the sharded group is still changing: {sharded:?}\n{}", model.describe()));
         }

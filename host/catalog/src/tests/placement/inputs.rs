@@ -58,7 +58,7 @@ fn edits_are_partial_and_idempotent() {
     ] {
         catalog.must(change.clone());
         let once = catalog.state.clone();
-        assert_eq!(once.audit().next_back().expect("a record").change, text);
+        assert_eq!(once.audit().next_back().expect("a record").description, text);
         catalog.must(change);
         assert_eq!(catalog.state, once);
     }

@@ -66,7 +66,7 @@ fn a_tenant_sees_the_decisions_about_its_own_groups() {
     let view = catalog.state.audit_view(Principal::Token(TENANT));
     let visible = catalog.state.audit().filter(|record| view.is_visible(record));
     assert_eq!(
-        visible.map(|record| (&*record.actor, &*record.change)).collect::<Vec<_>>(),
+        visible.map(|record| (&*record.actor, &*record.description)).collect::<Vec<_>>(),
         [(
             "placement driver on node 1",
             "group acme/1: move the replica on node 3 to node 4 (repair: figures)"
@@ -86,7 +86,7 @@ fn an_audit_reader_can_resume_after_any_record_of_an_entry() {
             .expect("a valid change");
     }
     let (mut seen, mut by_operator) = ((99, 0), Vec::new());
-    while let Some(next) = catalog.state.audit_behind(Some(seen)).first() {
+    while let Some(next) = catalog.state.audit_after(Some(seen)).first() {
         seen = (next.position.index, next.position.ordinal);
         by_operator.push(next.requester.is_some());
     }

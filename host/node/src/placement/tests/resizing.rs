@@ -8,7 +8,7 @@ const GROUP: GroupId = GroupId(1);
 
 fn voters_after(cluster: &mut Cluster, seconds: u64) -> Vec<u64> {
     cluster.run(seconds);
-    cluster.catalog.group(GROUP).unwrap().wanted_nodes(MemberRole::Voter).map(|node| node.0).collect()
+    cluster.catalog.group(GROUP).unwrap().desired_nodes(MemberRole::Voter).map(|node| node.0).collect()
 }
 
 fn want(replicas: u32) -> Change {

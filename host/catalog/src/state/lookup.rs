@@ -6,13 +6,13 @@ use crate::{CatalogError, Group, Node, NodeStatus, PublishedPlugin};
 use quorate_types::{GroupId, GroupName, NodeId, PluginReference};
 
 impl CatalogState {
-    pub(super) fn known_node(&self, id: NodeId) -> Result<&Node, CatalogError> {
+    pub(super) fn require_node(&self, id: NodeId) -> Result<&Node, CatalogError> {
         self.node(id).ok_or(CatalogError::NodeUnknown { node: id })
     }
 
     /// Looks up a node that accepts new replicas.
-    pub(super) fn active_node(&self, id: NodeId) -> Result<&Node, CatalogError> {
-        let node = self.known_node(id)?;
+    pub(super) fn require_active_node(&self, id: NodeId) -> Result<&Node, CatalogError> {
+        let node = self.require_node(id)?;
         if node.status == NodeStatus::Draining {
             return Err(CatalogError::NodeDraining { node: id });
         }
@@ -20,32 +20,32 @@ impl CatalogState {
     }
 
     /// Looks up a group by the ID in a node's report. The group may have been deleted since.
-    pub(super) fn known_group(&self, id: GroupId) -> Result<&Group, CatalogError> {
+    pub(super) fn require_group(&self, id: GroupId) -> Result<&Group, CatalogError> {
         self.group(id).ok_or(CatalogError::GroupIdUnknown { id })
     }
 
-    pub(super) fn known_group_named(&self, name: &GroupName) -> Result<&Group, CatalogError> {
-        let group = Some(self.known_record(name)?).filter(|record| !record.is_sharded());
+    pub(super) fn require_group_named(&self, name: &GroupName) -> Result<&Group, CatalogError> {
+        let group = Some(self.require_record(name)?).filter(|record| !record.is_sharded());
         group.ok_or_else(|| CatalogError::RangeRequired { name: name.clone() })
     }
 
     /// Looks up a group, a range, or the record of a sharded group.
-    pub(super) fn known_record(&self, name: &GroupName) -> Result<&Group, CatalogError> {
+    pub(super) fn require_record(&self, name: &GroupName) -> Result<&Group, CatalogError> {
         self.record_named(name).ok_or_else(|| CatalogError::GroupUnknown { name: name.clone() })
     }
 
     /// Looks up an unsharded group or the record of a sharded group, and refuses the name of a range.
-    pub(super) fn known_whole(&self, name: &GroupName) -> Result<&Group, CatalogError> {
-        check_is_no_range(name)?;
-        self.known_record(name)
+    pub(super) fn require_top_level(&self, name: &GroupName) -> Result<&Group, CatalogError> {
+        check_not_range(name)?;
+        self.require_record(name)
     }
 
-    pub(super) fn known_plugin(&self, reference: &PluginReference) -> Result<&PublishedPlugin, CatalogError> {
+    pub(super) fn require_plugin(&self, reference: &PluginReference) -> Result<&PublishedPlugin, CatalogError> {
         self.plugin(reference).ok_or_else(|| CatalogError::PluginUnknown { reference: reference.clone() })
     }
 }
 
-pub(super) fn check_is_no_range(name: &GroupName) -> Result<(), CatalogError> {
+pub(super) fn check_not_range(name: &GroupName) -> Result<(), CatalogError> {
     if name.range_id().is_some() {
         let cause = format!("{name} is the name of a range: use that of the whole group, {}", name.logical());
         return Err(CatalogError::Malformed { cause });
