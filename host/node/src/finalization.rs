@@ -44,7 +44,7 @@ pub fn raise_level(
 ) -> Change {
     let directories: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.directory)).collect();
     let cluster = id.unwrap_or_else(|| ClusterId::of(name, &directories));
-    let is_new = id.is_some() && catalog.cluster().is_none() && level >= Level::BACKUPS;
+    let is_new = id.is_some() && catalog.cluster_id().is_none() && level >= Level::BACKUPS;
     let placement_mode =
         if is_new && level >= Level::PLACEMENT { initial_mode } else { PlacementMode::Advise };
     Change::RaiseLevel { level, cluster, supported_by: directories.into_keys().collect(), is_new_cluster: is_new, placement_mode }

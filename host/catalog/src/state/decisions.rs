@@ -210,7 +210,7 @@ impl CatalogState {
         if !is_allowed {
             return None;
         }
-        let (_, changed) = self.change_own_voters(voters, decision.changes).ok()?;
+        let (_, changed) = self.change_catalog_voters(voters, decision.changes).ok()?;
         let nodes: Vec<String> = self.catalog_members.voters.iter().map(NodeId::to_string).collect();
         changed.map(|_| format!("set the voters to nodes {}", nodes.join(", ")))
     }

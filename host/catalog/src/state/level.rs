@@ -14,7 +14,7 @@ impl CatalogState {
     /// Returns the cluster's ID, or `None` if the cluster predates IDs and not all its nodes support them
     /// yet.
     #[must_use]
-    pub fn cluster(&self) -> Option<ClusterId> {
+    pub fn cluster_id(&self) -> Option<ClusterId> {
         self.cluster
     }
 
@@ -24,25 +24,25 @@ impl CatalogState {
         &mut self,
         level: Level,
         cluster: ClusterId,
-        readers: &[NodeId],
-        is_new: bool,
+        supported_by: &[NodeId],
+        is_new_cluster: bool,
         placement_mode: PlacementMode,
     ) -> ChangeResult {
-        let is_read = self.nodes().all(|node| readers.contains(&node.id));
-        if level <= self.level || !is_read {
+        let is_supported = self.nodes().all(|node| supported_by.contains(&node.id));
+        if level <= self.level || !is_supported {
             return Ok((CatalogReply::Level(self.level), None));
         }
         if level >= Level::PLACEMENT && !self.is_placement_enabled() {
             // Nothing records which groups of an upgraded cluster were placed manually.
-            self.start_placement(if is_new { placement_mode } else { PlacementMode::Advise });
+            self.start_placement(if is_new_cluster { placement_mode } else { PlacementMode::Advise });
         }
         self.level = level;
         // In an upgraded cluster, users may rely on a deletion removing the data.
-        if is_new && level >= Level::BACKUPS {
+        if is_new_cluster && level >= Level::BACKUPS {
             self.delete_retention_ms = DELETE_RETENTION_MS_DEFAULT;
         }
         let cluster = *self.cluster.get_or_insert(cluster);
-        let text = format!("all nodes read level {level}; the cluster is {cluster}");
-        Ok((CatalogReply::Level(level), Some(text)))
+        let audit_text = format!("all nodes read level {level}; the cluster is {cluster}");
+        Ok((CatalogReply::Level(level), Some(audit_text)))
     }
 }

@@ -160,7 +160,7 @@ impl CatalogState {
             self.sharded.last_resharding = self.last_resharding().saturating_add(RECOVERY_IDS_SKIPPED);
         }
         self.epoch = epoch;
-        self.keep_own_survivors(survivors);
+        self.retain_catalog_survivors(survivors);
         let audit_text = format!("the catalog is recovered in epoch {epoch}, with {}", describe_members(survivors));
         Ok((CatalogReply::Recovered { epoch }, Some(audit_text)))
     }

@@ -13,7 +13,7 @@ mod journal;
 mod lookup;
 mod level;
 mod members;
-mod own_members;
+mod catalog_members;
 mod placement;
 mod reconfiguration;
 mod removed_nodes;

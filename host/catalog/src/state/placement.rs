@@ -87,7 +87,7 @@ impl CatalogState {
             }
             PlacementChange::EditGroup { name, edit } => self.edit_group_placement(name, edit),
             PlacementChange::Drain { node, concurrent_moves_max } => self.request_drain(*node, *concurrent_moves_max),
-            PlacementChange::GrowCatalogVoters { voters, changes } => self.change_own_voters(voters, *changes),
+            PlacementChange::GrowCatalogVoters { voters, changes } => self.change_catalog_voters(voters, *changes),
             PlacementChange::Decide(decisions) => self.apply_decisions(decisions, actor, position),
         }
     }
@@ -152,7 +152,7 @@ impl CatalogState {
         }
         let is_changed = edit.is_pinned.is_some_and(|is_pinned| self.set_catalog_pinned(is_pinned));
         let audit_text = is_changed.then(|| format!("placement of the catalog changed: {edit}"));
-        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), audit_text))
+        Ok((CatalogReply::CatalogMembers(self.catalog_members().clone()), audit_text))
     }
 
     /// Returns whether the pin changed.
@@ -188,10 +188,10 @@ impl CatalogState {
 
     /// An operator's change pins the catalog's voters, so that the driver does not undo it.
     pub(super) fn change_catalog_voters_manually(&mut self, voters: &[NodeId], changes: u64) -> ChangeResult {
-        let (_, audit_text) = self.change_own_voters(voters, changes)?;
+        let (_, audit_text) = self.change_catalog_voters(voters, changes)?;
         if audit_text.is_some() && self.is_placement_enabled() {
             self.set_catalog_pinned(true);
         }
-        Ok((CatalogReply::CatalogMembers(self.own_members().clone()), audit_text))
+        Ok((CatalogReply::CatalogMembers(self.catalog_members().clone()), audit_text))
     }
 }

@@ -20,7 +20,7 @@ impl CatalogState {
 
     /// Returns any group that has a replica on this node, or has one planned there.
     #[must_use]
-    pub fn group_on(&self, node: NodeId) -> Option<&Group> {
+    pub fn any_group_on(&self, node: NodeId) -> Option<&Group> {
         let is_planned = |group: &Group| match &group.phase {
             Phase::Importing(import) if !import.has_state && self.level >= Level::RELEASE_0_4 => {
                 import.planned_nodes().any(|planned| planned == node)
@@ -37,8 +37,8 @@ impl CatalogState {
             return Ok((CatalogReply::NodeRemoved(id), None));
         }
         self.require_node(id)?;
-        let votes = self.own_members().voters.contains(&id).then(|| catalog_group().name);
-        if let Some(group) = votes.or_else(|| self.group_on(id).map(|group| group.name.clone())) {
+        let catalog_if_voter = self.catalog_members().voters.contains(&id).then(|| catalog_group().name);
+        if let Some(group) = catalog_if_voter.or_else(|| self.any_group_on(id).map(|group| group.name.clone())) {
             return Err(CatalogError::NodeInUse { node: id, group });
         }
         check_capacity("removed nodes", self.removed_nodes.len(), REMOVED_NODES_MAX)?;

@@ -18,7 +18,7 @@ impl CatalogState {
             epoch: self.epoch,
             delete_retention_ms: self.delete_retention_ms,
             backups: self.backups.values().map(Into::into).collect(),
-            own_members: Some(self.own_members().into()),
+            own_members: Some(self.catalog_members().into()),
             nodes: self.nodes().map(Into::into).collect(),
             plugins: self.plugins().map(Into::into).collect(),
             groups: self.groups().map(Into::into).collect(),
@@ -26,7 +26,7 @@ impl CatalogState {
             audit: self.audit().map(Into::into).collect(),
             removed_nodes: self.removed_nodes.iter().map(|node| node.0).collect(),
             level: self.level().to_wire(),
-            cluster_id: self.cluster().map(wire::cluster_bytes).unwrap_or_default(),
+            cluster_id: self.cluster_id().map(wire::cluster_bytes).unwrap_or_default(),
             access: (*self.access != AccessState::default()).then(|| self.access().into()),
             placement_settings: self
                 .is_placement_enabled()

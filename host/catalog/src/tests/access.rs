@@ -2,7 +2,7 @@
 
 use super::{
     changes::expect_refused,
-    fixtures::{change, create, delete, furnished, must, publish, remove_node, remove_plugin},
+    fixtures::{try_apply, create_group, delete_group, sample_catalog, apply_all, publish, remove_node, remove_plugin},
 };
 use crate::{
     AccessChange, Action, AnyResource, AuthContext, Caller, CatalogCommand, CatalogError, CatalogReply, CatalogState,
@@ -62,12 +62,12 @@ fn caller(principal: Principal) -> Caller {
 /// Returns a catalog with two groups, two tenants and six tokens: IDs 1 to 4 have the roles of `acme` in
 /// ascending order, 5 is an operator, and 6 is a cluster admin.
 fn with_tokens() -> CatalogState {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1]), create("other/b", "acme/kv@1", &[1])]);
-    must(&mut state, [create_tenant("acme"), create_tenant("other")]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), create_group("other/b", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [create_tenant("acme"), create_tenant("other")]);
     use TenantRole::{Admin, Publish, Read, Write};
-    must(&mut state, [Read, Write, Publish, Admin].map(|level| create_token(tenant_grant(level))));
-    must(&mut state, [create_token(Grant::Operator), create_token(Grant::Admin)]);
+    apply_all(&mut state, [Read, Write, Publish, Admin].map(|level| create_token(tenant_grant(level))));
+    apply_all(&mut state, [create_token(Grant::Operator), create_token(Grant::Admin)]);
     state
 }
 
@@ -143,12 +143,12 @@ fn expired_and_revoked_tokens_are_denied() {
     };
     assert_eq!(authorize(&state, 8_999), Ok(()));
     assert_eq!(authorize(&state, 9_000), Err(Denied::TokenInvalid { why: "it has expired" }));
-    must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(1) })]);
+    apply_all(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(1) })]);
     assert_eq!(authorize(&state, 0), Err(Denied::TokenInvalid { why: "it was revoked" }));
     let again = expect_refused(&mut state, access_change(AccessChange::RevokeToken { token: TokenId(1) }));
     assert_eq!(again, CatalogError::TokenUnknown { token: TokenId(1) });
     // The revoked token's ID is not reused.
-    let created = change(&mut state, create_token(Grant::Operator));
+    let created = try_apply(&mut state, create_token(Grant::Operator));
     assert!(matches!(created, Ok(CatalogReply::Token(token)) if token.id == TokenId(7)));
 }
 
@@ -160,7 +160,7 @@ fn token_can_change_role_but_not_tenant() {
         state.allow(&caller(Principal::Token(TokenId(token))), action, group("acme/a"), &AuthContext::default()).is_ok()
     };
     assert!(is_allowed(&state, 2, Action::Submit) && !is_allowed(&state, 1, Action::Submit));
-    must(&mut state, [change(2, tenant_grant(TenantRole::Read)), change(1, tenant_grant(TenantRole::Write))]);
+    apply_all(&mut state, [change(2, tenant_grant(TenantRole::Read)), change(1, tenant_grant(TenantRole::Write))]);
     assert!(!is_allowed(&state, 2, Action::Submit) && is_allowed(&state, 1, Action::Submit));
     let foreign = Grant::Tenant { tenant: tenant("other"), role: TenantRole::Read };
     for grant in [foreign, Grant::Operator, Grant::Admin] {
@@ -168,7 +168,7 @@ fn token_can_change_role_but_not_tenant() {
         assert!(matches!(&error, CatalogError::Malformed { cause } if cause.contains("stays")), "{error}");
     }
     expect_refused(&mut state, change(9, Grant::Operator));
-    must(&mut state, [change(5, Grant::Admin)]);
+    apply_all(&mut state, [change(5, Grant::Admin)]);
     assert!(is_allowed(&state, 5, Action::SetSecurity));
 }
 
@@ -182,13 +182,13 @@ fn newest_security_setting_decides_anonymous_access() {
     let old = state.clone();
     for step in [SecurityStep::Listed, SecurityStep::Required] {
         assert_eq!(authorize(&state, Security::default()), Ok(()));
-        must(&mut state, [set_security(step)]);
+        apply_all(&mut state, [set_security(step)]);
     }
     let required = state.access().security();
     assert_eq!(required, Security { changes: 2, step: SecurityStep::Required });
     assert_eq!(authorize(&state, Security::default()), Err(Denied::TokenMissing));
     assert_eq!(authorize(&old, required), Err(Denied::TokenMissing), "a node that starts from an old snapshot");
-    must(&mut state, [set_security(SecurityStep::Open)]);
+    apply_all(&mut state, [set_security(SecurityStep::Open)]);
     assert_eq!(authorize(&state, required), Ok(()), "the persisted setting is older than the catalog's");
     for action in [Action::CheckHealth, Action::WatchHealth] {
         let context = AuthContext { persisted_security: required, ..AuthContext::default() };
@@ -202,18 +202,18 @@ fn catalog_tracks_nodes_that_persisted_the_security_setting() {
     let record_persisted = |node| access_change(AccessChange::RecordSecurityPersisted { node: NodeId(node) });
     assert_eq!(record_persisted(4).level(), Level::NOTED);
     let audit = state.audit().count();
-    must(&mut state, [record_persisted(4), record_persisted(4)]);
+    apply_all(&mut state, [record_persisted(4), record_persisted(4)]);
     assert!(state.access().is_security_persisted_by(NodeId(4)) && !state.access().is_security_persisted_by(NodeId(3)));
     assert_eq!(state.audit().count(), audit, "internal bookkeeping is not audited");
     assert_eq!(expect_refused(&mut state, record_persisted(9)), CatalogError::NodeUnknown { node: NodeId(9) });
-    must(&mut state, [remove_node(4)]);
+    apply_all(&mut state, [remove_node(4)]);
     assert!(!state.access().is_security_persisted_by(NodeId(4)));
 }
 
 #[test]
 fn forwarded_change_is_authorized_for_original_requester() {
     let mut state = with_tokens();
-    must(&mut state, [set_security(SecurityStep::Required)]);
+    apply_all(&mut state, [set_security(SecurityStep::Required)]);
     let authorize_from = |state: &CatalogState, token: Option<u64>, from: &str, change: Change| {
         let requester = token.map(|token| Requester {
             token: Some(token).filter(|token| *token > 0).map(TokenId),
@@ -225,18 +225,18 @@ fn forwarded_change_is_authorized_for_original_requester() {
     let authorize = |state: &CatalogState, token, change| authorize_from(state, token, "10.0.0.9:1", change);
     let register = || super::fixtures::register(1);
     assert!(authorize(&state, None, register()), "nodes register without a requester");
-    assert!(!authorize(&state, None, delete("acme/a")) && !authorize(&state, Some(2), delete("acme/a")));
-    assert!(authorize(&state, Some(3), delete("acme/a")) && !authorize(&state, Some(3), delete("other/b")));
+    assert!(!authorize(&state, None, delete_group("acme/a")) && !authorize(&state, Some(2), delete_group("acme/a")));
+    assert!(authorize(&state, Some(3), delete_group("acme/a")) && !authorize(&state, Some(3), delete_group("other/b")));
     assert!(!authorize(&state, Some(0), create_token(Grant::Admin)), "without a token");
     assert!(authorize_from(&state, Some(0), "", create_token(Grant::Admin)), "a local client needs no token");
     assert!(!authorize(&state, Some(4), create_token(Grant::Admin)));
-    must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(3) })]);
-    assert!(!authorize(&state, Some(3), delete("acme/a")));
+    apply_all(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(3) })]);
+    assert!(!authorize(&state, Some(3), delete_group("acme/a")));
 
     let voters = || Change::ChangeCatalogVoters { voters: vec![NodeId(1)], changes: 0 };
     assert!(authorize(&state, None, voters()), "a newly configured node proposes this without a requester");
     assert!(authorize(&state, Some(5), voters()) && !authorize(&state, Some(4), voters()));
-    must(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(5) })]);
+    apply_all(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(5) })]);
     assert!(!authorize(&state, Some(5), voters()));
 }
 
@@ -252,13 +252,13 @@ fn paused_group_refuses_requests_but_keeps_sessions() {
         assert_eq!((authorize(state, Action::KeepSession), authorize(state, Action::DescribeGroup)), (Ok(()), Ok(())));
         assert!(state.allow(&caller(Principal::Anonymous), Action::Submit, group("other/b"), &AuthContext::default()).is_ok());
     };
-    must(&mut state, [pause("acme/a", true), pause("acme/a", true)]);
+    apply_all(&mut state, [pause("acme/a", true), pause("acme/a", true)]);
     assert_paused(&state);
-    must(&mut state, [pause("acme/a", false)]);
+    apply_all(&mut state, [pause("acme/a", false)]);
     assert_eq!(authorize(&state, Action::Submit), Ok(()));
-    must(&mut state, [change_tenant(None, Some(true), None)]);
+    apply_all(&mut state, [change_tenant(None, Some(true), None)]);
     assert_paused(&state);
-    must(&mut state, [change_tenant(None, Some(false), None), pause("acme/a", true), delete("acme/a")]);
+    apply_all(&mut state, [change_tenant(None, Some(false), None), pause("acme/a", true), delete_group("acme/a")]);
     assert_eq!(authorize(&state, Action::Submit), Ok(()), "a new group with the same name is not paused");
 }
 
@@ -267,7 +267,7 @@ fn quotas_refuse_growth_but_keep_existing_resources() {
     let mut state = with_tokens();
     let limits_max = [("memory_bytes_max".to_owned(), 1)].into();
     let quotas = Quotas { groups_max: Some(1), plugin_bytes_max: Some(6), limits_max, ..Quotas::default() };
-    must(&mut state, [change_tenant(None, None, Some(quotas.clone()))]);
+    apply_all(&mut state, [change_tenant(None, None, Some(quotas.clone()))]);
     let exceeded = |quota: &str, value, max| CatalogError::QuotaExceeded {
         tenant: tenant("acme"),
         quota: quota.to_owned(),
@@ -275,15 +275,15 @@ fn quotas_refuse_growth_but_keep_existing_resources() {
         max,
     };
     assert_eq!(state.tenant_usage("acme"), (1, 4));
-    assert_eq!(expect_refused(&mut state, create("acme/more", "acme/kv@1", &[1])), exceeded("groups", 2, 1));
+    assert_eq!(expect_refused(&mut state, create_group("acme/more", "acme/kv@1", &[1])), exceeded("groups", 2, 1));
     assert_eq!(expect_refused(&mut state, publish("acme/kv@2", b"kv 2")), exceeded("plugin_bytes", 8, 6));
-    must(&mut state, [publish("acme/kv@1", b"kv 1"), delete("acme/a")]);
-    let error = expect_refused(&mut state, create("acme/more", "acme/kv@1", &[1]));
+    apply_all(&mut state, [publish("acme/kv@1", b"kv 1"), delete_group("acme/a")]);
+    let error = expect_refused(&mut state, create_group("acme/more", "acme/kv@1", &[1]));
     assert!(
         matches!(&error, CatalogError::QuotaExceeded { quota, .. } if quota == "memory_bytes_max"),
         "{error}"
     );
-    must(&mut state, [change_tenant(None, None, Some(Quotas::default())), create("acme/more", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [change_tenant(None, None, Some(Quotas::default())), create_group("acme/more", "acme/kv@1", &[1])]);
     let unknown = Quotas { limits_max: [("nothing".to_owned(), 1)].into(), ..Quotas::default() };
     expect_refused(&mut state, change_tenant(None, None, Some(unknown)));
 }
@@ -304,7 +304,7 @@ fn each_quota_requires_its_protocol_level() {
 fn other_tenants_can_run_only_shared_plugins() {
     let mut state = with_tokens();
     let foreign = Grant::Tenant { tenant: tenant("other"), role: TenantRole::Publish };
-    must(&mut state, [create_token(foreign)]);
+    apply_all(&mut state, [create_token(foreign)]);
     let authorize_plugin = |state: &CatalogState, token| {
         let plugin = "acme/kv@1".parse().expect("a reference");
         state.allow_plugin(&caller(Principal::Token(TokenId(token))), &plugin, &AuthContext::default())
@@ -314,14 +314,14 @@ fn other_tenants_can_run_only_shared_plugins() {
     // A node with stale permissions, which still sees the plugins as shared, would forward these changes.
     let forwarded = |state: &CatalogState| {
         let upgrade = Change::UpgradeGroup { name: group("other/b"), plugin: "acme/kv@1".parse().ok() };
-        [create("other/new", "acme/kv@1", &[1]), upgrade].map(|change| {
+        [create_group("other/new", "acme/kv@1", &[1]), upgrade].map(|change| {
             let requester = Requester { token: Some(TokenId(7)), address: "10.0.0.9:1".to_owned() };
             let command = CatalogCommand { actor: "node 2".to_owned(), change, requester: Some(requester) };
             state.allow_change(&command, &AuthContext::default()).is_ok()
         })
     };
     assert_eq!(forwarded(&state), [false; 2]);
-    must(&mut state, [change_tenant(Some(true), None, None)]);
+    apply_all(&mut state, [change_tenant(Some(true), None, None)]);
     assert_eq!((authorize_plugin(&state, 7), forwarded(&state)), (Ok(()), [true; 2]));
 }
 
@@ -331,9 +331,9 @@ fn only_unused_tenant_is_deleted_with_its_plugins_and_tokens() {
     let delete_tenant = || access_change(AccessChange::DeleteTenant { name: tenant("acme") });
     let in_use = |name: &str| CatalogError::TenantInUse { tenant: tenant("acme"), group: group(name) };
     assert_eq!(expect_refused(&mut state, delete_tenant()), in_use("other/b"), "another tenant's group runs its plugin");
-    must(&mut state, [delete("other/b")]);
+    apply_all(&mut state, [delete_group("other/b")]);
     assert_eq!(expect_refused(&mut state, delete_tenant()), in_use("acme/a"), "only the tenant's own group remains");
-    must(&mut state, [delete("acme/a"), delete_tenant()]);
+    apply_all(&mut state, [delete_group("acme/a"), delete_tenant()]);
     assert_eq!((state.plugins().count(), state.access().tenants().count()), (0, 1));
     let remaining: Vec<u64> = state.access().tokens().map(|token| token.id.0).collect();
     assert_eq!(remaining, [5, 6]);
@@ -351,7 +351,7 @@ fn replacement_token_revokes_the_old_one() {
     let replace = |replaces| {
         access_change(AccessChange::CreateToken(NewToken { replaces: Some(TokenId(replaces)), ..new.clone() }))
     };
-    must(&mut state, [replace(6)]);
+    apply_all(&mut state, [replace(6)]);
     assert!(state.access().token(TokenId(6)).is_none() && state.access().token(TokenId(7)).is_some());
     expect_refused(&mut state, replace(6));
 }
@@ -362,7 +362,7 @@ fn tokens_per_tenant_are_limited() {
     let (acme, existing) = (tenant("acme"), 4);
     for _ in existing..TENANT_TOKENS_MAX {
         assert_eq!(state.check_token_limit(&acme), Ok(()));
-        must(&mut state, [create_token(tenant_grant(TenantRole::Read))]);
+        apply_all(&mut state, [create_token(tenant_grant(TenantRole::Read))]);
     }
     assert!(matches!(state.check_token_limit(&acme), Err(CatalogError::CapacityExceeded { .. })));
     assert_eq!(state.check_token_limit(&tenant("other")), Ok(()));
@@ -372,7 +372,7 @@ fn tokens_per_tenant_are_limited() {
 fn access_state_round_trips_and_is_omitted_when_empty() {
     use prost::Message;
     use quorate_proto::catalog::v1;
-    let written = v1::State::decode(&furnished().encode()[..]).expect("just written");
+    let written = v1::State::decode(&sample_catalog().encode()[..]).expect("just written");
     assert_eq!(written.access, None);
     let mut state = with_tokens();
     let limits_max = [("memory_bytes_max".to_owned(), 1), ("key_bytes_max".to_owned(), 2)].into();

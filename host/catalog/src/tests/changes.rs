@@ -1,7 +1,7 @@
 //! Tests of the basic changes to nodes, plugins and groups, and of the audit log.
 
 use super::fixtures::{
-    ENGINE, change, checkpoints, create, delete, drain, furnished, group, ids, must, publish, register,
+    ENGINE, try_apply, set_checkpoints, create_group, delete_group, drain, sample_catalog, group, node_ids, apply_all, publish, register,
     register_as, remove_plugin, to_publish,
 };
 use crate::{
@@ -20,7 +20,7 @@ use quorate_types::{
 #[track_caller]
 pub(super) fn expect_refused(state: &mut CatalogState, invalid: Change) -> CatalogError {
     let before = state.clone();
-    let error = change(state, invalid).expect_err("the change must be refused");
+    let error = try_apply(state, invalid).expect_err("the change must be refused");
     assert_eq!(*state, before, "a refused change modified the state");
     error
 }
@@ -28,28 +28,28 @@ pub(super) fn expect_refused(state: &mut CatalogState, invalid: Change) -> Catal
 #[test]
 fn registering_adds_or_updates_a_node() {
     let mut state = CatalogState::default();
-    must(&mut state, [register(1), register(2)]);
-    must(&mut state, [register_as(1, "moved:1", "engine 49")]);
+    apply_all(&mut state, [register(1), register(2)]);
+    apply_all(&mut state, [register_as(1, "moved:1", "engine 49")]);
     let node = state.node(NodeId(1)).expect("registered");
     assert_eq!((node.address.as_str(), node.engine_fingerprint.as_str()), ("moved:1", "engine 49"));
     assert_eq!(node.status, NodeStatus::Active);
-    assert_eq!(state.nodes().map(|node| node.id).collect::<Vec<_>>(), ids(&[1, 2]));
+    assert_eq!(state.nodes().map(|node| node.id).collect::<Vec<_>>(), node_ids(&[1, 2]));
 }
 
 #[test]
 fn repeated_registration_is_idempotent_and_keeps_status() {
-    let mut state = furnished();
-    must(&mut state, [drain(2)]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [drain(2)]);
     let before = state.clone();
-    must(&mut state, [register(2)]);
+    apply_all(&mut state, [register(2)]);
     assert_eq!(state, before, "a node restart must not add an audit record");
-    must(&mut state, [register_as(2, "moved:2", ENGINE)]);
+    apply_all(&mut state, [register_as(2, "moved:2", ENGINE)]);
     assert_eq!(state.node(NodeId(2)).expect("registered").status, NodeStatus::Draining);
 }
 
 #[test]
 fn duplicate_node_address_is_refused() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let error = expect_refused(&mut state, register_as(5, "10.0.0.2:7600", ENGINE));
     assert_eq!(error, CatalogError::AddressTaken { address: "10.0.0.2:7600".into(), node: NodeId(2) });
     expect_refused(&mut state, register_as(1, "10.0.0.2:7600", ENGINE));
@@ -58,18 +58,18 @@ fn duplicate_node_address_is_refused() {
 #[test]
 fn node_with_different_data_directory_is_refused() {
     let mut state = CatalogState::default();
-    change(&mut state, register(1)).expect("a new node");
+    try_apply(&mut state, register(1)).expect("a new node");
     let Change::RegisterNode { node, address, engine_fingerprint, .. } = register(1) else {
         panic!("expected RegisterNode");
     };
     let wiped = Change::RegisterNode { node, address, engine_fingerprint, directory: FolderId(7) };
     assert_eq!(expect_refused(&mut state, wiped), CatalogError::DirectoryMismatch { node: NodeId(1) });
-    change(&mut state, register_as(1, "10.0.0.9:7600", ENGINE)).expect("a node may move together with its data directory");
+    try_apply(&mut state, register_as(1, "10.0.0.9:7600", ENGINE)).expect("a node may move together with its data directory");
 }
 
 #[test]
 fn invalid_node_registration_is_refused() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let long_address = "a".repeat(ADDRESS_BYTES_MAX + 1);
     let long_engine = "e".repeat(FINGERPRINT_BYTES_MAX + 1);
     for change in [
@@ -88,29 +88,29 @@ fn invalid_node_registration_is_refused() {
 
 #[test]
 fn published_plugin_keeps_its_metadata() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let plugin = state.plugin(&"acme/kv@1".parse().expect("a reference")).expect("published");
     assert_eq!((plugin.digest, plugin.bytes), (PluginDigest::of(b"kv 1"), 4));
     assert_eq!((plugin.kind, plugin.has_lifecycle, plugin.has_timers), (MachineKind::Store, true, true));
-    assert_eq!((plugin.stored_on.clone(), plugin.published_ms), (ids(&[1, 2]), 1_234));
+    assert_eq!((plugin.stored_on.clone(), plugin.published_ms), (node_ids(&[1, 2]), 1_234));
     assert_eq!(state.plugin_with_digest(PluginDigest::of(b"kv 1")), Some(plugin));
     assert_eq!(state.plugin_with_digest(PluginDigest::of(b"kv 2")), None);
-    must(&mut state, [publish("acme/kv@2", b"kv 2"), publish("other/kv@1", b"kv 1")]);
+    apply_all(&mut state, [publish("acme/kv@2", b"kv 2"), publish("other/kv@1", b"kv 1")]);
     assert_eq!(state.plugins().count(), 3);
 }
 
 #[test]
 fn republishing_the_same_digest_is_idempotent() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let before = state.clone();
-    let again = change(&mut state, publish("acme/kv@1", b"kv 1")).expect("the digest is the same");
+    let again = try_apply(&mut state, publish("acme/kv@1", b"kv 1")).expect("the digest is the same");
     let published = before.plugins().next().expect("one plugin").clone();
     assert_eq!((again, state), (CatalogReply::Plugin(published), before));
 }
 
 #[test]
 fn published_version_is_immutable() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let reference = "acme/kv@1".parse().expect("a reference");
     let error = expect_refused(&mut state, publish("acme/kv@1", b"other bytes"));
     assert_eq!(error, CatalogError::VersionTaken { reference, digest: PluginDigest::of(b"kv 1") });
@@ -118,64 +118,64 @@ fn published_version_is_immutable() {
 
 #[test]
 fn plugin_stored_on_unknown_node_is_refused() {
-    let mut state = furnished();
-    let plugin = crate::PluginToPublish { stored_on: ids(&[1, 9]), ..to_publish("acme/kv@2", b"kv 2") };
+    let mut state = sample_catalog();
+    let plugin = crate::PluginToPublish { stored_on: node_ids(&[1, 9]), ..to_publish("acme/kv@2", b"kv 2") };
     let error = expect_refused(&mut state, Change::PublishPlugin(plugin));
     assert_eq!(error, CatalogError::NodeUnknown { node: NodeId(9) });
 }
 
 #[test]
 fn only_unused_plugin_can_be_removed() {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1])]);
     let in_use = CatalogError::PluginInUse {
         reference: "acme/kv@1".parse().expect("a reference"),
         group: "acme/a".parse().expect("a name"),
     };
     assert_eq!(expect_refused(&mut state, remove_plugin("acme/kv@1")), in_use);
-    must(&mut state, [delete("acme/a"), remove_plugin("acme/kv@1")]);
+    apply_all(&mut state, [delete_group("acme/a"), remove_plugin("acme/kv@1")]);
     assert_eq!(state.plugins().count(), 0);
     let error = expect_refused(&mut state, remove_plugin("acme/kv@1"));
     assert!(matches!(error, CatalogError::PluginUnknown { .. }), "{error}");
     // A removed version can be published again, even with different content.
-    must(&mut state, [publish("acme/kv@1", b"other bytes")]);
+    apply_all(&mut state, [publish("acme/kv@1", b"other bytes")]);
 }
 
 #[test]
 fn ids_are_sequential_and_never_reused() {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[3, 1, 2]), create("acme/b", "acme/kv@1", &[4])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[3, 1, 2]), create_group("acme/b", "acme/kv@1", &[4])]);
     let (a, b) = (group(&state, "acme/a"), group(&state, "acme/b"));
     assert_eq!((a.id, b.id), (GroupId(1), GroupId(2)));
     let members = |group: &crate::Group| -> Vec<(u64, u64)> {
         group.members.iter().map(|member| (member.replica.0, member.node.0)).collect()
     };
     assert_eq!((members(&a), members(&b)), (vec![(1, 3), (2, 1), (3, 2)], vec![(4, 4)]));
-    must(&mut state, [delete("acme/b"), create("acme/b", "acme/kv@1", &[4])]);
+    apply_all(&mut state, [delete_group("acme/b"), create_group("acme/b", "acme/kv@1", &[4])]);
     let again = group(&state, "acme/b");
     assert_eq!((again.id, members(&again)), (GroupId(3), vec![(5, 4)]));
     // A refused creation consumes no ID.
-    expect_refused(&mut state, create("acme/c", "acme/kv@1", &[1, 9]));
-    must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
+    expect_refused(&mut state, create_group("acme/c", "acme/kv@1", &[1, 9]));
+    apply_all(&mut state, [create_group("acme/c", "acme/kv@1", &[1])]);
     assert_eq!((group(&state, "acme/c").id, members(&group(&state, "acme/c"))), (GroupId(4), vec![(6, 1)]));
 }
 
 #[test]
 fn created_group_has_the_requested_settings() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let limits = GroupLimits { fuel_per_command: 77_777, ..GroupLimits::default() };
     let create = Change::CreateGroup(NewGroup {
         execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
-        nodes: ids(&[2, 3]),
+        nodes: node_ids(&[2, 3]),
         witnesses: Vec::new(),
         limits: limits.clone(),
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Background,
         placement: GroupPlacement::default(),
     });
-    let reply = change(&mut state, create).expect("a valid change");
+    let reply = try_apply(&mut state, create).expect("a valid change");
     let group = group(&state, "acme/a");
     assert_eq!(reply, CatalogReply::Group(group.clone()));
     assert_eq!((&group.limits, group.created_ms), (&limits, 1_234));
@@ -191,22 +191,22 @@ fn created_group_has_the_requested_settings() {
 
 #[test]
 fn group_with_unknown_plugin_or_node_or_taken_name_is_refused() {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1])]);
     let taken = CatalogError::NameTaken { name: "acme/a".parse().expect("a name"), id: GroupId(1) };
-    assert_eq!(expect_refused(&mut state, create("acme/a", "acme/kv@1", &[1])), taken);
-    let error = expect_refused(&mut state, create("acme/b", "acme/kv@2", &[1]));
+    assert_eq!(expect_refused(&mut state, create_group("acme/a", "acme/kv@1", &[1])), taken);
+    let error = expect_refused(&mut state, create_group("acme/b", "acme/kv@2", &[1]));
     assert_eq!(error, CatalogError::PluginUnknown { reference: "acme/kv@2".parse().expect("a reference") });
-    let error = expect_refused(&mut state, create("acme/b", "acme/kv@1", &[1, 5]));
+    let error = expect_refused(&mut state, create_group("acme/b", "acme/kv@1", &[1, 5]));
     assert_eq!(error, CatalogError::NodeUnknown { node: NodeId(5) });
-    let error = expect_refused(&mut state, create("quorate/catalog", "acme/kv@1", &[1]));
+    let error = expect_refused(&mut state, create_group("quorate/catalog", "acme/kv@1", &[1]));
     assert!(matches!(error, CatalogError::NameTaken { id: GroupId::CATALOG, .. }), "{error}");
 }
 
 #[test]
 fn invalid_node_sets_are_refused() {
-    let mut state = furnished();
-    must(&mut state, [register_as(5, "five:1", "another engine"), drain(4)]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [register_as(5, "five:1", "another engine"), drain(4)]);
     let too_many: Vec<u64> = (1..=u64::try_from(GROUP_REPLICAS_MAX).expect("small") + 1).collect();
     for (nodes, expected_text) in [
         (&[][..], "at least one"),
@@ -214,23 +214,23 @@ fn invalid_node_sets_are_refused() {
         (&[1, 5], "different engines"),
         (&too_many, "at most"),
     ] {
-        let error = expect_refused(&mut state, create("acme/a", "acme/kv@1", nodes));
+        let error = expect_refused(&mut state, create_group("acme/a", "acme/kv@1", nodes));
         assert!(matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(expected_text)), "{error}");
     }
-    let error = expect_refused(&mut state, create("acme/a", "acme/kv@1", &[1, 4]));
+    let error = expect_refused(&mut state, create_group("acme/a", "acme/kv@1", &[1, 4]));
     assert_eq!(error, CatalogError::NodeDraining { node: NodeId(4) });
-    must(&mut state, [create("acme/a", "acme/kv@1", &[5])]);
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[5])]);
     assert_eq!(group(&state, "acme/a").engine_fingerprint, "another engine");
 }
 
 #[test]
 fn out_of_range_limit_error_names_the_limit() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let change = Change::CreateGroup(NewGroup {
         execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
-        nodes: ids(&[1]),
+        nodes: node_ids(&[1]),
         witnesses: Vec::new(),
         limits: GroupLimits { memory_bytes_max: u64::MAX, ..GroupLimits::default() },
         freeze_after_traps: 0,
@@ -246,20 +246,20 @@ fn out_of_range_limit_error_names_the_limit() {
 
 #[test]
 fn deleted_group_leaves_tombstone_and_frees_its_name() {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
-    let reply = change(&mut state, delete("acme/a")).expect("the group exists");
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1])]);
+    let reply = try_apply(&mut state, delete_group("acme/a")).expect("the group exists");
     let tombstone = state.tombstones().next().expect("one tombstone").clone();
     assert_eq!((tombstone.id, tombstone.deleted_ms), (GroupId(1), 1_234));
     assert_eq!(reply, CatalogReply::GroupDeleted(tombstone));
     assert_eq!((state.groups().count(), state.was_deleted(GroupId(1))), (0, true));
-    let error = expect_refused(&mut state, delete("acme/a"));
+    let error = expect_refused(&mut state, delete_group("acme/a"));
     assert_eq!(error, CatalogError::GroupUnknown { name: "acme/a".parse().expect("a name") });
 }
 
 #[test]
 fn unassigned_id_and_catalog_do_not_count_as_deleted() {
-    let state = furnished();
+    let state = sample_catalog();
     assert!(!state.was_deleted(GroupId(1)), "the ID is not assigned yet");
     assert!(!state.was_deleted(GroupId::CATALOG));
 }
@@ -267,9 +267,9 @@ fn unassigned_id_and_catalog_do_not_count_as_deleted() {
 #[test]
 fn audit_log_records_actor_change_and_position() {
     let mut state = CatalogState::default();
-    must(&mut state, [register(1), register(2), publish("acme/kv@1", b"kv 1")]);
+    apply_all(&mut state, [register(1), register(2), publish("acme/kv@1", b"kv 1")]);
     expect_refused(&mut state, publish("acme/kv@1", b"other bytes"));
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1]), drain(1), drain(1), delete("acme/a")]);
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), drain(1), drain(1), delete_group("acme/a")]);
     let changes: Vec<&str> = state.audit().map(|record| record.description.as_str()).collect();
     assert_eq!(changes.len(), 6, "{changes:?}");
     assert!(changes[2].contains("acme/kv@1") && changes[3].contains("acme/a"), "{changes:?}");
@@ -282,23 +282,23 @@ fn audit_log_records_actor_change_and_position() {
 
 #[test]
 fn checkpoint_mode_can_be_changed() {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1])]);
     let mode = |state: &CatalogState| state.groups().next().expect("one group").checkpoints;
     assert_eq!(mode(&state), CheckpointMode::Background);
-    must(&mut state, [checkpoints("acme/a", CheckpointMode::Inline)]);
+    apply_all(&mut state, [set_checkpoints("acme/a", CheckpointMode::Inline)]);
     assert_eq!(mode(&state), CheckpointMode::Inline);
     let last = state.audit().next_back().expect("a record").description.clone();
     assert!(last.contains("acme/a") && last.contains("inline"), "{last}");
     let record_count = state.audit().count();
-    must(&mut state, [checkpoints("acme/a", CheckpointMode::Inline)]);
+    apply_all(&mut state, [set_checkpoints("acme/a", CheckpointMode::Inline)]);
     assert_eq!(state.audit().count(), record_count, "a repeated change adds no audit record");
-    expect_refused(&mut state, checkpoints("acme/b", CheckpointMode::Background));
+    expect_refused(&mut state, set_checkpoints("acme/b", CheckpointMode::Background));
 }
 
 #[test]
 fn empty_or_overlong_actor_is_refused() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let before = state.clone();
     for actor in [String::new(), "a".repeat(ACTOR_BYTES_MAX + 1)] {
         let command = CatalogCommand { actor, change: drain(1), requester: None };
@@ -311,21 +311,21 @@ fn empty_or_overlong_actor_is_refused() {
 fn node_and_plugin_counts_are_limited() {
     let mut state = CatalogState::default();
     let nodes = u64::try_from(NODES_MAX).expect("small");
-    must(&mut state, (1..=nodes).map(|node| register_as(node, &format!("node-{node}:1"), ENGINE)));
+    apply_all(&mut state, (1..=nodes).map(|node| register_as(node, &format!("node-{node}:1"), ENGINE)));
     let error = expect_refused(&mut state, register_as(nodes + 1, "one-more:1", ENGINE));
     assert_eq!(error, CatalogError::CapacityExceeded { resource: "nodes".into(), max: nodes });
-    must(&mut state, [register_as(nodes, "moved:1", ENGINE)]);
+    apply_all(&mut state, [register_as(nodes, "moved:1", ENGINE)]);
 
-    let mut state = furnished();
-    must(&mut state, (2..=PLUGINS_MAX).map(|version| publish(&format!("acme/kv@{version}"), b"kv")));
+    let mut state = sample_catalog();
+    apply_all(&mut state, (2..=PLUGINS_MAX).map(|version| publish(&format!("acme/kv@{version}"), b"kv")));
     let error = expect_refused(&mut state, publish("acme/kv@more", b"kv"));
     assert!(matches!(&error, CatalogError::CapacityExceeded { resource, .. } if resource == "plugins"), "{error}");
-    must(&mut state, [publish("acme/kv@1", b"kv 1")]);
+    apply_all(&mut state, [publish("acme/kv@1", b"kv 1")]);
 }
 
 #[test]
 fn history_is_bounded_and_system_records_do_not_evict_user_records() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let drain_for_ada = |state: &mut CatalogState, node, time_ms| {
         let requester = Some(Requester { token: None, address: "10.0.0.9:1".into() });
         let command = CatalogCommand { actor: "ada".into(), change: drain(node), requester };
@@ -334,7 +334,7 @@ fn history_is_bounded_and_system_records_do_not_evict_user_records() {
     drain_for_ada(&mut state, 3, 1_234);
     assert!(!state.audit_has_gap_after((1, 0)));
     for _ in 0..TOMBSTONES_MAX.max(AUDIT_RECORDS_MAX) + 1 {
-        must(&mut state, [create("acme/a", "acme/kv@1", &[1]), delete("acme/a")]);
+        apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), delete_group("acme/a")]);
     }
     assert_eq!((state.tombstones().count(), state.audit().count()), (TOMBSTONES_MAX, AUDIT_RECORDS_MAX + 1));
     assert_eq!(state.tombstones().next().map(|tombstone| tombstone.id), Some(GroupId(2)));
@@ -352,9 +352,9 @@ fn history_is_bounded_and_system_records_do_not_evict_user_records() {
 
 #[test]
 fn clone_is_unaffected_by_later_changes() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let before = state.clone();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1]), drain(1), publish("acme/kv@2", b"kv 2")]);
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), drain(1), publish("acme/kv@2", b"kv 2")]);
     assert_eq!((before.groups().count(), before.plugins().count()), (0, 1));
     assert_eq!(before.node(NodeId(1)).expect("registered").status, NodeStatus::Active);
 }

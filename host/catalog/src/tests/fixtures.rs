@@ -12,8 +12,8 @@ use quorate_types::{
 
 pub(super) const ENGINE: &str = "wasmtime 48 x86_64";
 
-pub(super) fn ids(numbers: &[u64]) -> Vec<NodeId> {
-    numbers.iter().map(|number| NodeId(*number)).collect()
+pub(super) fn node_ids(ids: &[u64]) -> Vec<NodeId> {
+    ids.iter().map(|number| NodeId(*number)).collect()
 }
 
 pub(super) fn register(node: u64) -> Change {
@@ -42,7 +42,7 @@ pub(super) fn to_publish(reference: &str, bytes: &[u8]) -> PluginToPublish {
         has_lifecycle: true,
         has_timers: true,
         contract_version: "0.1.0".into(),
-        stored_on: ids(&[2, 1]),
+        stored_on: node_ids(&[2, 1]),
     }
 }
 
@@ -54,11 +54,11 @@ pub(super) fn remove_plugin(reference: &str) -> Change {
     Change::RemovePlugin { reference: reference.parse().expect("a reference") }
 }
 
-pub(super) fn create(name: &str, plugin: &str, nodes: &[u64]) -> Change {
+pub(super) fn create_group(name: &str, plugin: &str, nodes: &[u64]) -> Change {
     Change::CreateGroup(NewGroup {
         name: name.parse().expect("a name"),
         plugin: plugin.parse().expect("a reference"),
-        nodes: ids(nodes),
+        nodes: node_ids(nodes),
         witnesses: Vec::new(),
         execution: ExecutionVersion::V1,
         limits: GroupLimits::default(),
@@ -68,7 +68,7 @@ pub(super) fn create(name: &str, plugin: &str, nodes: &[u64]) -> Change {
     })
 }
 
-pub(super) fn delete(name: &str) -> Change {
+pub(super) fn delete_group(name: &str) -> Change {
     Change::DeleteGroup { name: name.parse().expect("a name") }
 }
 
@@ -84,8 +84,8 @@ pub(super) fn learners(nodes: &[u64]) -> Vec<(NodeId, MemberRole)> {
     nodes.iter().map(|node| (NodeId(*node), MemberRole::Learner)).collect()
 }
 
-pub(super) fn edit(name: &str, add: &[(NodeId, MemberRole)], remove: &[u64], promote: &[u64]) -> Change {
-    let edit = MembersEdit::Partial { add: add.to_vec(), remove: ids(remove), promote: ids(promote) };
+pub(super) fn edit_members(name: &str, add: &[(NodeId, MemberRole)], remove: &[u64], promote: &[u64]) -> Change {
+    let edit = MembersEdit::Partial { add: add.to_vec(), remove: node_ids(remove), promote: node_ids(promote) };
     Change::ChangeMembers { name: name.parse().expect("a name"), edit }
 }
 
@@ -93,16 +93,16 @@ pub(super) fn set_members(name: &str, all: Vec<(NodeId, MemberRole)>) -> Change 
     Change::ChangeMembers { name: name.parse().expect("a name"), edit: MembersEdit::Full(all) }
 }
 
-pub(super) fn complete(group: u64, number: u64) -> Change {
+pub(super) fn complete_change(group: u64, number: u64) -> Change {
     Change::CompleteMembersChange { group: GroupId(group), number }
 }
 
-pub(super) fn note_broken(node: u64, replica: u64, renew: bool) -> Change {
-    let what = "it is wrong".to_owned();
-    Change::RecordBrokenReplica { group: GroupId(1), node: NodeId(node), replica: ReplicaId(replica), description: what, replace: renew }
+pub(super) fn report_broken(node: u64, replica: u64, replace: bool) -> Change {
+    let description = "it is wrong".to_owned();
+    Change::RecordBrokenReplica { group: GroupId(1), node: NodeId(node), replica: ReplicaId(replica), description, replace }
 }
 
-pub(super) fn note_recovery(group: u64, epoch: u64, survivors: &[Member]) -> Change {
+pub(super) fn report_recovery(group: u64, epoch: u64, survivors: &[Member]) -> Change {
     Change::RecordRecovery { group: GroupId(group), epoch, survivors: survivors.to_vec() }
 }
 
@@ -115,20 +115,20 @@ pub(super) fn rollback(name: &str) -> Change {
     Change::UpgradeGroup { name: name.parse().expect("a name"), plugin: None }
 }
 
-pub(super) fn checkpoints(name: &str, checkpoints: CheckpointMode) -> Change {
+pub(super) fn set_checkpoints(name: &str, checkpoints: CheckpointMode) -> Change {
     Change::SetCheckpoints { name: name.parse().expect("a name"), checkpoints }
 }
 
-pub(super) fn cancel(name: &str) -> Change {
+pub(super) fn cancel_upgrade(name: &str) -> Change {
     Change::CancelUpgrade { name: name.parse().expect("a name") }
 }
 
-pub(super) fn prepared(group: u64, number: u64, node: u64) -> Change {
+pub(super) fn report_prepared(group: u64, number: u64, node: u64) -> Change {
     Change::RecordPrepared { group: GroupId(group), number, node: NodeId(node), failure: None }
 }
 
 /// Reports the outcome of upgrade `number`, activated at index 100 + `number`.
-pub(super) fn activated(group: u64, number: u64, bytes: &[u8], failure: Option<&str>) -> Change {
+pub(super) fn report_activation(group: u64, number: u64, bytes: &[u8], failure: Option<&str>) -> Change {
     let (plugin, failure) = (PluginDigest::of(bytes), failure.map(str::to_owned));
     let record =
         ActivationRecord { number, plugin, edit: None, index: 100 + number, time_ms: 5_000, failure };
@@ -140,31 +140,31 @@ pub(super) fn remove_node(node: u64) -> Change {
 }
 
 /// Raises the level to the highest that this release supports, on behalf of these nodes.
-pub(super) fn raise(readers: &[u64]) -> Change {
+pub(super) fn raise_level(supported_by: &[u64]) -> Change {
     Change::RaiseLevel {
         level: Level::READ,
-        cluster: cluster(7),
-        supported_by: ids(readers),
+        cluster: cluster_id(7),
+        supported_by: node_ids(supported_by),
         is_new_cluster: false,
         placement_mode: PlacementMode::Advise,
     }
 }
 
 /// Returns the ID of a cluster that was bootstrapped by one node with this data directory ID.
-pub(super) fn cluster(folder: u64) -> ClusterId {
-    ClusterId::of("test", &[(NodeId(1), FolderId(folder))].into())
+pub(super) fn cluster_id(directory: u64) -> ClusterId {
+    ClusterId::of("test", &[(NodeId(1), FolderId(directory))].into())
 }
 
 /// Applies a change at index 9, with the actor `ada` and no requester.
-pub(super) fn change(state: &mut CatalogState, change: Change) -> Result<CatalogReply, CatalogError> {
+pub(super) fn try_apply(state: &mut CatalogState, change: Change) -> Result<CatalogReply, CatalogError> {
     let position = Position { index: 9, ordinal: 1, time_ms: 1_234 };
     state.apply(position, &CatalogCommand { actor: "ada".into(), change, requester: None })
 }
 
 #[track_caller]
-pub(super) fn must(state: &mut CatalogState, changes: impl IntoIterator<Item = Change>) {
-    for one in changes {
-        change(state, one).expect("the change is accepted");
+pub(super) fn apply_all(state: &mut CatalogState, changes: impl IntoIterator<Item = Change>) {
+    for change in changes {
+        try_apply(state, change).expect("the change is accepted");
     }
 }
 
@@ -174,9 +174,9 @@ pub(super) fn group(state: &CatalogState, name: &str) -> Group {
 }
 
 /// Returns a catalog with four nodes and the plugin `acme/kv@1`.
-pub(super) fn furnished() -> CatalogState {
+pub(super) fn sample_catalog() -> CatalogState {
     let mut state = CatalogState::default();
-    must(&mut state, [register(1), register(2), register(3), register(4), publish("acme/kv@1", b"kv 1")]);
+    apply_all(&mut state, [register(1), register(2), register(3), register(4), publish("acme/kv@1", b"kv 1")]);
     state
 }
 
@@ -184,7 +184,7 @@ pub(super) fn furnished() -> CatalogState {
 pub(super) fn reconcile(
     state: &CatalogState,
     node: NodeId,
-    hosted: &crate::NodeInventory,
+    inventory: &crate::NodeInventory,
 ) -> Vec<crate::Instruction> {
-    crate::reconcile(state, node, hosted, state.groups().map(|group| group.id))
+    crate::reconcile(state, node, inventory, state.groups().map(|group| group.id))
 }

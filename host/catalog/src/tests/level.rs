@@ -2,7 +2,7 @@
 
 use super::{
     changes::expect_refused,
-    fixtures::{ENGINE, change, cluster, must, raise, register, register_as},
+    fixtures::{ENGINE, try_apply, cluster_id, apply_all, raise_level, register, register_as},
 };
 use crate::{CatalogError, CatalogReply, CatalogState, Change};
 use prost::Message;
@@ -11,40 +11,40 @@ use quorate_types::{Level, NodeId, PlacementMode};
 
 fn two_nodes() -> CatalogState {
     let mut state = CatalogState::default();
-    must(&mut state, [register(1), register(2)]);
+    apply_all(&mut state, [register(1), register(2)]);
     state
 }
 
 #[test]
 fn level_is_raised_and_first_cluster_id_is_kept() {
     let mut state = two_nodes();
-    assert_eq!((state.level(), state.cluster()), (Level::FIRST, None));
-    assert_eq!(change(&mut state, raise(&[1, 2])), Ok(CatalogReply::Level(Level::READ)));
-    assert_eq!((state.level(), state.cluster()), (Level::READ, Some(cluster(7))));
+    assert_eq!((state.level(), state.cluster_id()), (Level::FIRST, None));
+    assert_eq!(try_apply(&mut state, raise_level(&[1, 2])), Ok(CatalogReply::Level(Level::READ)));
+    assert_eq!((state.level(), state.cluster_id()), (Level::READ, Some(cluster_id(7))));
     let raised = state.clone();
     let level = Level(Level::READ.0 + 1);
-    must(&mut state, [raise(&[1, 2])]);
+    apply_all(&mut state, [raise_level(&[1, 2])]);
     assert_eq!(state, raised);
-    must(
+    apply_all(
         &mut state,
         [Change::RaiseLevel {
             level,
-            cluster: cluster(8),
+            cluster: cluster_id(8),
             supported_by: vec![NodeId(1), NodeId(2)],
             is_new_cluster: false,
             placement_mode: PlacementMode::Advise,
         }],
     );
-    assert_eq!((state.level(), state.cluster()), (level, Some(cluster(7))));
+    assert_eq!((state.level(), state.cluster_id()), (level, Some(cluster_id(7))));
     assert_eq!(CatalogState::decode(&state.encode()), Ok(state));
 }
 
 #[test]
 fn newly_registered_node_blocks_level_raise() {
     let mut state = two_nodes();
-    must(&mut state, [register(3)]);
+    apply_all(&mut state, [register(3)]);
     let before = state.clone();
-    must(&mut state, [raise(&[1, 2])]);
+    apply_all(&mut state, [raise_level(&[1, 2])]);
     assert_eq!(state, before);
 }
 
@@ -56,8 +56,8 @@ fn nodes_can_swap_addresses_after_level_raise() {
         let error = expect_refused(&mut state, registration);
         assert!(matches!(error, CatalogError::AddressTaken { .. }), "{error}");
     }
-    must(&mut state, [raise(&[1, 2])]);
-    must(&mut state, swap());
+    apply_all(&mut state, [raise_level(&[1, 2])]);
+    apply_all(&mut state, swap());
     let addresses: Vec<_> = state.nodes().map(|node| node.address.as_str()).collect();
     assert_eq!(addresses, ["10.0.0.2:7600", "10.0.0.1:7600"]);
 }

@@ -1,7 +1,7 @@
 //! Tests of deleting, undeleting and importing groups, and of token imports and backup records.
 
 use super::fixtures::{
-    cluster, complete, create, delete, furnished, group, ids, must, publish, raise, remove_plugin, rollback,
+    cluster_id, complete_change, create_group, delete_group, sample_catalog, group, node_ids, apply_all, publish, raise_level, remove_plugin, rollback,
     set_members, voters,
 };
 use crate::{
@@ -31,16 +31,16 @@ pub(super) fn names(state: &CatalogState) -> Vec<String> {
 
 /// A new cluster with the group `acme/a`.
 pub(super) fn new_cluster() -> CatalogState {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let raise = Change::RaiseLevel {
         level: Level::READ,
-        cluster: cluster(7),
-        supported_by: ids(&[1, 2, 3, 4]),
+        cluster: cluster_id(7),
+        supported_by: node_ids(&[1, 2, 3, 4]),
         is_new_cluster: true,
         placement_mode: PlacementMode::Advise,
     };
     let tenant = Change::Access(AccessChange::CreateTenant { name: acme() });
-    must(&mut state, [raise, tenant, create("acme/a", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [raise, tenant, create_group("acme/a", "acme/kv@1", &[1])]);
     state
 }
 
@@ -68,7 +68,7 @@ fn apply_steps(state: &mut CatalogState, after_ms: u64, changes: impl IntoIterat
 }
 
 pub(super) fn begin_import(target: &str, nodes: &[u64], replace: bool, index: u64) -> LifecycleChange {
-    let Change::CreateGroup(group) = create(target, "acme/kv@1", nodes) else { unreachable!() };
+    let Change::CreateGroup(group) = create_group(target, "acme/kv@1", nodes) else { unreachable!() };
     let source = ImportSource {
         cluster: "old".into(),
         group: GroupId(5),
@@ -100,26 +100,26 @@ fn begin_after(previous: &str) -> LifecycleChange {
 #[test]
 fn restored_group_inherits_rollback_history() {
     let mut state = new_cluster();
-    must(&mut state, [publish("acme/kv@0", b"kv 0"), publish("other/kv@0", b"private")]);
+    apply_all(&mut state, [publish("acme/kv@0", b"kv 0"), publish("other/kv@0", b"private")]);
     assert!(matches!(try_step(&mut state, 0, begin_after("other/kv@0")), Err(CatalogError::Malformed { .. })));
     apply_steps(&mut state, 0, [begin_after("acme/kv@0")]);
     apply_steps(&mut state, 0, finish_import("acme/b~2"));
     assert!(apply(&mut state, NOW_MS, remove_plugin("acme/kv@0")).is_err());
-    must(&mut state, [rollback("acme/b")]);
+    apply_all(&mut state, [rollback("acme/b")]);
     assert_eq!(group(&state, "acme/b").desired_code().plugin, quorate_types::PluginDigest::of(b"kv 0"));
 }
 
 #[test]
 fn previous_plugins_are_ignored_until_finalization() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     let raise = Change::RaiseLevel {
         level: Level(Level::RELEASE_0_4.0 - 1),
-        cluster: cluster(7),
-        supported_by: ids(&[1, 2, 3, 4]),
+        cluster: cluster_id(7),
+        supported_by: node_ids(&[1, 2, 3, 4]),
         is_new_cluster: true,
         placement_mode: PlacementMode::Advise,
     };
-    must(&mut state, [raise]);
+    apply_all(&mut state, [raise]);
     let mut released = state.clone();
     apply_steps(&mut released, 0, [begin_import("acme/b", &[1], false, 7)]);
     apply_steps(&mut state, 0, [begin_after("other/kv@0")]);
@@ -144,19 +144,19 @@ fn a_deleted_group_can_be_undeleted_for_a_day() {
 #[test]
 fn deleted_group_holds_shared_plugin_until_purged() {
     let mut state = new_cluster();
-    must(&mut state, [delete("acme/a"), create("other/a", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [delete_group("acme/a"), create_group("other/a", "acme/kv@1", &[1])]);
     apply_steps(&mut state, 0, [SoftDelete(name("other/a"))]);
     assert!(matches!(
         apply(&mut state, 0, remove_plugin("acme/kv@1")),
         Err(CatalogError::PluginInUse { .. })
     ));
-    must(&mut state, [delete("other/a"), remove_plugin("acme/kv@1")]);
+    apply_all(&mut state, [delete_group("other/a"), remove_plugin("acme/kv@1")]);
 }
 
 #[test]
 fn upgraded_cluster_does_not_retain_deleted_groups() {
-    let mut state = furnished();
-    must(&mut state, [raise(&[1, 2, 3, 4]), create("acme/a", "acme/kv@1", &[1])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [raise_level(&[1, 2, 3, 4]), create_group("acme/a", "acme/kv@1", &[1])]);
     apply_steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
     assert!(state.was_deleted(GroupId(1)));
 }
@@ -165,36 +165,36 @@ fn upgraded_cluster_does_not_retain_deleted_groups() {
 fn undelete_needs_an_unused_name_and_the_same_plugin() {
     let mut state = new_cluster();
     apply_steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
-    must(&mut state, [remove_plugin("acme/kv@1"), publish("acme/kv@1", b"other bytes")]);
+    apply_all(&mut state, [remove_plugin("acme/kv@1"), publish("acme/kv@1", b"other bytes")]);
     assert!(matches!(try_step(&mut state, 0, Undelete(name("acme/a"))), Err(CatalogError::VersionTaken { .. })));
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1]), delete("acme/a")]);
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), delete_group("acme/a")]);
     for requested in ["acme/a", "acme/a~1"] {
         assert_eq!(
             try_step(&mut state, 0, Undelete(name(requested))),
             Err(CatalogError::NotUndeletable { name: name("acme/a~1") })
         );
     }
-    assert!(apply(&mut state, NOW_MS, create("acme/a~9", "acme/kv@1", &[1])).is_err());
+    assert!(apply(&mut state, NOW_MS, create_group("acme/a~9", "acme/kv@1", &[1])).is_err());
 }
 
 #[test]
 fn deleted_groups_are_purged_for_quota_and_with_their_tenant() {
     let mut state = new_cluster();
-    must(&mut state, [groups_max(2), create("acme/b", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [groups_max(2), create_group("acme/b", "acme/kv@1", &[1])]);
     apply_steps(&mut state, 0, [SoftDelete(name("acme/b"))]);
     apply_steps(&mut state, 1, [SoftDelete(name("acme/a"))]);
-    must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [create_group("acme/c", "acme/kv@1", &[1])]);
     assert_eq!(names(&state), ["acme/a~1", "acme/c"]);
     apply_steps(&mut state, 2, [Evict(name("acme/a~1")), Evict(name("acme/c")), SoftDelete(name("acme/c"))]);
     assert_eq!(names(&state), ["acme/c~3"]);
-    must(&mut state, [Change::Access(AccessChange::DeleteTenant { name: acme() })]);
+    apply_all(&mut state, [Change::Access(AccessChange::DeleteTenant { name: acme() })]);
     assert!(names(&state).is_empty());
 }
 
 #[test]
 fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
     let mut state = new_cluster();
-    must(&mut state, [groups_max(1)]);
+    apply_all(&mut state, [groups_max(1)]);
     assert!(matches!(
         try_step(&mut state, 0, begin_import("acme/a", &[1], false, 9)),
         Err(CatalogError::NameTaken { .. })
@@ -208,7 +208,7 @@ fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
         apply_steps(&mut state, 0, [change]);
         assert_eq!(try_step(&mut state, 0, FinishImport(name("acme/a~2"))), incomplete);
     }
-    must(&mut state, [complete(2, 1)]);
+    apply_all(&mut state, [complete_change(2, 1)]);
     apply_steps(&mut state, 5, [FinishImport(name("acme/a~2"))]);
     assert_eq!(group(&state, "acme/a").created_ms, NOW_MS + 5);
     assert_eq!(names(&state), ["acme/a~1", "acme/a"]);
@@ -219,7 +219,7 @@ fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
 fn an_import_never_replaces_a_group_that_was_created_meanwhile() {
     let mut state = new_cluster();
     apply_steps(&mut state, 0, [begin_import("acme/a", &[1], true, 9), StateUploaded(name("acme/a~2"))]);
-    must(&mut state, [delete("acme/a"), create("acme/a", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [delete_group("acme/a"), create_group("acme/a", "acme/kv@1", &[1])]);
     assert!(matches!(
         try_step(&mut state, 0, FinishImport(name("acme/a~2"))),
         Err(CatalogError::NameTaken { .. })
@@ -236,7 +236,7 @@ fn restore_always_raises_indexes_even_if_source_was_ahead() {
     assert!(first > ahead && first < 1 << 53);
     apply_steps(&mut state, 1_000, [begin_import("acme/a", &[1], true, 9)].into_iter().chain(finish_import("acme/a~3")));
     assert!(first_index(&state) > first + 1_000_000);
-    must(&mut state, [delete("acme/a"), delete("acme/a~2")]);
+    apply_all(&mut state, [delete_group("acme/a"), delete_group("acme/a~2")]);
     apply_steps(&mut state, 2_000, [begin_import("acme/a", &[1], false, 9)].into_iter().chain(finish_import("acme/a~4")));
     assert!(first_index(&state) > first + 2_000_000);
     assert!(try_step(&mut state, 0, begin_import("acme/b", &[1], false, u64::MAX)).is_err());
@@ -280,9 +280,9 @@ fn token_import_is_idempotent_and_never_revives_or_overwrites() {
         }]))
     };
     let (mut state, conflict) = (new_cluster(), Err(CatalogError::TokenConflict { token: TokenId(7) }));
-    must(&mut state, [import(1), import(1)]);
+    apply_all(&mut state, [import(1), import(1)]);
     assert_eq!(apply(&mut state, 0, import(2)), conflict);
-    must(&mut state, [Change::Access(AccessChange::RevokeToken { token: TokenId(7) })]);
+    apply_all(&mut state, [Change::Access(AccessChange::RevokeToken { token: TokenId(7) })]);
     assert_eq!(apply(&mut state, 0, import(1)), conflict);
 }
 
@@ -299,7 +299,7 @@ fn backup_record_is_monotonic_and_dropped_with_its_group() {
     }
     let scope = &state.backups().next().expect("a record").scope;
     assert_eq!([10, 11].map(|age| state.is_backup_overdue(scope, NOW_MS + age)), [false, true]);
-    for change in [delete("acme/a"), create("acme/a", "acme/kv@1", &[1])] {
+    for change in [delete_group("acme/a"), create_group("acme/a", "acme/kv@1", &[1])] {
         apply(&mut state, NOW_MS + 1, change).expect("applied");
     }
     assert_eq!(state.backups().count(), 0);

@@ -1,6 +1,6 @@
 //! Tests of the catalog plugin running in a real replica, across restarts and checkpoints.
 
-use super::fixtures::{create, publish, register};
+use super::fixtures::{create_group, publish, register};
 use crate::{
     CatalogCommand, CatalogError, CatalogHandle, CatalogPlugin, CatalogReply, Change, catalog_digest,
     catalog_group,
@@ -13,12 +13,12 @@ use quorate_replica::{
 };
 use std::sync::Arc;
 
-struct Host {
+struct TestReplica {
     handle: CatalogHandle,
     memory: InMemoryReplica,
 }
 
-impl Host {
+impl TestReplica {
     fn new() -> Self {
         Self::open(MemoryDisk::default())
     }
@@ -55,8 +55,8 @@ impl Host {
 }
 
 #[test]
-fn readers_see_every_change_as_it_is_applied() {
-    let mut host = Host::new();
+fn readers_see_each_applied_change() {
+    let mut host = TestReplica::new();
     assert_eq!(host.handle.state().nodes().count(), 0);
     let before = host.handle.state();
     host.change(register(1)).expect("a valid change");
@@ -64,22 +64,22 @@ fn readers_see_every_change_as_it_is_applied() {
 }
 
 #[test]
-fn refusals_come_as_rejections_and_are_not_published() {
-    let mut host = Host::new();
+fn refused_change_is_rejected_and_not_published() {
+    let mut host = TestReplica::new();
     host.change(register(1)).expect("a valid change");
     let before = host.handle.state();
-    let error = host.change(create("acme/a", "acme/kv@1", &[1])).expect_err("no such plugin");
+    let error = host.change(create_group("acme/a", "acme/kv@1", &[1])).expect_err("no such plugin");
     assert!(matches!(error, CatalogError::PluginUnknown { .. }), "{error}");
-    let nonsense = EntryBody::commands(5, [Bytes::from_static(b"nonsense")]);
-    assert!(matches!(host.append(nonsense)[0].outcome, Outcome::Rejection(_)));
+    let garbage = EntryBody::commands(5, [Bytes::from_static(b"nonsense")]);
+    assert!(matches!(host.append(garbage)[0].outcome, Outcome::Rejection(_)));
     assert!(Arc::ptr_eq(&host.handle.state(), &before));
 }
 
 #[test]
-fn a_checkpoint_never_shows_readers_an_empty_catalog_and_a_restart_finds_everything() {
-    let mut host = Host::new();
+fn state_survives_checkpoint_and_restart() {
+    let mut host = TestReplica::new();
     for change in
-        [register(1), register(2), publish("acme/kv@1", b"kv"), create("acme/a", "acme/kv@1", &[1, 2])]
+        [register(1), register(2), publish("acme/kv@1", b"kv"), create_group("acme/a", "acme/kv@1", &[1, 2])]
     {
         host.change(change).expect("a valid change");
     }
@@ -87,7 +87,7 @@ fn a_checkpoint_never_shows_readers_an_empty_catalog_and_a_restart_finds_everyth
     assert!(matches!(host.checkpoint(), CheckpointResult::Taken(_)));
     host.memory.disk.history.compact_through(host.memory.index());
     assert_eq!(host.handle.state(), before);
-    host.change(create("acme/b", "acme/kv@1", &[2])).expect("a valid change");
+    host.change(create_group("acme/b", "acme/kv@1", &[2])).expect("a valid change");
 
     let restarted = host.restarted();
     assert_eq!(restarted.handle.state(), host.handle.state());
@@ -95,8 +95,8 @@ fn a_checkpoint_never_shows_readers_an_empty_catalog_and_a_restart_finds_everyth
 }
 
 #[test]
-fn a_fresh_instance_publishes_nothing_until_it_loads() {
-    let mut host = Host::new();
+fn fresh_instance_publishes_nothing_until_loaded() {
+    let mut host = TestReplica::new();
     host.change(register(1)).expect("a valid change");
     let plugin = CatalogPlugin::new(host.handle.clone());
     drop(plugin.start(&catalog_group(), &GroupLimits::default()).expect("no fault"));
@@ -104,8 +104,8 @@ fn a_fresh_instance_publishes_nothing_until_it_loads() {
 }
 
 #[test]
-fn a_snapshot_that_is_none_is_refused() {
-    let mut host = Host::new();
+fn corrupt_snapshot_is_rebuilt_from_the_log() {
+    let mut host = TestReplica::new();
     host.change(register(1)).expect("a valid change");
     assert!(matches!(host.checkpoint(), CheckpointResult::Taken(_)));
     let index =
@@ -117,8 +117,8 @@ fn a_snapshot_that_is_none_is_refused() {
 }
 
 #[test]
-fn the_catalog_takes_no_queries_and_no_callbacks() {
-    let mut host = Host::new();
+fn catalog_has_no_queries_or_callbacks() {
+    let mut host = TestReplica::new();
     host.change(register(1)).expect("a valid change");
     let plugin = CatalogPlugin::new(CatalogHandle::default());
     assert!(!plugin.has_lifecycle());

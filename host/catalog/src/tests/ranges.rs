@@ -1,7 +1,7 @@
 //! Tests of sharded groups. The ranges of `acme/s` have IDs starting at 2.
 
 use super::{
-    fixtures::{activated, cancel, create, delete, ids, publish, remove_plugin, rollback, upgrade},
+    fixtures::{report_activation, cancel_upgrade, create_group, delete_group, node_ids, publish, remove_plugin, rollback, upgrade},
     lifecycle::{NOW_MS, apply, begin_import, groups_max, name, names, new_cluster},
 };
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 use quorate_types::{Bounds, GroupId, Partitioning};
 
 fn layout(starts: &[&'static str]) -> NewSharded {
-    let Change::CreateGroup(group) = create("acme/s", "acme/kv@1", &[1]) else { unreachable!() };
+    let Change::CreateGroup(group) = create_group("acme/s", "acme/kv@1", &[1]) else { unreachable!() };
     let ranges = starts.iter().enumerate().map(|(index, start)| {
         let bounds = Bounds { start: (*start).into(), end: starts.get(index + 1).map(|end| (*end).into()) };
         NewRange { group: group.clone(), bounds: Some(bounds), generation: 1, is_manual: true }
@@ -29,7 +29,7 @@ fn with_ranges(starts: &[&'static str]) -> CatalogState {
     must(
         &mut state,
         [
-            delete("acme/a"),
+            delete_group("acme/a"),
             publish("acme/kv@2", b"kv 2"),
             Change::Ranges(RangeChange::Create(layout(starts))),
         ],
@@ -63,7 +63,7 @@ fn map(state: &CatalogState) -> String {
 }
 
 fn start(range: u64, generation: u64, goal: ReshardingGoal) -> Change {
-    let nodes = RangeNodes { voters: ids(&[2]), witnesses: Vec::new() };
+    let nodes = RangeNodes { voters: node_ids(&[2]), witnesses: Vec::new() };
     Change::Ranges(RangeChange::Begin {
         range: name("acme/s").range(GroupId(range)),
         generation,
@@ -100,8 +100,8 @@ fn ranges_are_created_atomically() {
     must(&mut state, [new(&["", "g"])]);
     assert_eq!(names(&state), ["acme/a", "acme/s:2", "acme/s:3"]);
     assert_refused(&mut state, start(2, 1, ReshardingGoal::Bytes(1)), "quota");
-    assert_refused(&mut state, create("acme/s", "acme/kv@1", &[1]), "already exists");
-    assert_refused(&mut state, create("acme/s:9", "acme/kv@1", &[1]), "name of a range");
+    assert_refused(&mut state, create_group("acme/s", "acme/kv@1", &[1]), "already exists");
+    assert_refused(&mut state, create_group("acme/s:9", "acme/kv@1", &[1]), "name of a range");
 }
 
 #[test]
@@ -132,14 +132,14 @@ fn an_upgrade_starts_with_one_range_and_waits_for_reshardings() {
     assert_refused(&mut state, upgrade("acme/s:4", "acme/kv@2"), "in progress");
     for wave in [&[2][..], &[3, 4, 5, 6], &[7], &[]] {
         assert_eq!(upgrading(&state), wave);
-        must(&mut state, wave.iter().map(|range| activated(*range, 1, b"kv 2", None)));
+        must(&mut state, wave.iter().map(|range| report_activation(*range, 1, b"kv 2", None)));
     }
-    must(&mut state, [end(8, 1, "m"), activated(8, 1, b"kv 2", None)]);
+    must(&mut state, [end(8, 1, "m"), report_activation(8, 1, b"kv 2", None)]);
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@1");
-    must(&mut state, [activated(9, 1, b"kv 2", None)]);
+    must(&mut state, [report_activation(9, 1, b"kv 2", None)]);
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@2");
     assert_refused(&mut state, remove_plugin("acme/kv@1"), "group acme/s: delete");
-    must(&mut state, [rollback("acme/s"), cancel("acme/s")]);
+    must(&mut state, [rollback("acme/s"), cancel_upgrade("acme/s")]);
     assert!(upgrading(&state).is_empty() && sharded(&state).record.pending_upgrade().is_none());
 }
 
@@ -150,8 +150,8 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
         &mut state,
         [
             upgrade("acme/s", "acme/kv@2"),
-            activated(2, 1, b"kv 2", None),
-            activated(3, 1, b"kv 2", Some("trap")),
+            report_activation(2, 1, b"kv 2", None),
+            report_activation(3, 1, b"kv 2", Some("trap")),
         ],
     );
     let outcome = sharded(&state).record.upgrades[0].outcome.clone().unwrap();
@@ -159,7 +159,7 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
     assert_refused(&mut state, start(2, 1, ReshardingGoal::Merge), "another plugin version");
     must(&mut state, [rollback("acme/s")]);
     assert_eq!(upgrading(&state), [2]);
-    must(&mut state, [activated(2, 2, b"kv 1", None), remove_plugin("acme/kv@2"), start(2, 1, ReshardingGoal::Merge)]);
+    must(&mut state, [report_activation(2, 2, b"kv 1", None), remove_plugin("acme/kv@2"), start(2, 1, ReshardingGoal::Merge)]);
     assert_refused(&mut state, rollback("acme/s"), "no previous");
 }
 
@@ -168,15 +168,15 @@ fn repeating_a_rollback_that_failed_halfway_continues_it() {
     let mut state = with_ranges(&["", "p"]);
     must(
         &mut state,
-        [upgrade("acme/s", "acme/kv@2"), activated(2, 1, b"kv 2", None), activated(3, 1, b"kv 2", None)],
+        [upgrade("acme/s", "acme/kv@2"), report_activation(2, 1, b"kv 2", None), report_activation(3, 1, b"kv 2", None)],
     );
     must(
         &mut state,
-        [rollback("acme/s"), activated(2, 2, b"kv 1", None), activated(3, 2, b"kv 1", Some("trap"))],
+        [rollback("acme/s"), report_activation(2, 2, b"kv 1", None), report_activation(3, 2, b"kv 1", Some("trap"))],
     );
     must(&mut state, [rollback("acme/s")]);
     assert_eq!(upgrading(&state), [3]);
-    must(&mut state, [activated(3, 3, b"kv 1", None)]);
+    must(&mut state, [report_activation(3, 3, b"kv 1", None)]);
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@1");
 }
 
@@ -191,7 +191,7 @@ fn ranges_are_paused_deleted_and_undeleted_together() {
         ],
     );
     assert!(["acme/s", "acme/s:3"].iter().all(|paused| state.is_paused(&name(paused))));
-    assert_refused(&mut state, delete("acme/s:2"), "name of a range");
+    assert_refused(&mut state, delete_group("acme/s:2"), "name of a range");
     let [soft_delete, undelete] = [LifecycleChange::SoftDelete, LifecycleChange::Undelete]
         .map(|step| Change::Lifecycle(step(name("acme/s"))));
     must(&mut state, [soft_delete.clone(), end(2, 1, "m"), groups_max(1)]);
@@ -199,7 +199,7 @@ fn ranges_are_paused_deleted_and_undeleted_together() {
     assert_refused(&mut state, undelete.clone(), "quota");
     must(&mut state, [groups_max(2), undelete]);
     assert_eq!(map(&state), "2[, m)3[m, end)");
-    must(&mut state, [soft_delete, create("acme/b", "acme/kv@1", &[1])]);
+    must(&mut state, [soft_delete, create_group("acme/b", "acme/kv@1", &[1])]);
     assert_eq!((names(&state), state.sharded_groups().count()), (vec!["acme/b".to_owned()], 0));
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the steps that bring a node in line with the catalog.
 
-use super::fixtures::{ENGINE, create, delete, furnished, group, ids, must, publish, reconcile};
+use super::fixtures::{ENGINE, create_group, delete_group, sample_catalog, group, node_ids, apply_all, publish, reconcile};
 use crate::{CatalogState, NodeInventory, Instruction};
 use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
 
@@ -15,9 +15,9 @@ fn inventory(replicas: &[(u64, u64)], plugins: &[&[u8]]) -> NodeInventory {
 /// Returns a catalog with group 1 as replicas 1, 2, 3 on nodes 1, 2, 3, and group 2 as replicas 4, 5 on nodes
 /// 3, 4.
 fn two_groups() -> CatalogState {
-    let mut state = furnished();
-    must(&mut state, [publish("acme/lock@1", b"lock")]);
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3]), create("acme/b", "acme/lock@1", &[3, 4])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [publish("acme/lock@1", b"lock")]);
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1, 2, 3]), create_group("acme/b", "acme/lock@1", &[3, 4])]);
     state
 }
 
@@ -26,7 +26,7 @@ fn empty_node_fetches_plugins_and_creates_replicas() {
     let state = two_groups();
     let instructions = reconcile(&state, NodeId(3), &inventory(&[], &[]));
     let fetch =
-        |bytes: &[u8], from: &[u64]| Instruction::Fetch { digest: PluginDigest::of(bytes), from: ids(from) };
+        |bytes: &[u8], from: &[u64]| Instruction::Fetch { digest: PluginDigest::of(bytes), from: node_ids(from) };
     let create =
         |name, replica| Instruction::Create { group: group(&state, name), replica: ReplicaId(replica) };
     assert_eq!(
@@ -47,7 +47,7 @@ fn up_to_date_node_has_nothing_to_do() {
 #[test]
 fn missing_plugin_is_fetched_once_even_for_existing_replicas() {
     let mut state = two_groups();
-    must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [create_group("acme/c", "acme/kv@1", &[1])]);
     let fetches = |inventory: &NodeInventory| {
         let instructions = reconcile(&state, NodeId(1), inventory);
         instructions.iter().filter(|instruction| matches!(instruction, Instruction::Fetch { .. })).count()
@@ -60,7 +60,7 @@ fn missing_plugin_is_fetched_once_even_for_existing_replicas() {
 #[test]
 fn replicas_of_deleted_groups_are_removed() {
     let mut state = two_groups();
-    must(&mut state, [delete("acme/a")]);
+    apply_all(&mut state, [delete_group("acme/a")]);
     let local = inventory(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
     let remove = Instruction::Remove { group: GroupId(1), replica: ReplicaId(3) };
     assert_eq!(reconcile(&state, NodeId(3), &local), [remove]);
@@ -86,11 +86,11 @@ fn stale_catalog_state_removes_nothing() {
     let local = inventory(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
     assert_eq!(reconcile(&later, NodeId(3), &local), []);
     // The node's catalog replica restarts from an early checkpoint.
-    for early in [CatalogState::default(), furnished()] {
+    for early in [CatalogState::default(), sample_catalog()] {
         assert_eq!(reconcile(&early, NodeId(3), &local), []);
     }
-    let mut before_b = furnished();
-    must(&mut before_b, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
+    let mut before_b = sample_catalog();
+    apply_all(&mut before_b, [create_group("acme/a", "acme/kv@1", &[1, 2, 3])]);
     assert_eq!(reconcile(&before_b, NodeId(3), &local), []);
     // The group is known, but the replica comes from a later membership change.
     assert_eq!(reconcile(&before_b, NodeId(3), &inventory(&[(1, 7)], &[b"kv 1"])), []);

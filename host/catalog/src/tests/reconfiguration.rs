@@ -2,7 +2,7 @@
 
 use super::{
     changes::expect_refused,
-    fixtures::{activated, cancel, create, furnished, group, must, publish, register_as, rollback, upgrade},
+    fixtures::{report_activation, cancel_upgrade, create_group, sample_catalog, group, apply_all, publish, register_as, rollback, upgrade},
 };
 use crate::{
     AccessChange, CatalogCommand, CatalogError, CatalogState, Change, NewGroup, Quotas,
@@ -17,8 +17,8 @@ use std::sync::Arc;
 const FUEL: &str = "fuel_per_command";
 
 fn with_group() -> CatalogState {
-    let mut state = furnished();
-    must(&mut state, [publish("acme/kv@2", b"kv 2"), create("acme/a", "acme/kv@1", &[1, 2, 3])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [publish("acme/kv@2", b"kv 2"), create_group("acme/a", "acme/kv@1", &[1, 2, 3])]);
     state
 }
 
@@ -45,16 +45,16 @@ fn report_outcome(state: &CatalogState, failure: Option<&str>) -> Change {
 }
 
 fn carry_out(state: &mut CatalogState, request: Change) {
-    must(state, [request]);
+    apply_all(state, [request]);
     let report = report_outcome(state, None);
-    must(state, [report]);
+    apply_all(state, [report]);
 }
 
 #[test]
 fn settings_change_once_the_group_has_applied_them() {
     let mut state = with_group();
     let request = reconfigure(Some(ExecutionVersion::V2), &[(FUEL, 20_000)]);
-    must(&mut state, [request.clone(), request.clone()]);
+    apply_all(&mut state, [request.clone(), request.clone()]);
     let pending = group(&state, "acme/a");
     assert_eq!((pending.settings(), pending.upgrades.len()), (GroupSettings::default(), 1));
     assert_eq!(pending.desired_code().execution, ExecutionVersion::V2);
@@ -65,7 +65,7 @@ fn settings_change_once_the_group_has_applied_them() {
         let command = CatalogCommand { actor: "ada".into(), change, requester: None };
         assert_eq!(CatalogCommand::decode(&command.encode()), Ok(command));
     }
-    must(&mut state, [report]);
+    apply_all(&mut state, [report]);
     let done = group(&state, "acme/a");
     assert_eq!(
         (done.execution, done.limits.fuel_per_command, done.pending_upgrade()),
@@ -79,22 +79,22 @@ fn settings_change_once_the_group_has_applied_them() {
     assert_eq!(CatalogState::decode(&state.encode()).as_ref(), Ok(&state));
 
     let before = state.clone();
-    must(&mut state, [request]);
+    apply_all(&mut state, [request]);
     assert_eq!(state, before, "the group has these settings already");
 }
 
 #[test]
 fn failed_or_canceled_request_changes_no_setting() {
     let mut state = with_group();
-    must(&mut state, [reconfigure(None, &[(FUEL, 20_000)])]);
+    apply_all(&mut state, [reconfigure(None, &[(FUEL, 20_000)])]);
     let report = report_outcome(&state, Some("it trapped"));
-    must(&mut state, [report, reconfigure(None, &[(FUEL, 30_000)]), cancel("acme/a")]);
+    apply_all(&mut state, [report, reconfigure(None, &[(FUEL, 30_000)]), cancel_upgrade("acme/a")]);
     let after = group(&state, "acme/a");
     assert_eq!((after.settings(), after.pending_upgrade()), (GroupSettings::default(), None));
 
     // The canceled request was already in flight to the group's log.
     let report = report_outcome(&state, None);
-    must(&mut state, [report]);
+    apply_all(&mut state, [report]);
     assert_eq!(group(&state, "acme/a").limits.fuel_per_command, 30_000);
 }
 
@@ -104,7 +104,7 @@ fn one_change_is_in_progress_at_a_time() {
     let other = reconfigure(None, &[(FUEL, 30_000)]);
     for (first, second) in [(&settings, &other), (&settings, &plugin), (&plugin, &settings)] {
         let mut state = with_group();
-        must(&mut state, [first.clone()]);
+        apply_all(&mut state, [first.clone()]);
         assert!(matches!(expect_refused(&mut state, second.clone()), CatalogError::ChangeInProgress { .. }));
     }
 }
@@ -116,7 +116,7 @@ fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
     let name = || "acme".parse().unwrap();
     let quotas = Some(Quotas { limits_max: [(FUEL.to_owned(), 50_000)].into(), ..Quotas::default() });
     let limit = AccessChange::ChangeTenant { name: name(), shares_plugins: None, paused: None, quotas };
-    must(&mut state, [AccessChange::CreateTenant { name: name() }, limit].map(Change::Access));
+    apply_all(&mut state, [AccessChange::CreateTenant { name: name() }, limit].map(Change::Access));
     carry_out(&mut state, reconfigure(None, &[(FUEL, 60_000)]));
     carry_out(&mut state, reconfigure(None, &[(FUEL, 40_000)]));
     assert!(matches!(
@@ -129,7 +129,7 @@ fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
 fn version_1_needs_the_same_engine_on_all_replicas() {
     let mut state = with_group();
     carry_out(&mut state, reconfigure(Some(ExecutionVersion::V2), &[]));
-    must(&mut state, [register_as(2, "10.0.0.2:7600", "wasmtime 60 aarch64")]);
+    apply_all(&mut state, [register_as(2, "10.0.0.2:7600", "wasmtime 60 aarch64")]);
     assert_eq!(group(&state, "acme/a").required_engine(), None);
     let error = expect_refused(&mut state, reconfigure(Some(ExecutionVersion::V1), &[]));
     assert!(error.to_string().contains("node 2 has wasmtime 60"), "{error}");
@@ -138,12 +138,12 @@ fn version_1_needs_the_same_engine_on_all_replicas() {
 #[test]
 fn reconfigurations_never_displace_the_rollback_target() {
     let mut state = with_group();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
     for fuel in (20_000..).take(UPGRADES_MAX + 1) {
         carry_out(&mut state, reconfigure(None, &[(FUEL, fuel)]));
     }
     assert_eq!(group(&state, "acme/a").upgrades.len(), 1 + RECONFIGURATIONS_MAX);
-    must(&mut state, [rollback("acme/a")]);
+    apply_all(&mut state, [rollback("acme/a")]);
     assert_eq!(group(&state, "acme/a").pending_upgrade().unwrap().to.to_string(), "acme/kv@1");
 }
 
@@ -151,7 +151,7 @@ fn reconfigurations_never_displace_the_rollback_target() {
 #[test]
 fn no_new_field_is_written_before_it_is_used() {
     let mut state = with_group();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
     let written = v1::State::decode(&state.encode()[..]).unwrap().groups.remove(0);
     assert_eq!((written.execution, written.initial_settings, &written.upgrades[0].edit), (0, None, &None));
 }
@@ -185,12 +185,12 @@ fn retention_needs_a_finalized_cluster_and_respects_the_size_quota() {
     let quotas = Some(Quotas { limits_max: [(SIZE.to_owned(), 4_096)].into(), ..Quotas::default() });
     let limit = AccessChange::ChangeTenant { name: name(), shares_plugins: None, paused: None, quotas };
     assert_eq!(limit.level(), Level::RETENTION);
-    let mut state = furnished();
-    must(&mut state, [AccessChange::CreateTenant { name: name() }, limit].map(Change::Access));
+    let mut state = sample_catalog();
+    apply_all(&mut state, [AccessChange::CreateTenant { name: name() }, limit].map(Change::Access));
     // Without retention, the default size may exceed the quota.
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1, 2, 3])]);
 
-    let Change::CreateGroup(mut retaining) = create("acme/b", "acme/kv@1", &[1]) else { unreachable!() };
+    let Change::CreateGroup(mut retaining) = create_group("acme/b", "acme/kv@1", &[1]) else { unreachable!() };
     retaining.limits.event_retention_ms = 1;
     for change in [Change::CreateGroup(retaining), reconfigure(None, &[(TIME, 1)])] {
         assert_eq!(change.level(), Level::RETENTION);

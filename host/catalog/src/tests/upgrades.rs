@@ -1,7 +1,7 @@
 //! Tests of plugin upgrades and rollbacks.
 
 use super::fixtures::{
-    ENGINE, activated, cancel, change, create, delete, furnished, group, must, prepared, publish, reconcile,
+    ENGINE, report_activation, cancel_upgrade, try_apply, create_group, delete_group, sample_catalog, group, apply_all, report_prepared, publish, reconcile,
     remove_plugin, rollback, to_publish, upgrade,
 };
 use crate::{CatalogError, CatalogState, Change, NodeInventory, Instruction, Upgrade, limits, unused_plugins};
@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 /// Returns a catalog with three plugin versions, and the group `acme/a` (ID 1) running the first on nodes 1,
 /// 2, 3.
 fn three_versions() -> CatalogState {
-    let mut state = furnished();
-    must(&mut state, [publish("acme/kv@2", b"kv 2"), publish("acme/kv@3", b"kv 3")]);
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [publish("acme/kv@2", b"kv 2"), publish("acme/kv@3", b"kv 3")]);
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1, 2, 3])]);
     state
 }
 
@@ -29,7 +29,7 @@ fn current_plugin(state: &CatalogState) -> (String, PluginDigest) {
 #[track_caller]
 fn expect_refused(state: &mut CatalogState, invalid: Change) -> CatalogError {
     let before = state.clone();
-    let error = change(state, invalid).expect_err("the change must be refused");
+    let error = try_apply(state, invalid).expect_err("the change must be refused");
     assert_eq!(*state, before);
     error
 }
@@ -37,9 +37,9 @@ fn expect_refused(state: &mut CatalogState, invalid: Change) -> CatalogError {
 #[test]
 fn upgrade_takes_effect_when_activation_is_reported() {
     let mut state = three_versions();
-    must(
+    apply_all(
         &mut state,
-        [upgrade("acme/a", "acme/kv@2"), prepared(1, 1, 3), prepared(1, 1, 1), prepared(1, 1, 3)],
+        [upgrade("acme/a", "acme/kv@2"), report_prepared(1, 1, 3), report_prepared(1, 1, 1), report_prepared(1, 1, 3)],
     );
     let requested = last_upgrade(&state);
     assert_eq!((requested.number, requested.actor.as_str(), requested.requested_ms), (1, "ada", 1_234));
@@ -47,7 +47,7 @@ fn upgrade_takes_effect_when_activation_is_reported() {
     assert_eq!(group(&state, "acme/a").pending_upgrade(), Some(&requested));
     assert_eq!(current_plugin(&state), ("acme/kv@1".into(), PluginDigest::of(b"kv 1")), "still");
 
-    must(&mut state, [activated(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [report_activation(1, 1, b"kv 2", None)]);
     assert_eq!(current_plugin(&state), ("acme/kv@2".into(), PluginDigest::of(b"kv 2")));
     let after = group(&state, "acme/a");
     assert_eq!((after.initial_plugin, after.pending_upgrade()), (PluginDigest::of(b"kv 1"), None));
@@ -63,14 +63,14 @@ fn upgrade_takes_effect_when_activation_is_reported() {
     );
     // The next leader reports the activation again.
     let before = state.clone();
-    must(&mut state, [activated(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [report_activation(1, 1, b"kv 2", None)]);
     assert_eq!(state, before);
 }
 
 #[test]
 fn failed_activation_keeps_version_and_records_reason() {
     let mut state = three_versions();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", Some("it trapped"))]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", Some("it trapped"))]);
     assert_eq!(current_plugin(&state).0, "acme/kv@1");
     assert_eq!(last_upgrade(&state).outcome.expect("the upgrade has finished").failure.as_deref(), Some("it trapped"));
     assert_eq!(expect_refused(&mut state, rollback("acme/a")), no_previous_version());
@@ -83,13 +83,13 @@ fn no_previous_version() -> CatalogError {
 #[test]
 fn rollback_reverts_one_version_at_a_time() {
     let mut state = three_versions();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", None)]);
-    must(&mut state, [upgrade("acme/a", "acme/kv@3"), activated(1, 2, b"kv 3", None)]);
-    must(&mut state, [rollback("acme/a")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@3"), report_activation(1, 2, b"kv 3", None)]);
+    apply_all(&mut state, [rollback("acme/a")]);
     assert_eq!((last_upgrade(&state).to.to_string(), last_upgrade(&state).is_rollback), ("acme/kv@2".into(), true));
-    must(&mut state, [activated(1, 3, b"kv 2", None), rollback("acme/a")]);
+    apply_all(&mut state, [report_activation(1, 3, b"kv 2", None), rollback("acme/a")]);
     assert_eq!(last_upgrade(&state).to.to_string(), "acme/kv@1");
-    must(&mut state, [activated(1, 4, b"kv 1", None)]);
+    apply_all(&mut state, [report_activation(1, 4, b"kv 1", None)]);
     assert_eq!(current_plugin(&state), ("acme/kv@1".into(), PluginDigest::of(b"kv 1")));
     assert_eq!(expect_refused(&mut state, rollback("acme/a")), no_previous_version());
 }
@@ -97,52 +97,52 @@ fn rollback_reverts_one_version_at_a_time() {
 #[test]
 fn new_upgrade_supersedes_pending_one() {
     let mut state = three_versions();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), upgrade("acme/a", "acme/kv@3")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), upgrade("acme/a", "acme/kv@3")]);
     let group = group(&state, "acme/a");
     assert_eq!((group.upgrades.len(), group.upgrades_requested), (2, 2));
     assert!(group.upgrades[0].outcome.as_ref().is_some_and(|outcome| outcome.index.is_none()));
-    must(&mut state, [prepared(1, 1, 1)]);
+    apply_all(&mut state, [report_prepared(1, 1, 1)]);
     assert_eq!(last_upgrade(&state).prepared, [], "the report was for the superseded upgrade");
     // The first upgrade was already in flight to the group's log when it was superseded.
-    must(&mut state, [activated(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [report_activation(1, 1, b"kv 2", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
     assert!(last_upgrade(&state).outcome.is_none(), "the second upgrade is still pending");
-    must(&mut state, [activated(1, 2, b"kv 3", None)]);
+    apply_all(&mut state, [report_activation(1, 2, b"kv 3", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@3");
 }
 
 #[test]
 fn upgrade_to_current_or_pending_version_is_a_no_op() {
     let mut state = three_versions();
-    must(&mut state, [upgrade("acme/a", "acme/kv@1")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@1")]);
     assert_eq!(group(&state, "acme/a").upgrades, []);
-    must(&mut state, [upgrade("acme/a", "acme/kv@2")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2")]);
     let before = state.clone();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2")]);
     assert_eq!(state, before);
 }
 
 #[test]
 fn upgrade_is_abandoned_on_cancel_or_prepare_failure() {
     let mut state = three_versions();
-    assert!(matches!(expect_refused(&mut state, cancel("acme/a")), CatalogError::NoPendingUpgrade { .. }));
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), cancel("acme/a")]);
+    assert!(matches!(expect_refused(&mut state, cancel_upgrade("acme/a")), CatalogError::NoPendingUpgrade { .. }));
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), cancel_upgrade("acme/a")]);
     assert!(last_upgrade(&state).outcome.is_some());
-    assert!(matches!(expect_refused(&mut state, cancel("acme/a")), CatalogError::NoPendingUpgrade { .. }));
+    assert!(matches!(expect_refused(&mut state, cancel_upgrade("acme/a")), CatalogError::NoPendingUpgrade { .. }));
 
-    must(&mut state, [upgrade("acme/a", "acme/kv@2")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2")]);
     let prepare_failure = |node| Change::RecordPrepared {
         group: GroupId(1),
         number: 2,
         node: NodeId(node),
         failure: Some("it is too large".into()),
     };
-    must(&mut state, [prepare_failure(4)]);
+    apply_all(&mut state, [prepare_failure(4)]);
     assert!(last_upgrade(&state).outcome.is_none(), "node 4 has no replica of the group");
-    must(&mut state, [prepare_failure(2)]);
+    apply_all(&mut state, [prepare_failure(2)]);
     let failure_text = last_upgrade(&state).outcome.expect("the upgrade has finished").failure.expect("the upgrade failed");
     assert_eq!(failure_text, "node 2 cannot run it: it is too large");
-    must(&mut state, [prepared(1, 2, 3)]);
+    apply_all(&mut state, [report_prepared(1, 2, 3)]);
     assert!(group(&state, "acme/a").pending_upgrade().is_none());
 }
 
@@ -156,7 +156,7 @@ fn invalid_upgrade_is_refused() {
     ));
     let memory =
         crate::PluginToPublish { kind: MachineKind::Memory, ..to_publish("acme/counter@1", b"counter") };
-    must(&mut state, [Change::PublishPlugin(memory)]);
+    apply_all(&mut state, [Change::PublishPlugin(memory)]);
     let error = expect_refused(&mut state, upgrade("acme/a", "acme/counter@1"));
     assert!(matches!(error, CatalogError::MachineKindMismatch { .. }), "{error}");
 }
@@ -164,24 +164,24 @@ fn invalid_upgrade_is_refused() {
 #[test]
 fn current_pending_and_rollback_versions_cannot_be_removed() {
     let mut state = three_versions();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2")]);
     for version in ["acme/kv@1", "acme/kv@2"] {
         let error = expect_refused(&mut state, remove_plugin(version));
         assert!(matches!(error, CatalogError::PluginInUse { .. }), "{error}");
     }
-    must(&mut state, [activated(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [report_activation(1, 1, b"kv 2", None)]);
     let error = expect_refused(&mut state, remove_plugin("acme/kv@1"));
     assert!(matches!(error, CatalogError::PluginInUse { .. }), "the version is the rollback target: {error}");
-    must(&mut state, [remove_plugin("acme/kv@3")]);
+    apply_all(&mut state, [remove_plugin("acme/kv@3")]);
 }
 
 #[test]
 fn activation_restores_upgrade_that_catalog_lost() {
     let mut state = three_versions();
-    must(&mut state, [activated(1, 4, b"kv 2", None)]);
+    apply_all(&mut state, [report_activation(1, 4, b"kv 2", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
     assert_eq!(group(&state, "acme/a").upgrades_requested, 4, "numbering continues after the restored upgrade");
-    must(&mut state, [activated(1, 3, b"kv 3", None), activated(1, 5, b"nobody knows", None)]);
+    apply_all(&mut state, [report_activation(1, 3, b"kv 3", None), report_activation(1, 5, b"nobody knows", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
 }
 
@@ -189,8 +189,8 @@ fn activation_restores_upgrade_that_catalog_lost() {
 fn stale_activation_report_only_updates_history() {
     let mut state = three_versions();
     // The cancellation comes too late: the upgrade is already in the group's log.
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), cancel("acme/a"), upgrade("acme/a", "acme/kv@3")]);
-    must(&mut state, [activated(1, 2, b"kv 3", None), activated(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), cancel_upgrade("acme/a"), upgrade("acme/a", "acme/kv@3")]);
+    apply_all(&mut state, [report_activation(1, 2, b"kv 3", None), report_activation(1, 1, b"kv 2", None)]);
     assert_eq!(current_plugin(&state), ("acme/kv@3".into(), PluginDigest::of(b"kv 3")));
     let first = group(&state, "acme/a").upgrades[0].clone();
     assert_eq!(first.outcome.and_then(|outcome| outcome.index), Some(101));
@@ -201,7 +201,7 @@ fn stale_activation_report_only_updates_history() {
 #[test]
 fn nodes_fetch_and_compile_the_upgrade_target() {
     let mut state = three_versions();
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), prepared(1, 1, 2)]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_prepared(1, 1, 2)]);
     let inventory = |plugins: &[&[u8]]| NodeInventory {
         engine_fingerprint: ENGINE.into(),
         replicas: [(GroupId(1), ReplicaId(3))].into(),
@@ -216,7 +216,7 @@ fn nodes_fetch_and_compile_the_upgrade_target() {
     let fetch = Instruction::Fetch { digest, from: vec![NodeId(1), NodeId(2), NodeId(4)] };
     assert_eq!(reconcile(&state, NodeId(3), &inventory(&[b"kv 1"])), [fetch, prepare.clone()]);
     assert_eq!(reconcile(&state, NodeId(3), &inventory(&[b"kv 1", b"kv 2"])), [prepare]);
-    must(&mut state, [prepared(1, 1, 3)]);
+    apply_all(&mut state, [report_prepared(1, 1, 3)]);
     assert_eq!(reconcile(&state, NodeId(3), &inventory(&[b"kv 1", b"kv 2"])), []);
 }
 
@@ -230,13 +230,13 @@ fn plugin_is_retained_while_published_or_in_group_history() {
         assert_eq!(unused_plugins(state, &stored), expected);
     };
     assert_unused(&state, &[b"never published"]);
-    must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", None)]);
-    must(&mut state, [upgrade("acme/a", "acme/kv@3"), activated(1, 2, b"kv 3", None)]);
-    must(&mut state, [remove_plugin("acme/kv@1")]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@3"), report_activation(1, 2, b"kv 3", None)]);
+    apply_all(&mut state, [remove_plugin("acme/kv@1")]);
     assert_unused(&state, &[b"never published"]);
-    must(&mut state, [delete("acme/a")]);
+    apply_all(&mut state, [delete_group("acme/a")]);
     assert_unused(&state, &[b"kv 1", b"never published"]);
-    must(&mut state, [remove_plugin("acme/kv@2"), remove_plugin("acme/kv@3")]);
+    apply_all(&mut state, [remove_plugin("acme/kv@2"), remove_plugin("acme/kv@3")]);
     assert_unused(&state, &all);
 }
 
@@ -247,9 +247,9 @@ fn upgrade_history_is_bounded_and_survives_snapshot() {
     for number in 1..=rounds {
         let (version, bytes): (_, &[u8]) =
             if number % 2 == 1 { ("acme/kv@2", b"kv 2") } else { ("acme/kv@1", b"kv 1") };
-        must(&mut state, [upgrade("acme/a", version), activated(1, number, bytes, None)]);
+        apply_all(&mut state, [upgrade("acme/a", version), report_activation(1, number, bytes, None)]);
     }
-    must(&mut state, [upgrade("acme/a", "acme/kv@3"), prepared(1, rounds + 1, 1)]);
+    apply_all(&mut state, [upgrade("acme/a", "acme/kv@3"), report_prepared(1, rounds + 1, 1)]);
     let upgrades = group(&state, "acme/a").upgrades;
     assert_eq!(upgrades.len(), limits::UPGRADES_MAX);
     assert_eq!(upgrades.last().map(|upgrade| upgrade.number), Some(rounds + 1));

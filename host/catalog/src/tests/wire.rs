@@ -1,8 +1,8 @@
 //! Tests of encoding and decoding the catalog's commands, replies, errors and snapshots.
 
 use super::fixtures::{
-    activated, cancel, checkpoints, complete, create, delete, drain, edit, furnished, group, learners, must,
-    note_broken, note_recovery, prepared, publish, raise, register, remove_node, remove_plugin, rollback,
+    report_activation, cancel_upgrade, set_checkpoints, complete_change, create_group, delete_group, drain, edit_members, sample_catalog, group, learners, apply_all,
+    report_broken, report_recovery, report_prepared, publish, raise_level, register, remove_node, remove_plugin, rollback,
     set_members, to_publish, upgrade, voters,
 };
 use crate::{CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, NewGroup};
@@ -63,23 +63,23 @@ fn commands_round_trip() {
         publish("acme/kv@1", b"kv"),
         Change::PublishPlugin(memory),
         remove_plugin("acme/kv@1"),
-        create("acme/a", "acme/kv@1", &[1, 2, 3]),
-        edit("acme/a", &[voters(&[4]), learners(&[5])].concat(), &[1], &[2]),
+        create_group("acme/a", "acme/kv@1", &[1, 2, 3]),
+        edit_members("acme/a", &[voters(&[4]), learners(&[5])].concat(), &[1], &[2]),
         set_members("acme/a", voters(&[1, 2])),
-        complete(3, 4),
-        note_recovery(1, 2, &[survivor]),
+        complete_change(3, 4),
+        report_recovery(1, 2, &[survivor]),
         Change::ChangeCatalogVoters { voters: vec![NodeId(2), NodeId(3)], changes: 4 },
         upgrade("acme/a", "acme/kv@2"),
         rollback("acme/a"),
-        cancel("acme/a"),
-        checkpoints("acme/a", CheckpointMode::Background),
-        prepared(1, 2, 3),
+        cancel_upgrade("acme/a"),
+        set_checkpoints("acme/a", CheckpointMode::Background),
+        report_prepared(1, 2, 3),
         Change::RecordPrepared { group: GroupId(1), number: 2, node: NodeId(3), failure: Some("why".into()) },
-        activated(1, 2, b"kv 2", None),
-        activated(1, 2, b"kv 2", Some("why")),
-        note_broken(3, 4, true),
-        delete("acme/a"),
-        raise(&[1, 2]),
+        report_activation(1, 2, b"kv 2", None),
+        report_activation(1, 2, b"kv 2", Some("why")),
+        report_broken(3, 4, true),
+        delete_group("acme/a"),
+        raise_level(&[1, 2]),
         remove_node(3),
     ] {
         let command = CatalogCommand { actor: "ada".into(), change, requester: None };
@@ -89,7 +89,7 @@ fn commands_round_trip() {
 
 #[test]
 fn every_group_limit_is_encoded() {
-    let mut change = create("acme/a", "acme/kv@1", &[1]);
+    let mut change = create_group("acme/a", "acme/kv@1", &[1]);
     let Change::CreateGroup(NewGroup { limits, .. }) = &mut change else { panic!("expected CreateGroup") };
     limits.timer_retry_ms_max = 1;
     let mut wire = v1::Command::from(&CatalogCommand { actor: "ada".into(), change, requester: None });
@@ -120,10 +120,10 @@ fn errors_round_trip() {
 
 #[test]
 fn replies_round_trip() {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1, 2])]);
     let mut later = state.clone();
-    must(&mut later, [delete("acme/a")]);
+    apply_all(&mut later, [delete_group("acme/a")]);
     for reply in [
         CatalogReply::Node(state.nodes().next().expect("four nodes").clone()),
         CatalogReply::Plugin(state.plugins().next().expect("one plugin").clone()),
@@ -139,19 +139,19 @@ fn replies_round_trip() {
 
 #[test]
 fn state_round_trips() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     assert_eq!(CatalogState::decode(&CatalogState::default().encode()), Ok(CatalogState::default()));
-    must(&mut state, [drain(3), create("acme/a", "acme/kv@1", &[1, 2]), create("acme/b", "acme/kv@1", &[4])]);
-    must(&mut state, [delete("acme/a"), edit("acme/b", &learners(&[1]), &[], &[])]);
-    must(&mut state, [complete(2, 1), edit("acme/b", &voters(&[2]), &[], &[])]);
-    must(&mut state, [edit("acme/b", &[], &[2, 4], &[1])]);
+    apply_all(&mut state, [drain(3), create_group("acme/a", "acme/kv@1", &[1, 2]), create_group("acme/b", "acme/kv@1", &[4])]);
+    apply_all(&mut state, [delete_group("acme/a"), edit_members("acme/b", &learners(&[1]), &[], &[])]);
+    apply_all(&mut state, [complete_change(2, 1), edit_members("acme/b", &voters(&[2]), &[], &[])]);
+    apply_all(&mut state, [edit_members("acme/b", &[], &[2, 4], &[1])]);
     let change = group(&state, "acme/b").pending_change.expect("a change is pending");
     assert_eq!((change.desired.len(), change.leaving.len()), (1, 1));
     let mut decoded = CatalogState::decode(&state.encode()).expect("just written");
     assert_eq!(decoded, state);
     // The private ID counters are restored too.
     for state in [&mut state, &mut decoded] {
-        must(state, [create("acme/c", "acme/kv@1", &[1])]);
+        apply_all(state, [create_group("acme/c", "acme/kv@1", &[1])]);
     }
     assert_eq!(decoded, state);
     assert_eq!(group(&decoded, "acme/c").id, GroupId(3));
@@ -159,8 +159,8 @@ fn state_round_trips() {
 
 #[test]
 fn group_without_roles_or_initial_members_decodes() {
-    let mut state = furnished();
-    must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1, 2])]);
     let mut wire = v1::State::decode(&state.encode()[..]).expect("just written");
     wire.groups[0].founders.clear();
     wire.groups[0].members.iter_mut().for_each(|member| member.role = 0);

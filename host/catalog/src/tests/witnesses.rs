@@ -2,7 +2,7 @@
 
 use super::changes::expect_refused;
 use super::fixtures::{
-    change, complete, create, drain, edit, furnished, group, ids, learners, must, reconcile, register_as,
+    try_apply, complete_change, create_group, drain, edit_members, sample_catalog, group, node_ids, learners, apply_all, reconcile, register_as,
     set_members, voters, witnesses,
 };
 use crate::{CatalogError, CatalogState, Change, NodeInventory, Instruction, NewGroup};
@@ -14,8 +14,8 @@ fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
         execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
-        nodes: ids(data),
-        witnesses: ids(witnesses),
+        nodes: node_ids(data),
+        witnesses: node_ids(witnesses),
         limits: GroupLimits::default(),
         freeze_after_traps: 0,
         checkpoints: quorate_types::CheckpointMode::Inline,
@@ -26,8 +26,8 @@ fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
 /// Returns a catalog of four nodes, where the group `acme/a` has data on nodes 1 and 2, and a witness on node
 /// 3.
 fn with_witness() -> CatalogState {
-    let mut state = furnished();
-    must(&mut state, [create_with(&[1, 2], &[3])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [create_with(&[1, 2], &[3])]);
     state
 }
 
@@ -49,42 +49,42 @@ fn group_can_be_created_with_witnesses() {
 
 #[test]
 fn witnesses_must_be_fewer_than_data_voters() {
-    let mut state = furnished();
+    let mut state = sample_catalog();
     assert_invalid_membership(&mut state, create_with(&[1], &[2]), "fewer witnesses");
     assert_invalid_membership(&mut state, create_with(&[1, 2], &[3, 4]), "fewer witnesses");
     assert_invalid_membership(&mut state, create_with(&[], &[3]), "holds data");
     assert_invalid_membership(&mut state, create_with(&[1, 2], &[2]), "twice");
-    must(&mut state, [drain(4)]);
+    apply_all(&mut state, [drain(4)]);
     assert_eq!(
         expect_refused(&mut state, create_with(&[1, 2], &[4])),
         CatalogError::NodeDraining { node: NodeId(4) }
     );
     let mut state = with_witness();
-    assert_invalid_membership(&mut state, edit("acme/a", &[], &[2], &[]), "fewer witnesses");
-    assert_invalid_membership(&mut state, edit("acme/a", &witnesses(&[4]), &[], &[]), "fewer witnesses");
+    assert_invalid_membership(&mut state, edit_members("acme/a", &[], &[2], &[]), "fewer witnesses");
+    assert_invalid_membership(&mut state, edit_members("acme/a", &witnesses(&[4]), &[], &[]), "fewer witnesses");
 }
 
 #[test]
 fn witness_cannot_be_converted_to_or_from_data_replica() {
     let mut state = with_witness();
-    assert_invalid_membership(&mut state, edit("acme/a", &[], &[], &[3]), "holds a witness");
-    assert_invalid_membership(&mut state, edit("acme/a", &learners(&[3]), &[], &[]), "holds a witness");
+    assert_invalid_membership(&mut state, edit_members("acme/a", &[], &[], &[3]), "holds a witness");
+    assert_invalid_membership(&mut state, edit_members("acme/a", &learners(&[3]), &[], &[]), "holds a witness");
     let mut all = voters(&[1, 2, 3]);
     assert_invalid_membership(&mut state, set_members("acme/a", all), "another kind");
     all = voters(&[1, 4]);
     all.extend(witnesses(&[2]));
     assert_invalid_membership(&mut state, set_members("acme/a", all), "another kind");
     // Once the removal has completed, the node can rejoin in any role, with a new replica ID.
-    must(&mut state, [edit("acme/a", &[], &[3], &[])]);
-    assert_invalid_membership(&mut state, edit("acme/a", &voters(&[3]), &[], &[]), "another kind");
-    must(&mut state, [complete(1, 1), edit("acme/a", &voters(&[3]), &[], &[])]);
+    apply_all(&mut state, [edit_members("acme/a", &[], &[3], &[])]);
+    assert_invalid_membership(&mut state, edit_members("acme/a", &voters(&[3]), &[], &[]), "another kind");
+    apply_all(&mut state, [complete_change(1, 1), edit_members("acme/a", &voters(&[3]), &[], &[])]);
     assert_eq!(group(&state, "acme/a").replica_on(NodeId(3)), Some(ReplicaId(4)));
 }
 
 #[test]
 fn witness_needs_no_plugin_or_matching_engine() {
-    let mut state = furnished();
-    must(&mut state, [register_as(5, "five:1", "another engine"), create_with(&[1, 2], &[5])]);
+    let mut state = sample_catalog();
+    apply_all(&mut state, [register_as(5, "five:1", "another engine"), create_with(&[1, 2], &[5])]);
     let inventory = NodeInventory { engine_fingerprint: "another engine".into(), ..NodeInventory::default() };
     let instructions = reconcile(&state, NodeId(5), &inventory);
     assert!(
@@ -93,11 +93,11 @@ fn witness_needs_no_plugin_or_matching_engine() {
     );
     // Every node is a source of plugins, including one that only has a witness.
     let inventory = NodeInventory { engine_fingerprint: super::fixtures::ENGINE.into(), ..NodeInventory::default() };
-    must(&mut state, [create("acme/b", "acme/kv@1", &[1, 2]), edit("acme/b", &voters(&[3]), &[], &[])]);
+    apply_all(&mut state, [create_group("acme/b", "acme/kv@1", &[1, 2]), edit_members("acme/b", &voters(&[3]), &[], &[])]);
     for instruction in reconcile(&state, NodeId(3), &inventory) {
         if let Instruction::Fetch { from, .. } = instruction {
             assert_eq!(from, [1, 2, 4, 5].map(NodeId));
         }
     }
-    assert!(change(&mut state, edit("acme/b", &witnesses(&[5]), &[], &[])).is_ok());
+    assert!(try_apply(&mut state, edit_members("acme/b", &witnesses(&[5]), &[], &[])).is_ok());
 }

@@ -22,7 +22,7 @@ impl ClusterReconciler {
     pub(super) fn decide(&mut self, view: &View<'_>, identity: &NodeIdentity, pass: &mut Pass<'_>) {
         self.writes.expire(pass.now);
         let level = view.catalog.level();
-        let write = match (view.catalog.cluster(), view.cluster) {
+        let write = match (view.catalog.cluster_id(), view.cluster) {
             (Some(id), None) => Some(ControlEffect::StoreClusterId(id)),
             _ if level > view.stored_level.max(Level::AUTOMATIC_MAX) => Some(ControlEffect::StoreLevel(level)),
             _ => None,
@@ -60,7 +60,7 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, p
     let is_registered = |member: &Member| catalog.node(member.node).is_some();
     // A newly bootstrapped cluster has an ID before its catalog has one, and has no earlier release to roll
     // back to.
-    let is_new = view.cluster.is_some() && catalog.cluster().is_none();
+    let is_new = view.cluster.is_some() && catalog.cluster_id().is_none();
     let waits_for_operator = !(is_new || pass.policy.finalizes_upgrades || planted!(FinalizeUnasked));
     let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::READ };
     if catalog.level() >= highest || !own.members.iter().all(is_registered) {
@@ -70,7 +70,7 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, p
         catalog.node(node).is_some_and(|node| node.status == NodeStatus::Draining)
             && !view.supported_levels.contains_key(&node)
             && !own.has_voter_on(node)
-            && catalog.group_on(node).is_none()
+            && catalog.any_group_on(node).is_none()
     };
     let nodes = catalog.nodes().map(|node| node.id).filter(|node| !is_abandoned(*node));
     let lowest_supported = nodes.map(|node| view.supported_levels.get(&node).copied()).min().flatten();
@@ -96,13 +96,13 @@ fn add_configured_voters(
     catalog: &LeadingReplica,
     pass: &mut Pass<'_>,
 ) {
-    let (configuration, changes) = (&catalog.applied.configuration, view.catalog.own_members().changes);
+    let (configuration, changes) = (&catalog.applied.configuration, view.catalog.catalog_members().changes);
     let is_available = |node: &NodeId| view.catalog.node(*node).is_some() && view.reachable.contains(node);
     let voters = configuration.members.iter().filter(|member| member.role.votes());
     let has_grown = identity.configured_nodes.iter().any(|node| !configuration.has_voter_on(*node))
         && voters.map(|member| member.node).all(|node| identity.configured_nodes.contains(&node));
     if changes == 0
-        && !view.catalog.own_members().is_pinned
+        && !view.catalog.catalog_members().is_pinned
         && has_grown
         && !configuration.is_joint()
         && identity.configured_nodes.iter().all(is_available)

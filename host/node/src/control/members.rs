@@ -73,7 +73,7 @@ impl<'a> DesiredMembers<'a> {
     /// `current` lists the group's current members.
     fn for_group(catalog: &'a CatalogState, group: GroupId, current: &[Member]) -> Option<Self> {
         if group.is_catalog() {
-            let (number, members) = (catalog.own_members().changes, catalog.own_wanted(current));
+            let (number, members) = (catalog.catalog_members().changes, catalog.desired_catalog_members(current));
             return Some(Self { number, members: members.into(), awaits_report: false });
         }
         let group = catalog.group(group)?;

@@ -713,7 +713,7 @@ fn adding_nodes_to_the_configuration_does_not_pin_the_voters() {
     ));
     node.lead_catalog(&[1]);
     node.apply_cluster_change();
-    let own = node.catalog.own_members();
+    let own = node.catalog.catalog_members();
     assert_eq!((own.voters.len(), own.is_pinned), (4, false));
 }
 

@@ -131,7 +131,7 @@ impl Liveness {
         let contacts_changed = node.vitals.as_ref().is_none_or(|last| last.hears != vitals.hears);
         node.is_failed = vitals.is_failed
             || catalog.node(id).is_none_or(|registered| registered.directory != vitals.folder)
-            || catalog.own_members().lost.contains(&id);
+            || catalog.catalog_members().lost.contains(&id);
         (node.vitals, node.reported_at, node.misses) = (Some(vitals), now, 0);
         if !node.is_failed {
             if node.is_in_outage {

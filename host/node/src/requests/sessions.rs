@@ -17,7 +17,7 @@ const CLUSTER_OFFSETS: u32 = 1 << 20;
 #[must_use]
 pub fn open_session(catalog: &CatalogState, group: GroupId, timeout_ms: u64) -> Command {
     let is_scoped = catalog.level() >= Level::SAFEGUARDS && !planted!(UnscopedSession);
-    let scope = catalog.cluster().filter(|_| is_scoped).map_or(0, |cluster| {
+    let scope = catalog.cluster_id().filter(|_| is_scoped).map_or(0, |cluster| {
         let [a, b, c, d, ..] = *cluster.as_bytes();
         #[expect(clippy::cast_possible_truncation, reason = "scopes may repeat after 2^32 groups")]
         let group = group.0 as u32;

@@ -264,7 +264,7 @@ fn recovered_catalog_restores_lost_merge_from_ranges() {
         let before = world.cluster.catalog.clone();
         world.begin(ReshardingGoal::Merge);
         world.run(steps);
-        let survivors = before.own_wanted(&[]);
+        let survivors = before.desired_catalog_members(&[]);
         world.cluster.catalog = before;
         world.apply(Change::RecordRecovery { group: GroupId::CATALOG, epoch: 1, survivors });
         assert_eq!(world.settle(), ["1"; 4], "after {steps} steps");

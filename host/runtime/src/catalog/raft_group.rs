@@ -41,7 +41,7 @@ impl Catalog {
         let current = self.raft_configuration();
         let state = self.cluster.catalog_state();
         let info = catalog_group();
-        let wanted = state.own_wanted(&current.members);
+        let wanted = state.desired_catalog_members(&current.members);
         let is_settled = !current.is_joint() && same_members(&current.members, &wanted);
         let status = GroupStatus::new(self);
         let leader = status.leader_of(GroupId::CATALOG, &current.members, &self.cluster.reachable());
@@ -68,10 +68,10 @@ impl Catalog {
             snapshot_failure: status.snapshot_failure(GroupId::CATALOG),
             members: current.members,
             placement: GroupPlacement {
-                is_pinned: state.own_members().is_pinned,
+                is_pinned: state.catalog_members().is_pinned,
                 ..GroupPlacement::default()
             },
-            member_changes_requested: state.own_members().changes,
+            member_changes_requested: state.catalog_members().changes,
             pending_member_change: (!is_settled).then_some(MembersChangeView { target: wanted, started_ms: 0 }),
             leader,
             local: None,

@@ -14,7 +14,7 @@ impl Cluster {
         // Wait for a new cluster to raise its level. Otherwise the version of its first groups would depend
         // on timing.
         let is_level_about_to_rise = || {
-            let is_new = self.id().is_some() && self.catalog_state().cluster().is_none();
+            let is_new = self.id().is_some() && self.catalog_state().cluster_id().is_none();
             is_new && self.known_nodes().iter().all(|node| self.is_connected(*node))
         };
         let wait_deadline = deadline.at_most(BOOTSTRAP_WAIT_MAX);

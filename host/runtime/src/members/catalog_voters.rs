@@ -25,14 +25,14 @@ impl Members {
         let current = self.catalog.raft_configuration();
         let state = self.cluster.catalog_state();
         let before: BTreeSet<NodeId> = state
-            .own_wanted(&current.members)
+            .desired_catalog_members(&current.members)
             .iter()
             .filter(|member| member.role.votes())
             .map(|member| member.node)
             .collect();
         let after = edit_voters(&before, edit)?;
         let voters = after.iter().copied().collect();
-        let change = Change::ChangeCatalogVoters { voters, changes: state.own_members().changes };
+        let change = Change::ChangeCatalogVoters { voters, changes: state.catalog_members().changes };
         // Skip the quorum check if the catalog would refuse the change anyway, such as for an unknown node,
         // because its error is more specific.
         if self.catalog.dry_run(&self.catalog.command_for(change.clone())).is_ok() {

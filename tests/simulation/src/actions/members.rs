@@ -101,7 +101,7 @@ impl Simulation {
             }
             let nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).collect();
             let voters: Vec<NodeId> = nodes.into_iter().filter(|_| self.random.upsets.chance(750)).collect();
-            let changes = catalog.own_members().changes;
+            let changes = catalog.catalog_members().changes;
             self.coverage.own_changes += 1;
             return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
         }

@@ -157,7 +157,7 @@ impl Simulation {
             },
         );
         voters.iter().filter(|node| !down.contains(node)).count() > voters.len() / 2
-            && self.catalog().own_members().voters.iter().all(|voter| voters.contains(voter))
+            && self.catalog().catalog_members().voters.iter().all(|voter| voters.contains(voter))
     }
 
     /// Checks the group that has lost its quorum, and requests a recovery unless a request is already in

@@ -19,7 +19,7 @@ impl Simulation {
         let leaving = self.leaving.filter(|id| catalog.node(*id).is_some());
         let Some(id) = leaving.or_else(|| self.some_spare_node(&catalog)) else { return };
         self.leaving = Some(id);
-        if let Some(group) = catalog.group_on(id) {
+        if let Some(group) = catalog.any_group_on(id) {
             return self.move_away(&catalog, group, id);
         }
         let now = self.configuration(GroupId::CATALOG);
@@ -29,11 +29,11 @@ impl Simulation {
             |now| now.members.into_iter().chain(now.outgoing).collect::<Vec<Member>>(),
         );
         let votes = |member: &&Member| member.role.votes();
-        let wanted = catalog.own_wanted(&now);
+        let wanted = catalog.desired_catalog_members(&now);
         let voters: BTreeSet<NodeId> = wanted.iter().filter(votes).map(|member| member.node).collect();
         if voters.contains(&id) {
             let voters = voters.into_iter().filter(|voter| *voter != id).collect();
-            let changes = catalog.own_members().changes;
+            let changes = catalog.catalog_members().changes;
             return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
         }
         if now.iter().filter(votes).any(|member| member.node == id) {

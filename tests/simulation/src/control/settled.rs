@@ -14,7 +14,7 @@ impl Simulation {
         let now = self.checks.configuration(group).cloned();
         if group.is_catalog() {
             let now = now?;
-            let wanted = catalog.own_wanted(&now.members);
+            let wanted = catalog.desired_catalog_members(&now.members);
             return (!same_members(&now.members, &wanted)).then(|| format!("it is to have {wanted:?}"));
         }
         let group = catalog.group(group)?;

@@ -65,7 +65,7 @@ impl Simulation {
             return;
         }
         self.coverage.nodes_removed += 1;
-        if let Some(group) = catalog.group_on(node) {
+        if let Some(group) = catalog.any_group_on(node) {
             let what = format!("node {node} is removed, and group {} has a member there", group.id);
             self.checks.violate(Invariant::Removed, what);
         }

@@ -55,7 +55,7 @@ fn admit(
         return Err("the mode is advise".into());
     }
     let changes = if group.is_catalog() {
-        Some(catalog.own_members().changes)
+        Some(catalog.catalog_members().changes)
     } else {
         catalog.group(group).map(|group| group.membership_changes)
     };

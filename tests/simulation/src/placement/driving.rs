@@ -123,7 +123,7 @@ impl Simulation {
                     for decision in &mut decisions {
                         decision.changes = catalog
                             .group(decision.group)
-                            .map_or(catalog.own_members().changes, |group| group.membership_changes);
+                            .map_or(catalog.catalog_members().changes, |group| group.membership_changes);
                     }
                 }
                 self.check_proposal(id, &decisions);

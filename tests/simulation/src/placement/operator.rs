@@ -154,8 +154,8 @@ impl Simulation {
     pub(super) fn duty_of(&self, catalog: &CatalogState, node: NodeId) -> Option<GroupId> {
         let is_voter = |member: &Member| member.node == node && member.role == MemberRole::Voter;
         let configuration = self.checks.configuration(GroupId::CATALOG);
-        let votes = catalog.own_members().voters.contains(&node)
+        let votes = catalog.catalog_members().voters.contains(&node)
             || configuration.is_none_or(|now| now.members.iter().chain(&now.outgoing).any(is_voter));
-        catalog.group_on(node).map(|group| group.id).or(votes.then_some(GroupId::CATALOG))
+        catalog.any_group_on(node).map(|group| group.id).or(votes.then_some(GroupId::CATALOG))
     }
 }

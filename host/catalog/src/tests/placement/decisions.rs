@@ -1,10 +1,10 @@
 //! Tests of how the catalog accepts or rejects the placement driver's decisions.
 
-use super::{Catalog, moving, pause, pin, request_drain, settings, transfer};
+use super::{TestCatalog, move_replica, pause, pin, request_drain, settings, transfer};
 use crate::{
     CatalogError, Change, DrivenMove, LifecycleChange, PlacementChange,
     tests::fixtures::{
-        complete, delete, drain, edit, ids, note_broken, note_recovery, remove_node, voters, witnesses,
+        complete_change, delete_group, drain, edit_members, node_ids, report_broken, report_recovery, remove_node, voters, witnesses,
     },
 };
 use quorate_types::{
@@ -17,40 +17,40 @@ use quorate_types::{
 
 #[test]
 fn a_move_is_recorded_until_it_completes_and_does_not_pin() {
-    let mut catalog = Catalog::acting();
-    assert!(catalog.accepts(1, Spread, moving(3, 4)));
-    assert_eq!(catalog.wanted(1), [1, 2, 4]);
+    let mut catalog = TestCatalog::in_act_mode();
+    assert!(catalog.accepts(1, Spread, move_replica(3, 4)));
+    assert_eq!(catalog.desired_nodes(1), [1, 2, 4]);
     assert_eq!(
         catalog.group(1).driven_move(),
         Some(DrivenMove { from: NodeId(3), to: NodeId(4), rule: Spread })
     );
-    assert!(!catalog.accepts(1, Repair, moving(2, 5)), "one move per group");
+    assert!(!catalog.accepts(1, Repair, move_replica(2, 5)), "one move per group");
     assert!(matches!(catalog.apply(remove_node(4)), Err(CatalogError::NodeInUse { .. })));
     catalog.position.time_ms = 20_000;
-    catalog.must(complete(1, 1));
+    catalog.apply_ok(complete_change(1, 1));
     let group = catalog.group(1);
     assert_eq!((group.driven_move(), group.moved_ms, group.placement.is_pinned), (None, 20_000, false));
 }
 
 #[test]
 fn outdated_and_impossible_decisions_do_not_affect_the_rest_of_a_batch() {
-    let mut catalog = Catalog::acting();
+    let mut catalog = TestCatalog::in_act_mode();
     let decisions = vec![
-        catalog.plan(1, Repair, moving(3, 4)),
-        catalog.plan(2, Repair, moving(3, 4)),
-        catalog.plan(3, Spread, moving(3, 4)),
-        catalog.plan(4, Spread, moving(3, 5)),
-        catalog.plan(4, Spread, moving(3, 6)),
-        catalog.plan(4, Spread, moving(3, 2)),
-        catalog.plan(4, Spread, moving(5, 4)),
+        catalog.plan(1, Repair, move_replica(3, 4)),
+        catalog.plan(2, Repair, move_replica(3, 4)),
+        catalog.plan(3, Spread, move_replica(3, 4)),
+        catalog.plan(4, Spread, move_replica(3, 5)),
+        catalog.plan(4, Spread, move_replica(3, 6)),
+        catalog.plan(4, Spread, move_replica(3, 2)),
+        catalog.plan(4, Spread, move_replica(5, 4)),
         catalog.plan(4, BalanceLeaders, transfer(1, 4)),
         catalog.plan(4, Spread, CancelMove),
-        catalog.plan(4, Spread, moving(3, 4)),
+        catalog.plan(4, Spread, move_replica(3, 4)),
     ];
     for change in
-        [edit("acme/1", &[], &[1], &[]), delete("acme/2"), pin("acme/3", true), drain(5), remove_node(6)]
+        [edit_members("acme/1", &[], &[1], &[]), delete_group("acme/2"), pin("acme/3", true), drain(5), remove_node(6)]
     {
-        catalog.must(change);
+        catalog.apply_ok(change);
     }
     assert_eq!(catalog.decide(decisions).iter().position(|is_accepted| *is_accepted), Some(9));
     assert_eq!(catalog.state.placement_history().count(), 1);
@@ -58,23 +58,23 @@ fn outdated_and_impossible_decisions_do_not_affect_the_rest_of_a_batch() {
 
 #[test]
 fn moves_are_limited_and_cancellation_frees_a_slot() {
-    let mut catalog = Catalog::acting();
-    catalog.must(settings(PlacementSettingsEdit {
+    let mut catalog = TestCatalog::in_act_mode();
+    catalog.apply_ok(settings(PlacementSettingsEdit {
         moves_max: Some(2),
         moves_per_node_max: Some(1),
         ..Default::default()
     }));
     let moves =
-        [(1, 4), (2, 4), (2, 5), (3, 6)].map(|(group, to)| catalog.plan(group, Spread, moving(3, to)));
+        [(1, 4), (2, 4), (2, 5), (3, 6)].map(|(group, to)| catalog.plan(group, Spread, move_replica(3, to)));
     assert_eq!(catalog.decide(moves.into()), [true, false, true, false]);
 
-    let repair = catalog.plan(3, Repair, moving(3, 4));
+    let repair = catalog.plan(3, Repair, move_replica(3, 4));
     assert_eq!(
         catalog.decide(vec![repair.clone(), catalog.plan(1, Spread, CancelMove), repair]),
         [false, true, true]
     );
-    catalog.must(complete(1, 1));
-    assert_eq!(catalog.wanted(1), [1, 2, 3], "the canceled move can no longer complete");
+    catalog.apply_ok(complete_change(1, 1));
+    assert_eq!(catalog.desired_nodes(1), [1, 2, 3], "the canceled move can no longer complete");
     assert!(
         catalog.group(1).replica_on(NodeId(4)).is_some(),
         "the target may have joined, and must be removed"
@@ -83,126 +83,126 @@ fn moves_are_limited_and_cancellation_frees_a_slot() {
 
 #[test]
 fn advise_mode_admits_only_requested_drains_and_cancellations() {
-    let mut catalog = Catalog::acting();
-    assert!(catalog.accepts(4, Spread, moving(1, 6)));
-    catalog.must(settings(PlacementSettingsEdit { mode: Some(PlacementMode::Advise), ..Default::default() }));
-    assert!(!catalog.accepts(1, Repair, moving(3, 4)) && !catalog.accepts(1, BalanceLeaders, transfer(1, 2)));
+    let mut catalog = TestCatalog::in_act_mode();
+    assert!(catalog.accepts(4, Spread, move_replica(1, 6)));
+    catalog.apply_ok(settings(PlacementSettingsEdit { mode: Some(PlacementMode::Advise), ..Default::default() }));
+    assert!(!catalog.accepts(1, Repair, move_replica(3, 4)) && !catalog.accepts(1, BalanceLeaders, transfer(1, 2)));
     assert!(catalog.accepts(4, Spread, CancelMove));
-    assert!(!catalog.accepts(1, Drain, moving(3, 4)));
+    assert!(!catalog.accepts(1, Drain, move_replica(3, 4)));
 
-    catalog.must(request_drain(3, 1));
-    assert!(catalog.accepts(1, Drain, moving(3, 4)) && !catalog.accepts(2, Drain, moving(3, 5)));
-    catalog.must(request_drain(3, 4));
-    assert!(catalog.accepts(2, Drain, moving(3, 5)) && catalog.accepts(2, Drain, CancelMove));
-    catalog.must(drain(3));
-    assert!(!catalog.accepts(3, Drain, moving(3, 5)), "a node that is only closed keeps its replicas");
+    catalog.apply_ok(request_drain(3, 1));
+    assert!(catalog.accepts(1, Drain, move_replica(3, 4)) && !catalog.accepts(2, Drain, move_replica(3, 5)));
+    catalog.apply_ok(request_drain(3, 4));
+    assert!(catalog.accepts(2, Drain, move_replica(3, 5)) && catalog.accepts(2, Drain, CancelMove));
+    catalog.apply_ok(drain(3));
+    assert!(!catalog.accepts(3, Drain, move_replica(3, 5)), "a node that is only closed keeps its replicas");
 }
 
 #[test]
 fn a_pause_stops_everything_until_it_expires_or_is_ended() {
-    let mut catalog = Catalog::acting();
-    catalog.must(request_drain(3, 4));
-    catalog.must(pause(500));
+    let mut catalog = TestCatalog::in_act_mode();
+    catalog.apply_ok(request_drain(3, 4));
+    catalog.apply_ok(pause(500));
     catalog.position.time_ms += 499;
-    assert!(!catalog.accepts(1, Repair, moving(2, 4)) && !catalog.accepts(1, Drain, moving(3, 4)));
+    assert!(!catalog.accepts(1, Repair, move_replica(2, 4)) && !catalog.accepts(1, Drain, move_replica(3, 4)));
     catalog.position.time_ms += 1;
-    assert!(catalog.accepts(1, Drain, moving(3, 4)));
-    catalog.must(pause(500));
-    catalog.must(Change::Placement(PlacementChange::Resume));
+    assert!(catalog.accepts(1, Drain, move_replica(3, 4)));
+    catalog.apply_ok(pause(500));
+    catalog.apply_ok(Change::Placement(PlacementChange::Resume));
     assert!(catalog.accepts(2, BalanceLeaders, transfer(1, 2)));
 }
 
 #[test]
 fn repair_amends_a_manual_change_and_a_cancellation_restores_it() {
-    let mut catalog = Catalog::acting();
-    catalog.must(edit("acme/1", &witnesses(&[4]), &[], &[]));
+    let mut catalog = TestCatalog::in_act_mode();
+    catalog.apply_ok(edit_members("acme/1", &witnesses(&[4]), &[], &[]));
     let requested = catalog.group(1).desired_members().to_vec();
-    assert!(catalog.accepts(1, Repair, moving(3, 5)));
-    assert_eq!(catalog.wanted(1), [1, 2, 4, 5]);
+    assert!(catalog.accepts(1, Repair, move_replica(3, 5)));
+    assert_eq!(catalog.desired_nodes(1), [1, 2, 4, 5]);
     assert!(catalog.accepts(1, Repair, CancelMove));
     assert_eq!(catalog.group(1).desired_members(), requested);
 }
 
 #[test]
 fn repair_replaces_every_joining_replica_of_a_manual_change() {
-    let mut catalog = Catalog::acting();
-    catalog.must(super::register(7));
-    catalog.must(edit("acme/1", &witnesses(&[4, 5]), &[], &[]));
-    assert!(catalog.accepts(1, Repair, moving(4, 6)) && catalog.accepts(1, Repair, moving(5, 7)));
-    assert_eq!(catalog.wanted(1), [1, 2, 3, 6, 7]);
+    let mut catalog = TestCatalog::in_act_mode();
+    catalog.apply_ok(super::register(7));
+    catalog.apply_ok(edit_members("acme/1", &witnesses(&[4, 5]), &[], &[]));
+    assert!(catalog.accepts(1, Repair, move_replica(4, 6)) && catalog.accepts(1, Repair, move_replica(5, 7)));
+    assert_eq!(catalog.desired_nodes(1), [1, 2, 3, 6, 7]);
     assert_eq!(catalog.group(1).desired_members()[3].role, MemberRole::Witness);
 }
 
 #[test]
 fn pinned_and_deleted_groups_are_repaired_but_not_balanced() {
-    let mut catalog = Catalog::acting();
-    catalog.must(edit("acme/1", &voters(&[6]), &[1], &[]));
-    catalog.must(complete(1, 1));
-    catalog.must(Change::Lifecycle(LifecycleChange::SoftDelete("acme/2".parse().expect("a name"))));
+    let mut catalog = TestCatalog::in_act_mode();
+    catalog.apply_ok(edit_members("acme/1", &voters(&[6]), &[1], &[]));
+    catalog.apply_ok(complete_change(1, 1));
+    catalog.apply_ok(Change::Lifecycle(LifecycleChange::SoftDelete("acme/2".parse().expect("a name"))));
     for group in [1, 2] {
         assert!(
-            !catalog.accepts(group, Spread, moving(3, 4)) && catalog.accepts(group, Repair, moving(3, 4))
+            !catalog.accepts(group, Spread, move_replica(3, 4)) && catalog.accepts(group, Repair, move_replica(3, 4))
         );
     }
-    catalog.must(complete(1, 2));
-    catalog.must(pin("acme/1", false));
-    assert!(catalog.accepts(1, Spread, moving(4, 5)));
+    catalog.apply_ok(complete_change(1, 2));
+    catalog.apply_ok(pin("acme/1", false));
+    assert!(catalog.accepts(1, Spread, move_replica(4, 5)));
 }
 
 #[test]
 fn move_survives_target_replacement_but_no_other_change() {
-    let mut catalog = Catalog::acting();
-    assert!(catalog.accepts(1, Spread, moving(3, 4)));
+    let mut catalog = TestCatalog::in_act_mode();
+    assert!(catalog.accepts(1, Spread, move_replica(3, 4)));
     let target = catalog.group(1).replica_on(NodeId(4)).expect("the new replica").0;
     let before = catalog.state.clone();
     for (change, survives) in [
-        (note_broken(4, target, true), true),
-        (note_broken(4, target, false), false),
-        (note_recovery(1, 1, &catalog.group(1).members[..1]), false),
-        (edit("acme/1", &voters(&[5]), &[], &[]), false),
+        (report_broken(4, target, true), true),
+        (report_broken(4, target, false), false),
+        (report_recovery(1, 1, &catalog.group(1).members[..1]), false),
+        (edit_members("acme/1", &voters(&[5]), &[], &[]), false),
     ] {
         catalog.state = before.clone();
-        catalog.must(change);
+        catalog.apply_ok(change);
         assert_eq!((catalog.group(1).membership_changes, catalog.group(1).driven_move().is_some()), (2, survives));
     }
 }
 
 #[test]
 fn replacement_during_drain_neither_shrinks_nor_pins_group() {
-    let mut catalog = Catalog::acting();
-    for change in [request_drain(3, 1), note_broken(3, 3, true), complete(1, 1), complete(1, 2)] {
-        catalog.must(change);
+    let mut catalog = TestCatalog::in_act_mode();
+    for change in [request_drain(3, 1), report_broken(3, 3, true), complete_change(1, 1), complete_change(1, 2)] {
+        catalog.apply_ok(change);
     }
-    assert!(catalog.accepts(1, Drain, moving(3, 4)));
-    assert_eq!((catalog.wanted(1), catalog.group(1).placement.is_pinned), (vec![1, 2, 4], false));
+    assert!(catalog.accepts(1, Drain, move_replica(3, 4)));
+    assert_eq!((catalog.desired_nodes(1), catalog.group(1).placement.is_pinned), (vec![1, 2, 4], false));
 }
 
 #[test]
 fn only_a_manual_change_pins_the_catalogs_voters() {
-    let mut catalog = Catalog::acting();
-    let five = || SetCatalogVoters(ids(&[1, 2, 3, 4, 5]));
-    catalog.must(Change::Placement(PlacementChange::GrowCatalogVoters { voters: ids(&[1, 2, 3]), changes: 0 }));
+    let mut catalog = TestCatalog::in_act_mode();
+    let five = || SetCatalogVoters(node_ids(&[1, 2, 3, 4, 5]));
+    catalog.apply_ok(Change::Placement(PlacementChange::GrowCatalogVoters { voters: node_ids(&[1, 2, 3]), changes: 0 }));
     assert!(catalog.accepts(0, CatalogVoters, five()));
-    catalog.must(Change::ChangeCatalogVoters { voters: ids(&[1, 2, 3]), changes: 2 });
+    catalog.apply_ok(Change::ChangeCatalogVoters { voters: node_ids(&[1, 2, 3]), changes: 2 });
     assert!(!catalog.accepts(0, CatalogVoters, five()));
-    assert!(catalog.accepts(0, Repair, SetCatalogVoters(ids(&[1, 2, 6]))));
-    assert!(!catalog.accepts(0, Drain, SetCatalogVoters(ids(&[1, 2, 4]))));
-    catalog.must(request_drain(6, 1));
-    assert!(catalog.accepts(0, Drain, SetCatalogVoters(ids(&[1, 2, 4]))));
-    catalog.must(pin("quorate/catalog", false));
+    assert!(catalog.accepts(0, Repair, SetCatalogVoters(node_ids(&[1, 2, 6]))));
+    assert!(!catalog.accepts(0, Drain, SetCatalogVoters(node_ids(&[1, 2, 4]))));
+    catalog.apply_ok(request_drain(6, 1));
+    assert!(catalog.accepts(0, Drain, SetCatalogVoters(node_ids(&[1, 2, 4]))));
+    catalog.apply_ok(pin("quorate/catalog", false));
     assert!(catalog.accepts(0, CatalogVoters, five()));
 }
 
 #[test]
 fn a_recovered_catalog_grows_again_without_its_lost_nodes() {
-    let mut catalog = Catalog::acting();
-    let outdated = catalog.plan(0, CatalogVoters, SetCatalogVoters(ids(&[1, 7, 8])));
+    let mut catalog = TestCatalog::in_act_mode();
+    let outdated = catalog.plan(0, CatalogVoters, SetCatalogVoters(node_ids(&[1, 7, 8])));
     for change in
-        [note_recovery(0, 1, &catalog.group(1).members[..1]), super::register(7), super::register(8)]
+        [report_recovery(0, 1, &catalog.group(1).members[..1]), super::register(7), super::register(8)]
     {
-        catalog.must(change);
+        catalog.apply_ok(change);
     }
     assert_eq!(catalog.decide(vec![outdated]), [false]);
-    assert!(!catalog.accepts(0, CatalogVoters, SetCatalogVoters(ids(&[1, 2, 7]))));
-    assert!(catalog.accepts(0, CatalogVoters, SetCatalogVoters(ids(&[1, 7, 8]))));
+    assert!(!catalog.accepts(0, CatalogVoters, SetCatalogVoters(node_ids(&[1, 2, 7]))));
+    assert!(catalog.accepts(0, CatalogVoters, SetCatalogVoters(node_ids(&[1, 7, 8]))));
 }

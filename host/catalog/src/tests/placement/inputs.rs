@@ -1,9 +1,9 @@
 //! Tests of the placement driver's inputs: settings, labels, drains and group preferences.
 
-use super::{Catalog, label, moving, pause, prefer, request_drain, settings, spread};
+use super::{TestCatalog, label, move_replica, pause, edit_placement, request_drain, settings, spread};
 use crate::{
     CatalogError, Change, Drain, LifecycleChange, NewImport, PlacementChange, ImportSource,
-    tests::fixtures::{ENGINE, complete, create, register_as},
+    tests::fixtures::{ENGINE, complete_change, create_group, register_as},
 };
 use quorate_replica::ports::StateDigest;
 use quorate_types::{
@@ -20,8 +20,8 @@ fn configure(labels: &str) -> Change {
 
 #[test]
 fn assigned_labels_and_a_drain_survive_a_restart() {
-    let mut catalog = Catalog::acting();
-    catalog.must(request_drain(1, 3));
+    let mut catalog = TestCatalog::in_act_mode();
+    catalog.apply_ok(request_drain(1, 3));
     for (change, labels) in [
         (configure("zone=a,rack=1"), "rack=1,zone=a"),
         (label("zone=b,tier=fast", &[]), "rack=1,tier=fast,zone=b"),
@@ -29,7 +29,7 @@ fn assigned_labels_and_a_drain_survive_a_restart() {
         (configure("zone=c"), "tier=fast,zone=b"),
         (label("", &["zone", "absent"]), "tier=fast,zone=c"),
     ] {
-        catalog.must(change);
+        catalog.apply_ok(change);
         let node = catalog.state.node(NodeId(1)).expect("registered");
         assert_eq!((node.labels().to_string().as_str(), node.drain), (labels, Some(Drain { concurrent_moves_max: 3 })));
     }
@@ -37,10 +37,10 @@ fn assigned_labels_and_a_drain_survive_a_restart() {
 
 #[test]
 fn edits_are_partial_and_idempotent() {
-    let mut catalog = Catalog::acting();
+    let mut catalog = TestCatalog::in_act_mode();
     let expected =
         PlacementSettings { dead_after_ms: 1_000, settle_ms: 0, ..catalog.state.placement_settings() };
-    let lead = |lead| prefer("acme/1", GroupPlacementEdit { lead: Some(lead), ..Default::default() });
+    let lead = |lead| edit_placement("acme/1", GroupPlacementEdit { lead: Some(lead), ..Default::default() });
     for (change, text) in [
         (
             settings(PlacementSettingsEdit {
@@ -56,10 +56,10 @@ fn edits_are_partial_and_idempotent() {
         (label("zone=a", &[]), "labels of node 1 set to [zone=a]"),
         (request_drain(1, 4), "drain of node 1 requested, 4 at once"),
     ] {
-        catalog.must(change.clone());
+        catalog.apply_ok(change.clone());
         let once = catalog.state.clone();
         assert_eq!(once.audit().next_back().expect("a record").description, text);
-        catalog.must(change);
+        catalog.apply_ok(change);
         assert_eq!(catalog.state, once);
     }
     assert_eq!(catalog.state.placement_settings(), expected);
@@ -68,9 +68,9 @@ fn edits_are_partial_and_idempotent() {
 
 #[test]
 fn invalid_input_is_refused_with_its_cause() {
-    let mut catalog = Catalog::acting();
-    catalog.must(configure("zone=a"));
-    (0..Labels::COUNT_MAX).for_each(|key| catalog.must(label(&format!("{key}=a"), &[])));
+    let mut catalog = TestCatalog::in_act_mode();
+    catalog.apply_ok(configure("zone=a"));
+    (0..Labels::COUNT_MAX).for_each(|key| catalog.apply_ok(label(&format!("{key}=a"), &[])));
     let none = PlacementSettingsEdit::default();
     for (change, expected) in [
         (settings(PlacementSettingsEdit { dead_after_ms: Some(999), ..none }), "dead_after_ms is 999"),
@@ -95,8 +95,8 @@ fn invalid_input_is_refused_with_its_cause() {
 
 #[test]
 fn import_keeps_preferences_and_is_repaired_after_upload() {
-    let mut catalog = Catalog::acting();
-    let Change::CreateGroup(mut group) = create("acme/5", "acme/kv@1", &[1, 2, 3]) else { unreachable!() };
+    let mut catalog = TestCatalog::in_act_mode();
+    let Change::CreateGroup(mut group) = create_group("acme/5", "acme/kv@1", &[1, 2, 3]) else { unreachable!() };
     group.placement.lead = "zone=a".parse().ok();
     let (placement, name) = (group.placement.clone(), group.name.detached(GroupId(5)));
     let source = ImportSource {
@@ -112,11 +112,11 @@ fn import_keeps_preferences_and_is_repaired_after_upload() {
     let import = NewImport { group, source, replace: false, paused: false };
     let begin = Change::Lifecycle(LifecycleChange::BeginImport(Box::new(import)));
     assert_eq!(begin.level(), Level::PLACEMENT);
-    catalog.must(begin);
-    assert!(!catalog.accepts(5, PlacementRule::Repair, moving(1, 4)));
-    catalog.must(Change::Lifecycle(LifecycleChange::StateUploaded(name.clone())));
-    assert!(catalog.accepts(5, PlacementRule::Repair, moving(3, 4)));
-    catalog.must(complete(5, 2));
-    catalog.must(Change::Lifecycle(LifecycleChange::FinishImport(name)));
-    assert_eq!((catalog.wanted(5), &catalog.group(5).placement), (vec![1, 2, 4], &placement));
+    catalog.apply_ok(begin);
+    assert!(!catalog.accepts(5, PlacementRule::Repair, move_replica(1, 4)));
+    catalog.apply_ok(Change::Lifecycle(LifecycleChange::StateUploaded(name.clone())));
+    assert!(catalog.accepts(5, PlacementRule::Repair, move_replica(3, 4)));
+    catalog.apply_ok(complete_change(5, 2));
+    catalog.apply_ok(Change::Lifecycle(LifecycleChange::FinishImport(name)));
+    assert_eq!((catalog.desired_nodes(5), &catalog.group(5).placement), (vec![1, 2, 4], &placement));
 }

@@ -5,7 +5,7 @@ mod inputs;
 mod upgrade;
 mod visibility;
 
-use super::fixtures::{cluster, create, furnished, ids, must, register};
+use super::fixtures::{cluster_id, create_group, sample_catalog, node_ids, apply_all, register};
 use crate::{CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Group, PlacementChange};
 use quorate_replica::ports::Outcome;
 use quorate_types::{
@@ -14,22 +14,22 @@ use quorate_types::{
 };
 
 /// A test catalog with six nodes, and the groups `acme/1` to `acme/4` on nodes 1 to 3.
-struct Catalog {
+struct TestCatalog {
     state: CatalogState,
     position: Position,
 }
 
-impl Catalog {
+impl TestCatalog {
     fn unfinalized() -> Self {
-        let mut state = furnished();
-        must(&mut state, [register(5), register(6)]);
-        must(&mut state, (1..=4).map(|id| create(&format!("acme/{id}"), "acme/kv@1", &[1, 2, 3])));
+        let mut state = sample_catalog();
+        apply_all(&mut state, [register(5), register(6)]);
+        apply_all(&mut state, (1..=4).map(|id| create_group(&format!("acme/{id}"), "acme/kv@1", &[1, 2, 3])));
         Self { state, position: Position { index: 10, ordinal: 0, time_ms: 10_000 } }
     }
 
-    fn acting() -> Self {
+    fn in_act_mode() -> Self {
         let mut catalog = Self::unfinalized();
-        catalog.must(raise(Level::PLACEMENT, true, PlacementMode::Act));
+        catalog.apply_ok(raise_level(Level::PLACEMENT, true, PlacementMode::Act));
         catalog
     }
 
@@ -50,7 +50,7 @@ impl Catalog {
     }
 
     #[track_caller]
-    fn must(&mut self, change: Change) {
+    fn apply_ok(&mut self, change: Change) {
         self.apply(change).expect("a valid change");
     }
 
@@ -58,14 +58,14 @@ impl Catalog {
         self.state.group(GroupId(id)).expect("the group exists")
     }
 
-    fn wanted(&self, id: u64) -> Vec<u64> {
+    fn desired_nodes(&self, id: u64) -> Vec<u64> {
         self.group(id).desired_members().iter().map(|member| member.node.0).collect()
     }
 
     /// Builds a decision that is based on the current state.
     fn plan(&self, id: u64, rule: PlacementRule, action: PlacementAction) -> PlacementDecision {
-        let changes = if id == 0 { self.state.own_members().changes } else { self.group(id).membership_changes };
-        PlacementDecision { group: GroupId(id), changes, action, rule, reason: "figures".into() }
+        let membership_changes = if id == 0 { self.state.catalog_members().changes } else { self.group(id).membership_changes };
+        PlacementDecision { group: GroupId(id), changes: membership_changes, action, rule, reason: "figures".into() }
     }
 
     fn decide(&mut self, decisions: Vec<PlacementDecision>) -> Vec<bool> {
@@ -85,12 +85,12 @@ fn command(change: Change) -> CatalogCommand {
     CatalogCommand { actor: "node 1".into(), change, requester: None }
 }
 
-fn raise(level: Level, is_new: bool, placement_mode: PlacementMode) -> Change {
+fn raise_level(level: Level, is_new_cluster: bool, placement_mode: PlacementMode) -> Change {
     Change::RaiseLevel {
         level,
-        cluster: cluster(7),
-        supported_by: ids(&[1, 2, 3, 4, 5, 6]),
-        is_new_cluster: is_new,
+        cluster: cluster_id(7),
+        supported_by: node_ids(&[1, 2, 3, 4, 5, 6]),
+        is_new_cluster,
         placement_mode,
     }
 }
@@ -103,21 +103,21 @@ fn pause(duration_ms: u64) -> Change {
     Change::Placement(PlacementChange::Pause { duration_ms })
 }
 
-fn request_drain(node: u64, at_once: u32) -> Change {
-    Change::Placement(PlacementChange::Drain { node: NodeId(node), concurrent_moves_max: at_once })
+fn request_drain(node: u64, concurrent_moves_max: u32) -> Change {
+    Change::Placement(PlacementChange::Drain { node: NodeId(node), concurrent_moves_max })
 }
 
-fn prefer(name: &str, edit: GroupPlacementEdit) -> Change {
+fn edit_placement(name: &str, edit: GroupPlacementEdit) -> Change {
     Change::Placement(PlacementChange::EditGroup { name: name.parse().expect("a name"), edit })
 }
 
 fn pin(name: &str, is_pinned: bool) -> Change {
-    prefer(name, GroupPlacementEdit { is_pinned: Some(is_pinned), ..Default::default() })
+    edit_placement(name, GroupPlacementEdit { is_pinned: Some(is_pinned), ..Default::default() })
 }
 
 fn spread(name: &str, keys: &[&str]) -> Change {
     let spread = Some(keys.iter().map(|key| key.parse().expect("a key")).collect());
-    prefer(name, GroupPlacementEdit { spread, ..Default::default() })
+    edit_placement(name, GroupPlacementEdit { spread, ..Default::default() })
 }
 
 fn label(set: &str, remove: &[&str]) -> Change {
@@ -129,7 +129,7 @@ fn label(set: &str, remove: &[&str]) -> Change {
     })
 }
 
-fn moving(from: u64, to: u64) -> PlacementAction {
+fn move_replica(from: u64, to: u64) -> PlacementAction {
     PlacementAction::Move { from: NodeId(from), to: NodeId(to) }
 }
 

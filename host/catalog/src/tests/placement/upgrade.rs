@@ -1,9 +1,9 @@
 //! Tests of upgrading a cluster to the protocol level that enables placement.
 
-use super::{Catalog, pause, raise};
+use super::{TestCatalog, pause, raise_level};
 use crate::{
     Change,
-    tests::fixtures::{complete, create, drain, edit, ids, note_broken, register, voters},
+    tests::fixtures::{complete_change, create_group, drain, edit_members, node_ids, report_broken, register, voters},
 };
 use quorate_types::{
     Level,
@@ -16,21 +16,21 @@ const LEVEL_14_DIGEST: &str = "466c3da5787e69d16b8c9db645c721f1d4d9a7c6b715a3099
 
 #[test]
 fn output_below_placement_level_matches_earlier_builds() {
-    let mut catalog = Catalog::unfinalized();
-    let Change::CreateGroup(mut pinned) = create("acme/5", "acme/kv@1", &[1]) else { unreachable!() };
+    let mut catalog = TestCatalog::unfinalized();
+    let Change::CreateGroup(mut pinned) = create_group("acme/5", "acme/kv@1", &[1]) else { unreachable!() };
     pinned.placement.is_pinned = true;
     let mut bytes = Vec::new();
     for change in [
-        raise(Level::SYNCED_STATE, true, Act),
+        raise_level(Level::SYNCED_STATE, true, Act),
         Change::CreateGroup(pinned),
-        edit("acme/2", &voters(&[4]), &[3], &[]),
-        complete(2, 1),
-        Change::ChangeCatalogVoters { voters: ids(&[1, 2, 4]), changes: 0 },
+        edit_members("acme/2", &voters(&[4]), &[3], &[]),
+        complete_change(2, 1),
+        Change::ChangeCatalogVoters { voters: node_ids(&[1, 2, 4]), changes: 0 },
         drain(3),
         drain(3),
         register(3),
-        note_broken(3, 3, true),
-        complete(1, 1),
+        report_broken(3, 3, true),
+        complete_change(1, 1),
     ] {
         bytes.extend(catalog.apply(change).expect("a valid change").encode());
         bytes.extend(catalog.state.encode());
@@ -43,18 +43,18 @@ fn output_below_placement_level_matches_earlier_builds() {
 #[test]
 fn only_new_cluster_starts_in_act_mode() {
     for (is_new, requested, expected) in [(true, Act, Act), (true, Advise, Advise), (false, Act, Advise)] {
-        let mut catalog = Catalog::unfinalized();
-        catalog.must(raise(Level::PLACEMENT, is_new, requested));
-        catalog.must(raise(Level(Level::PLACEMENT.0 + 1), false, Advise));
+        let mut catalog = TestCatalog::unfinalized();
+        catalog.apply_ok(raise_level(Level::PLACEMENT, is_new, requested));
+        catalog.apply_ok(raise_level(Level(Level::PLACEMENT.0 + 1), false, Advise));
         assert_eq!(catalog.state.placement_settings().mode, expected);
-        assert!(!catalog.state.own_members().is_pinned);
+        assert!(!catalog.state.catalog_members().is_pinned);
     }
 }
 
 #[test]
 fn finalization_pins_voters_that_were_changed_before() {
-    let mut catalog = Catalog::unfinalized();
-    catalog.must(Change::ChangeCatalogVoters { voters: ids(&[1, 2, 4]), changes: 0 });
-    catalog.must(raise(Level::PLACEMENT, false, Advise));
-    assert!(catalog.state.own_members().is_pinned);
+    let mut catalog = TestCatalog::unfinalized();
+    catalog.apply_ok(Change::ChangeCatalogVoters { voters: node_ids(&[1, 2, 4]), changes: 0 });
+    catalog.apply_ok(raise_level(Level::PLACEMENT, false, Advise));
+    assert!(catalog.state.catalog_members().is_pinned);
 }

@@ -1,11 +1,11 @@
 //! Tests of placement permissions, audit records and the decision history.
 
-use super::{Catalog, command, label, moving, pause, pin, request_drain, settings, spread, transfer};
+use super::{TestCatalog, command, label, move_replica, pause, pin, request_drain, settings, spread, transfer};
 use crate::{
     AccessChange, Action, AuthContext, Caller, CatalogCommand, Change, Grant, NewToken, PlacementChange, Requester,
     TenantRole, Principal,
     limits::{DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, PLACEMENT_HISTORY_MAX},
-    tests::fixtures::{create, ids},
+    tests::fixtures::{create_group, node_ids},
 };
 use quorate_types::{
     PlacementAction::SetCatalogVoters,
@@ -17,16 +17,16 @@ use quorate_types::{
 const TENANT: TokenId = TokenId(1);
 const OPERATOR: TokenId = TokenId(2);
 
-fn with_tokens() -> Catalog {
-    let mut catalog = Catalog::acting();
+fn with_tokens() -> TestCatalog {
+    let mut catalog = TestCatalog::in_act_mode();
     let tenant: TenantName = "acme".parse().expect("a name");
-    catalog.must(Change::Access(AccessChange::CreateTenant { name: tenant.clone() }));
+    catalog.apply_ok(Change::Access(AccessChange::CreateTenant { name: tenant.clone() }));
     for grant in [Grant::Tenant { tenant, role: TenantRole::Admin }, Grant::Operator] {
         let secret = Secret::new([7; 32]).digest();
         let token = NewToken { name: "test".into(), grant, secret, expires_ms: None, replaces: None };
-        catalog.must(Change::Access(AccessChange::CreateToken(token)));
+        catalog.apply_ok(Change::Access(AccessChange::CreateToken(token)));
     }
-    catalog.must(create("other/5", "acme/kv@1", &[1, 2, 3]));
+    catalog.apply_ok(create_group("other/5", "acme/kv@1", &[1, 2, 3]));
     catalog
 }
 
@@ -61,8 +61,8 @@ fn tenant_can_only_configure_and_explain_its_own_groups() {
 #[test]
 fn a_tenant_sees_the_decisions_about_its_own_groups() {
     let mut catalog = with_tokens();
-    assert!(catalog.accepts(0, Repair, SetCatalogVoters(ids(&[1, 2, 4]))));
-    assert_eq!(catalog.decide([1, 5].map(|id| catalog.plan(id, Repair, moving(3, 4))).into()), [true, true]);
+    assert!(catalog.accepts(0, Repair, SetCatalogVoters(node_ids(&[1, 2, 4]))));
+    assert_eq!(catalog.decide([1, 5].map(|id| catalog.plan(id, Repair, move_replica(3, 4))).into()), [true, true]);
     let view = catalog.state.audit_view(Principal::Token(TENANT));
     let visible = catalog.state.audit().filter(|record| view.is_visible(record));
     assert_eq!(
@@ -95,7 +95,7 @@ fn an_audit_reader_can_resume_after_any_record_of_an_entry() {
 
 #[test]
 fn the_history_is_bounded() {
-    let mut catalog = Catalog::acting();
+    let mut catalog = TestCatalog::in_act_mode();
     let decision = catalog.plan(1, BalanceLeaders, transfer(1, 2));
     let too_many = PlacementChange::Decide(vec![decision.clone(); DECISIONS_PER_CHANGE_MAX + 1]);
     assert!(catalog.apply(Change::Placement(too_many)).is_err());

@@ -181,7 +181,7 @@ impl Cluster {
     }
 
     fn call<T>(&mut self, method: impl FnOnce(&mut Driver, Duration, &DriverView<'_>) -> T) -> T {
-        let members = self.catalog.own_wanted(&[]);
+        let members = self.catalog.desired_catalog_members(&[]);
         let view =
             DriverView { catalog: &self.catalog, catalog_members: &members, wall_ms: millis(self.now) };
         method(&mut self.driver, self.now, &view)

@@ -134,7 +134,7 @@ impl Simulation {
 
 fn history_of(catalog: &CatalogState, group: &Group) -> Option<HistoryId> {
     Some(HistoryId {
-        cluster: catalog.cluster()?,
+        cluster: catalog.cluster_id()?,
         name: group.name.base(),
         group: group.id,
         epoch: group.epoch,

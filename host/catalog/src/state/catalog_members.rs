@@ -11,21 +11,21 @@ use std::{collections::BTreeSet, sync::Arc};
 impl CatalogState {
     /// Sets the desired voters. `changes` is the number of changes that the requester has seen, so a request
     /// that lost a race is refused.
-    pub(super) fn change_own_voters(&mut self, voters: &[NodeId], changes: u64) -> ChangeResult {
+    pub(super) fn change_catalog_voters(&mut self, voters: &[NodeId], changes: u64) -> ChangeResult {
         if changes != self.catalog_members.changes {
             return Err(invalid_membership("the members of the catalog were changed by somebody else just now"));
         }
-        let mut wanted = voters.to_vec();
-        wanted.sort_unstable();
-        wanted.dedup();
-        if wanted.is_empty() || wanted.len() != voters.len() {
+        let mut desired = voters.to_vec();
+        desired.sort_unstable();
+        desired.dedup();
+        if desired.is_empty() || desired.len() != voters.len() {
             return Err(invalid_membership("the catalog has at least one voter, and names each once"));
         }
-        if wanted.len() > GROUP_REPLICAS_MAX {
-            let count = wanted.len();
+        if desired.len() > GROUP_REPLICAS_MAX {
+            let count = desired.len();
             return Err(invalid_membership(format!("a group has at most {GROUP_REPLICAS_MAX} voters, not {count}")));
         }
-        for id in &wanted {
+        for id in &desired {
             self.require_node(*id)?;
             if self.catalog_members.lost.contains(id) {
                 return Err(invalid_membership(format!(
@@ -33,33 +33,33 @@ impl CatalogState {
                 )));
             }
         }
-        if wanted == self.catalog_members.voters {
+        if desired == self.catalog_members.voters {
             return Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), None));
         }
-        let own = Arc::make_mut(&mut self.catalog_members);
-        own.voters = wanted;
-        own.changes = own.changes.saturating_add(1);
-        let nodes: Vec<String> = own.voters.iter().map(NodeId::to_string).collect();
-        let text = format!("the catalog is to have voters on {}", nodes.join(", "));
-        Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), Some(text)))
+        let members = Arc::make_mut(&mut self.catalog_members);
+        members.voters = desired;
+        members.changes = members.changes.saturating_add(1);
+        let nodes: Vec<String> = members.voters.iter().map(NodeId::to_string).collect();
+        let audit_text = format!("the catalog is to have voters on {}", nodes.join(", "));
+        Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), Some(audit_text)))
     }
 
     /// Makes the survivors of a recovery the only voters, and marks all other registered nodes as lost.
-    pub(super) fn keep_own_survivors(&mut self, survivors: &[Member]) {
-        let mut kept: Vec<NodeId> = survivors.iter().map(|member| member.node).collect();
-        kept.sort_unstable();
-        let lost: Vec<NodeId> = self.nodes().map(|node| node.id).filter(|id| !kept.contains(id)).collect();
-        let own = Arc::make_mut(&mut self.catalog_members);
-        own.lost.extend(lost);
-        own.lost.sort_unstable();
-        own.lost.dedup();
-        own.voters = kept;
-        own.changes = own.changes.saturating_add(1);
+    pub(super) fn retain_catalog_survivors(&mut self, survivors: &[Member]) {
+        let mut surviving: Vec<NodeId> = survivors.iter().map(|member| member.node).collect();
+        surviving.sort_unstable();
+        let lost: Vec<NodeId> = self.nodes().map(|node| node.id).filter(|id| !surviving.contains(id)).collect();
+        let members = Arc::make_mut(&mut self.catalog_members);
+        members.lost.extend(lost);
+        members.lost.sort_unstable();
+        members.lost.dedup();
+        members.voters = surviving;
+        members.changes = members.changes.saturating_add(1);
     }
 
     /// Returns the catalog's desired voters, and the nodes that a recovery excluded.
     #[must_use]
-    pub fn own_members(&self) -> &CatalogMembers {
+    pub fn catalog_members(&self) -> &CatalogMembers {
         &self.catalog_members
     }
 
@@ -68,12 +68,12 @@ impl CatalogState {
     /// A catalog replica's ID equals its node's ID. This is safe because a node ID is never reused with
     /// another data directory.
     #[must_use]
-    pub fn own_wanted(&self, now: &[Member]) -> Vec<Member> {
-        let CatalogMembers { voters, lost, .. } = self.own_members();
+    pub fn desired_catalog_members(&self, current: &[Member]) -> Vec<Member> {
+        let CatalogMembers { voters, lost, .. } = self.catalog_members();
         // Initial nodes are members even if they have not registered yet.
-        let founding = now.iter().filter(|member| voters.is_empty() && member.role.votes());
-        let founding = founding.map(|member| member.node);
-        let voters: BTreeSet<NodeId> = voters.iter().copied().chain(founding).collect();
+        let initial_voters = current.iter().filter(|member| voters.is_empty() && member.role.votes());
+        let initial_voters = initial_voters.map(|member| member.node);
+        let voters: BTreeSet<NodeId> = voters.iter().copied().chain(initial_voters).collect();
         let registered = self.nodes().map(|node| node.id).filter(|id| !lost.contains(id));
         let nodes: BTreeSet<NodeId> = registered.chain(voters.iter().copied()).collect();
         let member = |node: NodeId| {
