@@ -296,7 +296,7 @@ impl CatalogCommand {
 
     /// Decodes the output of [`CatalogCommand::encode`].
     pub fn decode(bytes: &Bytes) -> Result<Self, CatalogError> {
-        v1::Command::decode(bytes.clone()).map_err(wire::damaged)?.try_into()
+        v1::Command::decode(bytes.clone()).map_err(wire::decode_error)?.try_into()
     }
 }
 
@@ -310,7 +310,7 @@ impl CatalogReply {
     /// Decodes the outcome of a catalog command into its reply or its error.
     pub fn from_outcome(outcome: &Outcome) -> Result<Self, CatalogError> {
         match outcome {
-            Outcome::Reply(bytes) => v1::Reply::decode(bytes.clone()).map_err(wire::damaged)?.try_into(),
+            Outcome::Reply(bytes) => v1::Reply::decode(bytes.clone()).map_err(wire::decode_error)?.try_into(),
             Outcome::Rejection(bytes) => Err(CatalogError::decode(bytes)),
             Outcome::Trapped(trap) => Err(CatalogError::Malformed { cause: trap.to_string() }),
             Outcome::Frozen | Outcome::Full | Outcome::Retention(_) | Outcome::Range(_) => {

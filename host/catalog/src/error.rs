@@ -166,7 +166,7 @@ impl CatalogError {
     /// Decodes the output of [`CatalogError::encode`]. Returns [`CatalogError::Malformed`] for invalid bytes.
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Self {
-        match v1::Refusal::decode(bytes.clone()).map_err(crate::wire::damaged).and_then(Self::try_from) {
+        match v1::Refusal::decode(bytes.clone()).map_err(crate::wire::decode_error).and_then(Self::try_from) {
             Ok(error) | Err(error) => error,
         }
     }

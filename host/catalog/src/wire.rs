@@ -18,9 +18,9 @@ use quorate_types::{
 use std::{fmt::Display, str::FromStr};
 
 /// The format version of commands and snapshots.
-pub(crate) const FORMAT: u32 = 1;
+pub(crate) const FORMAT_VERSION: u32 = 1;
 
-pub(crate) fn damaged(error: prost::DecodeError) -> CatalogError {
+pub(crate) fn decode_error(error: prost::DecodeError) -> CatalogError {
     malformed(error)
 }
 
@@ -29,10 +29,10 @@ fn malformed(cause: impl Display) -> CatalogError {
 }
 
 pub(crate) fn check_format(format: u32) -> Result<(), CatalogError> {
-    if format == FORMAT {
+    if format == FORMAT_VERSION {
         return Ok(());
     }
-    Err(malformed(format_args!("it has format {format}, and this version of Quorate reads format {FORMAT}")))
+    Err(malformed(format_args!("it has format {format}, and this version of Quorate reads format {FORMAT_VERSION}")))
 }
 
 pub(crate) fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, CatalogError> {
@@ -110,18 +110,18 @@ fn wire_status(status: NodeStatus) -> i32 {
     }
 }
 
-fn nodes(numbers: Vec<u64>) -> Vec<NodeId> {
-    numbers.into_iter().map(NodeId).collect()
+fn nodes(ids: Vec<u64>) -> Vec<NodeId> {
+    ids.into_iter().map(NodeId).collect()
 }
 
-fn numbers(nodes: &[NodeId]) -> Vec<u64> {
+fn wire_nodes(nodes: &[NodeId]) -> Vec<u64> {
     nodes.iter().map(|node| node.0).collect()
 }
 
 impl From<&CatalogCommand> for v1::Command {
     fn from(command: &CatalogCommand) -> Self {
         Self {
-            format: FORMAT,
+            format: FORMAT_VERSION,
             actor: command.actor.clone(),
             change: Some((&command.change).into()),
             requester: command.requester.as_ref().map(Into::into),
@@ -146,12 +146,12 @@ impl TryFrom<v1::Command> for CatalogCommand {
 impl From<&Change> for v1::command::Change {
     fn from(change: &Change) -> Self {
         match change {
-            Change::RegisterNode { node, address, engine_fingerprint, directory: folder } => {
+            Change::RegisterNode { node, address, engine_fingerprint, directory } => {
                 Self::RegisterNode(v1::RegisterNode {
                     node: node.0,
                     address: address.clone(),
                     engine_fingerprint: engine_fingerprint.clone(),
-                    folder: folder.0,
+                    folder: directory.0,
                 })
             }
             Change::SetNodeStatus { node, status } => {
@@ -165,7 +165,7 @@ impl From<&Change> for v1::command::Change {
                 has_lifecycle: plugin.has_lifecycle,
                 has_timers: plugin.has_timers,
                 contract_version: plugin.contract_version.clone(),
-                held_by: numbers(&plugin.stored_on),
+                held_by: wire_nodes(&plugin.stored_on),
             }),
             Change::RemovePlugin { reference } => {
                 Self::RemovePlugin(v1::RemovePlugin { reference: reference.to_string() })
@@ -200,29 +200,29 @@ impl From<&Change> for v1::command::Change {
             Change::CompleteMembersChange { group, number } => {
                 Self::CompleteMembersChange(v1::CompleteMembersChange { group: group.0, number: *number })
             }
-            Change::RecordBrokenReplica { group, node, replica, description: what, replace: renew } => Self::NoteBroken(v1::NoteBroken {
+            Change::RecordBrokenReplica { group, node, replica, description, replace } => Self::NoteBroken(v1::NoteBroken {
                 group: group.0,
                 node: node.0,
                 replica: replica.0,
-                what: what.clone(),
-                renew: *renew,
+                what: description.clone(),
+                renew: *replace,
             }),
             Change::RecordRecovery { group, epoch, survivors } => Self::NoteRecovery(v1::NoteRecovery {
                 group: group.0,
                 epoch: *epoch,
-                survivors: members::wire(survivors),
+                survivors: members::wire_members(survivors),
             }),
             Change::ChangeCatalogVoters { voters, changes } => {
-                Self::ChangeOwnVoters(v1::ChangeOwnVoters { voters: numbers(voters), changes: *changes })
+                Self::ChangeOwnVoters(v1::ChangeOwnVoters { voters: wire_nodes(voters), changes: *changes })
             }
             Change::DeleteGroup { name } => Self::DeleteGroup(v1::DeleteGroup { name: name.to_string() }),
             Change::RemoveNode { node } => Self::RemoveNode(v1::RemoveNode { node: node.0 }),
-            Change::RaiseLevel { level, cluster, supported_by: readers, is_new_cluster: is_new, placement_mode } => {
+            Change::RaiseLevel { level, cluster, supported_by, is_new_cluster, placement_mode } => {
                 Self::RaiseLevel(v1::RaiseLevel {
                     level: level.0,
                     cluster_id: cluster_bytes(*cluster),
-                    readers: numbers(readers),
-                    is_new: *is_new,
+                    readers: wire_nodes(supported_by),
+                    is_new: *is_new_cluster,
                     placement_acts: *placement_mode == PlacementMode::Act,
                 })
             }
@@ -268,33 +268,33 @@ impl TryFrom<v1::command::Change> for Change {
                 name: parse(&upgrade.name)?,
                 plugin: if upgrade.plugin.is_empty() { None } else { Some(parse(&upgrade.plugin)?) },
             },
-            Wire::NotePrepared(note) => Self::RecordPrepared {
-                group: GroupId(note.group),
-                number: note.number,
-                node: NodeId(note.node),
-                failure: upgrades::non_empty(note.failure),
+            Wire::NotePrepared(report) => Self::RecordPrepared {
+                group: GroupId(report.group),
+                number: report.number,
+                node: NodeId(report.node),
+                failure: upgrades::non_empty(report.failure),
             },
             Wire::ReconfigureGroup(reconfigure) => Self::ReconfigureGroup {
                 name: parse(&reconfigure.name)?,
                 edit: optional(reconfigure.edit)?.unwrap_or_default(),
             },
-            Wire::NoteActivation(note) => upgrades::activation(note)?,
+            Wire::NoteActivation(report) => upgrades::activation(report)?,
             Wire::CancelUpgrade(cancel) => Self::CancelUpgrade { name: parse(&cancel.name)? },
             Wire::ChangeMembers(change) => members::change(change)?,
             Wire::CompleteMembersChange(complete) => {
                 Self::CompleteMembersChange { group: GroupId(complete.group), number: complete.number }
             }
-            Wire::NoteBroken(note) => Self::RecordBrokenReplica {
-                group: GroupId(note.group),
-                node: NodeId(note.node),
-                replica: ReplicaId(note.replica),
-                description: note.what,
-                replace: note.renew,
+            Wire::NoteBroken(report) => Self::RecordBrokenReplica {
+                group: GroupId(report.group),
+                node: NodeId(report.node),
+                replica: ReplicaId(report.replica),
+                description: report.what,
+                replace: report.renew,
             },
-            Wire::NoteRecovery(note) => Self::RecordRecovery {
-                group: GroupId(note.group),
-                epoch: note.epoch,
-                survivors: members::read(&note.survivors),
+            Wire::NoteRecovery(report) => Self::RecordRecovery {
+                group: GroupId(report.group),
+                epoch: report.epoch,
+                survivors: members::decode_members(&report.survivors),
             },
             Wire::ChangeOwnVoters(change) => {
                 Self::ChangeCatalogVoters { voters: nodes(change.voters), changes: change.changes }
@@ -318,12 +318,12 @@ impl TryFrom<v1::command::Change> for Change {
 impl From<&CatalogReply> for v1::Reply {
     fn from(reply: &CatalogReply) -> Self {
         use v1::reply::Done;
-        let done = match reply {
+        let result = match reply {
             CatalogReply::Node(node) => Done::Node(node.into()),
             CatalogReply::Plugin(plugin) => Done::Plugin(plugin.into()),
             CatalogReply::PluginRemoved(reference) => Done::PluginRemoved(reference.to_string()),
             CatalogReply::Group(group) => Done::Group(group.into()),
-            CatalogReply::CatalogMembers(own) => Done::OwnMembers(own.into()),
+            CatalogReply::CatalogMembers(members) => Done::OwnMembers(members.into()),
             CatalogReply::Recovered { epoch } => Done::Recovered(*epoch),
             CatalogReply::Acknowledged => Done::Acknowledged(true),
             CatalogReply::Decided { accepted } => Done::Decided(v1::Decided { accepted: accepted.clone() }),
@@ -340,7 +340,7 @@ impl From<&CatalogReply> for v1::Reply {
             CatalogReply::TokenRevoked(token) => Done::TokenRevoked(token.0),
             CatalogReply::Security(security) => Done::Security(access::wire_security(*security)),
         };
-        Self { done: Some(done) }
+        Self { done: Some(result) }
     }
 }
 
@@ -355,7 +355,7 @@ impl TryFrom<v1::Reply> for CatalogReply {
             Done::PluginRemoved(reference) => Self::PluginRemoved(parse(&reference)?),
             Done::Group(group) => Self::Group(group.try_into()?),
             Done::GroupDeleted(tombstone) => Self::GroupDeleted(tombstone.try_into()?),
-            Done::OwnMembers(own) => Self::CatalogMembers(own.into()),
+            Done::OwnMembers(members) => Self::CatalogMembers(members.into()),
             Done::Recovered(epoch) => Self::Recovered { epoch },
             Done::Acknowledged(_) => Self::Acknowledged,
             Done::Decided(decided) => Self::Decided { accepted: decided.accepted },

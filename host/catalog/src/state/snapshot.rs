@@ -12,7 +12,7 @@ impl CatalogState {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         v1::State {
-            format: wire::FORMAT,
+            format: wire::FORMAT_VERSION,
             last_group: self.last_group_id,
             last_replica: self.last_replica_id,
             epoch: self.epoch,
@@ -41,7 +41,7 @@ impl CatalogState {
 
     /// Decodes the output of [`CatalogState::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let state = v1::State::decode(bytes).map_err(wire::damaged)?;
+        let state = v1::State::decode(bytes).map_err(wire::decode_error)?;
         wire::check_format(state.format)?;
         let mut decoded = Self {
             last_group_id: state.last_group,

@@ -1,6 +1,6 @@
 //! Protobuf conversions for creating, importing and deleting groups.
 
-use super::{checkpoints, execution, malformed, nodes, numbers, parse, placement, wire_checkpoints};
+use super::{checkpoints, execution, malformed, nodes, wire_nodes, parse, placement, wire_checkpoints};
 use crate::{CatalogError, Import, LifecycleChange, NewGroup, NewImport, ImportOrigin, Phase, ImportSource};
 use bytes::Bytes;
 use quorate_proto::catalog::v1::{self, change_lifecycle::Change as Wire};
@@ -13,8 +13,8 @@ impl From<&NewGroup> for v1::CreateGroup {
         Self {
             name: new.name.to_string(),
             plugin: new.plugin.to_string(),
-            nodes: numbers(&new.nodes),
-            witnesses: numbers(&new.witnesses),
+            nodes: wire_nodes(&new.nodes),
+            witnesses: wire_nodes(&new.witnesses),
             placement: placement::wire_preferences(&new.placement),
             execution: new.execution.to_wire(),
             limits: Some((&new.limits).into()),
@@ -111,8 +111,8 @@ pub(super) fn wire_phase(phase: &Phase) -> Option<v1::group::Phase> {
         Phase::Importing(ref import) => Some(v1::group::Phase::Importing(v1::Importing {
             expires_ms: import.expires_ms,
             has_state: import.has_state,
-            nodes: numbers(&import.nodes),
-            witnesses: numbers(&import.witnesses),
+            nodes: wire_nodes(&import.nodes),
+            witnesses: wire_nodes(&import.witnesses),
         })),
         Phase::Deleted { expires_ms, is_superseded } => {
             Some(v1::group::Phase::Deleted(v1::Deleted { expires_ms, is_superseded }))

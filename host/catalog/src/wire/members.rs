@@ -1,6 +1,6 @@
 //! Protobuf conversions for group members, membership changes and alarms.
 
-use super::{malformed, nodes, numbers, parse};
+use super::{malformed, nodes, wire_nodes, parse};
 use crate::{Alarm, CatalogError, Change, MembersChange, MembersEdit};
 use quorate_proto::catalog::v1;
 use quorate_types::{GroupName, Member, MemberRole, NodeId, ReplicaId};
@@ -24,29 +24,29 @@ fn role(member: &v1::Member) -> MemberRole {
     }
 }
 
-pub(super) fn wire(members: &[Member]) -> Vec<v1::Member> {
-    let one = |member: &Member| v1::Member {
+pub(super) fn wire_members(members: &[Member]) -> Vec<v1::Member> {
+    let convert = |member: &Member| v1::Member {
         replica: member.replica.0,
         node: member.node.0,
         role: wire_role(member.role),
     };
-    members.iter().map(one).collect()
+    members.iter().map(convert).collect()
 }
 
-pub(super) fn read(members: &[v1::Member]) -> Vec<Member> {
-    let one = |member: &v1::Member| Member {
+pub(super) fn decode_members(members: &[v1::Member]) -> Vec<Member> {
+    let convert = |member: &v1::Member| Member {
         replica: ReplicaId(member.replica),
         node: NodeId(member.node),
         role: role(member),
     };
-    members.iter().map(one).collect()
+    members.iter().map(convert).collect()
 }
 
-pub(super) fn wire_under_way(change: &MembersChange) -> v1::MembersChange {
+pub(super) fn wire_pending_change(change: &MembersChange) -> v1::MembersChange {
     v1::MembersChange {
         number: change.number,
-        wanted: wire(&change.desired),
-        leaving: wire(&change.leaving),
+        wanted: wire_members(&change.desired),
+        leaving: wire_members(&change.leaving),
         began_ms: change.started_ms,
         driven: change.driven.map(Into::into),
         renews: change.replacement.map(|(node, role)| v1::Member {
@@ -58,32 +58,32 @@ pub(super) fn wire_under_way(change: &MembersChange) -> v1::MembersChange {
 }
 
 pub(super) fn wire_alarms(alarms: &[Alarm]) -> Vec<v1::Alarm> {
-    let one = |alarm: &Alarm| v1::Alarm {
+    let convert = |alarm: &Alarm| v1::Alarm {
         node: alarm.node.0,
         replica: alarm.replica.0,
         what: alarm.description.clone(),
         raised_ms: alarm.raised_ms,
         ended_ms: alarm.ended_ms,
     };
-    alarms.iter().map(one).collect()
+    alarms.iter().map(convert).collect()
 }
 
 pub(super) fn alarms(alarms: Vec<v1::Alarm>) -> Vec<Alarm> {
-    let one = |alarm: v1::Alarm| Alarm {
+    let convert = |alarm: v1::Alarm| Alarm {
         node: NodeId(alarm.node),
         replica: ReplicaId(alarm.replica),
         description: alarm.what,
         raised_ms: alarm.raised_ms,
         ended_ms: alarm.ended_ms,
     };
-    alarms.into_iter().map(one).collect()
+    alarms.into_iter().map(convert).collect()
 }
 
-pub(super) fn under_way(change: &v1::MembersChange) -> Result<MembersChange, CatalogError> {
+pub(super) fn pending_change(change: &v1::MembersChange) -> Result<MembersChange, CatalogError> {
     Ok(MembersChange {
         number: change.number,
-        desired: read(&change.wanted),
-        leaving: read(&change.leaving),
+        desired: decode_members(&change.wanted),
+        leaving: decode_members(&change.leaving),
         started_ms: change.began_ms,
         replacement: change.renews.as_ref().map(|member| (NodeId(member.node), role(member))),
         driven: change.driven.as_ref().map(TryInto::try_into).transpose()?,
@@ -103,8 +103,8 @@ pub(super) fn wire_change(name: &GroupName, edit: &MembersEdit) -> v1::ChangeMem
     let edit = match edit {
         MembersEdit::Partial { add, remove, promote } => Edit::Some(v1::MembersEdit {
             add: wire_roles(add),
-            remove: numbers(remove),
-            promote: numbers(promote),
+            remove: wire_nodes(remove),
+            promote: wire_nodes(promote),
         }),
         MembersEdit::Full(all) => Edit::All(v1::MemberList { members: wire_roles(all) }),
     };

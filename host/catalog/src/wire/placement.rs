@@ -1,6 +1,6 @@
 //! Protobuf conversions for the placement driver's changes and records.
 
-use super::{malformed, nodes, numbers, parse};
+use super::{malformed, nodes, wire_nodes, parse};
 use crate::{CatalogError, DrivenMove, PlacementChange, PlacementRecord};
 use quorate_proto::catalog::v1::{self, change_placement::Change as Wire, placement_decision::Action};
 use quorate_types::{
@@ -100,8 +100,8 @@ fn wire_decision(decision: &PlacementDecision) -> v1::PlacementDecision {
                 generation: *generation,
                 at: at.clone(),
                 bytes: *bytes,
-                voters: numbers(voters),
-                witnesses: numbers(witnesses),
+                voters: wire_nodes(voters),
+                witnesses: wire_nodes(witnesses),
             })
         }
         PlacementAction::Merge { generation, target } => {
@@ -111,7 +111,7 @@ fn wire_decision(decision: &PlacementDecision) -> v1::PlacementDecision {
             Action::TransferLeader(v1::NodePair { from: from.0, to: to.0 })
         }
         PlacementAction::SetCatalogVoters(voters) => {
-            Action::SetCatalogVoters(v1::NodeList { nodes: numbers(voters) })
+            Action::SetCatalogVoters(v1::NodeList { nodes: wire_nodes(voters) })
         }
     };
     v1::PlacementDecision {
@@ -216,7 +216,7 @@ impl From<&PlacementChange> for v1::ChangePlacement {
                 Wire::Drain(v1::DrainNode { node: node.0, at_once: *concurrent_moves_max })
             }
             PlacementChange::GrowCatalogVoters { voters, changes } => {
-                Wire::GrowOwnVoters(v1::ChangeOwnVoters { voters: numbers(voters), changes: *changes })
+                Wire::GrowOwnVoters(v1::ChangeOwnVoters { voters: wire_nodes(voters), changes: *changes })
             }
             PlacementChange::Decide(decisions) => {
                 Wire::Decide(v1::Decide { decisions: decisions.iter().map(wire_decision).collect() })

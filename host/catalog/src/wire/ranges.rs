@@ -1,6 +1,6 @@
 //! Protobuf conversions for sharded groups and their changes.
 
-use super::{malformed, nodes, numbers, parse};
+use super::{malformed, nodes, wire_nodes, parse};
 use crate::{
     CatalogError, FailureRecord, FinishedResharding, ReshardingGoal, NewRange, NewSharded, NewShardedImport, Range, RangeChange,
     RangeNodes, RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, RetiredRange, ShardedGroup,
@@ -206,8 +206,8 @@ impl From<&RangeChange> for v1::ChangeRanges {
                 range: range.to_string(),
                 generation: *generation,
                 goal: Some(wire_goal(goal)),
-                voters: numbers(&nodes.voters),
-                witnesses: numbers(&nodes.witnesses),
+                voters: wire_nodes(&nodes.voters),
+                witnesses: wire_nodes(&nodes.witnesses),
             }),
             RangeChange::Stop(name) => Wire::Stop(name.to_string()),
             RangeChange::Finish(end) => Wire::Finish(v1::FinishResharding {
@@ -229,8 +229,8 @@ impl From<&RangeChange> for v1::ChangeRanges {
             RangeChange::Remove(range) => Wire::Remove(range.0),
             RangeChange::Replace { range, nodes } => Wire::Replace(v1::ReplaceRange {
                 range: range.to_string(),
-                voters: numbers(&nodes.voters),
-                witnesses: numbers(&nodes.witnesses),
+                voters: wire_nodes(&nodes.voters),
+                witnesses: wire_nodes(&nodes.witnesses),
             }),
         };
         Self { change: Some(change) }

@@ -1,7 +1,7 @@
 //! Protobuf conversions for the records of nodes, plugins, groups, tombstones and the audit log.
 
 use super::{
-    checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, numbers,
+    checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, wire_nodes,
     optional, parse, placement, status, wire_checkpoints, wire_kind, wire_status,
 };
 use crate::{AuditRecord, CatalogError, Drain, Group, Node, CatalogMembers, PublishedPlugin, Tombstone};
@@ -52,7 +52,7 @@ impl From<&PublishedPlugin> for v1::Plugin {
             has_lifecycle: plugin.has_lifecycle,
             has_timers: plugin.has_timers,
             contract_version: plugin.contract_version.clone(),
-            held_by: numbers(&plugin.stored_on),
+            held_by: wire_nodes(&plugin.stored_on),
             published_ms: plugin.published_ms,
         }
     }
@@ -86,10 +86,10 @@ impl From<&Group> for v1::Group {
             digest: digest_bytes(group.digest),
             kind: wire_kind(group.kind),
             engine_fingerprint: group.engine_fingerprint.clone(),
-            members: members::wire(&group.members),
-            founders: members::wire(&group.initial_members),
+            members: members::wire_members(&group.members),
+            founders: members::wire_members(&group.initial_members),
             changes: group.membership_changes,
-            change: group.pending_change.as_ref().map(members::wire_under_way),
+            change: group.pending_change.as_ref().map(members::wire_pending_change),
             epoch: group.epoch,
             founding: digest_bytes(group.initial_plugin),
             upgrades_asked: group.upgrades_requested,
@@ -116,9 +116,9 @@ impl TryFrom<v1::Group> for Group {
     fn try_from(group: v1::Group) -> Result<Self, CatalogError> {
         let kind = kind(group.kind())?;
         let checkpoints = checkpoints(group.checkpoints());
-        let members = members::read(&group.members);
+        let members = members::decode_members(&group.members);
         let initial_members =
-            if group.founders.is_empty() { members.clone() } else { members::read(&group.founders) };
+            if group.founders.is_empty() { members.clone() } else { members::decode_members(&group.founders) };
         Ok(Self {
             id: GroupId(group.id),
             name: parse(&group.name)?,
@@ -129,7 +129,7 @@ impl TryFrom<v1::Group> for Group {
             initial_members,
             members,
             membership_changes: group.changes,
-            pending_change: group.change.as_ref().map(members::under_way).transpose()?,
+            pending_change: group.change.as_ref().map(members::pending_change).transpose()?,
             epoch: group.epoch,
             initial_plugin: digest(if group.founding.is_empty() { &group.digest } else { &group.founding })?,
             upgrades_requested: group.upgrades_asked,
@@ -153,9 +153,9 @@ impl TryFrom<v1::Group> for Group {
 impl From<&CatalogMembers> for v1::OwnMembers {
     fn from(members: &CatalogMembers) -> Self {
         Self {
-            voters: numbers(&members.voters),
+            voters: wire_nodes(&members.voters),
             changes: members.changes,
-            lost: numbers(&members.lost),
+            lost: wire_nodes(&members.lost),
             is_pinned: members.is_pinned,
         }
     }

@@ -1,6 +1,6 @@
 //! Protobuf conversions for upgrades and their activations.
 
-use super::{digest, digest_bytes, nodes, numbers, optional, parse};
+use super::{digest, digest_bytes, nodes, wire_nodes, optional, parse};
 use crate::{CatalogError, Change, Upgrade, UpgradeOutcome};
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::ActivationRecord;
@@ -48,7 +48,7 @@ impl From<&Upgrade> for v1::Upgrade {
             edit: upgrade.edit.as_ref().map(Into::into),
             actor: upgrade.actor.clone(),
             asked_ms: upgrade.requested_ms,
-            prepared: numbers(&upgrade.prepared),
+            prepared: wire_nodes(&upgrade.prepared),
             outcome: upgrade.outcome.as_ref().map(|outcome| v1::UpgradeOutcome {
                 index: outcome.index.unwrap_or_default(),
                 time_ms: outcome.time_ms,
