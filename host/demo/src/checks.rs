@@ -2,7 +2,7 @@
 
 use crate::{
     Packages,
-    facts::{Facts, GroupFacts},
+    observations::{Observations, GroupObservations},
     replicas,
 };
 use serde::Serialize;
@@ -27,24 +27,24 @@ pub struct Check {
 }
 
 /// Runs all checks, and returns their results in report order.
-pub(crate) fn all(facts: &Facts) -> Vec<Check> {
+pub(crate) fn run_all(facts: &Observations) -> Vec<Check> {
     vec![
-        all_answered(facts),
-        counted(facts),
-        stored(facts),
-        failed_over(facts),
-        equal(&facts.counter, "counter_replicas_equal", "the counter replicas are identical"),
-        equal(&facts.kv, "kv_replicas_equal", "the kv replicas are identical"),
-        same_alone(facts),
-        leaders_seen(facts),
-        kept_out(facts),
-        moved(facts),
+        check_all_accounted_for(facts),
+        check_counter_total(facts),
+        check_stored_packages(facts),
+        check_failover(facts),
+        check_replicas_equal(&facts.counter, "counter_replicas_equal", "the counter replicas are identical"),
+        check_replicas_equal(&facts.kv, "kv_replicas_equal", "the kv replicas are identical"),
+        check_local_answers(facts),
+        check_recorded_leaders(facts),
+        check_tenant_isolation(facts),
+        check_relocation(facts),
     ]
 }
 
 /// Checks that every command was acknowledged or has an unknown outcome, and that none was rejected or
 /// trapped.
-fn all_answered(facts: &Facts) -> Check {
+fn check_all_accounted_for(facts: &Observations) -> Check {
     let (kv, counter) = (&facts.kv.counts, &facts.counter.counts);
     let packages = u64::try_from(facts.packages.len()).unwrap_or(u64::MAX);
     let sent = packages.saturating_add(facts.increments);
@@ -54,45 +54,45 @@ fn all_answered(facts: &Facts) -> Check {
     Check {
         name: "all_commands_decided",
         claim: "every command is accounted for",
-        held: refused == 0 && kv.decided() == packages && counter.decided() == facts.increments,
+        held: refused == 0 && kv.completed() == packages && counter.completed() == facts.increments,
         detail: format!("{sent} sent: {acknowledged} acknowledged, {unknown} unknown, {refused} refused"),
     }
 }
 
 /// Checks that no acknowledged increment was lost, and that none was applied twice.
-fn counted(facts: &Facts) -> Check {
+fn check_counter_total(facts: &Observations) -> Check {
     let counts = &facts.counter.counts;
-    let (least, most) = (counts.acknowledged, counts.acknowledged + counts.unknown);
-    let allowed = if least == most {
-        format!("{least} acknowledged")
+    let (min, max) = (counts.acknowledged, counts.acknowledged + counts.unknown);
+    let allowed = if min == max {
+        format!("{min} acknowledged")
     } else {
-        format!("{least} acknowledged, at most {most} including unknown outcomes")
+        format!("{min} acknowledged, at most {max} including unknown outcomes")
     };
     Check {
         name: "nothing_lost_or_twice",
         claim: "nothing is lost or counted twice",
-        held: (least..=most).contains(&facts.total),
+        held: (min..=max).contains(&facts.total),
         detail: format!("the counter is at {}; {allowed}", facts.total),
     }
 }
 
 /// Checks that the kv group holds exactly the packages of the input file.
-fn stored(facts: &Facts) -> Check {
+fn check_stored_packages(facts: &Observations) -> Check {
     let differences = differences(&facts.packages, &facts.pairs);
-    let stored = facts.pairs.len();
+    let stored_count = facts.pairs.len();
     Check {
         name: "kv_holds_the_file",
         claim: "the stored data matches the input file",
         held: differences.is_none(),
         detail: match differences {
-            None => format!("{stored} packages, none missing or extra"),
-            Some(differences) => format!("of {stored} stored pairs: {differences}"),
+            None => format!("{stored_count} packages, none missing or extra"),
+            Some(differences) => format!("of {stored_count} stored pairs: {differences}"),
         },
     }
 }
 
 /// Checks that commands were acknowledged after the leader was killed.
-fn failed_over(facts: &Facts) -> Check {
+fn check_failover(facts: &Observations) -> Check {
     let node = facts.crash.node;
     let failover = facts.counter.counts.failover;
     Check {
@@ -108,37 +108,37 @@ fn failed_over(facts: &Facts) -> Check {
     }
 }
 
-fn equal(group: &GroupFacts, name: &'static str, claim: &'static str) -> Check {
-    let all = &group.settled.replicas;
-    let held = replicas::equal(all);
-    let detail = match all.first() {
-        Some(one) if held => {
-            format!("all {} at index {}, digest {}", all.len(), one.applied, start_of(&one.digest))
+fn check_replicas_equal(group: &GroupObservations, name: &'static str, claim: &'static str) -> Check {
+    let statuses = &group.final_state.replicas;
+    let held = replicas::are_equal(statuses);
+    let detail = match statuses.first() {
+        Some(first) if held => {
+            format!("all {} at index {}, digest {}", statuses.len(), first.applied, digest_prefix(&first.digest))
         }
         _ => {
-            let each = all.iter().map(|replica| {
-                format!("node {} at {} with {}", replica.node, replica.applied, start_of(&replica.digest))
+            let descriptions = statuses.iter().map(|replica| {
+                format!("node {} at {} with {}", replica.node, replica.applied, digest_prefix(&replica.digest))
             });
-            format!("they differ: {}", each.collect::<Vec<_>>().join(", "))
+            format!("they differ: {}", descriptions.collect::<Vec<_>>().join(", "))
         }
     };
     Check { name, claim, held, detail }
 }
 
 /// Checks that every replica, including the restarted one, returns the same answers to local queries.
-fn same_alone(facts: &Facts) -> Check {
-    let other = facts.alone.iter().find(|alone| alone.total != facts.total || alone.pairs != facts.pairs);
+fn check_local_answers(facts: &Observations) -> Check {
+    let mismatch = facts.local_answers.iter().find(|local| local.total != facts.total || local.pairs != facts.pairs);
     Check {
         name: "same_answers_alone",
         claim: "every replica gives the same answers",
-        held: other.is_none() && !facts.alone.is_empty(),
-        detail: match other {
-            None => format!("{} nodes, each queried directly", facts.alone.len()),
-            Some(other) => {
-                let pairs = differences(&facts.pairs, &other.pairs).unwrap_or_else(|| "the same".to_owned());
+        held: mismatch.is_none() && !facts.local_answers.is_empty(),
+        detail: match mismatch {
+            None => format!("{} nodes, each queried directly", facts.local_answers.len()),
+            Some(mismatch) => {
+                let pairs = differences(&facts.pairs, &mismatch.pairs).unwrap_or_else(|| "the same".to_owned());
                 format!(
                     "node {}, queried directly, is at {}, not {}; pairs: {pairs}",
-                    other.node, other.total, facts.total
+                    mismatch.node, mismatch.total, facts.total
                 )
             }
         },
@@ -147,42 +147,42 @@ fn same_alone(facts: &Facts) -> Check {
 
 /// Checks that the plugin recorded the killed leader's term and a later one, in order, ending with the
 /// current term.
-fn leaders_seen(facts: &Facts) -> Check {
-    let settled = &facts.counter.settled;
+fn check_recorded_leaders(facts: &Observations) -> Check {
+    let settled = &facts.counter.final_state;
     let terms: Vec<u64> = settled.leaders.iter().map(|leader| leader.term).collect();
-    let killed = facts.crash.term;
-    let held = terms.is_sorted_by(|one, next| one < next)
-        && terms.contains(&killed)
-        && terms.last().is_some_and(|last| *last > killed)
-        && settled.leader_is_noted();
+    let killed_term = facts.crash.term;
+    let held = terms.is_sorted_by(|previous, next| previous < next)
+        && terms.contains(&killed_term)
+        && terms.last().is_some_and(|last| *last > killed_term)
+        && settled.is_leader_recorded();
     let terms = terms.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
     Check {
         name: "plugin_saw_the_leaders",
         claim: "the plugin observed the leader changes",
         held,
-        detail: format!("terms {terms}; the leader of term {killed} was killed"),
+        detail: format!("terms {terms}; the leader of term {killed_term} was killed"),
     }
 }
 
 /// Checks that another tenant's token can neither list the groups nor increment the counter.
-fn kept_out(facts: &Facts) -> Check {
-    let neighbour = &facts.neighbour;
-    let groups = neighbour.groups;
+fn check_tenant_isolation(facts: &Observations) -> Check {
+    let neighbor = &facts.neighbor;
+    let groups = neighbor.visible_groups;
     Check {
         name: "tenants_kept_apart",
         claim: "tenants are isolated",
-        held: neighbour.is_kept_out(),
-        detail: match &neighbour.refused {
-            Some(why) => format!("the other tenant sees {groups} groups, and its command failed with {why}"),
+        held: neighbor.is_isolated(),
+        detail: match &neighbor.refusal_reason {
+            Some(reason) => format!("the other tenant sees {groups} groups, and its command failed with {reason}"),
             None => format!("the other tenant sees {groups} groups, and its command succeeded"),
         },
     }
 }
 
 /// Checks that the cluster kept its state and accepts commands after every node changed its address.
-fn moved(facts: &Facts) -> Check {
-    let (expected, found) = (facts.total + 1, facts.moved.total);
-    let pause = facts.moved.pause.as_secs_f64();
+fn check_relocation(facts: &Observations) -> Check {
+    let (expected, found) = (facts.total + 1, facts.relocation.total);
+    let pause = facts.relocation.downtime.as_secs_f64();
     Check {
         name: "served_after_moving",
         claim: "all nodes survived an address change",
@@ -197,26 +197,26 @@ fn moved(facts: &Facts) -> Check {
 /// Describes the missing, unexpected and different packages, or returns `None` if the two sets are equal.
 fn differences(expected: &Packages, found: &Packages) -> Option<String> {
     let missing = expected.keys().filter(|name| !found.contains_key(*name));
-    let more = found.keys().filter(|name| !expected.contains_key(*name));
-    let other =
+    let unexpected = found.keys().filter(|name| !expected.contains_key(*name));
+    let different =
         expected.iter().filter(|(name, versions)| found.get(*name).is_some_and(|found| found != *versions));
-    let told: Vec<String> = [
-        some_names("missing", &missing.collect::<Vec<_>>()),
-        some_names("unexpected", &more.collect::<Vec<_>>()),
-        some_names("different", &other.map(|(name, _)| name).collect::<Vec<_>>()),
+    let parts: Vec<String> = [
+        summarize_names("missing", &missing.collect::<Vec<_>>()),
+        summarize_names("unexpected", &unexpected.collect::<Vec<_>>()),
+        summarize_names("different", &different.map(|(name, _)| name).collect::<Vec<_>>()),
     ]
     .into_iter()
     .flatten()
     .collect();
-    if told.is_empty() { None } else { Some(told.join("; ")) }
+    if parts.is_empty() { None } else { Some(parts.join("; ")) }
 }
 
-fn some_names(what: &str, names: &[&String]) -> Option<String> {
+fn summarize_names(label: &str, names: &[&String]) -> Option<String> {
     let shown = names.iter().take(NAMES_SHOWN).map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
-    let more = if names.len() > NAMES_SHOWN { ", ..." } else { "" };
-    (!names.is_empty()).then(|| format!("{} {what} ({shown}{more})", names.len()))
+    let ellipsis = if names.len() > NAMES_SHOWN { ", ..." } else { "" };
+    (!names.is_empty()).then(|| format!("{} {label} ({shown}{ellipsis})", names.len()))
 }
 
-fn start_of(digest: &[u8]) -> String {
+fn digest_prefix(digest: &[u8]) -> String {
     digest.iter().take(DIGEST_BYTES_SHOWN).map(|byte| format!("{byte:02x}")).collect()
 }

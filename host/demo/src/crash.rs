@@ -1,6 +1,6 @@
 //! Kills the counter's leader halfway through the commands, and restarts it before the end.
 
-use crate::{DemoError, groups::COUNTER, outcomes::Outcomes, progress::Phase, replicas, work::Work};
+use crate::{DemoError, groups::COUNTER, outcomes::Outcomes, progress::Phase, replicas, work::WorkQueue};
 use quorate_cluster::Cluster;
 use serde::Serialize;
 
@@ -19,35 +19,35 @@ pub struct Crash {
 
 /// Returns how many of `total` commands may be sent before the leader is killed, so that some remain for its
 /// successor.
-pub(crate) fn allowed_before(total: u64) -> u64 {
+pub(crate) fn commands_before_crash(total: u64) -> u64 {
     total / 4 * 3
 }
 
 /// Kills the leader after half of `total` commands, and restarts it after three quarters.
-pub(crate) async fn crash(
+pub(crate) async fn crash_leader(
     cluster: &mut Cluster,
-    work: &Work,
+    work: &WorkQueue,
     outcomes: &Outcomes,
     total: u64,
     phase: &Phase,
 ) -> Result<Crash, DemoError> {
-    let each = cluster.client_each();
-    reached(outcomes, total / 2).await;
-    let leader = replicas::leader(&each, COUNTER).await?;
+    let node_clients = cluster.client_each();
+    wait_for_completed(outcomes, total / 2).await;
+    let leader = replicas::leader(&node_clients, COUNTER).await?;
     cluster.node_mut(leader.node).kill();
-    outcomes.leader_killed();
-    let killed_at = outcomes.counts().decided();
+    outcomes.record_leader_killed();
+    let killed_at = outcomes.counts().completed();
     work.allow_all();
     phase.line(&format!("killed node {}, the leader of {COUNTER}, after {killed_at} commands", leader.node));
     // Delay the restart, so that the node has entries to catch up on.
-    reached(outcomes, total / 4 * 3).await;
+    wait_for_completed(outcomes, total / 4 * 3).await;
     cluster.node_mut(leader.node).try_start()?;
-    let started_at = outcomes.counts().decided();
+    let started_at = outcomes.counts().completed();
     phase.line(&format!("restarted node {} after {started_at} commands", leader.node));
     Ok(Crash { node: leader.node, term: leader.term, killed_at, started_at })
 }
 
-async fn reached(outcomes: &Outcomes, count: u64) {
-    let mut decided = outcomes.watch_decided();
-    decided.wait_for(|&decided| decided >= count).await.expect("`outcomes` owns the sender and is still borrowed");
+async fn wait_for_completed(outcomes: &Outcomes, count: u64) {
+    let mut completed = outcomes.watch_completed();
+    completed.wait_for(|&completed| completed >= count).await.expect("`outcomes` owns the sender and is still borrowed");
 }

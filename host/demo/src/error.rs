@@ -42,5 +42,5 @@ impl From<ClientError> for DemoError {
 pub struct DemoFailure {
     pub error: DemoError,
     /// The directory with the nodes' data and logs, if it was kept.
-    pub folder: Option<PathBuf>,
+    pub directory: Option<PathBuf>,
 }

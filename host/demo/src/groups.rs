@@ -12,11 +12,11 @@ pub(crate) const KV: &str = "demo/kv";
 
 /// Uploads the plugins, and creates a group for each.
 pub(crate) async fn create(client: &Client, plugins: &Plugins) -> Result<(), DemoError> {
-    create_one(client, COUNTER, &plugins.counter).await?;
-    create_one(client, KV, &plugins.kv).await
+    create_group(client, COUNTER, &plugins.counter).await?;
+    create_group(client, KV, &plugins.kv).await
 }
 
-async fn create_one(client: &Client, group: &str, component: &Bytes) -> Result<(), DemoError> {
+async fn create_group(client: &Client, group: &str, component: &Bytes) -> Result<(), DemoError> {
     let plugin = format!("{group}@1");
     client.upload_plugin(&plugin, component.clone(), |_| ()).await?;
     let request = CreateGroupRequest { name: group.to_owned(), plugin, ..CreateGroupRequest::default() };

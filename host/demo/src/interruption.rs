@@ -7,7 +7,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 pub(crate) struct Interruption {
     interrupt: Signal,
     terminate: Signal,
-    hang_up: Signal,
+    hangup: Signal,
 }
 
 impl Interruption {
@@ -17,16 +17,16 @@ impl Interruption {
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
-            hang_up: listen(SignalKind::hangup())?,
+            hangup: listen(SignalKind::hangup())?,
         })
     }
 
     /// Waits for a signal, and returns the error that names it.
-    pub(crate) async fn came(&mut self) -> DemoError {
+    pub(crate) async fn wait(&mut self) -> DemoError {
         DemoError::Interrupted(tokio::select! {
             _ = self.interrupt.recv() => "SIGINT",
             _ = self.terminate.recv() => "SIGTERM",
-            _ = self.hang_up.recv() => "SIGHUP",
+            _ = self.hangup.recv() => "SIGHUP",
         })
     }
 }

@@ -9,11 +9,11 @@
 mod checks;
 mod crash;
 mod error;
-mod facts;
+mod observations;
 mod groups;
 mod interruption;
 mod load;
-mod moved;
+mod relocation;
 mod outcomes;
 mod packages;
 mod pause;
@@ -57,7 +57,7 @@ pub struct Demo {
     /// Whether to keep the directory with the nodes' data and logs even after a successful run.
     pub keep: bool,
     /// Whether to print progress messages to standard error.
-    pub tells: bool,
+    pub show_progress: bool,
 }
 
 impl Demo {
@@ -67,29 +67,29 @@ impl Demo {
     /// # Errors
     /// If the demo is aborted before its checks run. A failed check is not an error.
     pub async fn run(self) -> Result<DemoReport, DemoFailure> {
-        let without_folder = |error| DemoFailure { error, folder: None };
-        let mut interruption = Interruption::listen().map_err(without_folder)?;
+        let without_directory = |error| DemoFailure { error, directory: None };
+        let mut interruption = Interruption::listen().map_err(without_directory)?;
         let settings = Settings { encrypted: true, ..Settings::default() };
         let mut cluster = Cluster::prepare("demo", &self.binary, &settings)
-            .map_err(|error| without_folder(error.into()))?;
+            .map_err(|error| without_directory(error.into()))?;
         let outcome = tokio::select! {
             biased;
-            interrupted = interruption.came() => Err(interrupted),
-            facts = scenario::run(&mut cluster, &self, Progress::new(self.tells)) => facts,
+            interrupted = interruption.wait() => Err(interrupted),
+            observations = scenario::run(&mut cluster, &self, Progress::new(self.show_progress)) => observations,
         };
-        let outcome = outcome.map(|facts| DemoReport::from(&facts));
+        let outcome = outcome.map(|observations| DemoReport::from(&observations));
         let keep = match &outcome {
             Ok(report) => self.keep || !report.held,
             Err(DemoError::Interrupted(_)) => self.keep,
             Err(_) => true,
         };
-        let folder = keep.then(|| cluster.folder().to_owned());
+        let directory = keep.then(|| cluster.folder().to_owned());
         if keep {
             cluster.keep_folder();
         }
         match outcome {
-            Ok(report) => Ok(DemoReport { folder, ..report }),
-            Err(error) => Err(DemoFailure { error, folder }),
+            Ok(report) => Ok(DemoReport { folder: directory, ..report }),
+            Err(error) => Err(DemoFailure { error, directory }),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Generates load through pipelines, retrying each command until it has an outcome or its outcome is reported
 //! as unknown.
 
-use crate::{DemoError, outcomes::Outcomes, work::Work};
+use crate::{DemoError, outcomes::Outcomes, work::WorkQueue};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, Pipeline, Submission, Submitted, reason};
 use std::{
@@ -12,15 +12,15 @@ use std::{
 use tokio::task::JoinSet;
 
 /// Retries stop once no command has completed for this long.
-const SILENCE_MAX: Duration = Duration::from_secs(45);
+const STALL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// How to handle a command that may or may not have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WhenUnknown {
+pub(crate) enum UnknownOutcomePolicy {
     /// Count the command as unknown. A retry could apply it twice.
     Count,
     /// Retry the command, because it is idempotent.
-    SendAgain,
+    Retry,
 }
 
 /// A workload for one group, and the client that submits it.
@@ -28,21 +28,21 @@ pub(crate) enum WhenUnknown {
 pub(crate) struct Load {
     pub(crate) client: Client,
     pub(crate) group: &'static str,
-    pub(crate) work: Arc<Work>,
+    pub(crate) work: Arc<WorkQueue>,
     pub(crate) outcomes: Arc<Outcomes>,
-    pub(crate) when_unknown: WhenUnknown,
+    pub(crate) unknown_policy: UnknownOutcomePolicy,
 }
 
 impl Load {
     /// Submits all commands from `clients` concurrent tasks.
     pub(crate) async fn run(&self, clients: usize) -> Result<(), DemoError> {
         // Dropping the set aborts all tasks.
-        let mut running = JoinSet::new();
+        let mut tasks = JoinSet::new();
         for _ in 0..clients {
-            running.spawn(Sender::new(self.clone()).run());
+            tasks.spawn(Sender::new(self.clone()).run());
         }
-        while let Some(ended) = running.join_next().await {
-            ended.expect("a client task neither panics nor is aborted")?;
+        while let Some(result) = tasks.join_next().await {
+            result.expect("a client task neither panics nor is aborted")?;
         }
         Ok(())
     }
@@ -55,7 +55,7 @@ struct Command {
     first_sent: Option<Instant>,
 }
 
-struct Sent {
+struct InFlight {
     command: Command,
     first_sent: Instant,
     submission: Submission,
@@ -66,13 +66,13 @@ struct Sender {
     load: Load,
     pipeline: Pipeline,
     /// Whether the pipeline has failed. A new one is opened once all its commands have an outcome.
-    ended: bool,
+    pipeline_failed: bool,
     /// Whether the work queue is exhausted.
-    all_taken: bool,
+    work_exhausted: bool,
     /// Commands to retry, in order. They are sent before any new command.
-    again: VecDeque<Command>,
+    to_resend: VecDeque<Command>,
     next: Option<Command>,
-    sent: VecDeque<Sent>,
+    in_flight: VecDeque<InFlight>,
 }
 
 impl Sender {
@@ -80,95 +80,95 @@ impl Sender {
         Self {
             pipeline: load.client.pipeline(load.group),
             load,
-            ended: false,
-            all_taken: false,
-            again: VecDeque::new(),
+            pipeline_failed: false,
+            work_exhausted: false,
+            to_resend: VecDeque::new(),
             next: None,
-            sent: VecDeque::new(),
+            in_flight: VecDeque::new(),
         }
     }
 
     async fn run(mut self) -> Result<(), DemoError> {
         loop {
-            if self.ended && self.sent.is_empty() {
+            if self.pipeline_failed && self.in_flight.is_empty() {
                 self.pipeline = self.load.client.pipeline(self.load.group);
-                self.ended = false;
+                self.pipeline_failed = false;
                 // The next command must follow the commands that the pipeline returned.
-                self.again.extend(self.next.take());
+                self.to_resend.extend(self.next.take());
             }
-            if self.next.is_none() && !self.ended {
-                self.next = self.again.pop_front();
+            if self.next.is_none() && !self.pipeline_failed {
+                self.next = self.to_resend.pop_front();
             }
-            let takes = self.next.is_none() && !self.ended && !self.all_taken;
-            let sends = self.next.is_some() && !self.ended;
-            if self.sent.is_empty() && !takes && !sends {
+            let can_take = self.next.is_none() && !self.pipeline_failed && !self.work_exhausted;
+            let can_submit = self.next.is_some() && !self.pipeline_failed;
+            if self.in_flight.is_empty() && !can_take && !can_submit {
                 return Ok(());
             }
             tokio::select! {
                 biased;
-                result = first(&mut self.sent), if !self.sent.is_empty() => self.answered(result)?,
-                taken = self.load.work.next(), if takes => match taken {
+                result = oldest_outcome(&mut self.in_flight), if !self.in_flight.is_empty() => self.on_outcome(result)?,
+                taken = self.load.work.next(), if can_take => match taken {
                     Some(bytes) => self.next = Some(Command { bytes, first_sent: None }),
-                    None => self.all_taken = true,
+                    None => self.work_exhausted = true,
                 },
-                given = give(&mut self.pipeline, self.next.as_ref()), if sends => self.given(given),
+                given = submit(&mut self.pipeline, self.next.as_ref()), if can_submit => self.on_submitted(given),
             }
         }
     }
 
-    fn given(&mut self, given: Result<Submission, ClientError>) {
-        match given {
+    fn on_submitted(&mut self, result: Result<Submission, ClientError>) {
+        match result {
             Ok(submission) => {
                 if let Some(command) = self.next.take() {
                     let first_sent = command.first_sent.unwrap_or_else(Instant::now);
-                    self.sent.push_back(Sent { command, first_sent, submission });
+                    self.in_flight.push_back(InFlight { command, first_sent, submission });
                 }
             }
             // The command was not submitted, so it stays in `next`.
-            Err(_) => self.ended = true,
+            Err(_) => self.pipeline_failed = true,
         }
     }
 
-    fn answered(&mut self, result: Result<Submitted, ClientError>) -> Result<(), DemoError> {
-        let Some(Sent { command, first_sent, .. }) = self.sent.pop_front() else { return Ok(()) };
+    fn on_outcome(&mut self, result: Result<Submitted, ClientError>) -> Result<(), DemoError> {
+        let Some(InFlight { command, first_sent, .. }) = self.in_flight.pop_front() else { return Ok(()) };
         let outcomes = &self.load.outcomes;
         let error = match result {
             Ok(submitted) => {
-                outcomes.answered(&submitted.outcome, first_sent);
+                outcomes.record_outcome(&submitted.outcome, first_sent);
                 return Ok(());
             }
             Err(error) => error,
         };
         tracing::debug!(group = self.load.group, reason = error.reason, %error, "a command failed");
-        self.ended = true;
-        match fate(&error.reason, self.load.when_unknown) {
-            Fate::Unknown => {
-                outcomes.lost();
+        self.pipeline_failed = true;
+        match failure_action(&error.reason, self.load.unknown_policy) {
+            FailureAction::CountAsUnknown => {
+                outcomes.record_unknown();
                 return Ok(());
             }
-            Fate::SendAgain if outcomes.silent_since().elapsed() < SILENCE_MAX => {}
-            Fate::SendAgain | Fate::Hopeless => return Err(error.into()),
+            FailureAction::Retry if outcomes.last_completed().elapsed() < STALL_TIMEOUT => {}
+            FailureAction::Retry | FailureAction::Abort => return Err(error.into()),
         }
-        outcomes.sent_again();
-        self.again.push_back(Command { first_sent: Some(first_sent), ..command });
+        outcomes.record_retry();
+        self.to_resend.push_back(Command { first_sent: Some(first_sent), ..command });
         Ok(())
     }
 }
 
 /// How to handle a failed command.
 #[derive(Debug, PartialEq, Eq)]
-enum Fate {
-    Unknown,
-    SendAgain,
+enum FailureAction {
+    CountAsUnknown,
+    Retry,
     /// A retry would fail again, so the load is aborted.
-    Hopeless,
+    Abort,
 }
 
-fn fate(reason: &str, when_unknown: WhenUnknown) -> Fate {
+fn failure_action(reason: &str, unknown_policy: UnknownOutcomePolicy) -> FailureAction {
     match reason {
-        reason::OUTCOME_UNKNOWN => match when_unknown {
-            WhenUnknown::Count => Fate::Unknown,
-            WhenUnknown::SendAgain => Fate::SendAgain,
+        reason::OUTCOME_UNKNOWN => match unknown_policy {
+            UnknownOutcomePolicy::Count => FailureAction::CountAsUnknown,
+            UnknownOutcomePolicy::Retry => FailureAction::Retry,
         },
         reason::BEHIND_FAILURE
         | reason::DEADLINE_EXCEEDED
@@ -177,21 +177,21 @@ fn fate(reason: &str, when_unknown: WhenUnknown) -> Fate {
         | reason::NO_QUORUM
         | reason::OVERLOADED
         | reason::SHUTTING_DOWN
-        | reason::UNREACHABLE => Fate::SendAgain,
-        _ => Fate::Hopeless,
+        | reason::UNREACHABLE => FailureAction::Retry,
+        _ => FailureAction::Abort,
     }
 }
 
-async fn first(sent: &mut VecDeque<Sent>) -> Result<Submitted, ClientError> {
-    match sent.front_mut() {
-        Some(sent) => (&mut sent.submission).await,
+async fn oldest_outcome(in_flight: &mut VecDeque<InFlight>) -> Result<Submitted, ClientError> {
+    match in_flight.front_mut() {
+        Some(in_flight) => (&mut in_flight.submission).await,
         None => std::future::pending().await,
     }
 }
 
 /// Submits `next`, or stays pending if it is `None`. Cancel safe: nothing is submitted if the future is
 /// dropped.
-async fn give(pipeline: &mut Pipeline, next: Option<&Command>) -> Result<Submission, ClientError> {
+async fn submit(pipeline: &mut Pipeline, next: Option<&Command>) -> Result<Submission, ClientError> {
     match next {
         Some(command) => pipeline.submit(command.bytes.clone()).await,
         None => std::future::pending().await,
@@ -206,7 +206,7 @@ mod tests {
 
     /// Submits the commands to a scripted group. Returns the result, the recorded outcomes, and the commands
     /// that the group received.
-    async fn sent(
+    async fn run_load(
         commands: &[&'static str],
         clients: usize,
     ) -> (Result<(), DemoError>, Arc<Outcomes>, Vec<String>) {
@@ -217,46 +217,46 @@ mod tests {
         let load = Load {
             client: Client::lazy([address], config).expect("an address"),
             group: "acme/there",
-            work: Arc::new(Work::new(commands.into_iter(), u64::MAX)),
+            work: Arc::new(WorkQueue::new(commands.into_iter(), u64::MAX)),
             outcomes: Arc::new(Outcomes::start()),
-            when_unknown: WhenUnknown::Count,
+            unknown_policy: UnknownOutcomePolicy::Count,
         };
-        let ended = load.run(clients).await;
-        (ended, load.outcomes, group.given())
+        let result = load.run(clients).await;
+        (result, load.outcomes, group.given())
     }
 
     #[tokio::test]
-    async fn several_clients_share_the_work() {
-        let (ended, outcomes, given) = sent(&["a"; 1000], 3).await;
-        ended.expect("all commands are submitted");
-        assert_eq!((outcomes.counts().acknowledged, given.len()), (1000, 1000));
+    async fn concurrent_clients_share_the_work() {
+        let (result, outcomes, received) = run_load(&["a"; 1000], 3).await;
+        result.expect("all commands are submitted");
+        assert_eq!((outcomes.counts().acknowledged, received.len()), (1000, 1000));
     }
 
     #[tokio::test]
-    async fn what_may_have_been_applied_is_counted_and_the_rest_is_sent_again_in_order() {
-        let (ended, outcomes, given) = sent(&["a", "lost", "b", "c", "d", "e", "f"], 1).await;
-        ended.expect("all commands are submitted");
+    async fn unknown_outcome_is_counted_and_later_commands_resent_in_order() {
+        let (result, outcomes, received) = run_load(&["a", "lost", "b", "c", "d", "e", "f"], 1).await;
+        result.expect("all commands are submitted");
         let counts = outcomes.counts();
         assert_eq!((counts.acknowledged, counts.unknown), (6, 1));
-        assert_eq!(given, ["a", "lost", "b", "c", "d", "e", "f"]);
+        assert_eq!(received, ["a", "lost", "b", "c", "d", "e", "f"]);
     }
 
     #[tokio::test]
-    async fn what_would_fail_again_ends_it() {
-        let (ended, ..) = sent(&["a", "large", "b"], 1).await;
-        let error = ended.expect_err("too large");
+    async fn permanent_failure_aborts_the_load() {
+        let (result, ..) = run_load(&["a", "large", "b"], 1).await;
+        let error = result.expect_err("too large");
         let too_large =
             matches!(&error, DemoError::Client(error) if error.reason == reason::COMMAND_TOO_LARGE);
         assert!(too_large, "{error:?}");
     }
 
     #[test]
-    fn a_command_is_sent_again_only_if_that_cannot_apply_it_twice() {
-        for again in [reason::BEHIND_FAILURE, reason::NOT_LEADER, reason::UNREACHABLE, reason::OVERLOADED] {
-            assert_eq!(fate(again, WhenUnknown::Count), Fate::SendAgain, "{again}");
+    fn command_is_retried_only_when_safe() {
+        for retryable in [reason::BEHIND_FAILURE, reason::NOT_LEADER, reason::UNREACHABLE, reason::OVERLOADED] {
+            assert_eq!(failure_action(retryable, UnknownOutcomePolicy::Count), FailureAction::Retry, "{retryable}");
         }
-        assert_eq!(fate(reason::OUTCOME_UNKNOWN, WhenUnknown::Count), Fate::Unknown);
-        assert_eq!(fate(reason::OUTCOME_UNKNOWN, WhenUnknown::SendAgain), Fate::SendAgain);
-        assert_eq!(fate(reason::GROUP_NOT_FOUND, WhenUnknown::SendAgain), Fate::Hopeless);
+        assert_eq!(failure_action(reason::OUTCOME_UNKNOWN, UnknownOutcomePolicy::Count), FailureAction::CountAsUnknown);
+        assert_eq!(failure_action(reason::OUTCOME_UNKNOWN, UnknownOutcomePolicy::Retry), FailureAction::Retry);
+        assert_eq!(failure_action(reason::GROUP_NOT_FOUND, UnknownOutcomePolicy::Retry), FailureAction::Abort);
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct Counts {
     /// Commands that may or may not have been applied.
     pub(crate) unknown: u64,
     /// The number of retries.
-    pub(crate) sent_again: u64,
+    pub(crate) retries: u64,
     /// The latencies of acknowledged commands, measured from their first submission.
     pub(crate) latencies_microseconds: Histogram<u64>,
     /// The time from the start of the load to the last outcome.
@@ -38,12 +38,12 @@ pub(crate) struct Counts {
 
 impl Counts {
     /// Returns the number of completed commands, including those with an unknown outcome.
-    pub(crate) fn decided(&self) -> u64 {
+    pub(crate) fn completed(&self) -> u64 {
         self.acknowledged + self.rejected + self.trapped + self.unknown
     }
 
     /// Returns the throughput, in acknowledged commands per second.
-    pub(crate) fn per_second(&self) -> u64 {
+    pub(crate) fn throughput(&self) -> u64 {
         let milliseconds = self.elapsed.as_millis().max(1);
         u64::try_from(u128::from(self.acknowledged) * 1000 / milliseconds).unwrap_or(u64::MAX)
     }
@@ -52,14 +52,14 @@ impl Counts {
 struct Inner {
     counts: Counts,
     started: Instant,
-    last_decided: Instant,
+    last_completed: Instant,
     pause: Option<LongestPause>,
 }
 
 /// A thread-safe recorder of command outcomes, shared by the client tasks.
 pub(crate) struct Outcomes {
     inner: Mutex<Inner>,
-    decided: watch::Sender<u64>,
+    completed: watch::Sender<u64>,
 }
 
 impl Outcomes {
@@ -72,14 +72,14 @@ impl Outcomes {
             rejected: 0,
             trapped: 0,
             unknown: 0,
-            sent_again: 0,
+            retries: 0,
             latencies_microseconds,
             elapsed: Duration::ZERO,
             failover: None,
         };
         let now = Instant::now();
-        let inner = Inner { counts, started: now, last_decided: now, pause: None };
-        Self { inner: Mutex::new(inner), decided: watch::Sender::new(0) }
+        let inner = Inner { counts, started: now, last_completed: now, pause: None };
+        Self { inner: Mutex::new(inner), completed: watch::Sender::new(0) }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -87,7 +87,7 @@ impl Outcomes {
     }
 
     /// Records the outcome of a command that was first submitted at `first_sent`.
-    pub(crate) fn answered(&self, outcome: &Outcome, first_sent: Instant) {
+    pub(crate) fn record_outcome(&self, outcome: &Outcome, first_sent: Instant) {
         let mut inner = self.inner();
         // Read the clock under the lock, so that timestamps are recorded in order.
         let now = Instant::now();
@@ -98,52 +98,52 @@ impl Outcomes {
                 let latency = u64::try_from(latency).unwrap_or(u64::MAX);
                 inner.counts.latencies_microseconds.saturating_record(latency);
                 if let Some(pause) = &mut inner.pause {
-                    pause.seen(now);
+                    pause.record(now);
                 }
             }
             Outcome::Rejection(_) => inner.counts.rejected += 1,
             Outcome::Trapped { .. } => inner.counts.trapped += 1,
         }
-        self.decide(&mut inner, now);
+        self.complete(&mut inner, now);
     }
 
     /// Records a command whose outcome is unknown.
-    pub(crate) fn lost(&self) {
+    pub(crate) fn record_unknown(&self) {
         let mut inner = self.inner();
         inner.counts.unknown += 1;
-        self.decide(&mut inner, Instant::now());
+        self.complete(&mut inner, Instant::now());
     }
 
-    fn decide(&self, inner: &mut Inner, now: Instant) {
-        inner.last_decided = now;
-        self.decided.send_replace(inner.counts.decided());
+    fn complete(&self, inner: &mut Inner, now: Instant) {
+        inner.last_completed = now;
+        self.completed.send_replace(inner.counts.completed());
     }
 
     /// Records a retry.
-    pub(crate) fn sent_again(&self) {
-        self.inner().counts.sent_again += 1;
+    pub(crate) fn record_retry(&self) {
+        self.inner().counts.retries += 1;
     }
 
     /// Records that the leader was just killed, which starts the failover measurement.
-    pub(crate) fn leader_killed(&self) {
+    pub(crate) fn record_leader_killed(&self) {
         self.inner().pause = Some(LongestPause::since(Instant::now()));
     }
 
     /// Returns when a command last completed.
-    pub(crate) fn silent_since(&self) -> Instant {
-        self.inner().last_decided
+    pub(crate) fn last_completed(&self) -> Instant {
+        self.inner().last_completed
     }
 
     /// Subscribes to the number of completed commands.
-    pub(crate) fn watch_decided(&self) -> watch::Receiver<u64> {
-        self.decided.subscribe()
+    pub(crate) fn watch_completed(&self) -> watch::Receiver<u64> {
+        self.completed.subscribe()
     }
 
     /// Returns a copy of the current statistics.
     pub(crate) fn counts(&self) -> Counts {
         let inner = self.inner();
         Counts {
-            elapsed: inner.last_decided - inner.started,
+            elapsed: inner.last_completed - inner.started,
             failover: inner.pause.and_then(|pause| pause.longest()),
             ..inner.counts.clone()
         }
@@ -156,18 +156,18 @@ mod tests {
     use quorate_client::TrapKind;
 
     #[test]
-    fn every_outcome_is_counted_and_decides() {
+    fn every_outcome_counts_as_completed() {
         let outcomes = Outcomes::start();
-        let decided = outcomes.watch_decided();
+        let completed = outcomes.watch_completed();
         let sent = Instant::now();
-        outcomes.answered(&Outcome::Reply(Default::default()), sent);
-        outcomes.answered(&Outcome::Rejection(Default::default()), sent);
-        outcomes.answered(&Outcome::Trapped { kind: TrapKind::Instruction, message: String::new() }, sent);
-        outcomes.lost();
-        outcomes.sent_again();
+        outcomes.record_outcome(&Outcome::Reply(Default::default()), sent);
+        outcomes.record_outcome(&Outcome::Rejection(Default::default()), sent);
+        outcomes.record_outcome(&Outcome::Trapped { kind: TrapKind::Instruction, message: String::new() }, sent);
+        outcomes.record_unknown();
+        outcomes.record_retry();
         let counts = outcomes.counts();
         assert_eq!((counts.acknowledged, counts.rejected, counts.trapped, counts.unknown), (1, 1, 1, 1));
-        assert_eq!((counts.decided(), *decided.borrow(), counts.sent_again), (4, 4, 1));
+        assert_eq!((counts.completed(), *completed.borrow(), counts.retries), (4, 4, 1));
         assert_eq!(counts.latencies_microseconds.len(), 1, "only acknowledged commands have a latency");
         assert_eq!(counts.failover, None, "no leader was killed");
     }
@@ -175,18 +175,18 @@ mod tests {
     #[test]
     fn only_acknowledged_commands_end_a_failover() {
         let outcomes = Outcomes::start();
-        outcomes.leader_killed();
-        outcomes.lost();
+        outcomes.record_leader_killed();
+        outcomes.record_unknown();
         assert_eq!(outcomes.counts().failover, None);
-        outcomes.answered(&Outcome::Reply(Default::default()), Instant::now());
+        outcomes.record_outcome(&Outcome::Reply(Default::default()), Instant::now());
         assert!(outcomes.counts().failover.is_some());
     }
 
     #[test]
-    fn commands_in_a_second_are_of_the_acknowledged_ones() {
+    fn throughput_counts_acknowledged_commands() {
         let outcomes = Outcomes::start();
         let counts = Counts { acknowledged: 300, elapsed: Duration::from_millis(1500), ..outcomes.counts() };
-        assert_eq!(counts.per_second(), 200);
-        assert_eq!(Counts { elapsed: Duration::ZERO, ..counts }.per_second(), 300_000);
+        assert_eq!(counts.throughput(), 200);
+        assert_eq!(Counts { elapsed: Duration::ZERO, ..counts }.throughput(), 300_000);
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const LOCK_FILE: &str = include_str!("../../../Cargo.lock");
 
 /// The separator between the versions of one package.
-const BETWEEN_VERSIONS: &str = ",";
+const VERSION_SEPARATOR: &str = ",";
 
 /// Maps each package name to its comma-separated versions.
 pub type Packages = BTreeMap<String, String>;
@@ -35,7 +35,7 @@ pub fn packages(lock_file: &str) -> Result<Packages, String> {
     let mut versions: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for Package { name, version } in file.package {
         for word in [&name, &version] {
-            if !is_plain(word) {
+            if !is_bare_word(word) {
                 return Err(format!("{word:?} is not a valid Cargo package name or version"));
             }
         }
@@ -44,7 +44,7 @@ pub fn packages(lock_file: &str) -> Result<Packages, String> {
     if versions.is_empty() {
         return Err("the file lists no packages".to_owned());
     }
-    let joined = |versions: BTreeSet<String>| versions.into_iter().collect::<Vec<_>>().join(BETWEEN_VERSIONS);
+    let joined = |versions: BTreeSet<String>| versions.into_iter().collect::<Vec<_>>().join(VERSION_SEPARATOR);
     Ok(versions.into_iter().map(|(name, versions)| (name, joined(versions))).collect())
 }
 
@@ -58,7 +58,7 @@ pub fn built_in_packages() -> Packages {
 }
 
 /// Returns whether the kv plugin accepts and prints `word` verbatim, without quotes.
-fn is_plain(word: &str) -> bool {
+fn is_bare_word(word: &str) -> bool {
     !word.is_empty()
         && !word.starts_with('#')
         && word.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'"')
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_of_one_name_are_joined() {
+    fn versions_of_one_package_are_joined() {
         let text =
             ["version = 4\n", &package("b", "2.0.0+x"), &package("a", "0.3.1"), &package("b", "1.0.0")];
         let packages = packages(&text.concat()).expect("a valid file");
@@ -84,21 +84,21 @@ mod tests {
     }
 
     #[test]
-    fn the_same_version_from_two_places_is_one() {
+    fn duplicate_versions_are_merged() {
         let text = package("a", "1.0.0") + &package("a", "1.0.0");
         assert_eq!(packages(&text).expect("a valid file")["a"], "1.0.0");
     }
 
     #[test]
-    fn the_packages_of_quorate_itself_are_there() {
+    fn built_in_packages_include_this_crate() {
         let packages = built_in_packages();
         assert!(packages.len() > 50);
         assert_eq!(packages["quorate-demo"], env!("CARGO_PKG_VERSION"));
     }
 
     #[test]
-    fn what_is_no_lock_file_is_refused() {
-        for (text, why) in [
+    fn invalid_lock_file_is_refused() {
+        for (text, expected) in [
             ("", "lists no packages"),
             ("version = 4", "lists no packages"),
             ("package = 3", "invalid type"),
@@ -106,7 +106,7 @@ mod tests {
             ("not toml", "expected"),
         ] {
             let refused = packages(text).expect_err(text);
-            assert!(refused.contains(why), "{text}: {refused}");
+            assert!(refused.contains(expected), "{text}: {refused}");
         }
         for word in ["", "a b", "#a", "a\"b", "a\n", "ä"] {
             let refused = packages(&package(word, "1")).expect_err(word);

@@ -11,12 +11,12 @@ pub(crate) struct LongestPause {
 
 impl LongestPause {
     /// Starts measuring at `start`.
-    pub(crate) fn since(beginning: Instant) -> Self {
-        Self { last: beginning, longest: None }
+    pub(crate) fn since(start: Instant) -> Self {
+        Self { last: start, longest: None }
     }
 
     /// Records an event. Ignores an event that precedes the previous one or the start.
-    pub(crate) fn seen(&mut self, now: Instant) {
+    pub(crate) fn record(&mut self, now: Instant) {
         if let Some(pause) = now.checked_duration_since(self.last) {
             self.last = now;
             self.longest = self.longest.max(Some(pause));
@@ -37,27 +37,27 @@ mod tests {
         let epoch = Instant::now();
         let at = |milliseconds| epoch + Duration::from_millis(milliseconds);
         let mut pause = LongestPause::since(at(1000));
-        events_ms.iter().for_each(|&event| pause.seen(at(event)));
+        events_ms.iter().for_each(|&event| pause.record(at(event)));
         pause.longest()
     }
 
     #[test]
-    fn the_time_to_the_first_event_counts() {
+    fn gap_before_first_event_counts() {
         assert_eq!(longest(&[1700, 1800]), Some(Duration::from_millis(700)));
     }
 
     #[test]
-    fn so_does_any_later_pause() {
+    fn gap_between_later_events_counts() {
         assert_eq!(longest(&[1001, 1002, 2502, 2503]), Some(Duration::from_millis(1500)));
     }
 
     #[test]
-    fn an_open_end_does_not_count() {
+    fn unfinished_gap_is_ignored() {
         assert_eq!(longest(&[]), None);
     }
 
     #[test]
-    fn what_was_before_the_beginning_does_not_count() {
+    fn out_of_order_events_are_ignored() {
         assert_eq!(longest(&[500, 900]), None);
         assert_eq!(longest(&[500, 1400, 1300, 1500]), Some(Duration::from_millis(400)));
     }

@@ -8,23 +8,23 @@ use std::{
 };
 
 /// The interval between updates of the progress bar.
-const REFRESH: Duration = Duration::from_millis(100);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Prints status lines and creates progress bars.
 #[derive(Clone, Copy)]
 pub(crate) struct Progress {
-    tells: bool,
+    enabled: bool,
 }
 
 impl Progress {
     /// Creates a printer whose status lines are discarded unless `enabled` is set.
-    pub(crate) fn new(tells: bool) -> Self {
-        Self { tells }
+    pub(crate) fn new(enabled: bool) -> Self {
+        Self { enabled }
     }
 
     /// Prints a status line.
     pub(crate) fn line(self, text: &str) {
-        if self.tells {
+        if self.enabled {
             // A closed standard error must not abort the demo.
             let _ = writeln!(io::stderr().lock(), "{text}");
         }
@@ -54,11 +54,11 @@ impl Phase {
 
     /// Keeps updating the bar with the number of completed commands. Never returns.
     pub(crate) async fn draw(&self, outcomes: &Outcomes) {
-        let mut decided = outcomes.watch_decided();
+        let mut completed = outcomes.watch_completed();
         loop {
-            let now = *decided.borrow_and_update();
-            self.bar.set_position(now);
-            tokio::time::sleep(REFRESH).await;
+            let position = *completed.borrow_and_update();
+            self.bar.set_position(position);
+            tokio::time::sleep(REFRESH_INTERVAL).await;
         }
     }
 }

@@ -4,14 +4,14 @@ use crate::{DemoError, Packages};
 use quorate_client::{Client, Consistency, Outcome};
 
 /// The number of pairs requested per page of a scan.
-const SCAN_PAIRS: u32 = 1000;
+const SCAN_PAGE_SIZE: u32 = 1000;
 
 /// The prefix of the line that holds the query for the next page.
-const MORE: &str = "# more: ";
+const NEXT_PAGE_PREFIX: &str = "# more: ";
 
 /// A leader change that a plugin recorded in its group's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct NotedLeader {
+pub(crate) struct RecordedLeader {
     pub(crate) term: u64,
     pub(crate) index: u64,
 }
@@ -23,9 +23,9 @@ pub(crate) async fn total(client: &Client, group: &str, consistency: Consistency
 }
 
 /// Returns the leader changes that the plugin recorded, oldest first.
-pub(crate) async fn leaders(client: &Client, group: &str) -> Result<Vec<NotedLeader>, DemoError> {
+pub(crate) async fn leaders(client: &Client, group: &str) -> Result<Vec<RecordedLeader>, DemoError> {
     let text = text(client, group, "leaders", Consistency::Linearizable).await?;
-    text.lines().map(|line| noted_leader(line).ok_or_else(|| unexpected(group, line))).collect()
+    text.lines().map(|line| parse_leader(line).ok_or_else(|| unexpected(group, line))).collect()
 }
 
 /// Returns all key-value pairs of the kv group.
@@ -35,19 +35,19 @@ pub(crate) async fn pairs(
     consistency: Consistency,
 ) -> Result<Packages, DemoError> {
     let mut pairs = Packages::new();
-    let mut next = Some(format!("scan \"\" {SCAN_PAIRS}"));
+    let mut next = Some(format!("scan \"\" {SCAN_PAGE_SIZE}"));
     while let Some(query) = next {
         let text = text(client, group, &query, consistency).await?;
-        next = take_page(&text, &mut pairs).map_err(|line| unexpected(group, line))?;
+        next = parse_page(&text, &mut pairs).map_err(|line| unexpected(group, line))?;
     }
     Ok(pairs)
 }
 
 /// Adds the pairs of one page to `pairs`, and returns the query for the next page, if any. The error is the
 /// first invalid line.
-fn take_page<'a>(text: &'a str, pairs: &mut Packages) -> Result<Option<String>, &'a str> {
+fn parse_page<'a>(text: &'a str, pairs: &mut Packages) -> Result<Option<String>, &'a str> {
     for line in text.lines() {
-        if let Some(query) = line.strip_prefix(MORE) {
+        if let Some(query) = line.strip_prefix(NEXT_PAGE_PREFIX) {
             return Ok(Some(query.to_owned()));
         }
         let (name, versions) = line.split_once(' ').ok_or(line)?;
@@ -60,9 +60,9 @@ fn take_page<'a>(text: &'a str, pairs: &mut Packages) -> Result<Option<String>, 
 }
 
 /// Parses a line such as `term 3 at index 17`.
-fn noted_leader(line: &str) -> Option<NotedLeader> {
+fn parse_leader(line: &str) -> Option<RecordedLeader> {
     let (term, index) = line.strip_prefix("term ")?.split_once(" at index ")?;
-    Some(NotedLeader { term: term.parse().ok()?, index: index.parse().ok()? })
+    Some(RecordedLeader { term: term.parse().ok()?, index: index.parse().ok()? })
 }
 
 async fn text(
@@ -86,29 +86,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_noted_leader_is_read() {
-        assert_eq!(noted_leader("term 3 at index 17"), Some(NotedLeader { term: 3, index: 17 }));
+    fn parses_recorded_leader() {
+        assert_eq!(parse_leader("term 3 at index 17"), Some(RecordedLeader { term: 3, index: 17 }));
         for text in ["", "term", "term 3 at index", "term x at index 1", "3 at index 17"] {
-            assert_eq!(noted_leader(text), None, "{text}");
+            assert_eq!(parse_leader(text), None, "{text}");
         }
     }
 
     #[test]
-    fn pages_are_put_together() {
+    fn pages_are_merged() {
         let mut pairs = Packages::new();
-        let more = take_page("a 1\nb 2\n# more: scan \"\" 2 b", &mut pairs);
-        assert_eq!(more, Ok(Some("scan \"\" 2 b".to_owned())));
-        assert_eq!(take_page("c 3,4", &mut pairs), Ok(None));
+        let next_query = parse_page("a 1\nb 2\n# more: scan \"\" 2 b", &mut pairs);
+        assert_eq!(next_query, Ok(Some("scan \"\" 2 b".to_owned())));
+        assert_eq!(parse_page("c 3,4", &mut pairs), Ok(None));
         assert_eq!(
             pairs.into_iter().map(|(name, versions)| name + " " + &versions).collect::<Vec<_>>(),
             ["a 1", "b 2", "c 3,4"]
         );
-        assert_eq!(take_page("", &mut Packages::new()), Ok(None), "an empty page is valid");
+        assert_eq!(parse_page("", &mut Packages::new()), Ok(None), "an empty page is valid");
     }
 
     #[test]
-    fn a_page_that_makes_no_sense_is_refused() {
-        assert_eq!(take_page("a", &mut Packages::new()), Err("a"));
-        assert_eq!(take_page("a 1\na 1", &mut Packages::new()), Err("a 1"), "a repeated key would loop forever");
+    fn malformed_page_is_refused() {
+        assert_eq!(parse_page("a", &mut Packages::new()), Err("a"));
+        assert_eq!(parse_page("a 1\na 1", &mut Packages::new()), Err("a 1"), "a repeated key would loop forever");
     }
 }

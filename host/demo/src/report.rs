@@ -2,8 +2,8 @@
 
 use crate::{
     Check, Crash, checks,
-    facts::{Facts, GroupFacts},
-    queries::NotedLeader,
+    observations::{Observations, GroupObservations},
+    queries::RecordedLeader,
 };
 use serde::Serialize;
 use std::{path::PathBuf, time::Duration};
@@ -69,52 +69,52 @@ pub struct LeaderRow {
     pub index: u64,
 }
 
-impl From<&Facts> for DemoReport {
-    fn from(facts: &Facts) -> Self {
-        let checks = checks::all(facts);
+impl From<&Observations> for DemoReport {
+    fn from(observations: &Observations) -> Self {
+        let checks = checks::run_all(observations);
         Self {
             held: checks.iter().all(|check| check.held),
-            groups: vec![GroupRow::from(&facts.kv), GroupRow::from(&facts.counter)],
-            killed: facts.crash,
-            leaders: leaders(&facts.kv).chain(leaders(&facts.counter)).collect(),
+            groups: vec![GroupRow::from(&observations.kv), GroupRow::from(&observations.counter)],
+            killed: observations.crash,
+            leaders: leaders(&observations.kv).chain(leaders(&observations.counter)).collect(),
             checks,
             folder: None,
         }
     }
 }
 
-impl From<&GroupFacts> for GroupRow {
-    fn from(facts: &GroupFacts) -> Self {
-        let counts = &facts.counts;
+impl From<&GroupObservations> for GroupRow {
+    fn from(observations: &GroupObservations) -> Self {
+        let counts = &observations.counts;
         let latencies = &counts.latencies_microseconds;
         Self {
-            name: facts.name,
-            commands: counts.decided(),
+            name: observations.name,
+            commands: counts.completed(),
             acknowledged: counts.acknowledged,
             rejected: counts.rejected,
             trapped: counts.trapped,
             unknown: counts.unknown,
-            sent_again: counts.sent_again,
+            sent_again: counts.retries,
             failover_ms: counts.failover.map(milliseconds),
             elapsed_ms: milliseconds(counts.elapsed),
-            commands_per_second: counts.per_second(),
+            commands_per_second: counts.throughput(),
             latency_p50_us: latencies.value_at_quantile(0.5),
             latency_p99_us: latencies.value_at_quantile(0.99),
             latency_max_us: latencies.max(),
-            snapshot_bytes: facts.snapshot_bytes,
+            snapshot_bytes: observations.snapshot_bytes,
         }
     }
 }
 
-fn leaders(facts: &GroupFacts) -> impl Iterator<Item = LeaderRow> {
-    let seen = move || facts.settled.replicas.iter().flat_map(|replica| &replica.leaders_seen);
-    let row = move |noted: &NotedLeader| LeaderRow {
-        group: facts.name,
-        term: noted.term,
-        node: seen().find(|seen| seen.term == noted.term).map(|seen| seen.node),
-        index: noted.index,
+fn leaders(observations: &GroupObservations) -> impl Iterator<Item = LeaderRow> {
+    let seen = move || observations.final_state.replicas.iter().flat_map(|replica| &replica.leaders_seen);
+    let row = move |recorded: &RecordedLeader| LeaderRow {
+        group: observations.name,
+        term: recorded.term,
+        node: seen().find(|seen| seen.term == recorded.term).map(|seen| seen.node),
+        index: recorded.index,
     };
-    facts.settled.leaders.iter().map(row)
+    observations.final_state.leaders.iter().map(row)
 }
 
 fn milliseconds(duration: Duration) -> u64 {

@@ -2,15 +2,15 @@
 
 use crate::{
     Crash, Demo, DemoError, Packages, crash,
-    facts::{Alone, Facts, GroupFacts},
+    observations::{LocalAnswers, Observations, GroupObservations},
     groups::{self, COUNTER, KV},
-    load::{Load, WhenUnknown},
-    moved,
+    load::{Load, UnknownOutcomePolicy},
+    relocation,
     outcomes::{Counts, Outcomes},
     progress::Progress,
     queries, replicas,
-    tenants::Teams,
-    work::Work,
+    tenants::Tenants,
+    work::WorkQueue,
 };
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -23,7 +23,7 @@ const CALL_DEADLINE: Duration = Duration::from_secs(20);
 
 /// The maximum retry backoff. It is short, so that the measured failover time reflects the cluster and not
 /// the client.
-const RETRY_WAIT_MAX: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
 
 /// The number of clients that increment the counter concurrently.
 const CLIENTS: usize = 4;
@@ -33,72 +33,72 @@ const CLIENTS: usize = 4;
 const IN_FLIGHT_MAX: usize = 16;
 
 /// Runs all steps, and returns the observations.
-pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) -> Result<Facts, DemoError> {
+pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) -> Result<Observations, DemoError> {
     let Demo { plugins, packages, increments, .. } = demo;
     progress.line("starting three nodes with TLS");
     cluster.start_founders()?;
     cluster.ready().await?;
     let config =
-        ClientConfig { deadline: CALL_DEADLINE, backoff_max: RETRY_WAIT_MAX, ..ClientConfig::default() };
+        ClientConfig { deadline: CALL_DEADLINE, backoff_max: BACKOFF_MAX, ..ClientConfig::default() };
     let admin = cluster.client(config)?;
     progress.line("creating tenants and tokens for two teams");
-    let teams = Teams::create(cluster, &admin, config).await?;
+    let teams = Tenants::create(cluster, &admin, config).await?;
     let client = &teams.owner;
     progress.line("uploading two plugins, and creating a group of three replicas for each");
     groups::create(client, plugins).await?;
-    invite(cluster, progress).await?;
+    print_curl_hints(cluster, progress).await?;
 
     progress.line(&format!("storing {} packages in {KV}", packages.len()));
-    let kv = store(client, packages, progress).await?;
+    let kv = store_packages(client, packages, progress).await?;
     progress.line(&format!("counting to {increments} in {COUNTER} with {CLIENTS} clients"));
-    let (counter, crash) = count(cluster, client, *increments, progress).await?;
+    let (counter, crash) = increment_counter(cluster, client, *increments, progress).await?;
 
     cluster.ready().await?;
     progress.line("taking snapshots, and comparing the replicas");
-    let each = cluster.client_each();
-    let neighbour = teams.try_neighbour().await?;
-    let counter = group(&each, &admin, COUNTER, counter).await?;
-    let kv = group(&each, &admin, KV, kv).await?;
+    let node_clients = cluster.client_each();
+    let neighbor = teams.probe_isolation().await?;
+    let counter = observe_group(&node_clients, &admin, COUNTER, counter).await?;
+    let kv = observe_group(&node_clients, &admin, KV, kv).await?;
     let total = queries::total(client, COUNTER, Consistency::Linearizable).await?;
     let pairs = queries::pairs(client, KV, Consistency::Linearizable).await?;
-    let alone = try_join_all(each.iter().map(|(node, one)| alone(*node, one, client))).await?;
+    let local_answers = try_join_all(node_clients.iter().map(|(node, node_client)| query_locally(*node, node_client, client))).await?;
     progress.line("moving all nodes to new addresses at once");
-    let moved = moved::move_all(cluster, config).await?;
+    let relocation = relocation::relocate_all(cluster, config).await?;
     let (packages, increments) = (packages.clone(), *increments);
-    Ok(Facts { packages, increments, crash, counter, kv, total, pairs, alone, neighbour, moved })
+    Ok(Observations { packages, increments, crash, counter, kv, total, pairs, local_answers, neighbor, relocation })
 }
 
 /// Prints `curl` commands to try while the demo runs. The query uses a node that will not be killed, and the
 /// metrics come from all nodes, because any of them may have handled commands.
-async fn invite(cluster: &Cluster, progress: Progress) -> Result<(), DemoError> {
+async fn print_curl_hints(cluster: &Cluster, progress: Progress) -> Result<(), DemoError> {
     let leader = replicas::leader(&cluster.client_each(), COUNTER).await?;
-    let stays = cluster.nodes().iter().find(|node| node.id() != leader.node).map_or("", Node::address);
-    let all = cluster.addresses().join(",");
+    let follower_address = cluster.nodes().iter().find(|node| node.id() != leader.node).map_or("", Node::address);
+    let addresses = cluster.addresses().join(",");
     let authorities = cluster.authorities().unwrap_or_default();
     let curl = format!("curl --cacert {}", authorities.display());
     progress.line(&format!(
         "while this runs, query the counter: {curl} --data-binary get \
-         https://{stays}/v1/groups/{COUNTER}/queries"
+         https://{follower_address}/v1/groups/{COUNTER}/queries"
     ));
     progress.line(&format!(
-        "or read each node's metrics: {curl} --silent 'https://{{{all}}}/metrics' | grep \
+        "or read each node's metrics: {curl} --silent 'https://{{{addresses}}}/metrics' | grep \
          'commands_total.*{COUNTER}'"
     ));
     Ok(())
 }
 
 /// Puts every package into the kv group.
-async fn store(client: &Client, packages: &Packages, progress: Progress) -> Result<Counts, DemoError> {
+async fn store_packages(client: &Client, packages: &Packages, progress: Progress) -> Result<Counts, DemoError> {
     let commands: Vec<Bytes> =
         packages.iter().map(|(name, versions)| format!("put {name} {versions}").into()).collect();
     let phase = progress.phase(u64::try_from(commands.len()).unwrap_or(u64::MAX));
     let load = Load {
         client: client.clone(),
         group: KV,
-        work: Arc::new(Work::new(commands.into_iter(), u64::MAX)),
+        work: Arc::new(WorkQueue::new(commands.into_iter(), u64::MAX)),
         outcomes: Arc::new(Outcomes::start()),
         // Each key has only one value, so a repeated `put` is harmless.
-        when_unknown: WhenUnknown::SendAgain,
+        unknown_policy: UnknownOutcomePolicy::Retry,
     };
     tokio::select! {
         sent = load.run(1) => sent?,
@@ -108,7 +108,7 @@ async fn store(client: &Client, packages: &Packages, progress: Progress) -> Resu
 }
 
 /// Increments the counter, while its leader is killed and restarted.
-async fn count(
+async fn increment_counter(
     cluster: &mut Cluster,
     client: &Client,
     increments: u64,
@@ -120,11 +120,11 @@ async fn count(
     let load = Load {
         client: client.with_config(config),
         group: COUNTER,
-        work: Arc::new(Work::new(commands, crash::allowed_before(increments))),
+        work: Arc::new(WorkQueue::new(commands, crash::commands_before_crash(increments))),
         outcomes: Arc::new(Outcomes::start()),
-        when_unknown: WhenUnknown::Count,
+        unknown_policy: UnknownOutcomePolicy::Count,
     };
-    let crash = crash::crash(cluster, &load.work, &load.outcomes, increments, &phase);
+    let crash = crash::crash_leader(cluster, &load.work, &load.outcomes, increments, &phase);
     let ((), crash) = tokio::select! {
         both = async { tokio::try_join!(load.run(CLIENTS), crash) } => both?,
         () = phase.draw(&load.outcomes) => std::future::pending().await,
@@ -133,21 +133,21 @@ async fn count(
 }
 
 /// Takes a snapshot of a group, waits until its replicas converge, and returns the observations about it.
-async fn group(
-    each: &[(u64, Client)],
+async fn observe_group(
+    node_clients: &[(u64, Client)],
     client: &Client,
     name: &'static str,
     counts: Counts,
-) -> Result<GroupFacts, DemoError> {
+) -> Result<GroupObservations, DemoError> {
     let snapshot_bytes = client.snapshot_group(name).await?.size_bytes;
-    let settled = replicas::settled(each, client, name).await;
-    Ok(GroupFacts { name, counts, snapshot_bytes, settled })
+    let final_state = replicas::wait_for_convergence(node_clients, client, name).await;
+    Ok(GroupObservations { name, counts, snapshot_bytes, final_state })
 }
 
 /// Queries one node with local consistency, using the longer deadline of `main_client`.
-async fn alone(node: u64, one: &Client, patient: &Client) -> Result<Alone, DemoError> {
-    let one = one.with_config(*patient.config());
-    let total = queries::total(&one, COUNTER, Consistency::Local).await?;
-    let pairs = queries::pairs(&one, KV, Consistency::Local).await?;
-    Ok(Alone { node, total, pairs })
+async fn query_locally(node: u64, node_client: &Client, main_client: &Client) -> Result<LocalAnswers, DemoError> {
+    let node_client = node_client.with_config(*main_client.config());
+    let total = queries::total(&node_client, COUNTER, Consistency::Local).await?;
+    let pairs = queries::pairs(&node_client, KV, Consistency::Local).await?;
+    Ok(LocalAnswers { node, total, pairs })
 }

@@ -6,52 +6,52 @@ use quorate_cluster::Cluster;
 
 /// The tenant that owns the demo's groups and plugins.
 const OWNER: &str = "demo";
-const NEIGHBOUR: &str = "neighbour";
+const NEIGHBOR: &str = "neighbour";
 
 /// The result of the neighbor's attempts to list and increment the owner's counter.
 #[derive(Clone, Debug)]
-pub(crate) struct Neighbour {
+pub(crate) struct IsolationProbe {
     /// The number of groups that the neighbor can list. It has none of its own.
-    pub(crate) groups: usize,
+    pub(crate) visible_groups: usize,
     /// The error reason for the neighbor's increment, or `None` if it succeeded.
-    pub(crate) refused: Option<String>,
+    pub(crate) refusal_reason: Option<String>,
 }
 
-impl Neighbour {
+impl IsolationProbe {
     /// Returns whether the neighbor could neither see nor change the owner's groups.
-    pub(crate) fn is_kept_out(&self) -> bool {
+    pub(crate) fn is_isolated(&self) -> bool {
         let refusals = [reason::GROUP_NOT_FOUND, reason::PERMISSION_DENIED];
-        self.groups == 0 && self.refused.as_deref().is_some_and(|why| refusals.contains(&why))
+        self.visible_groups == 0 && self.refusal_reason.as_deref().is_some_and(|reason| refusals.contains(&reason))
     }
 }
 
 /// The clients of the two tenants, each with its own token.
-pub(crate) struct Teams {
+pub(crate) struct Tenants {
     pub(crate) owner: Client,
-    neighbour: Client,
+    neighbor: Client,
 }
 
-impl Teams {
+impl Tenants {
     /// Creates both tenants and their tokens through the `admin` client.
     pub(crate) async fn create(
         cluster: &Cluster,
         admin: &Client,
         config: ClientConfig,
     ) -> Result<Self, DemoError> {
-        let owner = member(cluster, admin, config, OWNER).await?;
-        let neighbour = member(cluster, admin, config, NEIGHBOUR).await?;
-        Ok(Self { owner, neighbour })
+        let owner = create_tenant_client(cluster, admin, config, OWNER).await?;
+        let neighbor = create_tenant_client(cluster, admin, config, NEIGHBOR).await?;
+        Ok(Self { owner, neighbor })
     }
 
     /// Uses the neighbor's token to list groups and to try to increment the owner's counter.
-    pub(crate) async fn try_neighbour(&self) -> Result<Neighbour, DemoError> {
-        let groups = self.neighbour.list_groups(None).await?.len();
-        let refused = self.neighbour.submit(COUNTER, "add 1").await.err().map(|error| error.reason);
-        Ok(Neighbour { groups, refused })
+    pub(crate) async fn probe_isolation(&self) -> Result<IsolationProbe, DemoError> {
+        let visible_groups = self.neighbor.list_groups(None).await?.len();
+        let refusal_reason = self.neighbor.submit(COUNTER, "add 1").await.err().map(|error| error.reason);
+        Ok(IsolationProbe { visible_groups, refusal_reason })
     }
 }
 
-async fn member(
+async fn create_tenant_client(
     cluster: &Cluster,
     admin: &Client,
     config: ClientConfig,

@@ -5,45 +5,45 @@ use std::sync::{Mutex, PoisonError};
 use tokio::sync::watch;
 
 /// A queue of commands shared by several clients, with an adjustable limit on how many may be taken in total.
-pub(crate) struct Work {
-    left: Mutex<Left>,
-    allowed: watch::Sender<u64>,
+pub(crate) struct WorkQueue {
+    state: Mutex<QueueState>,
+    limit: watch::Sender<u64>,
 }
 
-struct Left {
+struct QueueState {
     commands: Box<dyn Iterator<Item = Bytes> + Send>,
     taken: u64,
 }
 
-impl Work {
+impl WorkQueue {
     /// Creates a queue of `commands`, of which only the first `limit` can be taken until `allow_all` is
     /// called.
-    pub(crate) fn new(commands: impl Iterator<Item = Bytes> + Send + 'static, allowed: u64) -> Self {
+    pub(crate) fn new(commands: impl Iterator<Item = Bytes> + Send + 'static, limit: u64) -> Self {
         Self {
-            left: Mutex::new(Left { commands: Box::new(commands), taken: 0 }),
-            allowed: watch::Sender::new(allowed),
+            state: Mutex::new(QueueState { commands: Box::new(commands), taken: 0 }),
+            limit: watch::Sender::new(limit),
         }
     }
 
     /// Removes the limit.
     pub(crate) fn allow_all(&self) {
-        self.allowed.send_replace(u64::MAX);
+        self.limit.send_replace(u64::MAX);
     }
 
     /// Returns the next command, waiting while the limit is reached, or `None` at the end. Cancel safe: no
     /// command is taken if the future is dropped.
     pub(crate) async fn next(&self) -> Option<Bytes> {
-        let mut allowed = self.allowed.subscribe();
+        let mut limit = self.limit.subscribe();
         loop {
             {
-                let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
-                if left.taken < *allowed.borrow_and_update() {
-                    left.taken += 1;
-                    return left.commands.next();
+                let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+                if state.taken < *limit.borrow_and_update() {
+                    state.taken += 1;
+                    return state.commands.next();
                 }
             }
             // This cannot fail, because `self` owns the sender.
-            allowed.changed().await.ok()?;
+            limit.changed().await.ok()?;
         }
     }
 }
@@ -58,16 +58,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn commands_are_given_in_order_and_then_none() {
-        let work = Work::new(numbers(2), 10);
+    async fn yields_commands_in_order_then_none() {
+        let work = WorkQueue::new(numbers(2), 10);
         for expected in [Some(0), Some(1), None, None] {
             assert_eq!(work.next().await.map(|command| command[0]), expected);
         }
     }
 
     #[tokio::test]
-    async fn more_than_are_allowed_are_waited_for() {
-        let work = Work::new(numbers(3), 1);
+    async fn next_waits_while_limit_is_reached() {
+        let work = WorkQueue::new(numbers(3), 1);
         assert!(work.next().await.is_some());
         assert_eq!(work.next().now_or_never(), None);
         let (next, ()) = join(work.next(), async { work.allow_all() }).await;

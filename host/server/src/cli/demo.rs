@@ -50,7 +50,7 @@ pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exi
         increments: arguments.increments,
         keep: arguments.keep,
         // Progress messages are suppressed with JSON output.
-        tells: !output.is_json(),
+        show_progress: !output.is_json(),
     };
     let report = demo.run().await?;
     if !output.is_json() {
@@ -85,7 +85,7 @@ fn read_packages(path: &Path) -> Result<Packages, Failure> {
 
 impl From<DemoFailure> for Failure {
     fn from(failure: DemoFailure) -> Self {
-        let DemoFailure { error, folder } = failure;
+        let DemoFailure { error, directory: folder } = failure;
         let failure = Self::from(error);
         let Some(folder) = folder else { return failure };
         let logs = format!("node data and logs are in {}", folder.display());

@@ -10,30 +10,30 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The result of restarting all nodes at new addresses.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Moved {
+pub(crate) struct Relocation {
     /// The value of the counter after one more increment.
     pub(crate) total: u64,
     /// The time from restarting the first node until the counter was incremented and read.
-    pub(crate) pause: Duration,
+    pub(crate) downtime: Duration,
 }
 
 /// Restarts all nodes at new addresses. Only node 1's configuration lists the others' new addresses, and they
 /// learn its address from its handshake.
-pub(crate) async fn move_all(cluster: &mut Cluster, config: ClientConfig) -> Result<Moved, DemoError> {
-    let before = cluster.addresses();
+pub(crate) async fn relocate_all(cluster: &mut Cluster, config: ClientConfig) -> Result<Relocation, DemoError> {
+    let old_addresses = cluster.addresses();
     let nodes: Vec<u64> = cluster.nodes().iter().map(Node::id).collect();
     nodes.iter().for_each(|node| cluster.node_mut(*node).kill());
     let last = nodes.last().copied().unwrap_or_default();
     nodes.iter().for_each(|node| cluster.move_node(*node, last + node));
-    for (old, new) in before.iter().zip(cluster.addresses()).skip(1) {
+    for (old, new) in old_addresses.iter().zip(cluster.addresses()).skip(1) {
         cluster.node(1).reconfigure(old, &new);
     }
-    let began = Instant::now();
+    let started = Instant::now();
     nodes.iter().try_for_each(|node| cluster.node_mut(*node).try_start())?;
     cluster.ready().await?;
     let client = cluster.client(config)?;
     // The session applies the command exactly once, even if a message is lost.
     client.open_session(COUNTER, SESSION_TIMEOUT).await?.submit("add 1").await?;
     let total = queries::total(&client, COUNTER, Consistency::Linearizable).await?;
-    Ok(Moved { total, pause: began.elapsed() })
+    Ok(Relocation { total, downtime: started.elapsed() })
 }
