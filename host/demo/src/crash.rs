@@ -31,7 +31,7 @@ pub(crate) async fn crash_leader(
     total: u64,
     phase: &Phase,
 ) -> Result<Crash, DemoError> {
-    let node_clients = cluster.client_each();
+    let node_clients = cluster.node_clients();
     wait_for_completed(outcomes, total / 2).await;
     let leader = replicas::leader(&node_clients, COUNTER).await?;
     cluster.node_mut(leader.node).kill();

@@ -83,9 +83,9 @@ impl Demo {
             Err(DemoError::Interrupted(_)) => self.keep,
             Err(_) => true,
         };
-        let directory = keep.then(|| cluster.folder().to_owned());
+        let directory = keep.then(|| cluster.directory().to_owned());
         if keep {
-            cluster.keep_folder();
+            cluster.keep_directory();
         }
         match outcome {
             Ok(report) => Ok(DemoReport { folder: directory, ..report }),

@@ -55,7 +55,7 @@ pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) 
 
     cluster.ready().await?;
     progress.line("taking snapshots, and comparing the replicas");
-    let node_clients = cluster.client_each();
+    let node_clients = cluster.node_clients();
     let neighbor = teams.probe_isolation().await?;
     let counter = observe_group(&node_clients, &admin, COUNTER, counter).await?;
     let kv = observe_group(&node_clients, &admin, KV, kv).await?;
@@ -71,10 +71,10 @@ pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) 
 /// Prints `curl` commands to try while the demo runs. The query uses a node that will not be killed, and the
 /// metrics come from all nodes, because any of them may have handled commands.
 async fn print_curl_hints(cluster: &Cluster, progress: Progress) -> Result<(), DemoError> {
-    let leader = replicas::leader(&cluster.client_each(), COUNTER).await?;
+    let leader = replicas::leader(&cluster.node_clients(), COUNTER).await?;
     let follower_address = cluster.nodes().iter().find(|node| node.id() != leader.node).map_or("", Node::address);
     let addresses = cluster.addresses().join(",");
-    let authorities = cluster.authorities().unwrap_or_default();
+    let authorities = cluster.ca_file().unwrap_or_default();
     let curl = format!("curl --cacert {}", authorities.display());
     progress.line(&format!(
         "while this runs, query the counter: {curl} --data-binary get \

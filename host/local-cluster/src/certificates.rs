@@ -10,14 +10,14 @@ use std::{
 };
 
 /// The validity period of node certificates, longer than the lifetime of any local cluster.
-const VALID: Duration = Duration::from_secs(30 * 24 * 3_600);
+const VALIDITY: Duration = Duration::from_secs(30 * 24 * 3_600);
 
 /// The CA certificate of a cluster, and the directory with all its certificate and key files.
 #[derive(Debug)]
 pub(crate) struct Certificates {
-    folder: PathBuf,
+    directory: PathBuf,
     /// The CA certificate in PEM format, which clients trust.
-    pub(crate) authority: String,
+    pub(crate) ca_pem: String,
 }
 
 fn write(path: &Path, text: &str) -> Result<(), ClusterError> {
@@ -26,34 +26,34 @@ fn write(path: &Path, text: &str) -> Result<(), ClusterError> {
 
 impl Certificates {
     /// Creates a CA, and issues certificates for the node IDs 1 to `nodes`.
-    pub(crate) fn make(folder: &Path, cluster: &str, nodes: u64) -> Result<Self, ClusterError> {
-        let unmade = |error: TlsError| ClusterError::Certificates(error.to_string());
-        let (authority, Certified { certificate, .. }) = Authority::create(cluster).map_err(unmade)?;
-        let made = Self { folder: folder.to_owned(), authority: certificate };
-        write(&made.authorities(), &made.authority)?;
+    pub(crate) fn generate(directory: &Path, cluster: &str, nodes: u64) -> Result<Self, ClusterError> {
+        let to_cluster_error = |error: TlsError| ClusterError::Certificates(error.to_string());
+        let (authority, Certified { certificate, .. }) = Authority::create(cluster).map_err(to_cluster_error)?;
+        let certificates = Self { directory: directory.to_owned(), ca_pem: certificate };
+        write(&certificates.ca_file(), &certificates.ca_pem)?;
         for node in 1..=nodes {
             let names = vec![node_name(cluster, NodeId(node)), "127.0.0.1".to_owned()];
-            let Certified { certificate, key } = authority.certify(names, VALID).map_err(unmade)?;
-            write(&made.file(node, "pem"), &certificate)?;
-            write(&made.file(node, "key"), &key)?;
+            let Certified { certificate, key } = authority.certify(names, VALIDITY).map_err(to_cluster_error)?;
+            write(&certificates.file(node, "pem"), &certificate)?;
+            write(&certificates.file(node, "key"), &key)?;
         }
-        Ok(made)
+        Ok(certificates)
     }
 
-    fn file(&self, node: u64, kind: &str) -> PathBuf {
-        self.folder.join(format!("node-{node}.{kind}"))
+    fn file(&self, node: u64, extension: &str) -> PathBuf {
+        self.directory.join(format!("node-{node}.{extension}"))
     }
 
-    pub(crate) fn authorities(&self) -> PathBuf {
-        self.folder.join("authorities.pem")
+    pub(crate) fn ca_file(&self) -> PathBuf {
+        self.directory.join("authorities.pem")
     }
 
     /// Returns the `[tls]` section of a node's configuration, which refuses connections without TLS.
-    pub(crate) fn section(&self, node: u64) -> String {
-        let [certificate, key] = ["pem", "key"].map(|kind| self.file(node, kind));
+    pub(crate) fn config_section(&self, node: u64) -> String {
+        let [certificate, key] = ["pem", "key"].map(|extension| self.file(node, extension));
         format!(
             "[tls]\ncertificate = {certificate:?}\nkey = {key:?}\nauthorities = {:?}\nplain = \"nobody\"\n",
-            self.authorities()
+            self.ca_file()
         )
     }
 }

@@ -18,9 +18,9 @@ use std::{
 use tempfile::TempDir;
 
 /// The deadline of a request to a single node. It is short, because callers poll.
-const QUESTION_DEADLINE: Duration = Duration::from_secs(2);
+const PROBE_DEADLINE: Duration = Duration::from_secs(2);
 /// The maximum backoff before a request to a single node is retried.
-const QUESTION_WAIT_MAX: Duration = Duration::from_millis(100);
+const PROBE_BACKOFF_MAX: Duration = Duration::from_millis(100);
 
 /// The settings of a local cluster.
 #[derive(Clone, Debug)]
@@ -62,8 +62,8 @@ pub struct Cluster {
     // removed.
     nodes: Vec<Node>,
     ports: Ports,
-    folder: TempDir,
-    founders: u64,
+    directory: TempDir,
+    initial_nodes: u64,
     /// `None` if the nodes do not use TLS.
     certificates: Option<Certificates>,
 }
@@ -75,28 +75,28 @@ impl Cluster {
     /// # Errors
     /// If the files cannot be written, or no ports are free.
     pub fn prepare(name: &str, binary: &Path, settings: &Settings) -> Result<Self, ClusterError> {
-        let folder = TempDir::with_prefix(format!("quorate-{name}-")).map_err(ClusterError::Folder)?;
+        let directory = TempDir::with_prefix(format!("quorate-{name}-")).map_err(ClusterError::Folder)?;
         let ports = Ports::claim().map_err(ClusterError::Ports)?;
-        let founders = settings.founders.unwrap_or(settings.nodes);
-        let mut founding = String::new();
-        for id in 1..=founders {
+        let initial_nodes = settings.founders.unwrap_or(settings.nodes);
+        let mut node_entries = String::new();
+        for id in 1..=initial_nodes {
             let address = ports.address(id);
-            write!(founding, "\n[[nodes]]\nid = {id}\naddress = \"{address}\"\n")
+            write!(node_entries, "\n[[nodes]]\nid = {id}\naddress = \"{address}\"\n")
                 .expect("writing to a string cannot fail");
         }
-        let made = settings.encrypted.then(|| Certificates::make(folder.path(), name, settings.nodes));
-        let certificates = made.transpose()?;
+        let generated = settings.encrypted.then(|| Certificates::generate(directory.path(), name, settings.nodes));
+        let certificates = generated.transpose()?;
         let prepare = |id| {
-            let tls = certificates.as_ref().map_or_else(String::new, |made| made.section(id));
+            let tls = certificates.as_ref().map_or_else(String::new, |generated| generated.config_section(id));
             let address = ports.address(id);
             let advertised =
-                if id > founders { format!("advertise = \"{address}\"\n") } else { String::new() };
+                if id > initial_nodes { format!("advertise = \"{address}\"\n") } else { String::new() };
             let configuration = format!(
-                "cluster = \"{name}\"\nnode = {id}\n{advertised}folder = {:?}\n{founding}\n{}\n{tls}",
-                folder.path().join(format!("node-{id}/data")),
+                "cluster = \"{name}\"\nnode = {id}\n{advertised}folder = {:?}\n{node_entries}\n{}\n{tls}",
+                directory.path().join(format!("node-{id}/data")),
                 settings.configuration
             );
-            Node::prepare(id, address, binary, folder.path(), &configuration)
+            Node::prepare(id, address, binary, directory.path(), &configuration)
         };
         let mut nodes: Vec<_> = (1..=settings.nodes).map(prepare).collect::<Result<_, _>>()?;
         if !settings.placement_acts && has_placement_driver(binary) {
@@ -107,7 +107,7 @@ impl Cluster {
         for (node, zone) in nodes.iter_mut().zip(settings.zones.iter().cycle()) {
             node.set_variable_for_binary("QUORATE_CONFIG_PLACEMENT__LABELS", &format!("zone={zone}"));
         }
-        Ok(Self { nodes, ports, folder, founders, certificates })
+        Ok(Self { nodes, ports, directory, initial_nodes, certificates })
     }
 
     /// Starts the initial nodes, without waiting for them to be ready.
@@ -115,8 +115,8 @@ impl Cluster {
     /// # Errors
     /// If a node cannot be started.
     pub fn start_founders(&mut self) -> Result<(), ClusterError> {
-        let founders = self.founders;
-        self.nodes.iter_mut().filter(|node| node.id() <= founders).try_for_each(Node::try_start)
+        let initial_nodes = self.initial_nodes;
+        self.nodes.iter_mut().filter(|node| node.id() <= initial_nodes).try_for_each(Node::try_start)
     }
 
     /// Waits until every running node is registered, can reach all other running nodes, and knows the
@@ -125,14 +125,14 @@ impl Cluster {
     /// # Errors
     /// If a node exits unexpectedly, or the wait takes longer than [`WAIT_TIMEOUT`].
     pub async fn ready(&self) -> Result<(), ClusterError> {
-        let clients = self.client_each();
+        let clients = self.node_clients();
         let running: Vec<_> = self.nodes.iter().zip(&clients).filter(|(node, _)| node.is_running()).collect();
         wait::until("all nodes are connected", PATIENCE, async || {
-            if let Err(ended) = running.iter().try_for_each(|(node, _)| node.check_alive()) {
-                return Ok(Err(ended));
+            if let Err(exited) = running.iter().try_for_each(|(node, _)| node.check_alive()) {
+                return Ok(Err(exited));
             }
             for (node, (_, client)) in &running {
-                is_ready(client, running.len()).await.map_err(|why| format!("node {}: {why}", node.id()))?;
+                check_ready(client, running.len()).await.map_err(|reason| format!("node {}: {reason}", node.id()))?;
             }
             Ok(Ok(()))
         })
@@ -141,13 +141,13 @@ impl Cluster {
 
     /// Returns each node's ID and a client with a short deadline that is given only that node's address.
     #[must_use]
-    pub fn client_each(&self) -> Vec<(u64, Client)> {
+    pub fn node_clients(&self) -> Vec<(u64, Client)> {
         let config = ClientConfig {
-            deadline: QUESTION_DEADLINE,
-            backoff_max: QUESTION_WAIT_MAX,
+            deadline: PROBE_DEADLINE,
+            backoff_max: PROBE_BACKOFF_MAX,
             ..ClientConfig::default()
         };
-        let client = |node: &Node| self.client_of(&[node.address().to_owned()], config);
+        let client = |node: &Node| self.client_for(&[node.address().to_owned()], config);
         let client = |node: &Node| (node.id(), client(node).expect("the address is valid"));
         self.nodes.iter().map(client).collect()
     }
@@ -157,21 +157,21 @@ impl Cluster {
     /// # Errors
     /// If `config` is invalid.
     pub fn client(&self, config: ClientConfig) -> Result<Client, ClientError> {
-        self.client_of(&self.addresses(), config)
+        self.client_for(&self.addresses(), config)
     }
 
-    fn client_of(&self, addresses: &[String], config: ClientConfig) -> Result<Client, ClientError> {
+    fn client_for(&self, addresses: &[String], config: ClientConfig) -> Result<Client, ClientError> {
         let client = Client::lazy(addresses, config)?;
         if let Some(certificates) = &self.certificates {
-            client.replace_authorities(certificates.authority.as_bytes())?;
+            client.replace_authorities(certificates.ca_pem.as_bytes())?;
         }
         Ok(client)
     }
 
     /// Returns the path of the CA certificate, or `None` if the nodes do not use TLS.
     #[must_use]
-    pub fn authorities(&self) -> Option<PathBuf> {
-        self.certificates.as_ref().map(Certificates::authorities)
+    pub fn ca_file(&self) -> Option<PathBuf> {
+        self.certificates.as_ref().map(Certificates::ca_file)
     }
 
     /// Returns the node with this ID.
@@ -196,8 +196,8 @@ impl Cluster {
     ///
     /// # Panics
     /// If the file cannot be written.
-    pub fn move_node(&mut self, id: u64, place: u64) {
-        let address = self.ports.address(place);
+    pub fn move_node(&mut self, id: u64, slot: u64) {
+        let address = self.ports.address(slot);
         self.node_mut(id).move_to(address);
     }
 
@@ -207,10 +207,10 @@ impl Cluster {
     /// # Panics
     /// If the original node is running, or its directory cannot be copied.
     #[must_use]
-    pub fn copy_node(&self, id: u64, place: u64) -> Node {
-        let below = self.folder.path().join("copies");
-        fs::create_dir_all(&below).expect("the directory for copies is created");
-        self.node(id).copy(&below, self.ports.address(place))
+    pub fn copy_node(&self, id: u64, slot: u64) -> Node {
+        let copies = self.directory.path().join("copies");
+        fs::create_dir_all(&copies).expect("the directory for copies is created");
+        self.node(id).copy(&copies, self.ports.address(slot))
     }
 
     #[must_use]
@@ -225,13 +225,13 @@ impl Cluster {
 
     /// Returns the cluster's temporary directory.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Prevents the temporary directory from being removed when the cluster is dropped.
-    pub fn keep_folder(&mut self) {
-        self.folder.disable_cleanup(true);
+    pub fn keep_directory(&mut self) {
+        self.directory.disable_cleanup(true);
     }
 }
 
@@ -250,7 +250,7 @@ fn has_placement_driver(binary: &Path) -> bool {
     help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("initial_mode"))
 }
 
-async fn is_ready(client: &Client, nodes: usize) -> Result<(), String> {
+async fn check_ready(client: &Client, nodes: usize) -> Result<(), String> {
     let status = client.node_status().await.map_err(|error| error.message)?;
     if !status.registered {
         return Err("it is not registered".to_owned());
@@ -259,6 +259,6 @@ async fn is_ready(client: &Client, nodes: usize) -> Result<(), String> {
         return Err("the catalog has no known leader".to_owned());
     }
     let known = client.list_nodes().await.map_err(|error| error.message)?.nodes;
-    let heard = known.iter().filter(|node| node.reachable).count();
-    if heard < nodes { Err(format!("it can reach {heard} of {nodes} nodes")) } else { Ok(()) }
+    let reachable = known.iter().filter(|node| node.reachable).count();
+    if reachable < nodes { Err(format!("it can reach {reachable} of {nodes} nodes")) } else { Ok(()) }
 }

@@ -49,11 +49,11 @@ pub(crate) async fn run(arguments: &Arguments) {
     let state_bytes = arguments.mebibytes * MEBIBYTE;
     large_state::make(&client, "test/pairs", state_bytes).await;
 
-    let original = cluster.folder().join("copy-from");
+    let original = cluster.directory().join("copy-from");
     write_original(&original, state_bytes);
     let copied = median((0..COPIES).map(|_| copy(&original)).collect());
     let processes: Vec<u32> = cluster.nodes().iter().filter_map(quorate_end_to_end::Node::process).collect();
-    let load = || Load::start(&client, cluster.folder(), &processes);
+    let load = || Load::start(&client, cluster.directory(), &processes);
     let before = load();
     tokio::time::sleep(BEFORE).await;
     let before = before.end().await;

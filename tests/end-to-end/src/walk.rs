@@ -56,7 +56,7 @@ impl Walk {
             .collect::<String>()
             .replace("me/ballot", &format!("me/ballot-{language}"))
             .replace("me/drinks", &format!("me/drinks-{language}"));
-        let folder = cluster.folder().join(language);
+        let folder = cluster.directory().join(language);
         let home = folder.join("home");
         fs::create_dir_all(&home).expect("the directory is writable");
         // The pages assume that the repository is cloned to `~/quorate`.
@@ -75,7 +75,7 @@ impl Walk {
         let mut lines: Vec<String> = pages.iter().flat_map(|page| commands_of(page, but)).collect();
         lines.retain(|line| has_curl || line.starts_with("quorate "));
         let acts = lines.into_iter().map(Act::Run).collect();
-        let folder = cluster.folder().to_owned();
+        let folder = cluster.directory().to_owned();
         // Without this setting, curl exits successfully on an HTTP error.
         fs::write(folder.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n").expect("the directory is writable");
         let (home, servers) = (folder.clone(), cluster.addresses().join(","));

@@ -104,7 +104,7 @@ impl Running {
         let first = self.gateways.len();
         for arguments in all {
             let (port, claim) = claim_port();
-            let log = self.cluster.folder().join(format!("gateway-{port}.log"));
+            let log = self.cluster.directory().join(format!("gateway-{port}.log"));
             let arguments: Vec<String> = arguments.iter().map(|&argument| argument.to_owned()).collect();
             let process = self.start_gateway(port, &log, &arguments);
             self.gateways.push(Gateway { process, port, _claim: claim, log, arguments });

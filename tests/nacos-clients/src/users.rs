@@ -11,7 +11,7 @@ const ADMIN: &str = "root";
 
 impl Running {
     fn file_of(&self, token: &str) -> PathBuf {
-        self.cluster.folder().join(format!("{token}.token"))
+        self.cluster.directory().join(format!("{token}.token"))
     }
 
     /// Runs a `quorate` command as the cluster admin, and returns its standard output.

@@ -102,7 +102,7 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
 /// Returns the median time to `cp` and sync a file that contains the state's values.
 fn copy_time(setup: &Setup) -> Duration {
     say("copying the same bytes");
-    let [from, to] = ["original", "copy"].map(|name| setup.cluster.folder().join(name));
+    let [from, to] = ["original", "copy"].map(|name| setup.cluster.directory().join(name));
     write_original(&from, setup.state_bytes);
     let times = [(); COPIES].map(|()| {
         let started = Instant::now();
@@ -119,7 +119,7 @@ fn copy_time(setup: &Setup) -> Duration {
 }
 
 async fn latency(setup: &Setup, report: &mut Report) {
-    let start_load = || Load::start(&setup.client, setup.cluster.folder(), &[]);
+    let start_load = || Load::start(&setup.client, setup.cluster.directory(), &[]);
     let undisturbed = async || {
         let load = start_load();
         tokio::time::sleep(BASELINE).await;

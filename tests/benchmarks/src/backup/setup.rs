@@ -47,7 +47,7 @@ impl Setup {
         let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
         cluster.upload("kv").await;
         cluster.create("pairs", "kv").await;
-        let key = quorate_in(cluster.folder(), "", &["backup", "key", "create", "backup.key"], "");
+        let key = quorate_in(cluster.directory(), "", &["backup", "key", "create", "backup.key"], "");
         assert_eq!(key.code, 0, "{key:?}");
         let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
         let client = cluster.client(config).expect("a valid address");
@@ -102,8 +102,8 @@ impl Setup {
     pub(super) fn spawn(&self, arguments: &str) -> Background {
         let mut command = Command::new(binary());
         command.arg("backup").args(arguments.split_whitespace()).args(["--key", "backup.key"]);
-        command.env("QUORATE_SERVER", self.cluster.node(1).address()).current_dir(self.cluster.folder());
-        Background::spawn(&mut command, self.cluster.folder())
+        command.env("QUORATE_SERVER", self.cluster.node(1).address()).current_dir(self.cluster.directory());
+        Background::spawn(&mut command, self.cluster.directory())
     }
 
     /// Runs `quorate backup`, which must succeed.
@@ -141,7 +141,7 @@ impl Setup {
     }
 
     pub(super) fn archive_bytes(&self) -> u64 {
-        bytes_under(&self.cluster.folder().join("archive"))
+        bytes_under(&self.cluster.directory().join("archive"))
     }
 
     fn node(&self) -> u32 {

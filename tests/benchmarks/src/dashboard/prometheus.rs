@@ -30,7 +30,7 @@ impl Prometheus {
             )
         };
         let targets: String = cluster.nodes().iter().map(target).collect();
-        let folder = cluster.folder().join("prometheus");
+        let folder = cluster.directory().join("prometheus");
         fs::create_dir(&folder).expect("the directory is created");
         let file = folder.join("prometheus.yml");
         let configuration = format!(

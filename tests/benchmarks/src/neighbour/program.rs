@@ -100,7 +100,7 @@ impl Rate {
         let start = |number: usize| {
             let mut command = Command::new(env::current_exe().expect("the path of this program"));
             command.arg("neighbour-program").arg("--file");
-            command.arg(cluster.folder().join(format!("program-{number}")));
+            command.arg(cluster.directory().join(format!("program-{number}")));
             command.arg("--cores").arg((self.cores / nodes as f64).to_string());
             command.arg("--syncs").arg(syncs.to_string()).arg("--bytes").arg(format!("{bytes:.0}"));
             command.spawn().expect("the process starts")

@@ -33,7 +33,7 @@ async fn every_operation_works_with_tls_and_tokens() {
     for step in [SecurityStep::Listed, SecurityStep::Required] {
         admin.set_security(step).await.expect("the next security step");
     }
-    let ca_file = cluster.authorities().expect("the cluster uses TLS");
+    let ca_file = cluster.ca_file().expect("the cluster uses TLS");
     let drivers = languages::drivers().await;
     let runs =
         drivers.iter().map(|driver| tokio::spawn(exercise(driver.clone(), admin.clone(), ca_file.clone())));

@@ -78,7 +78,7 @@ fn backups_read_the_name_of_the_key_file_from_the_environment() {
 #[tokio::test]
 async fn quorate_compiled_names_the_directory_for_compiled_plugins() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
-    let compiled = cluster.folder().join("shared-code");
+    let compiled = cluster.directory().join("shared-code");
     cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.clone().into())]);
     cluster.node_mut(1).start();
     cluster.ready().await;

@@ -315,7 +315,7 @@ async fn commands_added_in_0_2_keep_their_fields() {
     let (mut facts, mut token) = (BTreeSet::new(), String::new());
     for (code, command) in SINCE_0_2 {
         let line = command.replace("TOKEN", &token);
-        let quorate = || quorate_in(cluster.folder(), cluster.node(1).address(), &arguments(&line), "");
+        let quorate = || quorate_in(cluster.directory(), cluster.node(1).address(), &arguments(&line), "");
         let output = until_exit_code(*code, command, quorate).await;
         if command.starts_with("token create user-1") {
             token = output.json()["id"].to_string();
@@ -338,11 +338,11 @@ fn depends_on_timing(fact: &str) -> bool {
 #[tokio::test]
 async fn commands_added_in_0_3_keep_their_fields() {
     let cluster = Cluster::start().await;
-    fs::copy(component("probe-rust"), cluster.folder().join("probe.wasm")).expect("a built plugin");
+    fs::copy(component("probe-rust"), cluster.directory().join("probe.wasm")).expect("a built plugin");
     let (mut facts, mut cursor) = (BTreeSet::new(), String::new());
     for (code, command) in SINCE_0_3 {
         let (line, servers) = (command.replace("CURSOR", &cursor), cluster.addresses().join(","));
-        let quorate = || quorate_in(cluster.folder(), &servers, &arguments(&line), "put ada 1\n");
+        let quorate = || quorate_in(cluster.directory(), &servers, &arguments(&line), "put ada 1\n");
         let output = until_exit_code(*code, command, quorate).await;
         if command.starts_with("watch") {
             cursor = output.json()["cursor"].as_str().expect("a cursor").to_owned();

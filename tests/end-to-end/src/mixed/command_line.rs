@@ -42,7 +42,7 @@ impl CommandLine {
     /// Connects to the first `nodes` nodes.
     pub(super) fn new(cluster: &Cluster, nodes: u64) -> Self {
         let servers: Vec<_> = (1..=nodes).map(|node| cluster.node(node).address()).collect();
-        Self { directory: cluster.folder().to_owned(), servers: servers.join(","), token_file: None }
+        Self { directory: cluster.directory().to_owned(), servers: servers.join(","), token_file: None }
     }
 
     pub(super) fn with_token(self, file: &'static str) -> Self {

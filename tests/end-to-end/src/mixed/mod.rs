@@ -93,7 +93,7 @@ impl Run {
         for plugin in [Plugin::Kv, Plugin::Counter, Plugin::Typed].map(Plugin::name) {
             let mut bytes = fs::read(component(plugin)).expect("the component can be read");
             for version in [1, 2] {
-                fs::write(cluster.folder().join("plugin.wasm"), &bytes).expect("the directory is writable");
+                fs::write(cluster.directory().join("plugin.wasm"), &bytes).expect("the directory is writable");
                 admin.ok(&format!("plugin upload test/{plugin}@{version} plugin.wasm")).await;
                 bytes.extend(CUSTOM_SECTION);
             }
@@ -111,7 +111,7 @@ impl Run {
         admin.ok("cluster secure --quiet 1s").await;
         admin.ok("placement set --settle 5s --warm-up 2s --cooldown 10s").await;
         let client = Client::lazy(cluster.addresses(), ClientConfig::default()).expect("valid addresses");
-        let token = fs::read_to_string(cluster.folder().join("application.token")).expect("it was created");
+        let token = fs::read_to_string(cluster.directory().join("application.token")).expect("it was created");
         client.replace_token(token.trim()).expect("a valid token");
         let mut run = Self {
             seed,

@@ -189,7 +189,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
         Some("start") => cluster.node_mut(3).start(),
         Some("add") => cluster.node_mut(4).start(),
         Some(step @ ("unmount" | "mount")) => {
-            let (data, away) = (cluster.node(3).data(), cluster.folder().join("volume"));
+            let (data, away) = (cluster.node(3).data(), cluster.directory().join("volume"));
             let (from, to) = if step == "mount" { (away, data) } else { (data, away) };
             fs::remove_dir_all(&to).ok();
             fs::rename(from, to).expect("the directory moves");
@@ -206,7 +206,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
                 "--server",
                 cluster.node(1).address(),
             ]);
-            return Some(Background::spawn(command.current_dir(cluster.folder()), cluster.folder()));
+            return Some(Background::spawn(command.current_dir(cluster.directory()), cluster.directory()));
         }
         Some("session") => {
             let client = cluster.client(quorate_client::ClientConfig::default()).expect("valid addresses");
@@ -294,7 +294,7 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
             "exp_samples": [{"labels": "{}", "value": 1}],
         }]}],
     });
-    let file = cluster.folder().join("alert.yml");
+    let file = cluster.directory().join("alert.yml");
     fs::write(&file, test.to_string()).expect("it is written");
     let output = prometheus("promtool")?.args(["test", "rules"]).arg(file).output().expect("promtool runs");
     let text = String::from_utf8_lossy(&output.stderr);

@@ -16,13 +16,13 @@ const BOB: &str = "test/bob/publish";
 
 fn run(cluster: &Cluster, line: &str) -> String {
     let arguments: Vec<_> = line.split(' ').chain(["--timeout", "2min"]).collect();
-    let output = quorate_in(cluster.folder(), &cluster.addresses().join(","), &arguments, "");
+    let output = quorate_in(cluster.directory(), &cluster.addresses().join(","), &arguments, "");
     assert_eq!(output.code, 0, "{line}: {output:?}");
     output.stdout
 }
 
 fn token(cluster: &Cluster, name: &str) -> String {
-    fs::read_to_string(cluster.folder().join(name)).expect("a token file").trim().to_owned()
+    fs::read_to_string(cluster.directory().join(name)).expect("a token file").trim().to_owned()
 }
 
 fn client(cluster: &Cluster, name: &str) -> Client {
@@ -39,7 +39,7 @@ async fn secured_cluster() -> Cluster {
     let cluster = Cluster::start().await;
     let body = "(if (i32.eqz (local.get $len)) (then unreachable)) (call $with_caller (i32.const 0))";
     for (name, guest) in [("who", Guest::memory().caller().apply(body)), ("echo", Guest::store())] {
-        fs::write(cluster.folder().join(name), guest.bytes()).expect("written");
+        fs::write(cluster.directory().join(name), guest.bytes()).expect("written");
         run(&cluster, &format!("plugin upload test/{name}@1 {name}"));
         cluster.create(name, name).await;
     }

@@ -27,7 +27,7 @@ async fn restart(cluster: &mut Cluster, node: u64, clock: &ShiftedClock, ahead_s
 #[tokio::test]
 async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown() {
     let mut cluster = Cluster::start().await;
-    let clock = ShiftedClock::compile(cluster.folder());
+    let clock = ShiftedClock::compile(cluster.directory());
     cluster.upload("lock").await;
     cluster.create("locks", "lock").await;
     let before = cluster.submit("locks", "acquire backup ada 3000000").await;

@@ -65,7 +65,7 @@ async fn lines_are_submitted_in_order_and_counted() {
     assert!(!said.contains('\r'), "no progress bar is printed without a terminal: {said:?}");
     assert_eq!(cluster.answer("pairs", "get last").await, (LINES - 1).to_string());
 
-    let file = cluster.folder().join("lines");
+    let file = cluster.directory().join("lines");
     fs::write(&file, "put a 1\nput b 2\n").expect("the file is written");
     let arguments = ["submit", "test/pairs", "--lines", file.to_str().expect("UTF-8"), "--output", "json"];
     let counted = cluster.quorate(&arguments).json();

@@ -146,8 +146,8 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
     let cluster =
         Cluster::start_with(Settings { nodes: 1, configuration, encrypted: true, ..Settings::default() })
             .await;
-    let authorities = format!("--authorities={}", cluster.authorities().expect("TLS is on").display());
-    let token = cluster.folder().join("root.token").display().to_string();
+    let authorities = format!("--authorities={}", cluster.ca_file().expect("TLS is on").display());
+    let token = cluster.directory().join("root.token").display().to_string();
     let as_root =
         |arguments: &[&str]| cluster.quorate(&[arguments, &[&authorities, "--token-file", &token]].concat());
     let created =

@@ -60,11 +60,11 @@ async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
 #[tokio::test]
 async fn an_address_or_a_folder_in_use_is_refused() {
     let mut cluster = Cluster::start_with(settings()).await;
-    let other = cluster.folder().join("other");
+    let other = cluster.directory().join("other");
     let configuration = fs::read_to_string(cluster.node(1).configuration()).expect("the configuration");
     let elsewhere = configuration.replace(&format!("{:?}", cluster.node(1).data()), &format!("{other:?}"));
     assert_ne!(configuration, elsewhere);
-    let file = cluster.folder().join("other.toml");
+    let file = cluster.directory().join("other.toml");
     fs::write(&file, elsewhere).expect("the file is written");
     let serve = ["serve", "--config", file.to_str().expect("UTF-8")];
     let refused = cluster.quorate(&serve);

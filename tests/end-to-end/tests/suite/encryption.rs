@@ -24,7 +24,7 @@ struct Certificates(PathBuf);
 
 impl Certificates {
     fn of(cluster: &Cluster, name: &str) -> Self {
-        let made = Self(cluster.folder().join(name));
+        let made = Self(cluster.directory().join(name));
         let output = made.create(cluster, &[]);
         assert_eq!(output.code, 0, "{output:?}");
         made
@@ -146,7 +146,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
 
 /// Runs the commands of the encryption page, in a directory that holds a node's configuration.
 async fn follow_the_page(cluster: &Cluster) {
-    fs::copy(cluster.node(1).configuration(), cluster.folder().join("node.toml")).expect("the file is copied");
+    fs::copy(cluster.node(1).configuration(), cluster.directory().join("node.toml")).expect("the file is copied");
     let walk = Walk::through(&["docs/operate/encryption.md"], &[], cluster);
     let outputs = tokio::task::spawn_blocking(move || walk.done()).await.expect("the walkthrough does not panic");
     assert!(outputs.len() > 1, "{outputs:?}");

@@ -79,7 +79,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     let Some(_disk) = SmallDisk::mount(&data) else {
         return say_skipped("a full disk", "no file system can be mounted here");
     };
-    let installed = cluster.folder().join("quorate-installed");
+    let installed = cluster.directory().join("quorate-installed");
     // Copied by another process: a file that this one has open for writing during a fork cannot be executed.
     assert!(Command::new("cp").arg(binary()).arg(&installed).status().expect("cp runs").success());
     cluster.node_mut(VICTIM).set_binary(&installed);
@@ -133,7 +133,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     })
     .await;
     wait::until("another node reports the victim's failure", || async {
-        let listed = cluster.client_each()[0].1.list_nodes().await.map_err(|error| error.message)?;
+        let listed = cluster.node_clients()[0].1.list_nodes().await.map_err(|error| error.message)?;
         let victim = listed.nodes.into_iter().find(|node| node.id == VICTIM);
         let reason = victim.and_then(|node| node.failure).map(|failure| failure.reason).unwrap_or_default();
         if reason == reason::STORAGE_FULL { Ok(()) } else { Err(format!("the reported reason is {reason:?}")) }

@@ -71,7 +71,7 @@ async fn a_client_can_finish_sending_a_refused_body() {
     let response = read_until_closed(stream).await;
     assert!(response.starts_with("HTTP/1.1 413 "), "{response}");
 
-    let file = cluster.folder().join("body");
+    let file = cluster.directory().join("body");
     fs::write(&file, vec![b' '; 5 << 20]).expect("written");
     let mut curl = Command::new("curl");
     curl.args([

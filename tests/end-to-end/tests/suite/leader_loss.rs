@@ -107,7 +107,7 @@ async fn no_acknowledged_command_is_lost_with_a_leader() {
 #[tokio::test]
 async fn a_leader_that_stood_still_does_not_answer_from_the_past() {
     let mut cluster = Cluster::prepare(&Settings::default());
-    let clock = ShiftedClock::compile(cluster.folder());
+    let clock = ShiftedClock::compile(cluster.directory());
     for node in 1..=3 {
         cluster.node_mut(node).set_environment(clock.suspensible(node));
         cluster.node_mut(node).start();

@@ -59,10 +59,10 @@ impl Nginx {
             .concat();
         // `user` prevents a chown to `nobody`, which fails in a user namespace. nginx ignores it unless it runs as root.
         let main = "daemon off; master_process off; user root; pid nginx.pid; error_log nginx.log; events {}";
-        let file = cluster.folder().join("nginx.conf");
+        let file = cluster.directory().join("nginx.conf");
         fs::write(&file, format!("{main} http {{ access_log off; {paths} {site} }}")).expect("written");
         let process =
-            command.arg("-p").arg(cluster.folder()).arg("-c").arg(file).spawn().expect("nginx starts");
+            command.arg("-p").arg(cluster.directory()).arg("-c").arg(file).spawn().expect("nginx starts");
         let nginx = Self { process, ports };
         let connect =
             async || TcpStream::connect(nginx.ports.address(1)).await.map_err(|error| error.to_string());

@@ -14,7 +14,7 @@ fn done(output: &Output) -> &str {
 async fn a_new_plugin_of_either_kind_is_built_checked_uploaded_and_replies() {
     let cluster = Cluster::start().await;
     let servers = cluster.addresses().join(",");
-    let folder = cluster.folder();
+    let folder = cluster.directory();
     let run = |line: &str| {
         let arguments: Vec<&str> = line.split(' ').collect();
         quorate_in(folder, &servers, &arguments, "")

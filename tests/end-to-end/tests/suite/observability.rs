@@ -92,7 +92,7 @@ async fn metrics_are_there_from_the_first_scrape_on_and_keep_to_the_conventions(
         "{page}"
     );
     assert!(taken_labels(&page).is_empty(), "{:?}", taken_labels(&page));
-    let file = cluster.folder().join("metrics");
+    let file = cluster.directory().join("metrics");
     fs::write(&file, page).expect("the file is written");
     promtool(["check", "metrics"], |command| command.stdin(File::open(file).expect("the file exists")));
 }

@@ -71,7 +71,7 @@ async fn check_operations(search: &[&str]) {
 
     let mut successes = Command::new(programs_of_python.join("python"));
     successes.arg(programs().join("successes.py")).args([&address, &GONE.to_string()]);
-    successes.args([component("counter"), component("second-counter")]).current_dir(cluster.folder());
+    successes.args([component("counter"), component("second-counter")]).current_dir(cluster.directory());
     let said = run(&mut successes).unwrap_or_else(|error| panic!("{error}"));
     let told: Value = serde_json::from_str(said.trim()).unwrap_or_else(|error| panic!("{error}: {said}"));
 
@@ -85,6 +85,6 @@ async fn check_operations(search: &[&str]) {
         .args(["--header", &format!("Authorization: Bearer {}", told["token"].as_str().expect("a token"))]);
     made_up.env("QUORATE_KNOWN", told["known"].to_string());
     made_up.env("SCHEMATHESIS_HOOKS", "hooks").env("PYTHONPATH", programs());
-    made_up.env("PYTHONDONTWRITEBYTECODE", "1").current_dir(cluster.folder());
+    made_up.env("PYTHONDONTWRITEBYTECODE", "1").current_dir(cluster.directory());
     run(&mut made_up).unwrap_or_else(|error| panic!("{error}"));
 }

@@ -89,7 +89,7 @@ async fn every_command_of_the_pages_does_what_they_say() {
     orders(&cluster);
     let create = ["group", "create", "me/visits", "--plugin", "acme/orders@1"];
     assert_eq!(cluster.quorate(&create).code, 0);
-    fs::copy(component("second-counter"), cluster.folder().join("orders.wasm")).expect("the file is copied");
+    fs::copy(component("second-counter"), cluster.directory().join("orders.wasm")).expect("the file is copied");
     let outputs = follow(&RUNNING, &cluster).await;
     assert!(outputs.len() > 25, "{}", outputs.len());
 }
@@ -113,7 +113,7 @@ async fn who_has_lost_a_majority_goes_on_as_the_page_says() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_plugin_does_what_its_page_says() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
-    let folder = cluster.folder();
+    let folder = cluster.directory();
     for name in ["counter", "kv", "lock", "queue", "naming", "config", "greeter"] {
         fs::copy(component(name), folder.join(format!("{name}.wasm"))).expect("the file is copied");
     }

@@ -50,9 +50,9 @@ impl Drop for Dev {
 async fn whoever_develops_a_plugin_reads_its_words_in_the_terminal_and_in_the_answer() {
     // The cluster is never started. It only reserves an unused address.
     let cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
-    let (address, terminal) = (cluster.node(1).address(), cluster.folder().join("terminal"));
+    let (address, terminal) = (cluster.node(1).address(), cluster.directory().join("terminal"));
     let mut dev = Command::new(binary());
-    dev.args(["dev", "--listen", address, "--folder"]).arg(cluster.folder().join("dev"));
+    dev.args(["dev", "--listen", address, "--folder"]).arg(cluster.directory().join("dev"));
     dev.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&terminal).expect("a file"));
     let _dev = Dev(dev.spawn().expect("the binary can be started"));
     let faulty = component("faulty").display().to_string();

@@ -83,7 +83,7 @@ async fn groups_that_are_created_at_a_node_that_joined_have_three_replicas() {
     );
 
     cluster.node_mut(2).kill();
-    let clients = cluster.client_each();
+    let clients = cluster.node_clients();
     let (_, client) = clients.iter().find(|(node, _)| *node == 3).expect("node 3 has a client");
     wait::until("node 3 misses the one that is down", async || {
         let nodes = client.list_nodes().await.map_err(|error| error.message)?.nodes;

@@ -105,7 +105,7 @@ async fn events_cursors_and_consumers_survive_a_snapshot_transfer_and_a_crash_of
         let third = read(&cluster, plugin, "--consumer billing --ack", 1..=3);
         let mut command =
             watcher(&cluster, &format!("test/{plugin} --from-oldest --count 70 --timeout 2min"));
-        let running = Background::spawn(&mut command, cluster.folder());
+        let running = Background::spawn(&mut command, cluster.directory());
         let has_read =
             async || if running.log().contains(r#""payload":"5""#) { Ok(()) } else { Err(running.log()) };
         wait::until("the watcher has caught up", has_read).await;
@@ -232,7 +232,7 @@ async fn a_watch_acknowledges_filtered_events_but_none_that_it_could_not_print()
     assert_eq!(pending(&cluster, "kv"), 3);
 
     let mut filtered = watcher(&cluster, "test/kv --consumer billing --ack --topic delete");
-    let running = Background::spawn(&mut filtered, cluster.folder());
+    let running = Background::spawn(&mut filtered, cluster.directory());
     let is_done = async || if pending(&cluster, "kv") == 0 { Ok(()) } else { Err(running.log()) };
     wait::until("the skipped events are acknowledged", is_done).await;
     assert_eq!(running.kill().stdout, "");
@@ -265,7 +265,7 @@ async fn a_watch_that_cannot_resume_in_time_exits_with_its_cursor() {
     emit(&cluster, "counter", 1..=1).await;
     let first = read(&cluster, "counter", "--from-oldest", 1..=1);
     let mut command = watcher(&cluster, "test/counter --from-oldest --count 2 --timeout 5s");
-    let running = Background::spawn(&mut command, cluster.folder());
+    let running = Background::spawn(&mut command, cluster.directory());
     let has_read = async || if running.log().contains(cursor(&first)) { Ok(()) } else { Err(running.log()) };
     wait::until("the watcher has caught up", has_read).await;
     cluster.node_mut(1).kill();

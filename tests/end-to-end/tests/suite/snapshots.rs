@@ -116,7 +116,7 @@ async fn a_plugin_that_cannot_be_saved_is_an_alarm_everywhere_in_its_own_words()
     cluster.submit("broken", &format!("on-save panic {WORDS}")).await;
     let asked = cluster.quorate(&["group", "snapshot", "test/broken"]);
     assert!(asked.code == 1 && asked.stderr.contains(WORDS), "{asked:?}");
-    for (node, client) in cluster.client_each() {
+    for (node, client) in cluster.node_clients() {
         wait::until(&format!("node {node} shows the alarm"), || async {
             let groups = client.list_groups(None).await.map_err(|error| error.message)?;
             let alarms: Vec<_> = groups.into_iter().flat_map(|group| group.alarms).collect();

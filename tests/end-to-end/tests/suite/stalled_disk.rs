@@ -9,7 +9,7 @@ const VICTIM: u64 = 3;
 
 /// Returns the victim's failure reason as another node reports it, or an empty string if there is none.
 async fn told_of(cluster: &Cluster) -> String {
-    let (_, client) = &cluster.client_each()[0];
+    let (_, client) = &cluster.node_clients()[0];
     let nodes = client.list_nodes().await.map(|listed| listed.nodes).unwrap_or_default();
     let victim = nodes.into_iter().find(|node| node.id == VICTIM);
     victim.and_then(|node| node.failure).map(|failure| failure.reason).unwrap_or_default()

@@ -77,7 +77,7 @@ async fn damage_state(cluster: &mut Cluster, node: u64) {
 #[track_caller]
 fn run(cluster: &Cluster, line: &str) -> Value {
     let arguments: Vec<&str> = line.split(' ').chain(["--timeout=2min", "--output=json"]).collect();
-    quorate_end_to_end::quorate_in(cluster.folder(), &cluster.addresses().join(","), &arguments, "").json()
+    quorate_end_to_end::quorate_in(cluster.directory(), &cluster.addresses().join(","), &arguments, "").json()
 }
 
 #[tokio::test]
@@ -171,7 +171,7 @@ async fn state_databases_that_all_nodes_set_aside_can_be_put_back() {
 #[tokio::test]
 async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot() {
     let cluster = without_snapshots().await;
-    let key = cluster.folder().join("key").display().to_string();
+    let key = cluster.directory().join("key").display().to_string();
     assert_eq!(cluster.quorate(&["backup", "key", "create", &key]).code, 0);
     run(&cluster, "backup create archive --key key test/pairs");
     cluster.reply(GROUP, "put first overwritten").await;

@@ -47,7 +47,7 @@ impl Systemd {
 #[test]
 fn an_idle_node_without_peers_reports_ready_feeds_the_watchdog_and_reports_stopping() {
     let mut cluster = Cluster::prepare(&Settings::default());
-    let systemd = Systemd::listen(cluster.folder());
+    let systemd = Systemd::listen(cluster.directory());
     let node = cluster.node_mut(1);
     node.set_environment(systemd.environment.clone());
     node.start();
@@ -71,7 +71,7 @@ fn a_gateway_without_a_cluster_reports_ready_feeds_the_watchdog_and_reports_stop
     let port = (13_000..13_500).find(|port| is_free(*port) && is_free(port + 1000)).expect("a free port");
     // Reserves an address at which no node is started.
     let cluster = Cluster::prepare(&Settings::default());
-    let systemd = Systemd::listen(cluster.folder());
+    let systemd = Systemd::listen(cluster.directory());
     let mut gateway = Command::new(binary().with_file_name("quorate-nacos"))
         .args(["--server", cluster.node(1).address(), "--listen", &format!("127.0.0.1:{port}")])
         .args(["--stop-with-input", "--log", "error"])

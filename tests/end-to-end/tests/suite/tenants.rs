@@ -27,7 +27,7 @@ const ROUNDS: u64 = 3;
 
 /// Returns the path of the named token's file, in the cluster's directory.
 fn file(cluster: &Cluster, name: &str) -> PathBuf {
-    cluster.folder().join(format!("{name}.token"))
+    cluster.directory().join(format!("{name}.token"))
 }
 
 /// Runs `quorate` against `servers`, authenticated with the named token.

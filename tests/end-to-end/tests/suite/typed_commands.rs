@@ -10,7 +10,7 @@ fn run_with_input(cluster: &Cluster, line: &str, input: &str) -> Output {
     if !line.starts_with("client generate") && !line.starts_with("plugin test") {
         arguments.push("--timeout=2min");
     }
-    quorate_in(cluster.folder(), &cluster.addresses().join(","), &arguments, input)
+    quorate_in(cluster.directory(), &cluster.addresses().join(","), &arguments, input)
 }
 
 /// Checks the exit code, and that either stream contains `text`.
@@ -31,7 +31,7 @@ fn run(cluster: &Cluster, line: &str) -> Output {
 async fn start() -> Cluster {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     for (name, plugin) in [("tally", "probe-rust"), ("kv", "kv")] {
-        fs::copy(component(plugin), cluster.folder().join(format!("{name}.wasm"))).expect("copied");
+        fs::copy(component(plugin), cluster.directory().join(format!("{name}.wasm"))).expect("copied");
         run(&cluster, &format!("plugin upload demo/{name}@1 {name}.wasm"));
         run(&cluster, &format!("group create demo/{name} --plugin demo/{name}@1"));
     }
@@ -51,7 +51,7 @@ async fn methods_are_called_by_name() {
         }
     }
     let arguments = "\u{feff}{\"name\": \"7\",\r\n\"amount\": 20}\r\n";
-    fs::write(cluster.folder().join("add.json"), arguments).expect("written");
+    fs::write(cluster.directory().join("add.json"), arguments).expect("written");
     assert_eq!(run_with_input(&cluster, "call demo/tally add --args -", arguments).stdout, "20\n");
     for (line, code, text) in [
         ("add --args @add.json", 0, "40\n"),
@@ -117,8 +117,8 @@ fn resharding_is_tested(cluster: &Cluster) {
         ("counter", "a", 1, "does not export `resharding`"),
     ] {
         let script = format!("[[case]]\nname = 'a'\nsteps = [{{ key = '{key}', apply = 'add {key} 1' }}]");
-        fs::write(cluster.folder().join("tests.toml"), script).expect("written");
-        fs::copy(component(plugin), cluster.folder().join("tested.wasm")).expect("copied");
+        fs::write(cluster.directory().join("tests.toml"), script).expect("written");
+        fs::copy(component(plugin), cluster.directory().join("tested.wasm")).expect("copied");
         expect(cluster, "plugin test tested.wasm --resharding", code, text);
     }
 }
@@ -126,7 +126,7 @@ fn resharding_is_tested(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_source_generates_the_same_client() {
     let cluster = start().await;
-    let path = |name| cluster.folder().join(name);
+    let path = |name| cluster.directory().join(name);
     let read = |name| fs::read_to_string(path(name)).expect(name);
     // The manual page's commands write `tally.json`, and generate `web/tally.ts` from the component.
     let _ = Walk::through(&["docs/plugins/calling.md"], &[], &cluster).done();
@@ -171,7 +171,7 @@ async fn verification_reports_breaking_changes_to_a_publisher() {
             renamed[at] = b'W';
         }
     }
-    fs::write(cluster.folder().join("renamed.wasm"), renamed).expect("written");
+    fs::write(cluster.directory().join("renamed.wasm"), renamed).expect("written");
     for line in [
         "plugin upload demo/tally@2 renamed.wasm",
         "tenant create demo",
@@ -205,7 +205,7 @@ async fn verification_reports_breaking_changes_to_a_publisher() {
 }
 
 async fn the_api_reports_the_same_changes(cluster: &Cluster) {
-    let token = fs::read_to_string(cluster.folder().join("publisher")).expect("the token");
+    let token = fs::read_to_string(cluster.directory().join("publisher")).expect("the token");
     let headers = format!("content-type: application/json\r\nauthorization: Bearer {}\r\n", token.trim());
     let change = |subject: &str, message: &str| json!([{"subject": subject, "message": message}]);
     for (name, plugin, compared, changes) in [

@@ -81,7 +81,7 @@ async fn programs_with_the_clients_of_nacos_are_served_whatever_dies() {
     ];
     let mut running = Running::start(3).await;
     let folder = |name: &str| {
-        let folder = running.cluster.folder().join(name);
+        let folder = running.cluster.directory().join(name);
         fs::create_dir(&folder).expect("the directory is created");
         folder
     };

@@ -17,7 +17,7 @@ async fn programs_with_spring_and_with_dubbo_find_each_other() {
     assert_eq!(ask(running.port(0), "POST", publish), Ok((200, "true".to_owned())));
     // Each application uses its own gateway.
     let servers = [0, 1].map(|gateway| format!("127.0.0.1:{}", running.port(gateway)));
-    let folder = running.cluster.folder();
+    let folder = running.cluster.directory();
     thread::scope(|scope| {
         scope.spawn(|| {
             accepts("the Spring Cloud Alibaba application", spring, &[&servers[0]], &folder.join("spring"));
@@ -31,5 +31,5 @@ async fn programs_with_the_client_in_rust_are_served() {
     let program = rust();
     let running = Running::start(2).await;
     let servers = format!("127.0.0.1:{},127.0.0.1:{}", running.port(0), running.port(1));
-    accepts("the client in Rust", program, &[&servers], &running.cluster.folder().join("rust"));
+    accepts("the client in Rust", program, &[&servers], &running.cluster.directory().join("rust"));
 }

@@ -96,5 +96,5 @@ async fn gray_releases_reach_only_their_clients() {
     checks.finish();
     grpc(&running).await;
     let server = format!("127.0.0.1:{}", running.port(0));
-    accepts("the Java client in a gray release", program, &[&server], &running.cluster.folder().join("java"));
+    accepts("the Java client in a gray release", program, &[&server], &running.cluster.directory().join("java"));
 }

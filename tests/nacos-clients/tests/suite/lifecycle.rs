@@ -16,7 +16,7 @@ fn upload_released_plugins(running: &Running) {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../compatibility/released/68d249b4.tar.lzma");
     let packed = BufReader::new(File::open(archive).expect("the archive"));
     let mut unpacked = LzmaReader::new_mem_limit(packed, u32::MAX, None).expect("LZMA");
-    let directory = running.cluster.folder();
+    let directory = running.cluster.directory();
     let mut tar = Command::new("tar")
         .args(["-x", "-C"])
         .arg(directory)

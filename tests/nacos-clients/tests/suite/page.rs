@@ -24,8 +24,8 @@ impl Dev {
     fn start(cluster: &Cluster, binary: &Path) -> io::Result<Self> {
         let mut dev = Command::new(binary);
         dev.args(["dev", "--nacos", "--listen", cluster.node(1).address(), "--folder"]);
-        dev.arg(cluster.folder().join("dev")).stdin(Stdio::null()).stdout(Stdio::null());
-        dev.stderr(File::create(cluster.folder().join("log"))?).spawn().map(Self)
+        dev.arg(cluster.directory().join("dev")).stdin(Stdio::null()).stdout(Stdio::null());
+        dev.stderr(File::create(cluster.directory().join("log"))?).spawn().map(Self)
     }
 }
 
@@ -56,7 +56,7 @@ async fn the_calls_of_the_page_are_answered() {
             (_, why) => Err(why),
         }
     });
-    let log = || fs::read_to_string(cluster.folder().join("log")).unwrap_or_default();
+    let log = || fs::read_to_string(cluster.directory().join("log")).unwrap_or_default();
     ready.await.unwrap_or_else(|error| panic!("{error}\n{}", log()));
     for (call, expected) in calls.into_iter().zip(ANSWERS) {
         let call = call.replace(INSTANCE[0], INSTANCE[1]);

@@ -177,7 +177,7 @@ async fn clients_log_in_and_tell_their_callers_what_is_refused() {
     let server = format!("127.0.0.1:{}", running.port(0));
     for (language, runtime) in programs {
         let name = format!("a user with the client in {language}");
-        accepts(&name, runtime, &[&server, &writer, &reader], &running.cluster.folder().join(language));
+        accepts(&name, runtime, &[&server, &writer, &reader], &running.cluster.directory().join(language));
     }
     assert!(!running.logs().contains(&writer) && !running.logs().contains(&reader), "a log contains a token");
 }

@@ -106,7 +106,7 @@ impl Bulk {
 
 /// Waits until every replica has applied the put of this key.
 async fn replicated(cluster: &Cluster, key: u32) -> Result<()> {
-    for (id, client) in cluster.client_each() {
+    for (id, client) in cluster.node_clients() {
         wait::until(&format!("node {id} has the last key"), PATIENCE, async || {
             let read =
                 client.query(&group(0), format!("get key-{key:0KEY_DIGITS$}"), Consistency::Local).await;

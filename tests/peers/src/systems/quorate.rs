@@ -83,7 +83,7 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
 /// Waits until every node runs the plugin. A group can have a leader while a follower is still compiling a
 /// large plugin.
 async fn until_compiled(cluster: &Cluster) -> Result<()> {
-    for (id, client) in cluster.client_each() {
+    for (id, client) in cluster.node_clients() {
         // A rejection of the empty query also proves that the plugin runs.
         let query =
             async || client.query(&group(0), "", Consistency::Local).await.map_err(|error| error.message);

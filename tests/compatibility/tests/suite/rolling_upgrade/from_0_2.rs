@@ -76,7 +76,7 @@ async fn retention_and_keys_are_refused_until_the_cluster_is_finalized() {
 async fn plugins_can_use_new_interfaces_once_the_cluster_is_finalized() {
     let Some(previous) = Release::V0_2.built("quorate") else { return };
     let mut upgrade = Upgrade::start(&previous).await;
-    let token = upgrade.cluster.folder().join("ada.token").display().to_string();
+    let token = upgrade.cluster.directory().join("ada.token").display().to_string();
     upgrade.run(&format!("token create ada --role admin --out {token}"));
     let as_ada = format!("--token-file {token} --timeout 2min");
     for node in NODES {

@@ -96,7 +96,7 @@ impl Upgrade {
     /// Runs a command of any release that must succeed, in the cluster's directory, and returns its output.
     fn run_program(&self, program: &Path, arguments: &[&str]) -> String {
         let output =
-            run_in(program, self.cluster.folder(), &self.cluster.addresses().join(","), arguments, "");
+            run_in(program, self.cluster.directory(), &self.cluster.addresses().join(","), arguments, "");
         assert_eq!(output.code, 0, "{} {arguments:?}: {output:?}", program.display());
         output.stdout
     }

@@ -16,7 +16,7 @@ pub(super) async fn follow(release: Release) {
     let mut tenants: &[&str] = &[];
     if release != Release::V0_2 {
         let Some(probe) = release.built("probe-rust.wasm") else { return };
-        fs::copy(probe, upgrade.cluster.folder().join("probe.wasm")).unwrap();
+        fs::copy(probe, upgrade.cluster.directory().join("probe.wasm")).unwrap();
         tenants = &["mixed", "upgraded"];
     }
     upgrade.end_phase().await;

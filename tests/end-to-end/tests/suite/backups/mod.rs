@@ -64,7 +64,7 @@ impl Fixture {
 
     /// Returns the path of `name` in the commands' working directory.
     fn path(&self, name: &str) -> PathBuf {
-        self.cluster.folder().join(name)
+        self.cluster.directory().join(name)
     }
 
     /// The archive's directory, which the first backup creates.
@@ -89,7 +89,7 @@ impl Fixture {
     }
 
     fn run_with_input(&self, line: &str, input: &str) -> Output {
-        quorate_in(self.cluster.folder(), &self.cluster.addresses().join(","), &self.arguments(line), input)
+        quorate_in(self.cluster.directory(), &self.cluster.addresses().join(","), &self.arguments(line), input)
     }
 
     /// Runs a command that must succeed, and returns its trimmed standard output.
@@ -121,9 +121,9 @@ impl Fixture {
     /// Starts a command without waiting for it.
     fn spawn(&self, line: &str) -> Background {
         let mut command = Command::new(binary());
-        command.args(self.arguments(line)).current_dir(self.cluster.folder());
+        command.args(self.arguments(line)).current_dir(self.cluster.directory());
         command.env("QUORATE_SERVER", self.cluster.addresses().join(",")).env_remove("RUST_LOG");
-        Background::spawn(&mut command, self.cluster.folder())
+        Background::spawn(&mut command, self.cluster.directory())
     }
 
     fn arguments(&self, line: &str) -> Vec<String> {

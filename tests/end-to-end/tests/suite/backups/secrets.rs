@@ -12,7 +12,7 @@ use std::fs;
 #[track_caller]
 pub(super) fn assert_no_secret(fixture: &Fixture, text: &str) {
     let files =
-        fs::read_dir(fixture.cluster.folder()).expect("a directory").flatten().map(|entry| entry.path());
+        fs::read_dir(fixture.cluster.directory()).expect("a directory").flatten().map(|entry| entry.path());
     let files = files.filter(|path| path.extension().is_some_and(|kind| kind == "key" || kind == "token"));
     let secrets = files.map(|path| fs::read_to_string(path).expect("a text file"));
     for secret in secrets.chain([SECRET_KEY.to_owned()]) {

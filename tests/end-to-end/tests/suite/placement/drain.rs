@@ -26,7 +26,7 @@ async fn a_drain_outlives_its_command_and_the_catalog_leader_even_in_advise_mode
     assert_eq!(fixture.history("move").await, json!([]), "the first drain was paused, and then canceled");
     let mut command = Command::new(binary());
     command.args(["node", "drain", "4", "--server", fixture.cluster.node(4).address()]);
-    let command = Background::spawn(&mut command, fixture.cluster.folder());
+    let command = Background::spawn(&mut command, fixture.cluster.directory());
     fixture.voters_become("test/quick", &[1, 2, 3]).await;
     let output = command.kill();
     assert_eq!(output.code, -1, "the command was still waiting: {output:?}");

@@ -171,7 +171,7 @@ async fn histories_are_linearizable() {
     for (kind, value) in [("swap", "old"), ("swap", "new"), ("get", "")] {
         history.push(operate(&group, 0, kind, KEYS[0], value, epoch).await);
     }
-    let file = cluster.folder().join("history.json");
+    let file = cluster.directory().join("history.json");
     assert!(history.len() > 100, "only {} operations", history.len());
     assert_eq!(verdict(&checker, &file, &history), "Ok", "see {}", file.display());
 

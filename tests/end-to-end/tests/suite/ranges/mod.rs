@@ -96,7 +96,7 @@ async fn requests_reach_their_range() {
 }
 
 async fn follow_manual(cluster: &Cluster) {
-    fs::copy(component("kv"), cluster.folder().join("kv.wasm")).expect("the plugin is copied");
+    fs::copy(component("kv"), cluster.directory().join("kv.wasm")).expect("the plugin is copied");
     let walk = Walk::through(&["docs/sharding.md"], &["quorate plugin build"], cluster);
     tokio::task::spawn_blocking(move || walk.done()).await.expect("the manual's examples work");
 }
