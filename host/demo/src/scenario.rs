@@ -36,7 +36,7 @@ const IN_FLIGHT_MAX: usize = 16;
 pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) -> Result<Observations, DemoError> {
     let Demo { plugins, packages, increments, .. } = demo;
     progress.line("starting three nodes with TLS");
-    cluster.start_founders()?;
+    cluster.start_initial_nodes()?;
     cluster.ready().await?;
     let config =
         ClientConfig { deadline: CALL_DEADLINE, backoff_max: BACKOFF_MAX, ..ClientConfig::default() };

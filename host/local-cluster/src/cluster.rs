@@ -29,7 +29,7 @@ pub struct Settings {
     pub nodes: u64,
     /// The number of initial nodes, which bootstrap the cluster. The others are started separately, and join.
     /// `None` makes every node an initial node.
-    pub founders: Option<u64>,
+    pub initial_nodes: Option<u64>,
     /// TOML that is appended to every node's configuration, such as a `[snapshots]` section.
     pub configuration: String,
     /// Whether the nodes require TLS.
@@ -45,7 +45,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             nodes: 3,
-            founders: None,
+            initial_nodes: None,
             configuration: String::new(),
             encrypted: false,
             placement_acts: false,
@@ -75,9 +75,9 @@ impl Cluster {
     /// # Errors
     /// If the files cannot be written, or no ports are free.
     pub fn prepare(name: &str, binary: &Path, settings: &Settings) -> Result<Self, ClusterError> {
-        let directory = TempDir::with_prefix(format!("quorate-{name}-")).map_err(ClusterError::Folder)?;
+        let directory = TempDir::with_prefix(format!("quorate-{name}-")).map_err(ClusterError::Directory)?;
         let ports = Ports::claim().map_err(ClusterError::Ports)?;
-        let initial_nodes = settings.founders.unwrap_or(settings.nodes);
+        let initial_nodes = settings.initial_nodes.unwrap_or(settings.nodes);
         let mut node_entries = String::new();
         for id in 1..=initial_nodes {
             let address = ports.address(id);
@@ -114,7 +114,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If a node cannot be started.
-    pub fn start_founders(&mut self) -> Result<(), ClusterError> {
+    pub fn start_initial_nodes(&mut self) -> Result<(), ClusterError> {
         let initial_nodes = self.initial_nodes;
         self.nodes.iter_mut().filter(|node| node.id() <= initial_nodes).try_for_each(Node::try_start)
     }
@@ -238,7 +238,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if thread::panicking() {
-            self.nodes.iter().for_each(Node::show_logs);
+            self.nodes.iter().for_each(Node::print_logs);
         }
     }
 }

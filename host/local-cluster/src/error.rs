@@ -8,7 +8,7 @@ use std::{io, path::PathBuf};
 pub enum ClusterError {
     /// The temporary directory cannot be created.
     #[error("failed to create a temporary directory: {0}")]
-    Folder(#[source] io::Error),
+    Directory(#[source] io::Error),
     /// Every block of ports is in use.
     #[error("no free ports are left on 127.0.0.1: {0}")]
     Ports(#[source] io::Error),
@@ -30,7 +30,7 @@ pub enum ClusterError {
     },
     /// A node's process exited unexpectedly.
     #[error("node {node} exited unexpectedly")]
-    Ended {
+    Exited {
         node: u64,
         /// The last lines of the node's log.
         log: String,

@@ -10,9 +10,9 @@ use std::{
 };
 
 /// The number of log lines included in the error for a node that exited unexpectedly.
-const ENDED_LINES: usize = 5;
+const EXIT_LOG_LINES: usize = 5;
 /// The number of lines of each log that are printed when a test fails.
-const FAILED_LINES: usize = 60;
+const FAILURE_LOG_LINES: usize = 60;
 
 /// A node of a local cluster, which may or may not be running. Dropping it kills its process.
 #[derive(Debug)]
@@ -20,12 +20,12 @@ pub struct Node {
     id: u64,
     address: String,
     binary: PathBuf,
-    folder: PathBuf,
+    directory: PathBuf,
     environment: Vec<(OsString, OsString)>,
     /// Environment variables that are set only when the node runs the given binary.
     binary_environment: Vec<(PathBuf, OsString, OsString)>,
     process: Option<Child>,
-    starts: u32,
+    start_count: u32,
 }
 
 impl Node {
@@ -34,24 +34,24 @@ impl Node {
         id: u64,
         address: String,
         binary: &Path,
-        folder: &Path,
+        directory: &Path,
         configuration: &str,
     ) -> Result<Self, ClusterError> {
-        let folder = folder.join(format!("node-{id}"));
+        let directory = directory.join(format!("node-{id}"));
         let (binary, environment) = (binary.to_owned(), Vec::new());
         let node = Self {
             id,
             address,
             binary,
-            folder,
+            directory,
             environment,
             binary_environment: Vec::new(),
             process: None,
-            starts: 0,
+            start_count: 0,
         };
-        fs::create_dir(&node.folder)
-            .and_then(|()| fs::write(node.configuration(), configuration))
-            .map_err(|source| ClusterError::Write { path: node.folder.clone(), source })?;
+        fs::create_dir(&node.directory)
+            .and_then(|()| fs::write(node.config_file(), configuration))
+            .map_err(|source| ClusterError::Write { path: node.directory.clone(), source })?;
         Ok(node)
     }
 
@@ -68,19 +68,19 @@ impl Node {
 
     /// Returns the directory that holds the node's configuration, data directory and logs.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     #[must_use]
-    pub fn data(&self) -> PathBuf {
-        self.folder.join("data")
+    pub fn data_directory(&self) -> PathBuf {
+        self.directory.join("data")
     }
 
     /// Returns the path of the node's configuration file.
     #[must_use]
-    pub fn configuration(&self) -> PathBuf {
-        self.folder.join("quorate.toml")
+    pub fn config_file(&self) -> PathBuf {
+        self.directory.join("quorate.toml")
     }
 
     /// Replaces `from` with `to` in the node's configuration file, which the node reads at start.
@@ -88,18 +88,18 @@ impl Node {
     /// # Panics
     /// If the file does not contain `from`, or cannot be written.
     pub fn reconfigure(&self, from: &str, to: &str) {
-        let before = fs::read_to_string(self.configuration()).expect("the configuration is readable");
+        let before = fs::read_to_string(self.config_file()).expect("the configuration is readable");
         assert!(before.contains(from), "{from:?} is not in the configuration of node {}: {before}", self.id);
-        fs::write(self.configuration(), before.replace(from, to)).expect("the configuration is writable");
+        fs::write(self.config_file(), before.replace(from, to)).expect("the configuration is writable");
     }
 
     /// Configures the node to listen on and advertise `address` from its next start.
     pub(crate) fn move_to(&mut self, address: String) {
-        let before = fs::read_to_string(self.configuration()).expect("the configuration is readable");
-        let is_place = |line: &&str| line.starts_with("listen = ") || line.starts_with("advertise = ");
-        let others: Vec<&str> = before.lines().filter(|line| !is_place(line)).collect();
-        let after = format!("listen = {address:?}\nadvertise = {address:?}\n{}\n", others.join("\n"));
-        fs::write(self.configuration(), after).expect("the configuration is writable");
+        let before = fs::read_to_string(self.config_file()).expect("the configuration is readable");
+        let is_address_line = |line: &&str| line.starts_with("listen = ") || line.starts_with("advertise = ");
+        let other_lines: Vec<&str> = before.lines().filter(|line| !is_address_line(line)).collect();
+        let after = format!("listen = {address:?}\nadvertise = {address:?}\n{}\n", other_lines.join("\n"));
+        fs::write(self.config_file(), after).expect("the configuration is writable");
         self.address = address;
     }
 
@@ -124,15 +124,15 @@ impl Node {
     ///
     /// # Panics
     /// If this node is running, or the directory cannot be copied.
-    pub(crate) fn copy(&self, below: &Path, address: String) -> Self {
+    pub(crate) fn copy(&self, parent: &Path, address: String) -> Self {
         assert!(!self.is_running(), "cannot copy the data directory of a running node");
-        let before = fs::read_to_string(self.configuration()).expect("the configuration is readable");
-        let data = |folder: &Path| format!("{:?}", folder.join("data"));
-        let folder = below.join(format!("node-{}", self.id));
-        let configuration = before.replace(&data(&self.folder), &data(&folder));
-        let copy = Self::prepare(self.id, address.clone(), &self.binary, below, &configuration);
+        let before = fs::read_to_string(self.config_file()).expect("the configuration is readable");
+        let quoted_data_path = |directory: &Path| format!("{:?}", directory.join("data"));
+        let directory = parent.join(format!("node-{}", self.id));
+        let configuration = before.replace(&quoted_data_path(&self.directory), &quoted_data_path(&directory));
+        let copy = Self::prepare(self.id, address.clone(), &self.binary, parent, &configuration);
         let mut copy = copy.expect("the copy's files are created");
-        let copied = Command::new("cp").arg("-a").args([self.data(), copy.data()]).status();
+        let copied = Command::new("cp").arg("-a").args([self.data_directory(), copy.data_directory()]).status();
         assert!(copied.is_ok_and(|status| status.success()), "failed to copy the data directory");
         copy.move_to(address);
         copy
@@ -167,15 +167,15 @@ impl Node {
     /// If the node is already running.
     pub fn try_start(&mut self) -> Result<(), ClusterError> {
         assert!(self.process.is_none(), "node {} is already running", self.id);
-        self.starts += 1;
-        let path = self.log_file(self.starts);
+        self.start_count += 1;
+        let path = self.log_file(self.start_count);
         let log = File::create(&path).and_then(|log| Ok((log.try_clone()?, log)));
         let (output, errors) = log.map_err(|source| ClusterError::Write { path, source })?;
         let for_binary = self.binary_environment.iter().filter(|(binary, ..)| *binary == self.binary);
         let process = Command::new(&self.binary)
             // The node's standard input closes when this process ends for any reason, which stops the node.
             .args(["serve", "--stop-with-input", "--config"])
-            .arg(self.configuration())
+            .arg(self.config_file())
             .envs(for_binary.map(|(_, name, value)| (name, value)))
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::piped())
@@ -232,14 +232,14 @@ impl Node {
     ///
     /// # Panics
     /// If the node is not running.
-    pub fn ended(&mut self) -> (ExitStatus, String) {
+    pub fn wait_for_exit(&mut self) -> (ExitStatus, String) {
         (self.wait(), self.log())
     }
 
     /// Returns the output of the process since its last start.
     #[must_use]
     pub fn log(&self) -> String {
-        fs::read_to_string(self.log_file(self.starts)).unwrap_or_default()
+        fs::read_to_string(self.log_file(self.start_count)).unwrap_or_default()
     }
 
     /// Returns an error if the process has exited unexpectedly.
@@ -249,7 +249,7 @@ impl Node {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         match waitid(WaitId::Pid(Pid::from_child(process)), options) {
             Ok(Some(_)) => {
-                Err(ClusterError::Ended { node: self.id, log: last_lines(&self.log(), ENDED_LINES) })
+                Err(ClusterError::Exited { node: self.id, log: last_lines(&self.log(), EXIT_LOG_LINES) })
             }
             _ => Ok(()),
         }
@@ -269,16 +269,16 @@ impl Node {
     }
 
     fn log_file(&self, start: u32) -> PathBuf {
-        self.folder.join(format!("start-{start}.log"))
+        self.directory.join(format!("start-{start}.log"))
     }
 
     /// Prints the end of each of the node's logs, to diagnose a failed test.
     #[expect(clippy::print_stderr, reason = "what a failed test shows")]
-    pub(crate) fn show_logs(&self) {
-        for start in 1..=self.starts {
+    pub(crate) fn print_logs(&self) {
+        for start in 1..=self.start_count {
             let log = fs::read_to_string(self.log_file(start)).unwrap_or_default();
             eprintln!("---- node {}, start {start}, the end of its log:", self.id);
-            eprintln!("{}", last_lines(&log, FAILED_LINES));
+            eprintln!("{}", last_lines(&log, FAILURE_LOG_LINES));
         }
     }
 }
@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_log_is_shown() {
+    fn last_lines_returns_tail_of_log() {
         assert_eq!(last_lines("", 5), "");
         assert_eq!(last_lines("a\nb", 5), "a\nb");
         assert_eq!(last_lines("1\n2\n3\n4\n", 3), "2\n3\n4");

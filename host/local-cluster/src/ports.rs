@@ -9,17 +9,17 @@ use std::{
 
 /// The first port of the first block. All blocks are below the ephemeral range, so that an outgoing
 /// connection cannot take the port of a stopped node.
-const FIRST: u16 = 20_000;
+const FIRST_PORT: u16 = 20_000;
 /// The size of a block: one port that serves as its lock, and one for each of up to nine nodes.
-const BLOCK_PORTS: u16 = 10;
-const BLOCKS: u16 = 500;
+const PORTS_PER_BLOCK: u16 = 10;
+const BLOCK_COUNT: u16 = 500;
 
 /// The block of ports of one cluster. The first port stays bound while this value lives, which locks the
 /// block.
 #[derive(Debug)]
 pub struct Ports {
     first: u16,
-    _held: TcpListener,
+    _lock: TcpListener,
 }
 
 impl Ports {
@@ -31,24 +31,24 @@ impl Ports {
         // Start after the previous cluster's block, so that late messages to that cluster do not reach the
         // new one.
         static CLAIMS: AtomicU32 = AtomicU32::new(0);
-        let begin = process::id().wrapping_add(CLAIMS.fetch_add(1, Ordering::Relaxed)) % u32::from(BLOCKS);
-        let begin = u16::try_from(begin).expect("the index is less than the number of blocks");
-        let mut last = io::Error::from(io::ErrorKind::AddrInUse);
-        for number in (begin..BLOCKS).chain(0..begin) {
-            match Self::claim_block(number) {
+        let first_block = process::id().wrapping_add(CLAIMS.fetch_add(1, Ordering::Relaxed)) % u32::from(BLOCK_COUNT);
+        let first_block = u16::try_from(first_block).expect("the index is less than the number of blocks");
+        let mut last_error = io::Error::from(io::ErrorKind::AddrInUse);
+        for block in (first_block..BLOCK_COUNT).chain(0..first_block) {
+            match Self::claim_block(block) {
                 Ok(ports) => return Ok(ports),
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
-    fn claim_block(number: u16) -> io::Result<Self> {
-        let first = FIRST + number * BLOCK_PORTS;
+    fn claim_block(block: u16) -> io::Result<Self> {
+        let first = FIRST_PORT + block * PORTS_PER_BLOCK;
         let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-        let held = bind(first)?;
-        (first + 1..first + BLOCK_PORTS).try_for_each(|port| bind(port).map(|_| ()))?;
-        Ok(Self { first, _held: held })
+        let lock = bind(first)?;
+        (first + 1..first + PORTS_PER_BLOCK).try_for_each(|port| bind(port).map(|_| ()))?;
+        Ok(Self { first, _lock: lock })
     }
 
     /// Returns the listen address for a node ID.
@@ -57,7 +57,7 @@ impl Ports {
     /// If `node` is not between 1 and 9.
     #[must_use]
     pub fn address(&self, node: u64) -> String {
-        assert!((1..u64::from(BLOCK_PORTS)).contains(&node), "a local cluster has at most nine nodes");
+        assert!((1..u64::from(PORTS_PER_BLOCK)).contains(&node), "a local cluster has at most nine nodes");
         format!("{}:{}", Ipv4Addr::LOCALHOST, u64::from(self.first) + node)
     }
 }
@@ -67,18 +67,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_clusters_at_a_time_share_no_port() {
+    fn concurrent_clusters_share_no_port() {
         let (one, other) = (Ports::claim().expect("a free block"), Ports::claim().expect("a second free block"));
-        assert!(one.first.abs_diff(other.first) >= BLOCK_PORTS, "{one:?} {other:?}");
+        assert!(one.first.abs_diff(other.first) >= PORTS_PER_BLOCK, "{one:?} {other:?}");
     }
 
     #[test]
-    fn a_block_with_a_port_in_use_is_passed_over() {
+    fn block_with_port_in_use_is_skipped() {
         let ports = Ports::claim().expect("a free block");
-        let (number, address) = ((ports.first - FIRST) / BLOCK_PORTS, ports.address(9));
+        let (block, address) = ((ports.first - FIRST_PORT) / PORTS_PER_BLOCK, ports.address(9));
         drop(ports);
         // If this fails, another cluster has claimed the block, so the assertion still holds.
         let _taken = TcpListener::bind(address);
-        assert!(Ports::claim_block(number).is_err());
+        assert!(Ports::claim_block(block).is_err());
     }
 }

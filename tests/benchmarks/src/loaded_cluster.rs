@@ -91,7 +91,7 @@ impl Loaded {
         value_bytes: usize,
     ) -> Self {
         let mut cluster = Cluster::prepare("load", binary, settings).expect("the cluster's directories are created");
-        cluster.start_founders().expect("the nodes start");
+        cluster.start_initial_nodes().expect("the nodes start");
         cluster.ready().await.expect("the cluster becomes ready");
         let in_flight = match callers {
             Callers::Waiting(callers) | Callers::Pipeline(callers) => callers,

@@ -53,7 +53,7 @@ impl Cluster {
     /// Starts a cluster with the given settings, and waits until it is ready.
     pub async fn start_with(settings: Settings) -> Self {
         let mut cluster = Self::prepare(&settings);
-        cluster.start_founders().unwrap_or_else(|error| panic!("{error}"));
+        cluster.start_initial_nodes().unwrap_or_else(|error| panic!("{error}"));
         cluster.ready().await;
         cluster
     }

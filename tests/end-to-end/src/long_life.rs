@@ -154,7 +154,7 @@ impl LongLife {
     /// If the directory cannot be read.
     #[must_use]
     pub fn stored_bytes(&self) -> u64 {
-        bytes_in(&self.cluster.node(1).data(), &|name| {
+        bytes_in(&self.cluster.node(1).data_directory(), &|name| {
             !WRITE_AHEAD.iter().any(|ending| name.ends_with(ending))
         })
         .expect("the data directory is readable")
@@ -175,7 +175,7 @@ impl LongLife {
     /// If the directory cannot be read.
     #[must_use]
     pub fn folder_bytes(&self) -> u64 {
-        bytes_in(&self.cluster.node(1).data(), &|_| true).expect("the data directory is readable")
+        bytes_in(&self.cluster.node(1).data_directory(), &|_| true).expect("the data directory is readable")
     }
 }
 

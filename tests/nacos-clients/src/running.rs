@@ -91,7 +91,7 @@ impl Running {
     async fn start_cluster(settings: &Settings) -> Self {
         let mut cluster =
             Cluster::prepare("nacos", &binary(), settings).unwrap_or_else(|error| panic!("{error}"));
-        cluster.start_founders().unwrap_or_else(|error| panic!("{error}"));
+        cluster.start_initial_nodes().unwrap_or_else(|error| panic!("{error}"));
         cluster.ready().await.unwrap_or_else(|error| panic!("{error}"));
         Self { gateways: Vec::new(), cluster }
     }

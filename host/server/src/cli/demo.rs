@@ -116,14 +116,14 @@ impl From<DemoError> for Failure {
 fn of_cluster(error: ClusterError) -> Failure {
     let message = error.to_string();
     match error {
-        ClusterError::Folder(_) | ClusterError::Write { .. } => Failure::new(reason::FILE_FAILED, message)
+        ClusterError::Directory(_) | ClusterError::Write { .. } => Failure::new(reason::FILE_FAILED, message)
             .cure("free disk space, or set TMPDIR to another directory"),
         ClusterError::Certificates(_) => Failure::new(reason::INTERNAL, message),
         ClusterError::Ports(_) => Failure::new(reason::ADDRESS_UNAVAILABLE, message)
             .cure("check that the loopback interface is up and has free ports"),
         ClusterError::Start { .. } => Failure::new(reason::INTERNAL, message)
             .cure("check that the quorate executable was not moved or deleted during the demo"),
-        ClusterError::Ended { log, .. } => Failure::new(reason::INTERNAL, message).cause(log),
+        ClusterError::Exited { log, .. } => Failure::new(reason::INTERNAL, message).cause(log),
         ClusterError::TimedOut(TimedOut { what, patience, last }) => Failure::new(
             reason::DEADLINE_EXCEEDED,
             format!("timed out after {patience:?} waiting until {what}"),

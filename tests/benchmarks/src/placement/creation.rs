@@ -55,7 +55,7 @@ async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measured {
     if let Some(binary) = binary {
         (1..=settings.nodes).for_each(|id| cluster.node_mut(id).set_binary(binary));
     }
-    cluster.start_founders().expect("the nodes start");
+    cluster.start_initial_nodes().expect("the nodes start");
     cluster.ready().await;
     cluster.upload("kv").await;
     cluster.create("first", "kv").await;

@@ -32,7 +32,7 @@ impl Fleet {
         say(&format!("starting six nodes with {} groups", arguments.groups));
         let settings = Settings {
             nodes: SPARE,
-            founders: Some(FOUNDERS),
+            initial_nodes: Some(FOUNDERS),
             placement_acts: true,
             zones: zones.to_vec(),
             ..Settings::default()

@@ -82,7 +82,7 @@ struct Nodes {
 impl Nodes {
     async fn start(arguments: &Arguments, nodes: u64, placement_acts: bool) -> Self {
         let mut cluster =
-            Cluster::prepare(&Settings { nodes, founders: Some(3), placement_acts, ..Settings::default() });
+            Cluster::prepare(&Settings { nodes, initial_nodes: Some(3), placement_acts, ..Settings::default() });
         for id in 1..=nodes {
             let node = cluster.node_mut(id);
             arguments.variables.iter().for_each(|(name, value)| node.set_variable_for_binary(name, value));

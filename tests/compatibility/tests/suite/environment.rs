@@ -82,5 +82,5 @@ async fn quorate_compiled_names_the_directory_for_compiled_plugins() {
     cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.clone().into())]);
     cluster.node_mut(1).start();
     cluster.ready().await;
-    assert!(compiled.is_dir() && !cluster.node(1).data().join("compiled").exists());
+    assert!(compiled.is_dir() && !cluster.node(1).data_directory().join("compiled").exists());
 }

@@ -309,7 +309,7 @@ async fn commands_print_the_fields_that_they_printed() {
 #[tokio::test]
 async fn commands_added_in_0_2_keep_their_fields() {
     let mut cluster =
-        Cluster::start_with(Settings { nodes: 2, founders: Some(1), ..Settings::default() }).await;
+        Cluster::start_with(Settings { nodes: 2, initial_nodes: Some(1), ..Settings::default() }).await;
     cluster.node_mut(2).start();
     cluster.ready().await;
     let (mut facts, mut token) = (BTreeSet::new(), String::new());

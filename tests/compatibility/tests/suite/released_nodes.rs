@@ -67,7 +67,7 @@ async fn change(cluster: &mut Cluster, node: u64, binary: &Path, told: &Told) {
 }
 
 fn ids(cluster: &Cluster) -> Vec<Option<String>> {
-    (1..=3).map(|node| cluster_id(&cluster.node(node).data())).collect()
+    (1..=3).map(|node| cluster_id(&cluster.node(node).data_directory())).collect()
 }
 
 /// Waits until all replicas of the catalog have applied the same entries, and asserts that their digests are
@@ -94,7 +94,7 @@ async fn catalogs_are_equal(cluster: &Cluster) {
 async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nodes_are_new() {
     let Some(released) = Release::V0_1.built("quorate") else { return };
     let new = binary();
-    let mut cluster = Cluster::prepare(&Settings { nodes: 4, founders: Some(3), ..Settings::default() });
+    let mut cluster = Cluster::prepare(&Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() });
     (1..=4).for_each(|node| cluster.node_mut(node).set_binary(&released));
     (1..=3).for_each(|node| cluster.node_mut(node).start());
     cluster.ready().await;
@@ -130,7 +130,7 @@ async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nod
     assert!(cluster.node_mut(2).terminate().success());
     cluster.node_mut(2).set_binary(&released);
     cluster.node_mut(2).start();
-    let (status, log) = cluster.node_mut(2).ended();
+    let (status, log) = cluster.node_mut(2).wait_for_exit();
     let is_told = log.contains("FOLDER_OF_OTHER_VERSION") && log.contains("run the version that wrote it");
     assert!(!status.success() && is_told, "{status}: {log}");
     cluster.node_mut(2).set_binary(&new);

@@ -83,7 +83,7 @@ impl Run {
     async fn start(seed: u64) -> Self {
         let settings = Settings {
             nodes: NODES,
-            founders: Some(FOUNDERS),
+            initial_nodes: Some(FOUNDERS),
             configuration: CONFIGURATION.to_owned(),
             placement_acts: true,
             ..Settings::default()

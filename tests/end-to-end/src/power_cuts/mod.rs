@@ -130,10 +130,10 @@ impl PoweredCluster {
         let mut cluster = Cluster::prepare(&settings);
         for node in cluster.nodes() {
             let folder = disk.path().join(format!("node-{}", node.id()));
-            node.reconfigure(&format!("folder = {:?}", node.data()), &format!("folder = {folder:?}"));
+            node.reconfigure(&format!("folder = {:?}", node.data_directory()), &format!("folder = {folder:?}"));
         }
         (1..=nodes).for_each(|node| cluster.node_mut(node).set_environment(state::environment(node, 0)));
-        cluster.start_founders().unwrap_or_else(|error| panic!("{error}"));
+        cluster.start_initial_nodes().unwrap_or_else(|error| panic!("{error}"));
         cluster.ready().await;
         for (group, plugin) in [(PAIRS, "kv"), (COUNT, "counter")] {
             cluster.upload(plugin).await;

@@ -189,7 +189,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
         Some("start") => cluster.node_mut(3).start(),
         Some("add") => cluster.node_mut(4).start(),
         Some(step @ ("unmount" | "mount")) => {
-            let (data, away) = (cluster.node(3).data(), cluster.directory().join("volume"));
+            let (data, away) = (cluster.node(3).data_directory(), cluster.directory().join("volume"));
             let (from, to) = if step == "mount" { (away, data) } else { (data, away) };
             fs::remove_dir_all(&to).ok();
             fs::rename(from, to).expect("the directory moves");
@@ -342,7 +342,7 @@ async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_is_reported_until_its_remedy_is_carried_out() {
     let mut cluster =
-        Cluster::start_with(Settings { nodes: SPARE, founders: Some(3), ..Settings::default() }).await;
+        Cluster::start_with(Settings { nodes: SPARE, initial_nodes: Some(3), ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.upload("kv").await;
     for (name, state) in STATES {

@@ -19,7 +19,7 @@ fn nodes_of(report: &Value, role: &str) -> Vec<u64> {
 
 /// Starts three initial nodes, and prepares a fourth that can join later.
 async fn three_and_one() -> Cluster {
-    let settings = Settings { nodes: 4, founders: Some(3), ..Settings::default() };
+    let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let cluster = Cluster::start_with(settings).await;
     cluster.upload("counter").await;
     cluster
@@ -31,7 +31,7 @@ async fn a_node_takes_the_place_of_one_that_lost_its_disk() {
     cluster.create_on("group", "counter", &[1, 2, 3]).await;
     assert_eq!(cluster.reply("group", "add 1").await, "1");
     cluster.node_mut(1).kill();
-    fs::remove_dir_all(cluster.node(1).data()).expect("the data directory is removed");
+    fs::remove_dir_all(cluster.node(1).data_directory()).expect("the data directory is removed");
 
     cluster.node_mut(4).start();
     cluster.ready().await;

@@ -48,7 +48,7 @@ impl Setup {
     }
 
     fn path(&self, name: &str) -> String {
-        self.0.node(1).configuration().with_file_name(name).display().to_string()
+        self.0.node(1).config_file().with_file_name(name).display().to_string()
     }
 
     fn settings(&self) -> TlsSettings {
@@ -65,7 +65,7 @@ impl Setup {
     }
 
     fn create(&self, options: &[&str]) -> Output {
-        let config = self.0.node(1).configuration().display().to_string();
+        let config = self.0.node(1).config_file().display().to_string();
         let command = ["certificates", "create", "--config", &config, "--folder", &self.path("")];
         self.0.quorate(&[&command, options].concat())
     }
@@ -75,7 +75,7 @@ impl Setup {
 fn a_node_does_not_start_without_client_auth() {
     let Some(setup) = Setup::new() else { return };
     setup.shell("issue node root $NODE serverAuth");
-    let config = setup.0.node(1).configuration().display().to_string();
+    let config = setup.0.node(1).config_file().display().to_string();
     let output = setup.0.quorate(&["serve", "--stop-with-input", "--config", &config]);
     assert!(output.code != 0 && output.stderr.contains("lacks clientAuth"), "{output:?}");
 }

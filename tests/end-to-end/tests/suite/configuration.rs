@@ -32,9 +32,9 @@ fn a_bad_variable_is_refused_before_anything_is_written() {
     {
         node.set_environment([(name, value.into())]);
         node.start();
-        let (status, log) = node.ended();
+        let (status, log) = node.wait_for_exit();
         assert!(status.code() == Some(2) && log.contains(name) && log.contains("CONFIG_INVALID"), "{log}");
-        assert!(!node.data().exists());
+        assert!(!node.data_directory().exists());
     }
 }
 
@@ -89,7 +89,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
         cluster.submit("count", "add 1").await;
         let replica = cluster.replica(1, "count").await?;
         let kept =
-            fs::read_dir(node.data().join(format!("snapshots/{}", replica.group))).map_or(0, Iterator::count);
+            fs::read_dir(node.data_directory().join(format!("snapshots/{}", replica.group))).map_or(0, Iterator::count);
         if replica.log_first > 10 && replica.log_last < 1_000 && kept >= 6 {
             Ok(())
         } else {
@@ -157,7 +157,7 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
 
     cluster.node(1).reconfigure("kept = 2", "kept = 4");
     assert!(cluster.quorate(&["node", "reload", "1", &authorities]).stderr.contains("TOKEN_MISSING"));
-    let folder = cluster.node(1).data().display().to_string();
+    let folder = cluster.node(1).data_directory().display().to_string();
     let local = cluster.quorate(&["node", "reload", "--folder", &folder, "--output", "json"]);
     assert_eq!(local.json()["changes"], json!([{ "key": "snapshots.kept", "old": "2", "new": "4" }]));
     assert_eq!(as_root(&["node", "reload", "1"]).code, 0);

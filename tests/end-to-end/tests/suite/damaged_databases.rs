@@ -78,7 +78,7 @@ async fn with_tables() -> Cluster {
 }
 
 fn raft(cluster: &Cluster) -> PathBuf {
-    cluster.node(VICTIM).data().join("raft")
+    cluster.node(VICTIM).data_directory().join("raft")
 }
 
 /// Returns the path of the only segment of the victim's log.
@@ -93,7 +93,7 @@ fn flip_entry(cluster: &Cluster) {
 }
 
 fn state(cluster: &Cluster) -> PathBuf {
-    cluster.node(VICTIM).data().join("state")
+    cluster.node(VICTIM).data_directory().join("state")
 }
 
 /// Asserts that a local read on `node` returns the correct value of every key.
@@ -161,7 +161,7 @@ async fn cured(cluster: &Cluster) {
 fn refused(cluster: &mut Cluster, named: &Path) {
     let node = cluster.node_mut(VICTIM);
     node.start();
-    let (status, log) = node.ended();
+    let (status, log) = node.wait_for_exit();
     assert_eq!(status.code(), Some(1), "{log}");
     assert!(log.contains("FOLDER_UNUSABLE"), "{log}");
     let name = named.file_name().expect("a file").to_string_lossy().into_owned();
@@ -327,7 +327,7 @@ async fn states_with_a_missing_table_file_are_made_anew() {
 async fn a_missing_identity_stops_the_node() {
     let mut cluster = with_pairs().await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
-    let file = cluster.node(VICTIM).data().join("identity");
+    let file = cluster.node(VICTIM).data_directory().join("identity");
     let whole = fs::read(&file).expect("the file is readable");
     fs::remove_file(&file).expect("the file is removed");
     refused(&mut cluster, &file);

@@ -33,7 +33,7 @@ async fn with_snapshots() -> Cluster {
 
 /// Returns the paths of the files named `file` in the victim's snapshots of the counter.
 fn snapshots(cluster: &Cluster, file: &str) -> Vec<PathBuf> {
-    let mut found = damage::files(&cluster.node(VICTIM).data().join("snapshots"), file);
+    let mut found = damage::files(&cluster.node(VICTIM).data_directory().join("snapshots"), file);
     found.retain(|path| !path.to_string_lossy().contains("snapshots/0/"));
     assert!(!found.is_empty(), "no snapshots");
     found
@@ -88,7 +88,7 @@ async fn a_damaged_snapshot_of_the_leader_is_not_what_a_replica_that_lags_gets()
     // Advance the other nodes' logs until they have compacted the entries that the victim needs.
     let mut count = COMMANDS + cluster.outgrow_log("count", behind, |_| "add 1".to_owned()).await;
     let leader = cluster.leader("count").await;
-    for file in damage::files(&cluster.node(leader).data().join("snapshots"), "data") {
+    for file in damage::files(&cluster.node(leader).data_directory().join("snapshots"), "data") {
         if !file.to_string_lossy().contains("snapshots/0/") {
             damage::flip_middle(&file);
         }

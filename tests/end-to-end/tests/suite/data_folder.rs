@@ -10,7 +10,7 @@ fn settings() -> Settings {
 /// Starts a node, asserts that it exits with `code`, and returns its log.
 fn refused(node: &mut Node, code: i32) -> String {
     node.start();
-    let (status, log) = node.ended();
+    let (status, log) = node.wait_for_exit();
     assert_eq!(status.code(), Some(code), "{log}");
     log
 }
@@ -39,7 +39,7 @@ async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
     let mut cluster = Cluster::start().await;
     let node = cluster.node_mut(3);
     assert!(node.terminate().success());
-    fs::remove_dir_all(node.data()).expect("the data directory is removed");
+    fs::remove_dir_all(node.data_directory()).expect("the data directory is removed");
     node.start();
     let told = wait::until("the node's status shows the lost directory", async || {
         let status = cluster.quorate(&["node", "status", "3"]);
@@ -61,8 +61,8 @@ async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
 async fn an_address_or_a_folder_in_use_is_refused() {
     let mut cluster = Cluster::start_with(settings()).await;
     let other = cluster.directory().join("other");
-    let configuration = fs::read_to_string(cluster.node(1).configuration()).expect("the configuration");
-    let elsewhere = configuration.replace(&format!("{:?}", cluster.node(1).data()), &format!("{other:?}"));
+    let configuration = fs::read_to_string(cluster.node(1).config_file()).expect("the configuration");
+    let elsewhere = configuration.replace(&format!("{:?}", cluster.node(1).data_directory()), &format!("{other:?}"));
     assert_ne!(configuration, elsewhere);
     let file = cluster.directory().join("other.toml");
     fs::write(&file, elsewhere).expect("the file is written");
@@ -82,7 +82,7 @@ async fn an_address_or_a_folder_in_use_is_refused() {
 async fn a_malformed_configuration_is_refused_with_its_line() {
     let mut cluster = Cluster::prepare(&settings());
     let node = cluster.node_mut(1);
-    fs::write(node.configuration(), "cluster = \"c\"\nnode = 1\nfoldre = \"data\"\n")
+    fs::write(node.config_file(), "cluster = \"c\"\nnode = 1\nfoldre = \"data\"\n")
         .expect("the configuration");
     let log = refused(node, 2);
     assert!(log.contains("CONFIG_INVALID") && log.contains("foldre") && log.contains('3'), "{log}");
@@ -96,8 +96,8 @@ async fn more_instances_than_the_system_has_memory_maps_for_are_refused() {
     }
     let mut cluster = Cluster::prepare(&settings());
     let node = cluster.node_mut(1);
-    let configuration = fs::read_to_string(node.configuration()).expect("the configuration");
-    fs::write(node.configuration(), format!("{configuration}\n[limits]\nplugin_instances_max = 30_000\n"))
+    let configuration = fs::read_to_string(node.config_file()).expect("the configuration");
+    fs::write(node.config_file(), format!("{configuration}\n[limits]\nplugin_instances_max = 30_000\n"))
         .expect("the configuration");
     let log = refused(node, 2);
     assert!(log.contains("CONFIG_INVALID") && log.contains("sysctl -w vm.max_map_count=128192"), "{log}");
@@ -108,7 +108,7 @@ async fn a_folder_of_another_format_version_is_refused() {
     let mut cluster = Cluster::start_with(settings()).await;
     let node = cluster.node_mut(1);
     assert!(node.terminate().success());
-    let identity = node.data().join("identity");
+    let identity = node.data_directory().join("identity");
     let before = fs::read_to_string(&identity).expect("the identity file is readable");
     let format = before.lines().find(|line| line.starts_with("format = ")).expect("a format line");
     let after = before.replace(format, "format = 99");

@@ -56,7 +56,7 @@ async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
         if status.replicas.iter().any(|replica| replica.group == group) {
             return Err("it holds a replica".to_owned());
         }
-        let snapshots = cluster.node(node).data().join("snapshots").join(group.to_string());
+        let snapshots = cluster.node(node).data_directory().join("snapshots").join(group.to_string());
         if snapshots.exists() { Err("its snapshots are there".to_owned()) } else { Ok(()) }
     })
     .await;

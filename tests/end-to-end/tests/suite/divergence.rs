@@ -23,7 +23,7 @@ async fn cluster_with(plugin: &str) -> Cluster {
 /// Opens the victim's data directory. The victim must be stopped.
 fn folder(cluster: &Cluster) -> DataDirectory {
     let identity = NodeIdentity { cluster: "end-to-end".to_owned(), node: NodeId(VICTIM) };
-    DataDirectory::open(cluster.node(VICTIM).data(), identity).expect("the victim's data directory opens")
+    DataDirectory::open(cluster.node(VICTIM).data_directory(), identity).expect("the victim's data directory opens")
 }
 
 async fn stop(cluster: &mut Cluster) -> ReplicaStatus {

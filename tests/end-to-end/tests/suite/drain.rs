@@ -31,7 +31,7 @@ fn listed(cluster: &Cluster, node: u64) -> Value {
 
 #[tokio::test]
 async fn a_node_that_is_drained_can_be_stopped_for_good() {
-    let settings = Settings { nodes: 4, founders: Some(3), ..Settings::default() };
+    let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.node_mut(4).start();
     cluster.ready().await;

@@ -31,7 +31,7 @@ impl Certificates {
     }
 
     fn create(&self, cluster: &Cluster, more: &[&str]) -> Output {
-        let config = cluster.node(1).configuration().display().to_string();
+        let config = cluster.node(1).config_file().display().to_string();
         let create =
             ["certificates", "create", "--config", &config, "--folder", self.0.to_str().expect("text")];
         cluster.quorate(&[&create, more].concat())
@@ -50,7 +50,7 @@ impl Certificates {
     fn configure(&self, cluster: &Cluster, plain: &str) {
         for node in cluster.nodes() {
             let (path, file) =
-                (node.configuration(), |kind: &str| self.file(&format!("node-{}.{kind}", node.id())));
+                (node.config_file(), |kind: &str| self.file(&format!("node-{}.{kind}", node.id())));
             let before = fs::read_to_string(&path).expect("the configuration is readable");
             let section = format!(
                 "\n[tls]\ncertificate = {:?}\nkey = {:?}\nauthorities = {:?}\nplain = \"{plain}\"\n",
@@ -146,7 +146,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
 
 /// Runs the commands of the encryption page, in a directory that holds a node's configuration.
 async fn follow_the_page(cluster: &Cluster) {
-    fs::copy(cluster.node(1).configuration(), cluster.directory().join("node.toml")).expect("the file is copied");
+    fs::copy(cluster.node(1).config_file(), cluster.directory().join("node.toml")).expect("the file is copied");
     let walk = Walk::through(&["docs/operate/encryption.md"], &[], cluster);
     let outputs = tokio::task::spawn_blocking(move || walk.done()).await.expect("the walkthrough does not panic");
     assert!(outputs.len() > 1, "{outputs:?}");
@@ -213,7 +213,7 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     let proxies = behind_proxies(&cluster).await;
     let (made, other) = (Certificates::of(&cluster, "first"), Certificates::of(&cluster, "second"));
     made.configure(&cluster, "clients");
-    cluster.start_founders().expect("the nodes start");
+    cluster.start_initial_nodes().expect("the nodes start");
     cluster.ready().await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
@@ -269,7 +269,7 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     fs::copy(other.file("authority.key"), made.file("authority.key")).expect("the file is copied");
     assert_eq!(made.create(&cluster, &["--renew", "--valid", "1s"]).code, 0);
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let config = cluster.node(1).configuration().display().to_string();
+    let config = cluster.node(1).config_file().display().to_string();
     let refused = quorate("", &["serve", "--config", &config, "--stop-with-input"], "");
     assert!(refused.code != 0 && refused.stderr.contains("expired"), "{refused:?}");
     // The CA's own certificate is renewed too, with the same key.
@@ -293,12 +293,12 @@ async fn behind_proxies(cluster: &Cluster) -> Vec<Proxy> {
         proxies.push(Proxy::to(node.address()).await);
     }
     for node in cluster.nodes() {
-        let mut text = fs::read_to_string(node.configuration()).expect("the configuration is readable");
+        let mut text = fs::read_to_string(node.config_file()).expect("the configuration is readable");
         for (other, proxy) in cluster.nodes().iter().zip(&proxies) {
             text = text.replace(other.address(), proxy.address());
         }
         let listen = format!("listen = {:?}\n", node.address());
-        fs::write(node.configuration(), listen + &text).expect("the file is writable");
+        fs::write(node.config_file(), listen + &text).expect("the file is writable");
     }
     proxies
 }
@@ -308,7 +308,7 @@ async fn nobody_passes_for_a_node() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let made = Certificates::of(&cluster, "certificates");
     made.configure(&cluster, "clients");
-    cluster.start_founders().expect("the node starts");
+    cluster.start_initial_nodes().expect("the node starts");
     cluster.ready().await;
     let token = cluster.quorate(&["token", "create", "ada", "--role", "admin", "--output", "json"]).json();
     let token = format!("authorization: Bearer {}", token["text"].as_str().expect("the token's text"));

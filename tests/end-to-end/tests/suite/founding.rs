@@ -58,7 +58,7 @@ async fn no_cluster_is_founded_before_all_are_there_and_each_node_says_for_whom_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_one_grows_to_three_that_all_vote() {
-    let settings = Settings { nodes: 3, founders: Some(1), ..Settings::default() };
+    let settings = Settings { nodes: 3, initial_nodes: Some(1), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.upload("counter").await;
     cluster.create("alone", "counter").await;
@@ -66,7 +66,7 @@ async fn a_cluster_of_one_grows_to_three_that_all_vote() {
     assert!(cluster.node_mut(1).terminate().success());
     let addresses = cluster.addresses();
     for node in cluster.nodes() {
-        let mut file = fs::File::options().append(true).open(node.configuration()).expect("the configuration opens");
+        let mut file = fs::File::options().append(true).open(node.config_file()).expect("the configuration opens");
         for (id, address) in (1..).zip(&addresses).skip(1) {
             write!(file, "\n[[nodes]]\nid = {id}\naddress = {address:?}\n").expect("the configuration is writable");
         }

@@ -75,7 +75,7 @@ async fn never_leads(cluster: &Cluster) {
 #[tokio::test]
 async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     let mut cluster = Cluster::prepare(&Settings::default());
-    let data = cluster.node(VICTIM).data();
+    let data = cluster.node(VICTIM).data_directory();
     let Some(_disk) = SmallDisk::mount(&data) else {
         return say_skipped("a full disk", "no file system can be mounted here");
     };

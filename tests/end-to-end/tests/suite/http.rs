@@ -54,7 +54,7 @@ async fn every_node_takes_a_command_and_sends_a_client_on_only_if_it_asks() {
     for node in cluster.nodes() {
         node.reconfigure("PORT", &port(node.address()));
     }
-    cluster.start_founders().expect("the nodes start");
+    cluster.start_initial_nodes().expect("the nodes start");
     cluster.ready().await;
     count(&cluster).await;
     for node in 1..=3 {

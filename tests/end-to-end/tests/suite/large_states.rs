@@ -22,7 +22,7 @@ fn files(cluster: &Cluster, name: &str) -> Vec<PathBuf> {
         let entries = fs::read_dir(folder).into_iter().flatten().flatten();
         entries.map(|entry| entry.path()).collect::<Vec<_>>()
     };
-    let groups = folders(cluster.node(NEWCOMER).data().join("snapshots"));
+    let groups = folders(cluster.node(NEWCOMER).data_directory().join("snapshots"));
     let snapshots = groups.into_iter().filter(|group| !group.ends_with("0")).flat_map(folders);
     snapshots.map(|snapshot| snapshot.join(name)).filter(|file| file.exists()).collect()
 }
@@ -66,7 +66,7 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
 
     // Remove the state database. The received snapshot must serve as the replica's own for the rebuild.
     assert!(cluster.node_mut(NEWCOMER).terminate().success());
-    fs::remove_dir_all(cluster.node(NEWCOMER).data().join("state")).expect("the state directory exists");
+    fs::remove_dir_all(cluster.node(NEWCOMER).data_directory().join("state")).expect("the state directory exists");
     cluster.submit("pairs", "put key-001 other").await;
     cluster.node_mut(NEWCOMER).start();
     cluster.ready().await;

@@ -83,7 +83,7 @@ async fn a_plugin_is_told_everything_of_its_replicas_life() {
     assert_eq!(taken.code, 0, "{taken:?}");
     cluster.replicas_are_equal_on("group", &[1, 2, 3, 4]).await;
     cluster.query_at(leader, "group", "get", Consistency::Local).await.expect("the replica is running");
-    let mut files = damage::files(&cluster.node(leader).data().join("snapshots"), "data");
+    let mut files = damage::files(&cluster.node(leader).data_directory().join("snapshots"), "data");
     files.retain(|path| !path.to_string_lossy().contains("snapshots/0/"));
     files.iter().for_each(|file| damage::flip_middle(file));
     let trapped = cluster.submit("group", "panic").await;

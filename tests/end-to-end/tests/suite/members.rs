@@ -77,7 +77,7 @@ async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
         if status.replicas.iter().any(|replica| replica.group == group) {
             return Err("it holds a replica".to_owned());
         }
-        let snapshots = cluster.node(node).data().join("snapshots");
+        let snapshots = cluster.node(node).data_directory().join("snapshots");
         let folders = std::fs::read_dir(snapshots).map_err(|error| error.to_string())?;
         let names: Vec<String> = folders
             .filter_map(|entry| Some(entry.ok()?.file_name().to_string_lossy().into_owned()))

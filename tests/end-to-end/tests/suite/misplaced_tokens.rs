@@ -21,10 +21,10 @@ fn read_files(directory: &Path, outputs: &mut Vec<(String, String)>) {
 #[tokio::test]
 async fn a_misplaced_token_reaches_no_error_log_or_data_file() {
     let cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
-    let log = cluster.node(1).folder().join("debug.log");
+    let log = cluster.node(1).directory().join("debug.log");
     let mut node = Command::new(binary())
         .args(["serve", "--log", "info,quorate_api=debug", "--config"])
-        .arg(cluster.node(1).configuration())
+        .arg(cluster.node(1).config_file())
         .stderr(fs::File::create(&log).expect("a log file"))
         .kill_on_drop(true)
         .spawn()
@@ -68,7 +68,7 @@ async fn a_misplaced_token_reaches_no_error_log_or_data_file() {
     })
     .await;
     node.kill().await.expect("the node stops");
-    read_files(cluster.node(1).folder(), &mut outputs);
+    read_files(cluster.node(1).directory(), &mut outputs);
     let leaks: Vec<_> =
         outputs.iter().filter(|(_, text)| text.contains("abababababab")).map(|(place, _)| place).collect();
     assert!(leaks.is_empty(), "{leaks:#?}");

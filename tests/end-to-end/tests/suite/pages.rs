@@ -81,7 +81,7 @@ fn no_page_shows_commands_that_nobody_runs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_of_the_pages_does_what_they_say() {
-    let settings = Settings { nodes: 4, founders: Some(3), ..Settings::default() };
+    let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.node_mut(4).start();
     cluster.ready().await;

@@ -31,7 +31,7 @@ impl Started {
     fn configured(configuration: &str, line: &str, input: Stdio, errors: Stdio) -> Self {
         let configuration = configuration.to_owned();
         let cluster = Cluster::prepare(&Settings { nodes: 1, configuration, ..Settings::default() });
-        let serve = format!("serve --config {}", cluster.node(1).configuration().display());
+        let serve = format!("serve --config {}", cluster.node(1).config_file().display());
         let line = line.replace("{quorate}", &binary().display().to_string()).replace("{serve}", &serve);
         let mut shell = Command::new("sh");
         let shell =
@@ -161,7 +161,7 @@ async fn clients_and_the_disk_get_on_beside_more_silent_connections_than_there_m
     let silent: Vec<_> = (0..400).map(|_| TcpStream::connect(address)).collect();
     node.answers().await;
 
-    let log_files = || damage::files(&node.cluster.node(1).data().join("raft"), ".segment");
+    let log_files = || damage::files(&node.cluster.node(1).data_directory().join("raft"), ".segment");
     let before = log_files();
     let large = format!("put large {}", "x".repeat(1_000_000));
     // Write until the log needs a new segment file.
@@ -176,7 +176,7 @@ async fn clients_and_the_disk_get_on_beside_more_silent_connections_than_there_m
 async fn the_memory_that_compiling_a_plugin_took_is_given_back() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     // Use an empty compilation cache, not the one that other tests have filled.
-    let compiled = cluster.node(1).folder().join("compiled");
+    let compiled = cluster.node(1).directory().join("compiled");
     cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.into())]);
     cluster.node_mut(1).start();
     cluster.ready().await;

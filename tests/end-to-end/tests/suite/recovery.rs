@@ -140,7 +140,7 @@ async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live(
     cluster.replicas_are_equal("pairs").await;
     for node in [2, 3] {
         assert!(cluster.node_mut(node).terminate().success());
-        let raft = cluster.node(node).data().join("raft");
+        let raft = cluster.node(node).data_directory().join("raft");
         damage::flip(&damage::file_with(&raft, ".segment", marker.as_bytes()), marker.as_bytes());
     }
     for node in [2, 3] {

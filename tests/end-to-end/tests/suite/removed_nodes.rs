@@ -19,7 +19,7 @@ async fn hears_of_it(cluster: &Cluster, id: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_number() {
     let mut cluster =
-        Cluster::start_with(Settings { nodes: 4, founders: Some(3), ..Settings::default() }).await;
+        Cluster::start_with(Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() }).await;
     cluster.node_mut(4).start();
     cluster.ready().await;
     cluster.upload("counter").await;
@@ -47,13 +47,13 @@ async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_num
     .await;
 
     // The node cannot rejoin with an empty disk either.
-    fs::remove_dir_all(cluster.node(4).data()).expect("the data directory exists");
+    fs::remove_dir_all(cluster.node(4).data_directory()).expect("the data directory exists");
     cluster.node_mut(4).start();
     hears_of_it(&cluster, 4).await;
 
     // Rejoin at the same address, as node 5.
     cluster.node_mut(4).kill();
-    fs::remove_dir_all(cluster.node(4).data()).expect("the data directory exists");
+    fs::remove_dir_all(cluster.node(4).data_directory()).expect("the data directory exists");
     cluster.node(4).reconfigure("node = 4\n", "node = 5\n");
     cluster.node_mut(4).start();
     cluster.ready().await;
@@ -66,7 +66,7 @@ async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_num
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_that_are_created_at_a_node_that_joined_have_three_replicas() {
     let mut cluster =
-        Cluster::start_with(Settings { nodes: 3, founders: Some(1), ..Settings::default() }).await;
+        Cluster::start_with(Settings { nodes: 3, initial_nodes: Some(1), ..Settings::default() }).await;
     (2..=3).for_each(|id| cluster.node_mut(id).start());
     cluster.ready().await;
     cluster.upload("counter").await;

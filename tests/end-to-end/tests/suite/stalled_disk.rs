@@ -28,7 +28,7 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let node = cluster.node(VICTIM);
     let data = disk.path().join("data");
-    node.reconfigure(&format!("folder = {:?}", node.data()), &format!("folder = {data:?}"));
+    node.reconfigure(&format!("folder = {:?}", node.data_directory()), &format!("folder = {data:?}"));
     for node in [1, 2, VICTIM] {
         cluster.node_mut(node).start();
     }
@@ -85,7 +85,7 @@ async fn after_a_failed_sync_of_the_states_a_restart_is_advised_and_loses_nothin
     };
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let (node, data) = (cluster.node(1), disk.path().join("data"));
-    node.reconfigure(&format!("folder = {:?}", node.data()), &format!("folder = {data:?}"));
+    node.reconfigure(&format!("folder = {:?}", node.data_directory()), &format!("folder = {data:?}"));
     cluster.node_mut(1).start();
     cluster.ready().await;
     cluster.upload("kv").await;

@@ -34,7 +34,7 @@ async fn running(cluster: &Cluster, node: u64) -> ReplicaStatus {
 }
 
 async fn snapshots(cluster: &Cluster, node: u64) -> Vec<u64> {
-    snapshot_indexes(&cluster.node(node).data(), running(cluster, node).await.group)
+    snapshot_indexes(&cluster.node(node).data_directory(), running(cluster, node).await.group)
 }
 
 /// Writes until these nodes have compacted all entries so far, and have no snapshot.
@@ -67,7 +67,7 @@ async fn value_at(cluster: &Cluster, node: u64, key: &str) -> String {
 /// Restarts a node with a file missing from its state database.
 async fn damage_state(cluster: &mut Cluster, node: u64) {
     cluster.node_mut(node).kill();
-    fs::remove_file(cluster.node(node).data().join("state/CURRENT")).expect("a file of the node");
+    fs::remove_file(cluster.node(node).data_directory().join("state/CURRENT")).expect("a file of the node");
     cluster.node_mut(node).start();
     cluster.ready().await;
     cluster.has_logged(node, "state database is damaged").await;
@@ -143,7 +143,7 @@ async fn state_databases_that_all_nodes_set_aside_can_be_put_back() {
     kill_all(&mut cluster);
     for node in NODES {
         // A node writes this marker when it reads a damaged block of any group.
-        fs::write(cluster.node(node).data().join("state/DAMAGED"), "").expect("a writable directory");
+        fs::write(cluster.node(node).data_directory().join("state/DAMAGED"), "").expect("a writable directory");
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
@@ -155,7 +155,7 @@ async fn state_databases_that_all_nodes_set_aside_can_be_put_back() {
 
     kill_all(&mut cluster);
     for node in NODES {
-        let state = cluster.node(node).data().join("state");
+        let state = cluster.node(node).data_directory().join("state");
         fs::remove_dir_all(&state).expect("the empty database");
         fs::rename(state.with_extension("damaged"), &state).expect("the quarantined database");
         fs::remove_file(state.join("DAMAGED")).expect("the marker");

@@ -240,7 +240,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
-    let settings = Settings { nodes: 4, founders: Some(3), ..Settings::default() };
+    let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.has_logged(1, "authentication is disabled: anyone").await;
     cluster.upload("counter").await;
@@ -346,7 +346,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     (2..=3).for_each(|id| cluster.node_mut(id).start());
 
     // A lost admin token can be replaced locally, on a node's machine.
-    let (folder, file) = (cluster.node(1).data(), file(&cluster, "found"));
+    let (folder, file) = (cluster.node(1).data_directory(), file(&cluster, "found"));
     let recover = ["token", "recover", "--folder", folder.to_str().expect("a path"), "--out"];
     let recovered = wait::until("the catalog has a quorum", || async {
         let recovered = cluster.quorate(&[&recover[..], &[file.to_str().expect("a path")]].concat());

@@ -40,7 +40,7 @@ async fn with_witness() -> Cluster {
 
 /// Returns the files in a node's data directory that contain `needle`.
 fn files_with(cluster: &Cluster, node: u64, needle: &str) -> Vec<String> {
-    let files = damage::files(&cluster.node(node).data(), "");
+    let files = damage::files(&cluster.node(node).data_directory(), "");
     let holds = |path: &std::path::PathBuf| {
         let content = fs::read(path).unwrap_or_default();
         content.windows(needle.len()).any(|window| window == needle.as_bytes())

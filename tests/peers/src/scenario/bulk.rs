@@ -90,7 +90,7 @@ impl Bulk {
         for (node, cost) in quorate.cluster.nodes().iter().zip(&costs) {
             report.add_row([
                 node.id().to_string(),
-                directories(&node.data())?,
+                directories(&node.data_directory())?,
                 in_megabytes(cost.on_disk),
                 format!("{:.2}", cost.on_disk as f64 / 1e6 / f64::from(megabytes)),
                 in_megabytes(cost.written),
@@ -143,7 +143,7 @@ fn costs(cluster: &Cluster) -> Result<Vec<DiskCost>> {
         let path = format!("/proc/{}/io", node.process().context("a node has exited")?);
         let io = fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
         Ok(DiskCost {
-            on_disk: allocated_bytes(&node.data()),
+            on_disk: allocated_bytes(&node.data_directory()),
             written: counter(&io, "write_bytes")?,
             cancelled: counter(&io, "cancelled_write_bytes")?,
         })

@@ -59,7 +59,7 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
         cluster.node_mut(id).set_environment(shape.settings.clone());
     }
     let proxies = shape.setup.round_trip.map_or(Ok(Vec::new()), |round_trip| delay(&cluster, round_trip))?;
-    cluster.start_founders()?;
+    cluster.start_initial_nodes()?;
     cluster.ready().await?;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config)?;

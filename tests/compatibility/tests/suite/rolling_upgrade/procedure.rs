@@ -91,7 +91,7 @@ pub(super) async fn follow(release: Release) {
     assert!(node.terminate().success());
     node.set_binary(&previous);
     node.start();
-    let (status, log) = node.ended();
+    let (status, log) = node.wait_for_exit();
     assert!(!status.success() && log.contains("FOLDER_OF_OTHER_VERSION"), "{status}: {log}");
     println!("{}", log.trim_end());
     upgrade.start_with(2, &new).await;

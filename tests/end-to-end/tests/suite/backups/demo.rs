@@ -53,8 +53,8 @@ async fn a_destroyed_cluster_is_restored_and_a_bad_command_is_undone() {
     for id in 1..=3 {
         let node = old.cluster.node_mut(id);
         node.kill();
-        fs::remove_dir_all(node.data()).expect("the data directory exists");
-        println!("$ rm -r {}", node.data().display());
+        fs::remove_dir_all(node.data_directory()).expect("the data directory exists");
+        println!("$ rm -r {}", node.data_directory().display());
     }
 
     println!("\n== A new cluster is restored from the archive and the key");

@@ -52,7 +52,7 @@ async fn a_drain_outlives_its_command_and_the_catalog_leader_even_in_advise_mode
 #[tokio::test]
 async fn full_disks_accept_new_groups_but_stop_a_drain_until_there_is_room() {
     let configuration = format!("[placement]\n{SMALL_DISK}\n");
-    let fixture = Fixture::start(Settings { configuration, founders: Some(1), ..settings(2) }, 2).await;
+    let fixture = Fixture::start(Settings { configuration, initial_nodes: Some(1), ..settings(2) }, 2).await;
     fixture.cluster.upload("kv").await;
     fixture.ok("group create test/data --plugin test/kv@1 --nodes 2").await;
     fixture.cluster.submit("data", &format!("put key {}", "x".repeat(300_000))).await;

@@ -25,13 +25,13 @@ struct Fixture {
 /// Returns settings for three initial nodes and `nodes - 3` nodes that can join, with a placement driver that
 /// executes its plans.
 fn settings(nodes: u64) -> Settings {
-    Settings { nodes, founders: Some(3), placement_acts: true, ..Settings::default() }
+    Settings { nodes, initial_nodes: Some(3), placement_acts: true, ..Settings::default() }
 }
 
 impl Fixture {
     /// Starts the first `running` nodes, with a driver that does not wait for them to warm up.
     async fn start(settings: Settings, running: u64) -> Self {
-        let founders = settings.founders.unwrap_or(settings.nodes);
+        let founders = settings.initial_nodes.unwrap_or(settings.nodes);
         let mut fixture = Self { cluster: Cluster::start_with(settings).await };
         fixture.join(founders + 1..=running).await;
         fixture.cluster.upload("counter").await;

@@ -69,7 +69,7 @@ async fn preferences_are_met_as_far_as_the_nodes_allow() {
 
 #[tokio::test]
 async fn invalid_input_is_refused_and_an_unknown_label_only_warns() {
-    let fixture = Fixture::start(Settings { founders: None, ..settings(1) }, 1).await;
+    let fixture = Fixture::start(Settings { initial_nodes: None, ..settings(1) }, 1).await;
     fixture.create("orders", "").await;
     let before = fixture.json("placement set").await;
     assert_eq!(before["mode"], "act", "a new cluster acts");
