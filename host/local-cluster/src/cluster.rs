@@ -4,7 +4,7 @@ use crate::{
     ClusterError, Node,
     certificates::Certificates,
     ports::Ports,
-    wait::{self, PATIENCE},
+    wait::{self, WAIT_TIMEOUT},
 };
 use quorate_client::{Client, ClientConfig, ClientError};
 use std::{
@@ -127,7 +127,7 @@ impl Cluster {
     pub async fn ready(&self) -> Result<(), ClusterError> {
         let clients = self.node_clients();
         let running: Vec<_> = self.nodes.iter().zip(&clients).filter(|(node, _)| node.is_running()).collect();
-        wait::until("all nodes are connected", PATIENCE, async || {
+        wait::until("all nodes are connected", WAIT_TIMEOUT, async || {
             if let Err(exited) = running.iter().try_for_each(|(node, _)| node.check_alive()) {
                 return Ok(Err(exited));
             }

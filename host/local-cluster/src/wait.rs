@@ -5,20 +5,20 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// The default timeout, after which a cluster is considered hung. It is generous because it does not test
 /// performance, and the machine may be busy.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The delay between polls.
-const PAUSE: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The error for a condition that did not hold before the timeout.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("timed out after {patience:?} waiting until {what}: {last}")]
+#[error("timed out after {timeout:?} waiting until {condition}: {last_error}")]
 pub struct TimedOut {
     /// A description of the awaited condition.
-    pub what: String,
-    pub patience: Duration,
+    pub condition: String,
+    pub timeout: Duration,
     /// The error of the last completed poll.
-    pub last: String,
+    pub last_error: String,
 }
 
 /// Polls `check` until it returns `Ok`, for at most `timeout`.
@@ -26,24 +26,24 @@ pub struct TimedOut {
 /// # Errors
 /// If the timeout expires. The error includes the last error from `check`.
 pub async fn until<T>(
-    what: &str,
-    patience: Duration,
-    mut ask: impl AsyncFnMut() -> Result<T, String>,
+    condition: &str,
+    timeout: Duration,
+    mut check: impl AsyncFnMut() -> Result<T, String>,
 ) -> Result<T, TimedOut> {
-    let end = Instant::now() + patience;
-    let mut last = String::new();
+    let deadline = Instant::now() + timeout;
+    let mut last_error = String::new();
     loop {
-        match timeout_at(end, ask()).await {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(why)) => last = why,
+        match timeout_at(deadline, check()).await {
+            Ok(Ok(value)) => return Ok(value),
+            Ok(Err(error)) => last_error = error,
             // An earlier error is more informative than the timeout of the last poll.
-            Err(_) if last.is_empty() => "no response".clone_into(&mut last),
+            Err(_) if last_error.is_empty() => "no response".clone_into(&mut last_error),
             Err(_) => {}
         }
-        if Instant::now() >= end {
-            return Err(TimedOut { what: what.to_owned(), patience, last });
+        if Instant::now() >= deadline {
+            return Err(TimedOut { condition: condition.to_owned(), timeout, last_error });
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -52,28 +52,28 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_asks_until_there_is_an_answer() {
-        let mut asked = 0;
-        let answer = until("three", PATIENCE, async || {
-            asked += 1;
-            if asked == 3 { Ok(asked) } else { Err(format!("{asked}")) }
+    async fn polls_until_success() {
+        let mut polls = 0;
+        let value = until("three", WAIT_TIMEOUT, async || {
+            polls += 1;
+            if polls == 3 { Ok(polls) } else { Err(format!("{polls}")) }
         });
-        assert_eq!(answer.await, Ok(3));
+        assert_eq!(value.await, Ok(3));
     }
 
     #[tokio::test]
-    async fn it_ends_with_the_last_reason_when_patience_does() {
+    async fn timeout_reports_last_error() {
         for hangs in [false, true] {
-            let mut asked = 0;
-            let waited = until("the end", Duration::from_millis(100), async || {
-                asked += 1;
-                if hangs && asked > 1 {
+            let mut polls = 0;
+            let waiting = until("the end", Duration::from_millis(100), async || {
+                polls += 1;
+                if hangs && polls > 1 {
                     std::future::pending::<()>().await;
                 }
                 Err::<(), _>("not ready".to_owned())
             });
-            let timed_out = waited.await.expect_err("the condition never holds");
-            assert_eq!((timed_out.what.as_str(), timed_out.last.as_str()), ("the end", "not ready"));
+            let timed_out = waiting.await.expect_err("the condition never holds");
+            assert_eq!((timed_out.condition.as_str(), timed_out.last_error.as_str()), ("the end", "not ready"));
         }
     }
 }

@@ -73,7 +73,7 @@ impl DevLoop {
         let _input = self.child.stdin.take();
         let kill = format!("kill -INT {}", self.child.id().expect("it is running"));
         assert!(Command::new("sh").args(["-c", &kill]).status().await.expect("a shell").success());
-        let status = timeout(crate::wait::PATIENCE, self.child.wait()).await.expect("it stops");
+        let status = timeout(crate::wait::WAIT_TIMEOUT, self.child.wait()).await.expect("it stops");
         assert!(status.expect("it is a child").success(), "{}", self.log());
     }
 }

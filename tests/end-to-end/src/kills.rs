@@ -138,7 +138,7 @@ pub async fn rounds(rounds: u64, seed: u64, mut heard: impl FnMut(&Kill)) -> Kil
         let mut last_sent = told.last_sent.subscribe();
         let acknowledged = last_sent.wait_for(|sent| sent.is_some_and(|sent| sent > killed));
         // The returned guard locks the channel, so it must be dropped immediately.
-        let is_acknowledged = tokio::time::timeout(wait::PATIENCE, acknowledged).await.is_ok();
+        let is_acknowledged = tokio::time::timeout(wait::WAIT_TIMEOUT, acknowledged).await.is_ok();
         assert!(is_acknowledged, "no command is acknowledged after node {node} was killed");
         let kill = Kill { node, led, pause: killed.elapsed() };
         heard(&kill);

@@ -1,12 +1,12 @@
 //! Waits for a condition, and fails the test on timeout.
 
-pub use quorate_cluster::wait::PATIENCE;
+pub use quorate_cluster::wait::WAIT_TIMEOUT;
 
 /// Calls `poll` until it returns `Ok`, and returns that value.
 ///
 /// # Panics
 /// If `poll` does not succeed within [`PATIENCE`]. The message includes its last error.
 pub async fn until<T>(what: &str, ask: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let waited = quorate_cluster::wait::until(what, PATIENCE, ask).await;
+    let waited = quorate_cluster::wait::until(what, WAIT_TIMEOUT, ask).await;
     waited.unwrap_or_else(|timed_out| panic!("{timed_out}"))
 }

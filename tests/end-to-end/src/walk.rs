@@ -134,7 +134,7 @@ impl Walk {
             let output = self.shell(command);
             let is_early = command.starts_with("quorate group recover ")
                 && output.stderr.contains("RECOVERY_REFUSED")
-                && begun.elapsed() < wait::PATIENCE;
+                && begun.elapsed() < wait::WAIT_TIMEOUT;
             if !is_early {
                 return output;
             }

@@ -1,6 +1,6 @@
 //! A minimal Nacos gRPC client, with which tests send individual requests and inspect pushes.
 
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos::wire::{
     Body, Metadata, Payload, bi_request_stream_client::BiRequestStreamClient, request_client::RequestClient,
 };
@@ -123,7 +123,7 @@ impl Client {
     /// # Panics
     /// If the connection breaks or the wait times out.
     pub async fn next_push(&mut self) -> (String, Value) {
-        let push = timeout(PATIENCE, self.pushes.recv()).await.expect("a push arrives in time");
+        let push = timeout(WAIT_TIMEOUT, self.pushes.recv()).await.expect("a push arrives in time");
         push.expect("the connection is open")
     }
 
@@ -133,7 +133,7 @@ impl Client {
     /// If the wait times out.
     pub async fn is_sent_away(&mut self) {
         let ended = async { while self.pushes.recv().await.is_some() {} };
-        timeout(PATIENCE, ended).await.expect("the connection is closed");
+        timeout(WAIT_TIMEOUT, ended).await.expect("the connection is closed");
     }
 
     /// Subscribes to a service, and returns its current `serviceInfo`.
@@ -155,7 +155,7 @@ impl Client {
     /// # Panics
     /// If the wait times out.
     pub async fn finds(&self, service: &str, expected: &[u64]) {
-        let found = wait::until("the expected instances are listed", PATIENCE, async || {
+        let found = wait::until("the expected instances are listed", WAIT_TIMEOUT, async || {
             let now = self.ports_of(service).await;
             if now == expected { Ok(()) } else { Err(format!("{service}: {now:?}")) }
         });

@@ -1,6 +1,6 @@
 //! Starts and controls a local cluster with Nacos gateways, and sends HTTP requests to them.
 
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_cluster::{Cluster, Settings};
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -128,7 +128,7 @@ impl Running {
     }
 
     async fn is_ready(&self, port: u16) {
-        let ready = wait::until("the gateway is ready", PATIENCE, async || {
+        let ready = wait::until("the gateway is ready", WAIT_TIMEOUT, async || {
             let (status, body) = ask(port, "GET", "/nacos/v1/console/health/readiness")?;
             if status == 200 { Ok(()) } else { Err(body) }
         });
@@ -242,7 +242,7 @@ pub fn ask(port: u16, method: &str, path: &str) -> Result<(u16, String), String>
 /// If the connection fails.
 pub fn exchange(port: u16, call: &str, headers: &str, body: &[u8]) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
     write!(stream, "{call} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{headers}\r\n\r\n")?;
     stream.write_all(body)?;
     let mut response = String::new();

@@ -124,7 +124,7 @@ fn of_cluster(error: ClusterError) -> Failure {
         ClusterError::Start { .. } => Failure::new(reason::INTERNAL, message)
             .cure("check that the quorate executable was not moved or deleted during the demo"),
         ClusterError::Exited { log, .. } => Failure::new(reason::INTERNAL, message).cause(log),
-        ClusterError::TimedOut(TimedOut { what, patience, last }) => Failure::new(
+        ClusterError::TimedOut(TimedOut { condition: what, timeout: patience, last_error: last }) => Failure::new(
             reason::DEADLINE_EXCEEDED,
             format!("timed out after {patience:?} waiting until {what}"),
         )

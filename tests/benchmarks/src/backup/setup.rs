@@ -49,7 +49,7 @@ impl Setup {
         cluster.create("pairs", "kv").await;
         let key = quorate_in(cluster.directory(), "", &["backup", "key", "create", "backup.key"], "");
         assert_eq!(key.code, 0, "{key:?}");
-        let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
+        let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
         let client = cluster.client(config).expect("a valid address");
         let setup = Self { cluster, client, state_bytes, value_bytes };
         setup.write(0, large_state::values(state_bytes)).await;

@@ -12,7 +12,7 @@ use quorate_client::{
     Client, Consistency, CreateGroupRequest, Partitioning, ShardingOptions, WatchOptions, reason,
     typed::{Bytes, Command, Error, FollowItem, Int64, Time, Uint64, WatchItem},
 };
-use quorate_end_to_end::{Cluster, Settings, component, wait::PATIENCE};
+use quorate_end_to_end::{Cluster, Settings, component, wait::WAIT_TIMEOUT};
 use serde_json::{Value, json};
 use std::fs;
 use tokio::time::timeout;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 #[tokio::test]
 async fn the_rust_client_calls_the_probe() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
-    let client = cluster.client(Default::default())?.with_deadline(PATIENCE);
+    let client = cluster.client(Default::default())?.with_deadline(WAIT_TIMEOUT);
     let (name, plugin) = ("test/probe".to_owned(), "test/probe@1".to_owned());
     client.upload_plugin(&plugin, fs::read(component("probe-rust"))?, |_| {}).await?;
     client.create_group(CreateGroupRequest { name, plugin, ..Default::default() }).await?;
@@ -127,7 +127,7 @@ async fn vectors(probe: &Probe) -> anyhow::Result<()> {
         let values = from_native(field, native)?;
         assert_eq!(probe.native(&values).await?, native);
         assert_eq!(probe.echo(&values).await?, values);
-        let item = timeout(PATIENCE, watch.next()).await?;
+        let item = timeout(WAIT_TIMEOUT, watch.next()).await?;
         let Some(Ok(WatchItem::Event(event))) = item else { panic!("{item:?}") };
         assert_eq!(event.typed, Some(ProbeEvent::Echoed(values)));
     }
@@ -154,19 +154,19 @@ async fn follow(probe: &Probe) -> anyhow::Result<()> {
     }
     probe.add(&add).at_most_once().await?;
     for total in [2, 4] {
-        let item = timeout(PATIENCE, follow.next()).await?;
+        let item = timeout(WAIT_TIMEOUT, follow.next()).await?;
         let Some(Ok(FollowItem::Event(event))) = item else { panic!("{item:?}") };
         assert!(matches!(&event.typed, Some(ProbeEvent::Added(added)) if added.total == total), "{event:?}");
     }
 
     probe.group().submit(r#"{"method":"add","args":{"name":"keyless","amount":1}}"#).await?;
     assert!(matches!(keyed.next().await, Some(Ok(FollowItem::Snapshot(_)))));
-    let item = timeout(PATIENCE, keyed.next()).await?;
+    let item = timeout(WAIT_TIMEOUT, keyed.next()).await?;
     assert!(matches!(&item, Some(Ok(FollowItem::Event(event))) if event.raw.key.is_none()), "{item:?}");
 
     let mut rejected = probe.list(&ListArgs::default()).follow(WatchOptions::default()).await?;
     assert!(matches!(rejected.next().await, Some(Err(Error::Rejected(it))) if it.data["field"] == "route"));
-    assert!(timeout(PATIENCE, rejected.next()).await?.is_none());
+    assert!(timeout(WAIT_TIMEOUT, rejected.next()).await?.is_none());
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! The quickstart programs work, and the manual shows them unchanged.
 
 use crate::languages;
-use quorate_end_to_end::{Cluster, Settings, component, wait::PATIENCE};
+use quorate_end_to_end::{Cluster, Settings, component, wait::WAIT_TIMEOUT};
 use std::{fs, path::Path};
 use tokio::time::timeout;
 
@@ -17,7 +17,7 @@ const QUICKSTARTS: [(&str, &str); 5] = [
 #[tokio::test]
 async fn each_prints_its_reply_event_and_query() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
-    let admin = cluster.client(Default::default()).expect("a client").with_deadline(PATIENCE);
+    let admin = cluster.client(Default::default()).expect("a client").with_deadline(WAIT_TIMEOUT);
     let (name, plugin) = ("demo/counter".to_owned(), "demo/counter@1".to_owned());
     admin
         .upload_plugin(&plugin, fs::read(component("counter")).expect("a plugin"), |_| {})
@@ -32,7 +32,7 @@ async fn each_prints_its_reply_event_and_query() {
     let servers = [cluster.node(1).address(); 2].join(",");
     let installed = QUICKSTARTS.iter().filter_map(|(language, _)| languages::quickstart(language));
     for (value, mut command) in (1..).zip(installed) {
-        let finished = timeout(PATIENCE, command.env("QUORATE_SERVER", &servers).output()).await;
+        let finished = timeout(WAIT_TIMEOUT, command.env("QUORATE_SERVER", &servers).output()).await;
         let Ok(Ok(output)) = finished else { panic!("{command:?}: {finished:?}") };
         assert!(output.status.success(), "{command:?}: {output:?}");
         assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{value}\n").repeat(3), "{command:?}");

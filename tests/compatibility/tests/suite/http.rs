@@ -6,7 +6,7 @@ use quorate_compatibility::still_offers;
 use quorate_end_to_end::{
     Cluster, Settings, component,
     plain_http::{Told, ask, runs_at},
-    wait::PATIENCE,
+    wait::WAIT_TIMEOUT,
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, fs};
@@ -146,7 +146,7 @@ async fn add_stream(
             }
         }
     };
-    timeout(PATIENCE, read).await.unwrap_or_else(|_| panic!("{name}: no event arrived"));
+    timeout(WAIT_TIMEOUT, read).await.unwrap_or_else(|_| panic!("{name}: no event arrived"));
 }
 
 #[tokio::test]

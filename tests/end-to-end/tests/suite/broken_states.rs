@@ -211,7 +211,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
         Some("session") => {
             let client = cluster.client(quorate_client::ClientConfig::default()).expect("valid addresses");
             let session = wait::until("a session opens", async || {
-                client.open_session(&group, wait::PATIENCE * 10).await.map_err(|error| error.to_string())
+                client.open_session(&group, wait::WAIT_TIMEOUT * 10).await.map_err(|error| error.to_string())
             });
             // Dropping a session would close it.
             std::mem::forget(session.await);

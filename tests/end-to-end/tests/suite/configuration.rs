@@ -81,7 +81,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     let client = cluster.client(ClientConfig::default()).expect("a client");
     let _watch = client.watch("test/count", [""; 0]).await.expect("the first watch");
     let second = ask(node.address(), "GET /v1/groups/test/count/events", "", b"");
-    let second = tokio::time::timeout(wait::PATIENCE, second).await.expect("it is refused");
+    let second = tokio::time::timeout(wait::WAIT_TIMEOUT, second).await.expect("it is refused");
     assert_eq!(second.header("quorate-reason"), Some(reason::OVERLOADED.to_lowercase().as_str()));
 
     // With the old values, fewer than 1,000 entries would cause no snapshot and no log compaction.

@@ -37,7 +37,7 @@ async fn send(cluster: &Cluster, first: &str, body: &[u8]) -> TcpStream {
 
 async fn read_until_closed(mut stream: TcpStream) -> String {
     let mut response = String::new();
-    timeout(wait::PATIENCE / 2, stream.read_to_string(&mut response))
+    timeout(wait::WAIT_TIMEOUT / 2, stream.read_to_string(&mut response))
         .await
         .expect("it closes")
         .expect("no reset");

@@ -31,7 +31,7 @@ pub(crate) struct Load {
 
 /// Returns a client whose deadline is as long as a test's wait timeout.
 pub(crate) fn patient(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> Client {
-    let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
+    let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
     Client::lazy(addresses, config).expect("addresses")
 }
 

@@ -75,7 +75,7 @@ impl Started {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(wait::PATIENCE, ended).await.expect("the process exits")
+        tokio::time::timeout(wait::WAIT_TIMEOUT, ended).await.expect("the process exits")
     }
 }
 

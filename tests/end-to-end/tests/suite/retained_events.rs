@@ -3,7 +3,7 @@
 use quorate_client::{ClientConfig, FollowItem, GroupHandle, Outcome};
 use quorate_end_to_end::{
     Background, Cluster, Output, Settings, binary,
-    wait::{self, PATIENCE},
+    wait::{self, WAIT_TIMEOUT},
 };
 use quorate_proto::reason;
 use serde_json::Value;
@@ -25,7 +25,7 @@ pub(crate) async fn cluster(nodes: u64) -> Cluster {
 }
 
 pub(crate) fn handle(cluster: &Cluster, plugin: &str) -> GroupHandle {
-    let client = cluster.client(ClientConfig { deadline: PATIENCE, ..ClientConfig::default() });
+    let client = cluster.client(ClientConfig { deadline: WAIT_TIMEOUT, ..ClientConfig::default() });
     client.expect("valid addresses").group(&format!("test/{plugin}"))
 }
 
@@ -244,7 +244,7 @@ async fn a_follower_takes_a_new_snapshot_when_its_events_are_gone() {
     json(&cluster, "group keep-events test/counter --bytes 1KiB");
     emit(&cluster, "counter", 1..=2).await;
     let mut follow = handle(&cluster, "counter").follow("get", ["changed"]).await.expect("started");
-    let mut next = async || match timeout(PATIENCE, follow.next()).await {
+    let mut next = async || match timeout(WAIT_TIMEOUT, follow.next()).await {
         Ok(Some(Ok(FollowItem::Snapshot(answer)))) => ("snapshot", answer.outcome),
         Ok(Some(Ok(FollowItem::Event(event)))) => ("event", Outcome::Reply(event.payload)),
         other => panic!("{other:?}"),

@@ -21,14 +21,14 @@ impl Systemd {
     fn listen(directory: &Path) -> Self {
         let path = directory.join("notify");
         let socket = UnixDatagram::bind(&path).expect("a socket");
-        socket.set_read_timeout(Some(wait::PATIENCE)).expect("a timeout");
+        socket.set_read_timeout(Some(wait::WAIT_TIMEOUT)).expect("a timeout");
         Self { socket, environment: [("NOTIFY_SOCKET", path.into()), ("WATCHDOG_USEC", "400000".into())] }
     }
 
     /// Waits for an assignment and returns all assignments received since the last call.
     fn until(&self, wanted: &str) -> Vec<String> {
         let (mut received, mut buffer) = (Vec::new(), [0; 4096]);
-        let deadline = Instant::now() + wait::PATIENCE;
+        let deadline = Instant::now() + wait::WAIT_TIMEOUT;
         while !received.iter().any(|assignment| assignment == wanted) {
             assert!(Instant::now() < deadline, "no {wanted}");
             let length = self.socket.recv(&mut buffer).unwrap_or_else(|error| panic!("no {wanted}: {error}"));

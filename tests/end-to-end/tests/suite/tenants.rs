@@ -105,7 +105,7 @@ impl Follow {
     fn until(&self, last: &str) -> Vec<String> {
         let mut changes = Vec::new();
         while !changes.last().is_some_and(|change: &String| change.contains(last)) {
-            let row = self.lines.recv_timeout(wait::PATIENCE).expect("another line");
+            let row = self.lines.recv_timeout(wait::WAIT_TIMEOUT).expect("another line");
             changes.push(row["change"].as_str().expect("a string").to_owned());
         }
         changes
@@ -251,7 +251,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     assert_eq!(cluster.reply("group", "add 1").await, "1");
     assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
     make(&cluster, None, "root", &["--role", "admin"]);
-    let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
+    let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
     let root = Client::connect_with_token(cluster.addresses(), config, &text(&cluster, "root")).await;
     let root = root.expect("a node is reachable");
 

@@ -197,7 +197,7 @@ async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResp
 }
 
 async fn next(events: &mut Streaming<WatchResponse>) -> watch_response::Message {
-    let message = tokio::time::timeout(wait::PATIENCE, events.message()).await;
+    let message = tokio::time::timeout(wait::WAIT_TIMEOUT, events.message()).await;
     let message = message.expect("an event in time").expect("the watch does not fail").expect("the watch does not end");
     message.message.expect("a message")
 }

@@ -3,7 +3,7 @@
 use quorate_client::{Client, ClientConfig, Watched};
 use quorate_end_to_end::{
     Cluster, Settings,
-    wait::{self, PATIENCE},
+    wait::{self, WAIT_TIMEOUT},
 };
 use quorate_proto::reason;
 use std::time::Duration;
@@ -23,7 +23,7 @@ async fn cluster(configuration: &str) -> Cluster {
 
 /// Returns a client of a single node, whose connection survives while that node is paused.
 fn client(cluster: &Cluster, node: u64) -> Client {
-    let config = ClientConfig { keep_alive_timeout: PATIENCE, ..ClientConfig::default() };
+    let config = ClientConfig { keep_alive_timeout: WAIT_TIMEOUT, ..ClientConfig::default() };
     Client::lazy([cluster.node(node).address()], config).expect("an address")
 }
 
@@ -45,7 +45,7 @@ async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
     cluster.replicas_are_equal("count").await;
     cluster.submit("count", "add 1").await;
     for expected in 1..=COMMANDS {
-        match timeout(PATIENCE, watch.next()).await.expect("in time").expect("open").expect("no error") {
+        match timeout(WAIT_TIMEOUT, watch.next()).await.expect("in time").expect("open").expect("no error") {
             Watched::Event(event) => assert_eq!(event.payload, expected.to_string(), "events were skipped without a gap notification"),
             Watched::Missed(count) => return assert_eq!(count, 0),
         }
@@ -61,9 +61,9 @@ async fn an_isolated_node_ends_its_watches_and_refuses_new_ones_until_it_has_a_l
     let mut audit = client.watch_audit_at(cluster.node(1).address(), None, None).await.expect("the audit stream starts");
     cluster.node(2).pause();
     cluster.node(3).pause();
-    let ended = timeout(PATIENCE, watch.next()).await.expect("the watch ends").expect("with an error");
+    let ended = timeout(WAIT_TIMEOUT, watch.next()).await.expect("the watch ends").expect("with an error");
     assert_eq!(ended.expect_err("no event").reason, reason::GROUP_NOT_READY);
-    timeout(PATIENCE, async { while audit.next().await.is_ok() {} }).await.expect("the audit stream ends");
+    timeout(WAIT_TIMEOUT, async { while audit.next().await.is_ok() {} }).await.expect("the audit stream ends");
     let again = timeout(Duration::from_millis(200), client.watch(GROUP, ["changed"])).await;
     assert!(!matches!(again, Ok(Ok(_))), "the isolated node accepted a watch");
     cluster.node(2).resume();
@@ -71,6 +71,6 @@ async fn an_isolated_node_ends_its_watches_and_refuses_new_ones_until_it_has_a_l
     let begin = async || client.watch(GROUP, ["changed"]).await.map_err(|error| error.to_string());
     let mut watch = wait::until("the node accepts watches again", begin).await;
     cluster.submit("count", "add 7").await;
-    let next = timeout(PATIENCE, watch.next()).await.expect("in time");
+    let next = timeout(WAIT_TIMEOUT, watch.next()).await.expect("in time");
     assert!(matches!(&next, Some(Ok(Watched::Event(event))) if event.payload == "7"), "{next:?}");
 }

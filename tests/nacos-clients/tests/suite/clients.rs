@@ -2,7 +2,7 @@
 //! restart.
 
 use super::programs::{Runtime, go, java, python, say};
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Running, ask};
 use quorate_skip::say_skipped;
 use std::fs::{self, File};
@@ -43,7 +43,7 @@ impl Program {
     /// Waits until the program has printed `line` or has exited.
     async fn says(&mut self, line: &str) {
         let what = format!("the program says \"{line}\"");
-        let says = wait::until(&what, PATIENCE, async || {
+        let says = wait::until(&what, WAIT_TIMEOUT, async || {
             let has_ended = self.process.try_wait().expect("the process status is readable").is_some();
             if has_ended || self.said().lines().any(|said| said == line) { Ok(()) } else { Err(self.said()) }
         });

@@ -1,6 +1,6 @@
 //! Tests of what clients observe when gateways and nodes fail, and of the HTTP API and imports.
 
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Client, Running, ask, ports};
 use serde_json::{Value, json};
 use std::net::TcpListener;
@@ -54,7 +54,7 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
     // Closing a connection removes the instances that it registered.
     drop(second);
     for (service, left) in [("orders", vec![80]), ("orphans", vec![])] {
-        let gone = wait::until("the instance has gone", PATIENCE, async || {
+        let gone = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
             let now = subscriber.ports_of(service).await;
             if now == left { Ok(()) } else { Err(format!("{service}: {now:?}")) }
         });
@@ -65,7 +65,7 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
 /// Publishes a configuration, retrying until it succeeds.
 async fn publish(port: u16, content: &str) {
     let path = format!("/nacos/v1/cs/configs?dataId=app&group=g&content={content}");
-    let published = wait::until("it is published", PATIENCE, async || match ask(port, "POST", &path)? {
+    let published = wait::until("it is published", WAIT_TIMEOUT, async || match ask(port, "POST", &path)? {
         (200, _) => Ok(()),
         other => Err(format!("{other:?}")),
     });
@@ -105,7 +105,7 @@ async fn nodes_die_and_nobody_misses_an_instance_or_the_last_change() {
     client.hears_of("app", "again").await;
     assert_eq!(client.ports_of("orders").await, [80]);
     // This service has no subscriber, so the gateway has not cached it and must query the cluster.
-    let found = wait::until("the persistent instance is found", PATIENCE, async || {
+    let found = wait::until("the persistent instance is found", WAIT_TIMEOUT, async || {
         let now = client.ports_of("db").await;
         if now == [u64::from(persistent)] { Ok(()) } else { Err(format!("{now:?}")) }
     });
@@ -165,7 +165,7 @@ async fn scripts_are_served_over_http_in_every_version() {
         ask(port, "POST", &register.replace("ephemeral=false", "ephemeral=true")).expect("a response");
     assert_eq!(refused.0, 400, "{refused:?}");
     let health = |expected: bool| {
-        wait::until("the instance has the expected health", PATIENCE, async move || {
+        wait::until("the instance has the expected health", WAIT_TIMEOUT, async move || {
             let list = json_of(port, "GET", "/nacos/v1/ns/instance/list?serviceName=db");
             if list["hosts"][0]["healthy"] == json!(expected) { Ok(()) } else { Err(list.to_string()) }
         })

@@ -3,7 +3,7 @@
 use super::checks::Checks;
 use super::programs::{accepts, java};
 use quorate_client::{Consistency, Outcome};
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Client, Running};
 use serde_json::{Value, json};
 
@@ -50,7 +50,7 @@ fn http(checks: &mut Checks) {
 /// `expected`.
 async fn assert_reported(running: &Running, subject: &Value, expected: Value) {
     let cluster = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
-    let reported = wait::until("the clients are reported", PATIENCE, async || {
+    let reported = wait::until("the clients are reported", WAIT_TIMEOUT, async || {
         let query =
             cluster.query("nacos/config", json!({ "listeners": subject }).to_string(), Consistency::Lease);
         let outcome = query.await.map_err(|error| error.to_string())?.outcome;

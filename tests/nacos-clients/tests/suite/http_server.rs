@@ -1,7 +1,7 @@
 //! Cases for the gateway's HTTP server. They share the cluster of `parameters`.
 
 use super::checks::Checks;
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Running, ask, exchange};
 use std::io::Read;
 use std::net::TcpStream;
@@ -63,7 +63,7 @@ pub(crate) async fn options_and_shutdown(running: &mut Running) {
 
     let mut checks = Checks::new(running.port(1));
     running.signal_gateway(1, "TERM");
-    let unready = wait::until("the gateway is not ready", PATIENCE, async || {
+    let unready = wait::until("the gateway is not ready", WAIT_TIMEOUT, async || {
         match ask(checks.port, "GET", "/actuator/health")? {
             (503, _) => Ok(()),
             (_, body) => Err(body),

@@ -2,7 +2,7 @@
 
 use super::checks::Checks;
 use lzma_rust2::LzmaReader;
-use quorate_cluster::wait::PATIENCE;
+use quorate_cluster::wait::WAIT_TIMEOUT;
 use quorate_nacos_clients::{Client, Running, ports};
 use serde_json::json;
 use std::fs::File;
@@ -79,8 +79,8 @@ async fn assert_resynchronizes(running: &Running, checks: &mut Checks) {
         }
     };
     let (notified, emptied) = tokio::join!(
-        tokio::time::timeout(PATIENCE, listener.hears_of("a", "after")),
-        tokio::time::timeout(PATIENCE, emptied())
+        tokio::time::timeout(WAIT_TIMEOUT, listener.hears_of("a", "after")),
+        tokio::time::timeout(WAIT_TIMEOUT, emptied())
     );
     assert_eq!((notified, emptied), (Ok(()), Ok(true)));
     // The new instance reuses the ID of the old one.

@@ -1,6 +1,6 @@
 //! Tests of the errors that clients receive at a connection limit or a storage quota.
 
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Client, Running, ask, greet, ports};
 use serde_json::json;
 use std::net::{TcpListener, TcpStream};
@@ -29,12 +29,12 @@ async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
     let lines = logs.matches("connections over gRPC").count();
     assert!((1..TOO_MANY).contains(&lines), "refusals must be logged, but not once per client: {logs}");
     drop(served);
-    let greeted = wait::until("there is a place", PATIENCE, async || {
+    let greeted = wait::until("there is a place", WAIT_TIMEOUT, async || {
         greet(port).await.map(drop).map_err(|refused| refused.to_string())
     });
     greeted.await.unwrap_or_else(|error| panic!("{error}"));
 
-    let refused = wait::until("the HTTP connection limit is reached", PATIENCE, async || {
+    let refused = wait::until("the HTTP connection limit is reached", WAIT_TIMEOUT, async || {
         let connect = || TcpStream::connect(("127.0.0.1", port)).map_err(|error| error.to_string());
         let served = [connect()?, connect()?];
         match ask(port, "GET", CONFIG)? {
@@ -47,7 +47,7 @@ async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
     assert_eq!(ask(port, "GET", READINESS), Ok((200, "OK".to_owned())), "the connection limit must not fail the readiness probe");
     drop(served);
     let answered =
-        wait::until("there is a place for HTTP", PATIENCE, async || match ask(port, "GET", CONFIG)? {
+        wait::until("there is a place for HTTP", WAIT_TIMEOUT, async || match ask(port, "GET", CONFIG)? {
             (404, _) => Ok(()),
             other => Err(format!("{other:?}")),
         });
@@ -68,7 +68,7 @@ async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_onc
     assert_eq!(ask(port, "POST", &instance), Ok((200, "ok".to_owned())));
     running.administer(&["tenant", "quota", "nacos", "--stored-bytes", "1"]);
     let mut services = 0;
-    let full = wait::until("the registry is full", PATIENCE, async || {
+    let full = wait::until("the registry is full", WAIT_TIMEOUT, async || {
         services += 1;
         match ask(port, "POST", &format!("/nacos/v1/ns/service?serviceName=other-{services}"))? {
             (429, _) => Ok(()),
@@ -106,7 +106,7 @@ async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_onc
 
     running.administer(&["tenant", "quota", "nacos", "--stored-bytes", "100000000"]);
     register["type"] = json!("registerInstance");
-    let registered = wait::until("the registration succeeds", PATIENCE, async || {
+    let registered = wait::until("the registration succeeds", WAIT_TIMEOUT, async || {
         let answer = client.ask("InstanceRequest", &register).await;
         if answer["resultCode"] == 200 { Ok(()) } else { Err(answer.to_string()) }
     });

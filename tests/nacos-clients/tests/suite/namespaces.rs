@@ -79,7 +79,7 @@ async fn gateways_that_begin_at_once_agree_on_the_groups_and_serve_every_namespa
         let asked = json!({ "namespace": namespace, "serviceName": "orders" });
         let gone = quorate_cluster::wait::until(
             "the instance has gone",
-            quorate_cluster::wait::PATIENCE,
+            quorate_cluster::wait::WAIT_TIMEOUT,
             async || {
                 let answer = subscriber.ask("ServiceQueryRequest", &asked).await;
                 let now = ports(&answer["serviceInfo"]);

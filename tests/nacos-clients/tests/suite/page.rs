@@ -1,6 +1,6 @@
 //! Runs the `curl` examples of `docs/nacos.md`.
 
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_cluster::{Cluster, Settings};
 use quorate_nacos_clients::ask;
 use std::fs::{self, File};
@@ -50,7 +50,7 @@ async fn the_calls_of_the_page_are_answered() {
     let settings = Settings { nodes: 1, ..Settings::default() };
     let cluster = Cluster::prepare("nacos", &binary, &settings).unwrap_or_else(|error| panic!("{error}"));
     let _dev = Dev::start(&cluster, &binary).expect("quorate dev starts");
-    let ready = wait::until("the gateway is ready", PATIENCE, async || {
+    let ready = wait::until("the gateway is ready", WAIT_TIMEOUT, async || {
         match ask(PORTS[0], "GET", "/nacos/v1/console/health/readiness")? {
             (200, _) => Ok(()),
             (_, why) => Err(why),
@@ -60,7 +60,7 @@ async fn the_calls_of_the_page_are_answered() {
     ready.await.unwrap_or_else(|error| panic!("{error}\n{}", log()));
     for (call, expected) in calls.into_iter().zip(ANSWERS) {
         let call = call.replace(INSTANCE[0], INSTANCE[1]);
-        let answered = wait::until("it is answered", PATIENCE, async || {
+        let answered = wait::until("it is answered", WAIT_TIMEOUT, async || {
             let output =
                 Command::new("sh").args(["-c", &call]).output().map_err(|error| error.to_string())?;
             let answer = String::from_utf8_lossy(&output.stdout);

@@ -1,7 +1,7 @@
 //! Tests of Nacos users in a secured cluster, whose permissions are those of their tokens.
 
 use super::programs::{accepts, go, java, python};
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Client, Running, ask};
 use serde_json::{Value, json};
 
@@ -103,7 +103,7 @@ async fn whoever_logs_in_may_do_what_the_token_may_and_hears_why_not() {
 
     // At the storage quota, writes are refused immediately, but deletions still succeed.
     running.administer(&["tenant", "quota", "nacos", "--stored-bytes", "1"]);
-    let full = wait::until("there is no room any more", PATIENCE, async || {
+    let full = wait::until("there is no room any more", WAIT_TIMEOUT, async || {
         match ask(port, "POST", &format!("{publish}&accessToken={writer}"))? {
             (200, _) => Err("it is published".to_owned()),
             refused => Ok(refused),
@@ -142,7 +142,7 @@ async fn a_revoked_token_ends_connections_and_takes_their_instances_along() {
     };
     revoke("ada");
     clients[0].is_sent_away().await;
-    let gone = wait::until("the instance has gone", PATIENCE, async || {
+    let gone = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
         let now = clients[1].ports_of("orders").await;
         if now == [81] { Ok(()) } else { Err(format!("{now:?}")) }
     });
@@ -152,7 +152,7 @@ async fn a_revoked_token_ends_connections_and_takes_their_instances_along() {
 
     // Once its own token is revoked, the gateway cannot deliver changes, so it reports that it is not ready.
     revoke("gateway");
-    let said = wait::until("the gateway is not ready", PATIENCE, async || {
+    let said = wait::until("the gateway is not ready", WAIT_TIMEOUT, async || {
         match ask(port, "GET", "/nacos/v1/console/health/readiness")? {
             (503, why) => Ok(why),
             other => Err(format!("{other:?}")),

@@ -1,6 +1,6 @@
 //! Tests of the HTTP APIs v2 and v3, which wrap each response in a JSON envelope.
 
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Running, ask};
 use serde_json::{Value, json};
 use std::net::TcpListener;
@@ -127,7 +127,7 @@ async fn services_and_instances_are_served_in_versions_2_and_3() {
     let beat = "POST /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80&heartBeat=true";
     assert_eq!(call(port, beat).0, 0);
     answers(port, &[("DELETE /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80", json!("ok"))]);
-    let gone = wait::until("the instance has gone", PATIENCE, async || {
+    let gone = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
         let (_, hosts) = call(port, "GET /v3/client/ns/instance/list?serviceName=web");
         if hosts == json!([]) { Ok(()) } else { Err(hosts.to_string()) }
     });

@@ -60,7 +60,7 @@ async fn alternate(mut systems: [&[u32]; 2]) -> Result<Infallible> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_cluster::wait::{PATIENCE, until};
+    use quorate_cluster::wait::{WAIT_TIMEOUT, until};
     use std::{fs, future::pending, process::Stdio};
     use tokio::process::{Child, Command};
 
@@ -75,7 +75,7 @@ mod tests {
         let is_stopped = |process| {
             fs::read_to_string(format!("/proc/{process}/status")).expect("the process exists").contains("(stopped)")
         };
-        until("the expected processes are suspended", PATIENCE, async || {
+        until("the expected processes are suspended", WAIT_TIMEOUT, async || {
             let found = processes.map(is_stopped);
             if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
         })

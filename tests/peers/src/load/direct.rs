@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use hyper::{Request, Uri};
 use quorate_client::{Client, ClientConfig};
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_proto::v1::{
     Consistency, Outcome, QueryRequest, SubmitRequest, commands_client::CommandsClient, outcome,
 };
@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 pub(super) async fn leaders(addresses: &[&str], groups: usize) -> Result<Vec<usize>> {
     let client = Client::lazy(addresses, ClientConfig::default())?;
     let leader = async |number| {
-        let found = wait::until("the group has a leader", PATIENCE, async || {
+        let found = wait::until("the group has a leader", WAIT_TIMEOUT, async || {
             let described = client.describe_group(&group(number)).await.map_err(|error| error.message)?;
             let leader = described.group.map(|group| group.leader_node);
             let found = (1..).take(addresses.len()).position(|id| Some(id) == leader);

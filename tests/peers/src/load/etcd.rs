@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use std::sync::Arc;
 use tonic::{
     Request, Status, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel, transport::Endpoint,
@@ -90,7 +90,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) async fn connect(addresses: &[&str], connections: usize, dataset: Dataset) -> Result<Self> {
-        let leader = wait::until("etcd has a leader", PATIENCE, async || {
+        let leader = wait::until("etcd has a leader", WAIT_TIMEOUT, async || {
             leader(addresses).await.map_err(|error| format!("{error:#}"))
         });
         let leader = leader.await?;

@@ -8,7 +8,7 @@ use crate::figures::line;
 use anyhow::{Error, Result, ensure};
 use fastrand::Rng;
 use futures::{StreamExt, stream};
-use quorate_cluster::wait::{self, PATIENCE};
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use std::{
     iter, thread,
     time::{Duration, Instant},
@@ -63,7 +63,7 @@ pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S
 
 /// Waits for a leader, then writes the first [`KEYS`] keys, which reach every group, or all keys of a sharded one.
 async fn fill<S: Store>(store: &S) -> Result<()> {
-    wait::until("a put succeeds", PATIENCE, async || {
+    wait::until("a put succeeds", WAIT_TIMEOUT, async || {
         if store.ask(0, Operation::Put, 0).await { Ok(()) } else { Err("the put failed".to_owned()) }
     })
     .await?;

@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum, value_parser};
 use quorate_client::{Consistency, Outcome};
 use quorate_cluster::{
     Cluster,
-    wait::{self, PATIENCE},
+    wait::{self, WAIT_TIMEOUT},
 };
 use std::{
     fs,
@@ -107,7 +107,7 @@ impl Bulk {
 /// Waits until every replica has applied the put of this key.
 async fn replicated(cluster: &Cluster, key: u32) -> Result<()> {
     for (id, client) in cluster.node_clients() {
-        wait::until(&format!("node {id} has the last key"), PATIENCE, async || {
+        wait::until(&format!("node {id} has the last key"), WAIT_TIMEOUT, async || {
             let read =
                 client.query(&group(0), format!("get key-{key:0KEY_DIGITS$}"), Consistency::Local).await;
             match read.map_err(|error| error.message)?.outcome {

@@ -11,7 +11,7 @@ use quorate_client::{
 };
 use quorate_cluster::{
     Cluster, Node, Settings,
-    wait::{self, PATIENCE},
+    wait::{self, WAIT_TIMEOUT},
 };
 use std::{env, process::Command, time::Duration};
 
@@ -87,7 +87,7 @@ async fn until_compiled(cluster: &Cluster) -> Result<()> {
         // A rejection of the empty query also proves that the plugin runs.
         let query =
             async || client.query(&group(0), "", Consistency::Local).await.map_err(|error| error.message);
-        wait::until(&format!("node {id} runs the plugin"), PATIENCE, query).await?;
+        wait::until(&format!("node {id} runs the plugin"), WAIT_TIMEOUT, query).await?;
     }
     Ok(())
 }

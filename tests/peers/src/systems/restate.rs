@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use hyper::Request;
 use quorate_cluster::{
     Ports,
-    wait::{self, PATIENCE},
+    wait::{self, WAIT_TIMEOUT},
 };
 use serde_json::{Value, json};
 use std::{
@@ -81,7 +81,7 @@ pub(super) async fn start() -> Result<Started> {
     })?;
     let admin = Pool::new(&processes.ports().address(ADMIN));
     let deployment = json!({"uri": format!("http://{}", service_ports.address(1))});
-    let registered = wait::until("Restate has registered the counter", PATIENCE, async || {
+    let registered = wait::until("Restate has registered the counter", WAIT_TIMEOUT, async || {
         let response = admin.send_json(Request::post("/deployments"), deployment.to_string()).await;
         response.map_err(|error| format!("{error:#}"))
     });

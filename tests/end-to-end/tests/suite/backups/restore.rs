@@ -137,7 +137,7 @@ async fn sessions_and_watches_end(fixture: &Fixture) {
     assert!(next.index > lost.index && next.index < 1 << 53, "{next:?} follows {lost:?}");
     assert_eq!(fixture.ok("query test/pairs 'get color'"), "gray");
     for mut watch in [active, idle] {
-        let item = timeout(wait::PATIENCE, watch.next()).await;
+        let item = timeout(wait::WAIT_TIMEOUT, watch.next()).await;
         assert!(matches!(item, Ok(Some(Err(_)))), "{item:?}");
     }
     wait::until("the command line resumes and reports the gap", async || {

@@ -66,11 +66,11 @@ impl Workload {
     }
 
     pub(super) async fn start(&mut self, fixture: &Fixture) {
-        let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
+        let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
         let client = fixture.cluster.client(config).expect("valid addresses");
         self.stop = Arc::default();
         for model in &self.models {
-            let session = client.open_session(model.group, wait::PATIENCE).await.expect("a session");
+            let session = client.open_session(model.group, wait::WAIT_TIMEOUT).await.expect("a session");
             self.writers.spawn(model.clone().write(session, self.stop.clone()));
         }
     }

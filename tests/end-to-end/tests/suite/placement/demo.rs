@@ -22,12 +22,12 @@ const COMMAND_INTERVAL: Duration = Duration::from_millis(200);
 async fn a_cluster_repairs_and_balances_itself_under_load() {
     println!("\n== Four nodes run {GROUPS} counters with three replicas each, and clients increment them");
     let mut fixture = Fixture::start(settings(5), 4).await;
-    let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
+    let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
     let client = fixture.cluster.client(config).expect("valid addresses");
     let (stop, mut writers) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
     for name in (1..=GROUPS).map(|number| format!("counter-{number}")) {
         fixture.create(&name, "").await;
-        let session = client.open_session(&format!("test/{name}"), wait::PATIENCE).await.expect("a session");
+        let session = client.open_session(&format!("test/{name}"), wait::WAIT_TIMEOUT).await.expect("a session");
         let writer = increment(session, stop.clone());
         writers.spawn(async move { (name, writer.await) });
     }

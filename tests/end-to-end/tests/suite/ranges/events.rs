@@ -2,7 +2,7 @@
 
 use super::*;
 use quorate_client::{Event, EventStream, GroupHandle, WatchItem, WatchOptions, WatchStart};
-use quorate_end_to_end::wait::PATIENCE;
+use quorate_end_to_end::wait::WAIT_TIMEOUT;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -45,7 +45,7 @@ pub(super) async fn watch(group: &GroupHandle, start: WatchStart) -> EventStream
 pub(super) async fn read(mut stream: EventStream) -> Vec<Event> {
     let mut events = Vec::new();
     loop {
-        match timeout(PATIENCE, stream.next()).await {
+        match timeout(WAIT_TIMEOUT, stream.next()).await {
             Ok(Some(Ok(WatchItem::Event(event)))) if event.payload == LAST => return events,
             Ok(Some(Ok(WatchItem::Event(event)))) => events.push(event),
             other => panic!("after {} events: {other:?}", events.len()),

@@ -45,7 +45,7 @@ async fn ids_survive_splits_and_restarts_and_a_watch_selects_one_key() {
 }
 
 async fn next_event(watch: &mut EventStream) -> Event {
-    match tokio::time::timeout(wait::PATIENCE, watch.next()).await {
+    match tokio::time::timeout(wait::WAIT_TIMEOUT, watch.next()).await {
         Ok(Some(Ok(WatchItem::Event(event)))) => event,
         other => panic!("expected an event: {other:?}"),
     }

@@ -5,7 +5,7 @@ use quorate_client::{
     GroupHandle,
     kv::{Error, Lock},
 };
-use quorate_end_to_end::wait::{self, PATIENCE};
+use quorate_end_to_end::wait::{self, WAIT_TIMEOUT};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -18,7 +18,7 @@ pub(super) async fn reentry_and_waiting(fixture: &Fixture, group: &GroupHandle) 
     assert_eq!(outer.token(), token);
     inner.release().await.unwrap();
     assert!(ben.acquire(Duration::from_millis(50)).await.unwrap().is_none());
-    let waiter = tokio::spawn(async move { ben.acquire(PATIENCE).await });
+    let waiter = tokio::spawn(async move { ben.acquire(WAIT_TIMEOUT).await });
 
     fixture.run("group split test/locks --at job");
     let holder = ada.holder().await.unwrap().unwrap();
@@ -41,12 +41,12 @@ pub(super) async fn renewal_and_loss(fixture: &mut Fixture, group: &GroupHandle)
     })
     .await;
     group.for_key("renewed").submit(format!("release renewed {}", guard.token())).await.unwrap();
-    timeout(PATIENCE, guard.lost()).await.expect("a rejected renewal ends the lease");
+    timeout(WAIT_TIMEOUT, guard.lost()).await.expect("a rejected renewal ends the lease");
     assert!(!guard.is_held());
     assert!(matches!(guard.release().await, Err(Error::LockLost)));
 
     let guard =
-        Lock::new(group, "cut off", Duration::from_millis(300)).acquire(PATIENCE).await.unwrap().unwrap();
+        Lock::new(group, "cut off", Duration::from_millis(300)).acquire(WAIT_TIMEOUT).await.unwrap().unwrap();
     fixture.cluster.node_mut(1).kill();
-    timeout(PATIENCE / 2, guard.lost()).await.expect("the lease ends before the renewal's deadline");
+    timeout(WAIT_TIMEOUT / 2, guard.lost()).await.expect("the lease ends before the renewal's deadline");
 }

@@ -22,7 +22,7 @@ impl Fixture {
     async fn start(settings: Settings) -> Self {
         let cluster = Cluster::start_with(settings).await;
         cluster.upload("kv").await;
-        let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
+        let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
         Self { client: cluster.client(config).expect("valid addresses"), cluster }
     }
 
