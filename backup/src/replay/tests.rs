@@ -125,7 +125,7 @@ async fn a_damaged_base_and_a_wrong_digest_are_passed_over(options: &ReplayOptio
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_faithful_history_is_verified_and_restored() {
     let [scratch, cache] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let code_cache = CodeCacheConfig { folder: cache.path().join("code"), owner: None, bytes_max: u64::MAX };
+    let code_cache = CodeCacheConfig { directory: cache.path().join("code"), owner: None, bytes_max: u64::MAX };
     let options = ReplayOptions {
         scratch: Some(scratch.path().to_owned()),
         code_cache: Some(code_cache),

@@ -1,7 +1,7 @@
 //! Compiles components, and then returns the compiler's memory to the system.
 
 use crate::{
-    CheckedPlugin, EngineConfig, depth, execution::Rules, function_cache::FunctionCache, rewind, settings,
+    CheckedPlugin, EngineConfig, depth, execution::ExecutionRules, function_cache::FunctionCache, rewind, settings,
 };
 use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use std::{sync::Arc, thread};
@@ -18,13 +18,13 @@ pub(crate) const INSTRUMENTATION_REVISION: u32 = 1;
 pub(crate) fn compile(
     engine: &Engine,
     config: &EngineConfig,
-    functions: Option<&Arc<FunctionCache>>,
+    function_cache: Option<&Arc<FunctionCache>>,
     version: ExecutionVersion,
     bytes: &[u8],
     checked: &CheckedPlugin,
 ) -> Result<Component> {
-    let build = |rewind_as| {
-        let code = precompile(config, functions, version, bytes, rewind_as)?;
+    let build = |rewind_digest| {
+        let code = precompile(config, function_cache, version, bytes, rewind_digest)?;
         // SAFETY: wasmtime has just produced these bytes.
         unsafe { Component::deserialize(engine, code) }
     };
@@ -37,7 +37,7 @@ pub(crate) fn compile(
     } else {
         build(None)
     };
-    if let Some(total) = functions.map(|cache| cache.lookups()) {
+    if let Some(total) = function_cache.map(|cache| cache.lookups()) {
         tracing::debug!(total.hits, total.misses, "compiled with the function cache");
     }
     return_free_memory(config);
@@ -48,7 +48,7 @@ pub(crate) fn compile(
 /// long-lived, and execution version 1 because it runs components without instrumentation.
 fn may_rewind(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
     checked.kind == MachineKind::Store
-        && Rules::of(version).counts_depth
+        && ExecutionRules::for_version(version).counts_depth
         && version <= checked.newest_execution
 }
 
@@ -56,18 +56,18 @@ fn may_rewind(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
 /// edit after a restart would compile every function.
 pub(crate) fn warm_up(
     config: &EngineConfig,
-    functions: &Arc<FunctionCache>,
+    function_cache: &Arc<FunctionCache>,
     version: ExecutionVersion,
     bytes: &[u8],
     checked: &CheckedPlugin,
 ) {
-    if functions.claim_warm_up() {
+    if function_cache.claim_warm_up() {
         // The accessors shift type indexes, which are part of the cache's keys.
-        let rewind_as = may_rewind(checked, version).then_some(checked.digest);
-        let (config, functions, bytes) = (config.clone(), functions.clone(), bytes.to_vec());
+        let rewind_digest = may_rewind(checked, version).then_some(checked.digest);
+        let (config, function_cache, bytes) = (config.clone(), function_cache.clone(), bytes.to_vec());
         // A failure only makes the next compilation slower.
         let _ = thread::Builder::new().name("warm-up".to_owned()).spawn(move || {
-            let _ = precompile(&config, Some(&functions), version, &bytes, rewind_as);
+            let _ = precompile(&config, Some(&function_cache), version, &bytes, rewind_digest);
             return_free_memory(&config);
         });
     }
@@ -77,23 +77,23 @@ pub(crate) fn warm_up(
 /// accessors for rewinding.
 pub(crate) fn precompile(
     config: &EngineConfig,
-    functions: Option<&Arc<FunctionCache>>,
+    function_cache: Option<&Arc<FunctionCache>>,
     version: ExecutionVersion,
     bytes: &[u8],
-    rewind_as: Option<PluginDigest>,
+    rewind_digest: Option<PluginDigest>,
 ) -> Result<Vec<u8>> {
     let mut settings = settings::config(config, version)?;
-    if let Some(functions) = functions {
-        settings.enable_incremental_compilation(functions.clone())?;
+    if let Some(function_cache) = function_cache {
+        settings.enable_incremental_compilation(function_cache.clone())?;
     }
     let compiler = Engine::new(&settings)?;
-    if !Rules::of(version).counts_depth {
+    if !ExecutionRules::for_version(version).counts_depth {
         return compiler.precompile_component(bytes);
     }
-    let counted = depth::instrument(bytes)?;
-    match rewind_as {
-        Some(plugin) => compiler.precompile_component(&rewind::instrument(&counted, plugin)?),
-        None => compiler.precompile_component(&counted),
+    let instrumented = depth::instrument(bytes)?;
+    match rewind_digest {
+        Some(plugin) => compiler.precompile_component(&rewind::instrument(&instrumented, plugin)?),
+        None => compiler.precompile_component(&instrumented),
     }
 }
 

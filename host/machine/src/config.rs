@@ -36,11 +36,11 @@ pub struct EngineConfig {
     /// each page that it uses.
     pub memory_keep_resident_bytes: usize,
     /// Whether instances of store machines are rewound and reused where possible.
-    pub rewinds: bool,
+    pub rewind_instances: bool,
     /// Whether rewinding may use the page scan of Linux 6.7.
-    pub scans_pages: bool,
+    pub use_page_scan: bool,
     /// For tests: compare each rewound instance with a new one before its reuse. A difference is a host fault.
-    pub verifies_rewinds: bool,
+    pub verify_rewinds: bool,
     /// The on-disk cache of compiled code. `None` disables it.
     pub code_cache: Option<CodeCacheConfig>,
     /// Memory for compiled functions, which speeds up compiling a plugin that resembles an earlier one. `None` disables
@@ -73,9 +73,9 @@ impl Default for EngineConfig {
             memory_reservation_bytes: 4 * GIB,
             table_elements_max: TABLE_ELEMENTS_MAX,
             memory_keep_resident_bytes: 512 * KIB,
-            rewinds: true,
-            scans_pages: true,
-            verifies_rewinds: false,
+            rewind_instances: true,
+            use_page_scan: true,
+            verify_rewinds: false,
             code_cache: None,
             function_cache_bytes_max: None,
             parallel_compilation: true,

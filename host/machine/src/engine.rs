@@ -10,7 +10,7 @@ use crate::{
     instance_pool::{InstancePool, InstanceStats},
     map_limit,
     memory::MemoryByTenant,
-    plugin::{CodeOrigin, Exports, Inner},
+    plugin::{CodeOrigin, Exports, PluginInner},
     rewind::{Accessors, PageMap, Rewinder},
     slots::SlotsByKind,
     text::shown,
@@ -35,7 +35,7 @@ pub struct Engine {
     /// The per-tenant memory accounting for instances of the plugins that this handle compiles.
     memory: MemoryByTenant,
     /// Serializes compilations, so that concurrent uploads cannot multiply the compiler's memory usage.
-    compiling: Arc<Mutex<()>>,
+    compile_lock: Arc<Mutex<()>>,
 }
 
 struct EngineInner {
@@ -58,7 +58,7 @@ pub enum EngineError {
         which uses no physical memory: run `ulimit -v unlimited` first, raise the container's limit, or lower \
         the node's plugin_instances_max"
     )]
-    Refused {
+    Wasmtime {
         /// wasmtime's error message.
         reason: String,
     },
@@ -93,12 +93,12 @@ impl Engine {
     /// allows too few memory maps, or the code cache directory cannot be used.
     pub fn new(config: &EngineConfig) -> Result<Self, EngineError> {
         map_limit::check(config.instances_max)?;
-        let refused = |error: wasmtime::Error| EngineError::Refused { reason: format!("{error:#}") };
-        let (slots, config) = SlotsByKind::reserve(config).map_err(refused)?;
-        let fingerprint = EngineFingerprint::of_target();
+        let wasmtime_error = |error: wasmtime::Error| EngineError::Wasmtime { reason: format!("{error:#}") };
+        let (slots, config) = SlotsByKind::reserve(config).map_err(wasmtime_error)?;
+        let fingerprint = EngineFingerprint::for_target();
         let open = |cache: &CodeCacheConfig| {
             CodeCache::open(cache, &build_id(&slots))
-                .map_err(|source| EngineError::CodeCache { path: cache.folder.clone(), source })
+                .map_err(|source| EngineError::CodeCache { path: cache.directory.clone(), source })
         };
         let code_cache = config.code_cache.as_ref().map(open).transpose()?;
         Ok(Self {
@@ -112,7 +112,7 @@ impl Engine {
                 code_cache,
             }),
             memory: MemoryByTenant::default(),
-            compiling: Arc::default(),
+            compile_lock: Arc::default(),
         })
     }
 
@@ -126,8 +126,8 @@ impl Engine {
     /// Returns a handle with its own compilation lock, so that it can [compile](Self::compile) concurrently
     /// with `self`.
     #[must_use]
-    pub fn compiling_apart(&self) -> Self {
-        Self { compiling: Arc::default(), ..self.clone() }
+    pub fn with_own_compile_lock(&self) -> Self {
+        Self { compile_lock: Arc::default(), ..self.clone() }
     }
 
     /// The largest `memory_bytes_max` that a group can have on this node. Below 4 GiB only if address space is limited.
@@ -211,7 +211,7 @@ impl Engine {
         bytes: &[u8],
         execution: ExecutionVersion,
     ) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
-        self.link(bytes, check::check(bytes, &PluginLimits::NONE)?, execution)
+        self.link(bytes, check::check(bytes, &PluginLimits::UNLIMITED)?, execution)
     }
 
     fn link(
@@ -222,11 +222,11 @@ impl Engine {
     ) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
         let does_not_compile =
             |error: wasmtime::Error| PluginRefusal::DoesNotCompile { reason: shown(&format!("{error:#}")) };
-        let (component, origin) = self.component(bytes, &checked, execution).map_err(does_not_compile)?;
+        let (component, origin) = self.load_or_compile(bytes, &checked, execution).map_err(does_not_compile)?;
         let mut linker = self.inner.slots.of(checked.kind, execution).linker.clone();
-        imports::wasi::add(&mut linker, &component, checked.wasi.iter()).map_err(does_not_compile)?;
-        let pre = linker.instantiate_pre(&component).map_err(does_not_compile)?;
-        let exports = Exports::of(&component).ok_or_else(|| PluginRefusal::DoesNotCompile {
+        imports::wasi::add_to_linker(&mut linker, &component, checked.wasi.iter()).map_err(does_not_compile)?;
+        let instance_pre = linker.instantiate_pre(&component).map_err(does_not_compile)?;
+        let exports = Exports::resolve(&component).ok_or_else(|| PluginRefusal::DoesNotCompile {
             reason: "the compiled exports do not match the validated exports".into(),
         })?;
         let (config, instance_pool) = (self.inner.config.clone(), self.inner.instance_pool.clone());
@@ -235,11 +235,11 @@ impl Engine {
             self.inner.page_map.clone().and_then(|page_map| {
                 Some(Rewinder::new(Accessors::of(&component, checked.digest)?, page_map))
             });
-        let inner = Inner {
+        let inner = PluginInner {
             checked,
             execution,
             origin,
-            pre,
+            instance_pre,
             exports,
             config,
             instance_pool,
@@ -254,13 +254,13 @@ impl Engine {
 
     /// Removes a plugin's compiled code from the disk cache. Running instances are unaffected, and other
     /// programs that share the directory will recompile the plugin.
-    pub fn remove_code(&self, plugin: PluginDigest) {
+    pub fn remove_cached_code(&self, plugin: PluginDigest) {
         if let Some(cache) = &self.inner.code_cache {
             cache.remove(plugin);
         }
     }
 
-    fn component(
+    fn load_or_compile(
         &self,
         bytes: &[u8],
         checked: &CheckedPlugin,
@@ -276,7 +276,7 @@ impl Engine {
             }
             return Ok((component, CodeOrigin::Cached));
         }
-        let _one_at_a_time = self.compiling.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.compile_lock.lock().unwrap_or_else(PoisonError::into_inner);
         // Another thread may have compiled the plugin while this one waited for the lock.
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
@@ -284,14 +284,14 @@ impl Engine {
         let component =
             compiler::compile(engine, config, function_cache.as_ref(), execution, bytes, checked)?;
         if let Some(cache) = code_cache {
-            cache.keep(code, &component);
+            cache.store(code, &component);
         }
         Ok((component, CodeOrigin::Compiled))
     }
 }
 
 fn page_map(config: &EngineConfig) -> Option<Arc<PageMap>> {
-    let opened = config.rewinds.then(|| PageMap::open(config.scans_pages))?;
+    let opened = config.rewind_instances.then(|| PageMap::open(config.use_page_scan))?;
     let log = |error: &io::Error| tracing::info!(%error, "cannot use /proc/self/pagemap, so plugin instances are not rewound");
     opened.inspect_err(log).ok().map(Arc::new)
 }

@@ -18,7 +18,7 @@ use wasmtime::OperatorCost;
 const MIB: usize = 1 << 20;
 
 /// The rules of one execution version.
-pub(crate) struct Rules {
+pub(crate) struct ExecutionRules {
     /// The native stack that WebAssembly frames may use.
     pub(crate) stack_bytes: usize,
     /// Whether call depth is counted (rule 1). The native stack limit is then only a safety net.
@@ -27,8 +27,8 @@ pub(crate) struct Rules {
     pub(crate) pins_fuel: bool,
 }
 
-impl Rules {
-    pub(crate) const fn of(version: ExecutionVersion) -> Self {
+impl ExecutionRules {
+    pub(crate) const fn for_version(version: ExecutionVersion) -> Self {
         match version {
             ExecutionVersion::V1 => Self { stack_bytes: MIB, counts_depth: false, pins_fuel: false },
             // 64 bytes for each unit of depth: four times the size of the largest value.

@@ -15,7 +15,7 @@ impl EngineFingerprint {
     ///
     /// The text must never change, because groups store it and released nodes compare it. It names the
     /// wasmtime release and the settings that defined version 1, not the wasmtime that is linked.
-    pub(crate) fn of_target() -> Self {
+    pub(crate) fn for_target() -> Self {
         let target = TARGET.map_or_else(|| format!("{}-{}-native", consts::ARCH, consts::OS), str::to_owned);
         Self(format!("wasmtime-48.0.8/{target}/6f0cba947235a787"))
     }

@@ -38,7 +38,7 @@ pub(crate) fn bytes(count: usize) -> u64 {
 pub(crate) fn charge(mut context: impl AsContextMut<Data = State>, cost: u64) -> Result<()> {
     let mut context = context.as_context_mut();
     match context.get_fuel()?.checked_sub(cost) {
-        Some(rest) => context.set_fuel(rest),
+        Some(remaining) => context.set_fuel(remaining),
         None => {
             context.set_fuel(0)?;
             Err(Trap::OutOfFuel.into())

@@ -108,7 +108,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn an_edit_reuses_compiled_functions_and_yields_the_same_code() {
+    fn recompile_reuses_unchanged_functions() {
         let cache = Arc::new(FunctionCache::new(16 << 20));
         let compile = |number: u64, cache| {
             let functions: String = (100..150)

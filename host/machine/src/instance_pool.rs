@@ -27,10 +27,10 @@ use std::{
 
 /// Short-lived instances have 1/N of the instance limit and of the memory limit reserved for them, where N is
 /// this value.
-const SHORT_LIVED_SHARE: u32 = 8;
+const SHORT_LIVED_RESERVE_DIVISOR: u32 = 8;
 /// How often a waiting thread checks whether memory has become available. There is no notification when usage
 /// drops.
-const MEMORY_LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Admission control for the instances of one engine, and its cache of idle instances.
 pub(crate) struct InstancePool {
@@ -38,9 +38,9 @@ pub(crate) struct InstancePool {
     memory_machines_max: u32,
     /// The total linear memory above which no instance is created.
     memory_bytes_max: u64,
-    wait: Duration,
-    taken: Mutex<Taken>,
-    freed: Condvar,
+    acquire_timeout: Duration,
+    usage: Mutex<Usage>,
+    slot_freed: Condvar,
     idle: Mutex<IdleInstances>,
     created: AtomicU64,
     reused: AtomicU64,
@@ -58,20 +58,20 @@ pub struct InstanceStats {
 }
 
 #[derive(Default)]
-struct Taken {
-    all: u32,
+struct Usage {
+    instances: u32,
     memory_machines: u32,
     /// The total number of instances that have ended. A change signals that a slot was freed.
-    ended: u64,
+    ended_count: u64,
     /// The number of threads that are waiting for an instance to end.
-    waiting: u32,
+    waiters: u32,
 }
 
 /// A permit for one live instance, released on drop.
 pub(crate) struct InstancePermit {
     pool: Arc<InstancePool>,
     kind: MachineKind,
-    used: bool,
+    was_used: bool,
 }
 
 impl InstancePool {
@@ -79,11 +79,11 @@ impl InstancePool {
         let instances_max = config.instances_max;
         Self {
             instances_max,
-            memory_machines_max: (instances_max - instances_max / SHORT_LIVED_SHARE).max(1),
+            memory_machines_max: (instances_max - instances_max / SHORT_LIVED_RESERVE_DIVISOR).max(1),
             memory_bytes_max: config.instances_memory_bytes_max,
-            wait: config.instance_wait,
-            taken: Mutex::default(),
-            freed: Condvar::new(),
+            acquire_timeout: config.instance_wait,
+            usage: Mutex::default(),
+            slot_freed: Condvar::new(),
             idle: Mutex::new(IdleInstances::new(config)),
             created: AtomicU64::new(0),
             reused: AtomicU64::new(0),
@@ -91,30 +91,30 @@ impl InstancePool {
     }
 
     /// Whether there is memory for another instance, leaving `reserved_bytes` for others.
-    fn has_memory(&self, left: u64) -> bool {
-        self.memory_bytes_max == u64::MAX || memory_bytes() < self.memory_bytes_max.saturating_sub(left)
+    fn has_memory(&self, reserved_bytes: u64) -> bool {
+        self.memory_bytes_max == u64::MAX || memory_bytes() < self.memory_bytes_max.saturating_sub(reserved_bytes)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Usage> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for capacity, and then calls `create`. That returns `None` if wasmtime's own pool has run out of
     /// another resource, such as memories. It is then retried after an instance has ended.
-    pub(crate) fn make<T>(
+    pub(crate) fn create_instance<T>(
         self: &Arc<Self>,
         kind: MachineKind,
-        mut make: impl FnMut() -> Result<Option<T>, HostFault>,
+        mut create: impl FnMut() -> Result<Option<T>, HostFault>,
     ) -> Result<(T, InstancePermit), HostFault> {
-        let begun = Instant::now();
-        let mut seen = None;
+        let started_at = Instant::now();
+        let mut seen_ended = None;
         loop {
-            let (permit, ended) = self.take(kind, begun, seen)?;
-            if let Some(made) = make()? {
-                return Ok((made, permit));
+            let (permit, ended_count) = self.acquire_permit(kind, started_at, seen_ended)?;
+            if let Some(instance) = create()? {
+                return Ok((instance, permit));
             }
-            permit.leave_unused();
-            seen = Some(ended);
+            permit.release_unused();
+            seen_ended = Some(ended_count);
             self.evict(|idle| idle.evict(1));
         }
     }
@@ -132,7 +132,7 @@ impl InstancePool {
         Some(sandbox)
     }
 
-    pub(crate) fn keep_idle(&self, plugin: PluginKey, sandbox: Box<Sandbox>) {
+    pub(crate) fn put_idle(&self, plugin: PluginKey, sandbox: Box<Sandbox>) {
         self.evict(|idle| idle.push(plugin, sandbox));
     }
 
@@ -146,8 +146,8 @@ impl InstancePool {
         let evicted = select(&mut self.idle());
         if !evicted.is_empty() {
             drop(evicted);
-            self.lock().ended += 1;
-            self.freed.notify_all();
+            self.lock().ended_count += 1;
+            self.slot_freed.notify_all();
         }
     }
 
@@ -155,7 +155,7 @@ impl InstancePool {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn note_created(&self) {
+    pub(crate) fn record_created(&self) {
         self.created.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -169,47 +169,47 @@ impl InstancePool {
 
     /// Waits for a permit, and returns it with the current `ended_count`. If `seen_ended` is set, also waits
     /// until the count has advanced past it.
-    fn take(
+    fn acquire_permit(
         self: &Arc<Self>,
         kind: MachineKind,
-        begun: Instant,
-        seen: Option<u64>,
+        started_at: Instant,
+        seen_ended: Option<u64>,
     ) -> Result<(InstancePermit, u64), HostFault> {
-        let mut taken = self.lock();
+        let mut usage = self.lock();
         loop {
-            let no_news = seen.is_some_and(|seen| taken.ended == seen);
-            if !no_news && taken.all < self.instances_max && self.has_memory(0) {
-                taken.all += 1;
-                taken.memory_machines += u32::from(kind == MachineKind::Memory);
-                return Ok((InstancePermit { pool: self.clone(), kind, used: true }, taken.ended));
+            let nothing_freed = seen_ended.is_some_and(|seen_ended| usage.ended_count == seen_ended);
+            if !nothing_freed && usage.instances < self.instances_max && self.has_memory(0) {
+                usage.instances += 1;
+                usage.memory_machines += u32::from(kind == MachineKind::Memory);
+                return Ok((InstancePermit { pool: self.clone(), kind, was_used: true }, usage.ended_count));
             }
-            let patience = self.wait.saturating_sub(begun.elapsed());
-            if patience.is_zero() {
-                return Err(self.full(&taken, kind));
+            let timeout = self.acquire_timeout.saturating_sub(started_at.elapsed());
+            if timeout.is_zero() {
+                return Err(self.exhausted_fault(&usage, kind));
             }
-            let patience = if self.has_memory(0) { patience } else { patience.min(MEMORY_LOOK_INTERVAL) };
-            taken.waiting += 1;
-            let waited = self.freed.wait_timeout(taken, patience);
-            taken = waited.unwrap_or_else(PoisonError::into_inner).0;
-            taken.waiting -= 1;
+            let timeout = if self.has_memory(0) { timeout } else { timeout.min(MEMORY_POLL_INTERVAL) };
+            usage.waiters += 1;
+            let waited = self.slot_freed.wait_timeout(usage, timeout);
+            usage = waited.unwrap_or_else(PoisonError::into_inner).0;
+            usage.waiters -= 1;
         }
     }
 
     /// Whether another instance of this kind can start and live for its normal lifetime. A memory machine
     /// must leave the share of short-lived instances free.
-    pub(crate) fn has_room_to_stay(&self, kind: MachineKind) -> bool {
-        let taken = self.lock();
-        let (fits, left) = match kind {
+    pub(crate) fn has_long_lived_capacity(&self, kind: MachineKind) -> bool {
+        let usage = self.lock();
+        let (fits, reserved_bytes) = match kind {
             MachineKind::Store => (true, 0),
             MachineKind::Memory => (
-                taken.memory_machines < self.memory_machines_max,
-                self.memory_bytes_max / u64::from(SHORT_LIVED_SHARE),
+                usage.memory_machines < self.memory_machines_max,
+                self.memory_bytes_max / u64::from(SHORT_LIVED_RESERVE_DIVISOR),
             ),
         };
-        fits && taken.all < self.instances_max && self.has_memory(left)
+        fits && usage.instances < self.instances_max && self.has_memory(reserved_bytes)
     }
 
-    fn full(&self, taken: &Taken, kind: MachineKind) -> HostFault {
+    fn exhausted_fault(&self, usage: &Usage, kind: MachineKind) -> HostFault {
         if !self.has_memory(0) {
             let (bytes, max) = (memory_bytes(), self.memory_bytes_max);
             return HostFault::out_of_capacity(format!(
@@ -217,45 +217,45 @@ impl InstancePool {
                 bytes, and the limit is {max}; raise plugin_memory_bytes_max or move groups to other nodes"
             ));
         }
-        let Taken { all, memory_machines, .. } = taken;
+        let Usage { instances, memory_machines, .. } = usage;
         let max = self.instances_max;
         HostFault::out_of_capacity(format!(
-            "this node cannot start another {kind} machine instance: {all} instances are running \
+            "this node cannot start another {kind} machine instance: {instances} instances are running \
             ({memory_machines} for memory machines), and the limit is {max}; raise plugin_instances_max or move \
             groups to other nodes"
         ))
     }
 
-    fn give_back(&self, kind: MachineKind, used: bool) {
-        let mut taken = self.lock();
-        taken.all = taken.all.saturating_sub(1);
-        taken.memory_machines = taken.memory_machines.saturating_sub(u32::from(kind == MachineKind::Memory));
-        taken.ended += u64::from(used);
-        let is_awaited = taken.waiting > 0;
-        drop(taken);
+    fn release_permit(&self, kind: MachineKind, was_used: bool) {
+        let mut usage = self.lock();
+        usage.instances = usage.instances.saturating_sub(1);
+        usage.memory_machines = usage.memory_machines.saturating_sub(u32::from(kind == MachineKind::Memory));
+        usage.ended_count += u64::from(was_used);
+        let has_waiters = usage.waiters > 0;
+        drop(usage);
         // Notifying costs a system call even if no thread is waiting, and this runs for every entry and
         // query.
-        if is_awaited {
+        if has_waiters {
             // Wake all waiters, because the freed capacity may not help the first one.
-            self.freed.notify_all();
+            self.slot_freed.notify_all();
         }
     }
 
     /// The number of live instances, excluding idle ones.
     pub(crate) fn instances(&self) -> u32 {
-        self.lock().all
+        self.lock().instances
     }
 }
 
 impl InstancePermit {
     /// Releases the permit without counting an ended instance, because none was created.
-    fn leave_unused(mut self) {
-        self.used = false;
+    fn release_unused(mut self) {
+        self.was_used = false;
     }
 }
 
 impl Drop for InstancePermit {
     fn drop(&mut self) {
-        self.pool.give_back(self.kind, self.used);
+        self.pool.release_permit(self.kind, self.was_used);
     }
 }

@@ -10,7 +10,7 @@ mod check;
 mod code_cache;
 mod compiler;
 mod config;
-mod copies;
+mod byte_arena;
 mod depth;
 mod engine;
 mod execution;

@@ -22,7 +22,7 @@ use wasmtime::component::{Component, ComponentExportIndex, InstancePre};
 /// share the code.
 #[derive(Clone)]
 pub struct CompiledPlugin {
-    inner: Arc<Inner>,
+    inner: Arc<PluginInner>,
 }
 
 /// Whether a plugin's native code was compiled or loaded from the cache.
@@ -34,11 +34,11 @@ pub enum CodeOrigin {
     Cached,
 }
 
-pub(crate) struct Inner {
+pub(crate) struct PluginInner {
     pub(crate) checked: CheckedPlugin,
     pub(crate) execution: ExecutionVersion,
     pub(crate) origin: CodeOrigin,
-    pub(crate) pre: InstancePre<State>,
+    pub(crate) instance_pre: InstancePre<State>,
     pub(crate) exports: Exports,
     pub(crate) config: Arc<EngineConfig>,
     /// The state version that the plugin reports. Set by the trial start.
@@ -84,7 +84,7 @@ pub(crate) struct LifecycleExports {
 
 impl Exports {
     /// Resolves the exports. Returns `None` if a required function is missing, which validation rules out.
-    pub(crate) fn of(component: &Component) -> Option<Self> {
+    pub(crate) fn resolve(component: &Component) -> Option<Self> {
         let find = |interface: &str, name: &str| {
             let interface = component.get_export_index(None, interface)?;
             component.get_export_index(Some(&interface), name)
@@ -126,14 +126,14 @@ impl Exports {
 }
 
 impl CompiledPlugin {
-    pub(crate) fn new(inner: Inner) -> Self {
+    pub(crate) fn new(inner: PluginInner) -> Self {
         Self { inner: Arc::new(inner) }
     }
 
     /// Starts and drops one instance, so that a plugin that cannot start is refused at upload instead of
     /// stopping replicas. Also records the plugin's state version.
     pub(crate) fn try_start(&self) -> Result<(), PluginRefusal> {
-        let name = "check/start".parse().map_err(|error: NameError| refused(&error))?;
+        let name = "check/start".parse().map_err(|error: NameError| start_refusal(&error))?;
         let group = GroupInfo { id: GroupId::CATALOG, name };
         let limits = GroupLimits {
             table_elements_max: u64::from(self.inner.config.table_elements_max),
@@ -144,14 +144,14 @@ impl CompiledPlugin {
         };
         match WasmInstance::start(self.inner.clone(), &group, &limits, Purpose::Trial) {
             Ok(Ok(mut instance)) => {
-                let version = instance.state_version().map_err(|fault| refused(&fault))?;
-                let version = version.map_err(|trap| refused(&format!("state-version: {trap}")))?;
+                let version = instance.state_version().map_err(|fault| start_refusal(&fault))?;
+                let version = version.map_err(|trap| start_refusal(&format!("state-version: {trap}")))?;
                 // This is the only writer, so it cannot fail.
                 let _ = self.inner.state_version.set(version);
                 Ok(())
             }
-            Ok(Err(trap)) => Err(refused(&trap)),
-            Err(fault) => Err(refused(&fault)),
+            Ok(Err(trap)) => Err(start_refusal(&trap)),
+            Err(fault) => Err(start_refusal(&fault)),
         }
     }
 
@@ -182,7 +182,7 @@ impl CompiledPlugin {
     }
 }
 
-fn refused(reason: &dyn fmt::Display) -> PluginRefusal {
+fn start_refusal(reason: &dyn fmt::Display) -> PluginRefusal {
     PluginRefusal::DoesNotStart { reason: shown(&reason.to_string()) }
 }
 
@@ -226,7 +226,7 @@ impl Plugin for CompiledPlugin {
     }
 
     fn has_capacity(&self) -> bool {
-        self.inner.instance_pool.has_room_to_stay(self.kind())
+        self.inner.instance_pool.has_long_lived_capacity(self.kind())
     }
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {

@@ -3,7 +3,7 @@
 use crate::{
     EngineConfig, WASMTIME_VERSION,
     check::FEATURES,
-    execution::{Rules, operator_costs},
+    execution::{ExecutionRules, operator_costs},
 };
 use quorate_types::ExecutionVersion;
 use std::num::NonZeroUsize;
@@ -35,7 +35,7 @@ const TABLE_KEEP_RESIDENT_BYTES: usize = 64 << 10;
 
 /// Returns the wasmtime configuration for an execution version, without a [`pool`].
 pub(crate) fn config(config: &EngineConfig, version: ExecutionVersion) -> Result<Config> {
-    let rules = Rules::of(version);
+    let rules = ExecutionRules::for_version(version);
     let mut settings = Config::new();
     // By default wasmtime loads the code of any release with its major version, including code that lacks a security fix.
     settings.module_version(ModuleVersionStrategy::Custom(format!("{WASMTIME_VERSION}/{version}")))?;

@@ -1,6 +1,6 @@
 //! Guarantees that plugins have enough native stack, on whichever thread they run.
 
-use crate::execution::Rules;
+use crate::execution::ExecutionRules;
 use quorate_types::ExecutionVersion;
 
 /// The stack for host functions that a plugin calls from its deepest frame.
@@ -14,7 +14,7 @@ const CALLER_RESERVE_BYTES: usize = 2 << 20;
 pub const THREAD_STACK_BYTES: usize = needed_bytes(ExecutionVersion::LATEST) + CALLER_RESERVE_BYTES;
 
 const fn needed_bytes(version: ExecutionVersion) -> usize {
-    Rules::of(version).stack_bytes + HOST_RESERVE_BYTES
+    ExecutionRules::for_version(version).stack_bytes + HOST_RESERVE_BYTES
 }
 
 /// Runs work that makes many plugin calls on one stack of [`THREAD_STACK_BYTES`], instead of one stack for each call.

@@ -1,6 +1,6 @@
 //! Holds the host-side state of an instance and of its current call.
 
-use crate::{copies::Copies, memory::MemoryLimiter, printed::Printed, random::RandomStream};
+use crate::{byte_arena::ByteArena, memory::MemoryLimiter, printed::Printed, random::RandomStream};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -91,7 +91,7 @@ pub(crate) struct State {
     pub(crate) event_key: Option<Bytes>,
     /// The topic of the last event, cached because the next event usually has the same one.
     pub(crate) topic: Option<Arc<str>>,
-    pub(crate) copies: Copies,
+    pub(crate) copies: ByteArena,
     pub(crate) timers: TimerChanges,
     pub(crate) proposals: Vec<Bytes>,
     pub(crate) store: Option<Overlay>,
@@ -138,7 +138,7 @@ impl State {
             events: Vec::new(),
             event_key: None,
             topic: None,
-            copies: Copies::default(),
+            copies: ByteArena::default(),
             timers: TimerChanges::new(),
             proposals: Vec::new(),
             store: None,

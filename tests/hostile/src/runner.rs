@@ -25,7 +25,7 @@ const MESSAGE_BYTES_MAX: usize = 2_000;
 fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
     ENGINE.get_or_init(|| {
-        let config = EngineConfig { instances_max: 256, verifies_rewinds: true, ..EngineConfig::default() };
+        let config = EngineConfig { instances_max: 256, verify_rewinds: true, ..EngineConfig::default() };
         Engine::new(&config).expect("the engine starts")
     })
 }

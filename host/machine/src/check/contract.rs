@@ -9,8 +9,8 @@ pub(crate) struct Interface {
 
 impl Interface {
     /// Returns the signature of the function `name`, if the interface has one.
-    pub(crate) fn function(&self, name: &str) -> Option<&'static str> {
-        self.functions.iter().find(|(known, _)| *known == name).map(|(_, function)| *function)
+    pub(crate) fn signature(&self, name: &str) -> Option<&'static str> {
+        self.functions.iter().find(|(known, _)| *known == name).map(|(_, signature)| *signature)
     }
 
     /// The qualified, versioned name under which components import or export the interface.

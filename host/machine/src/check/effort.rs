@@ -6,7 +6,7 @@
 //! functions of real programs, including an interpreter's main loop, stay far below the default limits.
 
 use super::PluginLimits;
-use super::structure::{at_most, invalid};
+use super::structure::{check_limit, invalid};
 use crate::PluginRefusal;
 use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
 
@@ -20,40 +20,40 @@ mod units {
     /// The cost of each instruction, and of each value that it produces.
     pub(super) const VALUE: u64 = 8;
     /// The cost of each value that is live at a branch.
-    pub(super) const ALIVE: u64 = 4;
+    pub(super) const LIVE_VALUE: u64 = 4;
     /// The divisor of the squared branch count.
     pub(super) const BRANCHES_SQUARED_PER_UNIT: u64 = 32;
 }
 
 #[derive(Default)]
-struct Effort {
+struct CompileEffort {
     values: u64,
-    alive: u64,
+    live_values: u64,
     branches: u64,
     loops: u64,
     /// For each open control frame, whether it is a loop.
-    open: Vec<bool>,
+    open_frames: Vec<bool>,
     loop_depth: u64,
-    loop_depth_most: u64,
+    peak_loop_depth: u64,
 }
 
-impl Effort {
-    fn add(&mut self, operator: &Operator<'_>, pushed: u64, alive: u64) {
+impl CompileEffort {
+    fn add(&mut self, operator: &Operator<'_>, pushed: u64, live_values: u64) {
         self.values = self.values.saturating_add(1 + pushed);
         let branches = match operator {
             Operator::Loop { .. } => {
                 self.loops += 1;
                 self.loop_depth += 1;
-                self.loop_depth_most = self.loop_depth_most.max(self.loop_depth);
-                self.open.push(true);
+                self.peak_loop_depth = self.peak_loop_depth.max(self.loop_depth);
+                self.open_frames.push(true);
                 1
             }
             Operator::Block { .. } | Operator::If { .. } => {
-                self.open.push(false);
+                self.open_frames.push(false);
                 1
             }
             Operator::End => {
-                if self.open.pop() == Some(true) {
+                if self.open_frames.pop() == Some(true) {
                     self.loop_depth -= 1;
                 }
                 0
@@ -63,14 +63,14 @@ impl Effort {
             _ => 0,
         };
         self.branches = self.branches.saturating_add(branches);
-        self.alive = self.alive.saturating_add(branches.saturating_mul(alive));
+        self.live_values = self.live_values.saturating_add(branches.saturating_mul(live_values));
     }
 
     fn units(&self) -> u64 {
         let squared = |count: u64| count.saturating_mul(count);
         [
             self.values.saturating_mul(units::VALUE),
-            self.alive.saturating_mul(units::ALIVE),
+            self.live_values.saturating_mul(units::LIVE_VALUE),
             squared(self.loops),
             squared(self.branches) / units::BRANCHES_SQUARED_PER_UNIT,
         ]
@@ -88,7 +88,7 @@ pub(crate) fn validate(
     function.read_locals(&mut body.get_binary_reader()).map_err(invalid)?;
     let locals = u64::from(function.len_locals());
     let mut operators = body.get_operators_reader().map_err(invalid)?;
-    let mut effort = Effort::default();
+    let mut effort = CompileEffort::default();
     while !operators.eof() {
         let (operator, offset) = operators.read_with_offset().map_err(invalid)?;
         let before = u64::from(function.operand_stack_height());
@@ -97,8 +97,8 @@ pub(crate) fn validate(
         effort.add(&operator, after.saturating_sub(before), locals + before.max(after));
     }
     operators.finish().map_err(invalid)?;
-    at_most("levels of nested loops in one function", effort.loop_depth_most, limits.loop_depth_max)?;
+    check_limit("levels of nested loops in one function", effort.peak_loop_depth, limits.loop_depth_max)?;
     let units = effort.units().saturating_add(units::FUNCTION + locals * units::LOCAL);
-    at_most("units of compilation effort in one function", units, limits.function_effort_max)?;
+    check_limit("units of compilation effort in one function", units, limits.function_effort_max)?;
     Ok(units)
 }

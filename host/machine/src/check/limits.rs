@@ -33,7 +33,7 @@ pub struct PluginLimits {
 impl PluginLimits {
     /// No limits, for plugins that were already accepted at upload. Lowering a limit must not stop the groups
     /// that run them.
-    pub(crate) const NONE: Self = Self {
+    pub(crate) const UNLIMITED: Self = Self {
         bytes_max: usize::MAX,
         modules_max: u32::MAX,
         instances_max: u32::MAX,

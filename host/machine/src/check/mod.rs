@@ -57,7 +57,7 @@ pub struct CheckedPlugin {
 }
 
 /// The maximum number of foreign imports that an error message lists.
-const NAMES_MAX: usize = 5;
+const LISTED_IMPORTS_MAX: usize = 5;
 
 /// Validates an uploaded plugin against the contract and `limits`.
 pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin, PluginRefusal> {
@@ -65,7 +65,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         return Err(PluginRefusal::TooLarge { bytes: bytes.len(), bytes_max: limits.bytes_max });
     }
     check_header(bytes)?;
-    let plugin = structure::read(bytes, limits)?;
+    let plugin = structure::parse(bytes, limits)?;
     check_versions(&plugin)?;
     check_imports(&plugin)?;
     check_exports(&plugin)?;
@@ -73,7 +73,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         digest: PluginDigest::of(bytes),
         bytes: bytes.len(),
         kind: kind(&plugin)?,
-        wasi: plugin.imports.iter().filter(|name| wasi::offers(name)).cloned().collect(),
+        wasi: plugin.imports.iter().filter(|name| wasi::is_supported(name)).cloned().collect(),
         has_lifecycle: plugin.exports.contains(&LIFECYCLE.full_name()),
         has_timers: plugin.exports.contains(&TIMERS.full_name()),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
@@ -86,12 +86,12 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
 }
 
 fn check_header(bytes: &[u8]) -> Result<(), PluginRefusal> {
-    let refused = |found: String| Err(PluginRefusal::NotWasm { found });
+    let not_wasm = |found: String| Err(PluginRefusal::NotWasm { found });
     if bytes.is_empty() {
-        return refused("an empty file".into());
+        return not_wasm("an empty file".into());
     }
     let Some(version) = bytes.strip_prefix(b"\0asm") else {
-        return refused(match std::str::from_utf8(&bytes[..bytes.len().min(64)]) {
+        return not_wasm(match std::str::from_utf8(&bytes[..bytes.len().min(64)]) {
             Ok(text) if text.trim_start().starts_with('(') => "WebAssembly in text format".into(),
             Ok(text) if text.trim_start().starts_with('<') => "an HTML or XML page".into(),
             Ok(text) => {
@@ -105,13 +105,13 @@ fn check_header(bytes: &[u8]) -> Result<(), PluginRefusal> {
     match version {
         [1, 0, 0, 0, ..] => Err(PluginRefusal::CoreModule),
         [_, 0, 1, 0, ..] => Ok(()),
-        _ => refused("a WebAssembly file with a binary version other than 1".into()),
+        _ => not_wasm("a WebAssembly file with a binary version other than 1".into()),
     }
 }
 
 /// Splits a qualified name into its interface and version. Returns `None` if it is not in the contract's
 /// package.
-fn split(name: &str) -> Option<(&str, &str)> {
+fn split_interface_name(name: &str) -> Option<(&str, &str)> {
     let name = name.strip_prefix(PACKAGE)?;
     Some(name.split_once('@').unwrap_or((name, "none")))
 }
@@ -123,7 +123,7 @@ fn check_versions(plugin: &Structure) -> Result<(), PluginRefusal> {
     let imports = plugin.imports.iter().map(|name| (name, IMPORTS));
     let exports = plugin.exports.iter().map(|name| (name, EXPORTS));
     for (name, interfaces) in imports.chain(exports) {
-        match split(name) {
+        match split_interface_name(name) {
             Some((interface, version)) if version != CONTRACT_VERSION && known(interfaces, interface) => {
                 return Err(PluginRefusal::WrongVersion {
                     name: shown(name),
@@ -147,13 +147,13 @@ fn check_imports(plugin: &Structure) -> Result<(), PluginRefusal> {
             (Some(interface), ComponentEntityType::Instance(id)) => {
                 check_imported_functions(plugin, interface, id, &mut foreign)?;
             }
-            (None, ComponentEntityType::Instance(_)) if wasi::offers(name) => {}
+            (None, ComponentEntityType::Instance(_)) if wasi::is_supported(name) => {}
             // Importing a value type needs nothing from the host.
             (_, ComponentEntityType::Type { created, .. }) if is_value_type(created) => {}
             _ => foreign.push(name.clone()),
         }
     }
-    if foreign.is_empty() { Ok(()) } else { Err(foreign_imports(&foreign)) }
+    if foreign.is_empty() { Ok(()) } else { Err(foreign_imports_refusal(&foreign)) }
 }
 
 fn check_imported_functions(
@@ -165,7 +165,7 @@ fn check_imported_functions(
     let types = plugin.types.as_ref();
     for (name, item) in &types[id].exports {
         let full_name = || format!("{}#{name}", interface.full_name());
-        match (item.ty, interface.function(name)) {
+        match (item.ty, interface.signature(name)) {
             (ComponentEntityType::Func(_), Some(expected)) => {
                 check_type(plugin, item.ty, expected, full_name)?;
             }
@@ -180,11 +180,11 @@ fn is_value_type(id: ComponentAnyTypeId) -> bool {
     matches!(id, ComponentAnyTypeId::Defined(_))
 }
 
-fn foreign_imports(foreign: &[String]) -> PluginRefusal {
+fn foreign_imports_refusal(foreign: &[String]) -> PluginRefusal {
     let mut names: Vec<String> =
-        foreign.iter().take(NAMES_MAX).map(|name| format!("\"{}\"", shown(name))).collect();
-    if foreign.len() > NAMES_MAX {
-        names.push(format!("{} more", foreign.len() - NAMES_MAX));
+        foreign.iter().take(LISTED_IMPORTS_MAX).map(|name| format!("\"{}\"", shown(name))).collect();
+    if foreign.len() > LISTED_IMPORTS_MAX {
+        names.push(format!("{} more", foreign.len() - LISTED_IMPORTS_MAX));
     }
     let advice = if foreign.iter().any(|name| name.starts_with("wasi:")) {
         "plugins cannot access files, the network or the environment, and only the deterministic subset of WASI \
@@ -209,7 +209,7 @@ fn check_exports(plugin: &Structure) -> Result<(), PluginRefusal> {
         let ComponentEntityType::Instance(id) = item.ty else {
             return Err(PluginRefusal::WrongType {
                 name: full_name,
-                found: type_text::entity(types, item.ty),
+                found: type_text::describe(types, item.ty),
                 expected: "instance".into(),
             });
         };
@@ -230,7 +230,7 @@ fn check_type(
     expected: &str,
     full_name: impl FnOnce() -> String,
 ) -> Result<(), PluginRefusal> {
-    let found = type_text::entity(plugin.types.as_ref(), item);
+    let found = type_text::describe(plugin.types.as_ref(), item);
     if found == expected {
         return Ok(());
     }
@@ -242,9 +242,9 @@ fn check_type(
 }
 
 fn kind(plugin: &Structure) -> Result<MachineKind, PluginRefusal> {
-    let stores = plugin.imports.contains(&STORE.full_name());
-    let saves = plugin.exports.contains(&SNAPSHOT.full_name());
-    match (stores, saves) {
+    let imports_store = plugin.imports.contains(&STORE.full_name());
+    let exports_snapshot = plugin.exports.contains(&SNAPSHOT.full_name());
+    match (imports_store, exports_snapshot) {
         (true, false) => Ok(MachineKind::Store),
         (false, true) => Ok(MachineKind::Memory),
         (true, true) => Err(PluginRefusal::TwoKinds),

@@ -16,7 +16,7 @@ pub(crate) struct Structure {
 }
 
 /// Parses and validates a component. Fails as soon as a limit is exceeded.
-pub(crate) fn read(bytes: &[u8], limits: &PluginLimits) -> Result<Structure, PluginRefusal> {
+pub(crate) fn parse(bytes: &[u8], limits: &PluginLimits) -> Result<Structure, PluginRefusal> {
     let mut validator = Validator::new_with_features(FEATURES);
     let mut parser = Parser::new(0);
     parser.set_features(FEATURES);
@@ -71,9 +71,9 @@ struct Counts<'a> {
     limits: &'a PluginLimits,
     /// The modules and components being parsed, outermost first. A component has its instantiation counts,
     /// and a module has `None`.
-    open: Vec<Option<Weight>>,
+    open_scopes: Vec<Option<InstanceCounts>>,
     /// The largest number of core instances that any component parsed so far creates when instantiated.
-    heaviest: u64,
+    peak_instances: u64,
     modules: u64,
     components: u64,
     functions: u64,
@@ -83,7 +83,7 @@ struct Counts<'a> {
 }
 
 #[derive(Default)]
-struct Weight {
+struct InstanceCounts {
     core_instances: u64,
     component_instances: u64,
 }
@@ -92,8 +92,8 @@ impl<'a> Counts<'a> {
     fn new(limits: &'a PluginLimits) -> Self {
         Self {
             limits,
-            open: Vec::new(),
-            heaviest: 0,
+            open_scopes: Vec::new(),
+            peak_instances: 0,
             modules: 0,
             components: 0,
             functions: 0,
@@ -104,57 +104,57 @@ impl<'a> Counts<'a> {
     }
 
     fn depth(&self) -> usize {
-        self.open.len()
+        self.open_scopes.len()
     }
 
     fn add(&mut self, payload: &Payload<'_>) -> Result<(), PluginRefusal> {
         match payload {
             Payload::Version { encoding: Encoding::Component, .. } => {
                 self.components += 1;
-                self.open.push(Some(Weight::default()));
+                self.open_scopes.push(Some(InstanceCounts::default()));
                 // The outermost component does not count as nested.
-                at_most("nested components", self.components - 1, self.limits.components_max)
+                check_limit("nested components", self.components - 1, self.limits.components_max)
             }
             Payload::Version { encoding: Encoding::Module, .. } => {
                 self.modules += 1;
-                self.open.push(None);
-                at_most("core modules", self.modules, self.limits.modules_max)
+                self.open_scopes.push(None);
+                check_limit("core modules", self.modules, self.limits.modules_max)
             }
             Payload::FunctionSection(section) => {
                 self.functions += u64::from(section.count());
-                at_most("functions", self.functions, self.limits.functions_max)
+                check_limit("functions", self.functions, self.limits.functions_max)
             }
             Payload::MemorySection(section) => {
                 self.memories += u64::from(section.count());
-                at_most("linear memories", self.memories, self.limits.memories_max)
+                check_limit("linear memories", self.memories, self.limits.memories_max)
             }
             Payload::TableSection(section) => {
                 self.tables += u64::from(section.count());
-                at_most("tables", self.tables, self.limits.tables_max)
+                check_limit("tables", self.tables, self.limits.tables_max)
             }
             Payload::CodeSectionEntry(body) => {
                 let bytes = u64::try_from(body.range().len()).unwrap_or(u64::MAX);
-                at_most("bytes in one function", bytes, self.limits.function_bytes_max)
+                check_limit("bytes in one function", bytes, self.limits.function_bytes_max)
             }
             Payload::InstanceSection(section) => {
                 for instance in section.clone() {
                     if let Instance::Instantiate { .. } = instance.map_err(invalid)? {
-                        self.weigh(|weight| weight.core_instances += 1);
+                        self.count_instance(|instances| instances.core_instances += 1);
                     }
                 }
-                self.check_weight()
+                self.check_instances()
             }
             Payload::ComponentInstanceSection(section) => {
                 for instance in section.clone() {
                     if let ComponentInstance::Instantiate { .. } = instance.map_err(invalid)? {
-                        self.weigh(|weight| weight.component_instances += 1);
+                        self.count_instance(|instances| instances.component_instances += 1);
                     }
                 }
-                self.check_weight()
+                self.check_instances()
             }
             Payload::End(_) => {
-                if let Some(Some(weight)) = self.open.pop() {
-                    self.heaviest = self.heaviest.max(self.total(&weight));
+                if let Some(Some(instances)) = self.open_scopes.pop() {
+                    self.peak_instances = self.peak_instances.max(self.instance_upper_bound(&instances));
                 }
                 Ok(())
             }
@@ -164,12 +164,12 @@ impl<'a> Counts<'a> {
 
     fn add_effort(&mut self, units: u64) -> Result<(), PluginRefusal> {
         self.effort = self.effort.saturating_add(units);
-        at_most("units of compilation effort", self.effort, self.limits.effort_max)
+        check_limit("units of compilation effort", self.effort, self.limits.effort_max)
     }
 
-    fn weigh(&mut self, add: impl FnOnce(&mut Weight)) {
-        if let Some(Some(weight)) = self.open.last_mut() {
-            add(weight);
+    fn count_instance(&mut self, add: impl FnOnce(&mut InstanceCounts)) {
+        if let Some(Some(instances)) = self.open_scopes.last_mut() {
+            add(instances);
         }
     }
 
@@ -177,20 +177,20 @@ impl<'a> Counts<'a> {
     /// instantiate components that were parsed before it ends, and none of those creates more than
     /// `peak_instances`. Without this bound, a few nested components that each instantiate the next several
     /// times would make the compiler expand millions of instances.
-    fn total(&self, weight: &Weight) -> u64 {
-        let nested = weight.component_instances.saturating_mul(self.heaviest.max(1));
-        weight.core_instances.saturating_add(nested)
+    fn instance_upper_bound(&self, instances: &InstanceCounts) -> u64 {
+        let nested = instances.component_instances.saturating_mul(self.peak_instances.max(1));
+        instances.core_instances.saturating_add(nested)
     }
 
-    fn check_weight(&self) -> Result<(), PluginRefusal> {
-        match self.open.last() {
-            Some(Some(weight)) => at_most("instances", self.total(weight), self.limits.instances_max),
+    fn check_instances(&self) -> Result<(), PluginRefusal> {
+        match self.open_scopes.last() {
+            Some(Some(instances)) => check_limit("instances", self.instance_upper_bound(instances), self.limits.instances_max),
             _ => Ok(()),
         }
     }
 }
 
-pub(super) fn at_most(what: &'static str, found: u64, max: impl Into<u64>) -> Result<(), PluginRefusal> {
+pub(super) fn check_limit(resource: &'static str, found: u64, max: impl Into<u64>) -> Result<(), PluginRefusal> {
     let max = max.into();
-    if found > max { Err(PluginRefusal::TooMany { what, found, max }) } else { Ok(()) }
+    if found > max { Err(PluginRefusal::TooMany { what: resource, found, max }) } else { Ok(()) }
 }

@@ -12,14 +12,14 @@ fn refusal(bytes: &[u8]) -> PluginRefusal {
 }
 
 /// Returns a store machine with `from` replaced by `to` in its WAT source.
-fn changed(from: &str, to: &str) -> Vec<u8> {
+fn patched_store_machine(from: &str, to: &str) -> Vec<u8> {
     let text = Guest::store().lifecycle("").text();
     assert!(text.contains(from), "{text}");
     wat(&text.replace(from, to))
 }
 
 #[test]
-fn both_kinds_are_told_apart() {
+fn detects_store_and_memory_machines() {
     let bytes = Guest::store().bytes();
     let plugin = check(&bytes, &PluginLimits::default()).expect("a store machine");
     assert_eq!((plugin.kind, plugin.has_lifecycle), (MachineKind::Store, false));
@@ -30,14 +30,14 @@ fn both_kinds_are_told_apart() {
 }
 
 #[test]
-fn a_plugin_over_the_limit_is_refused_before_it_is_read() {
+fn oversized_plugin_is_refused_before_parsing() {
     let limits = PluginLimits { bytes_max: 10, ..PluginLimits::default() };
     assert_eq!(check(&[b'x'; 11], &limits), Err(PluginRefusal::TooLarge { bytes: 11, bytes_max: 10 }));
     assert!(matches!(check(&[b'x'; 10], &limits), Err(PluginRefusal::NotWasm { .. })));
 }
 
 #[test]
-fn what_is_no_webassembly_is_named() {
+fn non_wasm_refusal_names_file_type() {
     let cases: [(&[u8], &str); 8] = [
         (b"", "an empty file"),
         (b"(component)", "text form"),
@@ -56,21 +56,21 @@ fn what_is_no_webassembly_is_named() {
 }
 
 #[test]
-fn a_message_repeats_no_control_characters_of_the_upload() {
+fn refusal_escapes_control_characters() {
     let message = refusal(b"\x1b[31mred\x07").to_string();
     assert!(message.contains("\\u{1b}[31mred\\u{7}"), "{message}");
     assert!(!message.chars().any(char::is_control));
 }
 
 #[test]
-fn a_core_module_is_told_how_to_become_a_component() {
+fn core_module_refusal_suggests_build_command() {
     let refusal = refusal(&wat("(module)"));
     assert_eq!(refusal, PluginRefusal::CoreModule);
     assert!(refusal.to_string().contains("quorate plugin build"), "{refusal}");
 }
 
 #[test]
-fn a_component_that_stops_in_the_middle_is_refused_wherever_it_stops() {
+fn truncated_component_is_refused() {
     let bytes = Guest::store().bytes();
     for length in (8..bytes.len()).step_by(7) {
         let refusal = refusal(&bytes[..length]);
@@ -83,25 +83,25 @@ fn a_component_that_stops_in_the_middle_is_refused_wherever_it_stops() {
 }
 
 #[test]
-fn damaged_bytes_never_panic() {
+fn corrupt_bytes_never_panic() {
     let bytes = Guest::memory().bytes();
-    for place in 0..bytes.len() {
+    for offset in 0..bytes.len() {
         for flip in [0x01, 0x80, 0xff] {
             let mut damaged = bytes.clone();
-            damaged[place] ^= flip;
+            damaged[offset] ^= flip;
             let _ = check(&damaged, &PluginLimits::default());
         }
     }
 }
 
 #[test]
-fn code_that_is_not_valid_is_refused() {
+fn invalid_code_is_refused() {
     let refusal = refusal(&wat("(component (core module (func (result i32))))"));
     assert!(matches!(refusal, PluginRefusal::Invalid { .. }), "{refusal}");
 }
 
 #[test]
-fn features_that_replicas_could_differ_by_are_refused() {
+fn nondeterministic_and_unsupported_features_are_refused() {
     let modules = [
         "(memory 1 1 shared)",
         "(func (param v128 v128 v128) (result v128)
@@ -117,7 +117,7 @@ fn features_that_replicas_could_differ_by_are_refused() {
 }
 
 #[test]
-fn foreign_imports_are_named() {
+fn refusal_names_foreign_imports() {
     let guest = Guest::store().top(r#"(import "acme:clock/now@1.0.0" (instance))"#);
     let message = refusal(&guest.bytes()).to_string();
     assert!(
@@ -127,7 +127,7 @@ fn foreign_imports_are_named() {
 }
 
 #[test]
-fn what_of_wasi_is_not_offered_is_refused_with_advice() {
+fn unsupported_wasi_imports_are_refused_with_advice() {
     let wasi = r#"(import "wasi:keyvalue/store@0.2.3" (instance (export "now" (func))))
         (import "wasi:http/types@0.2.3" (instance))"#;
     let message = refusal(&Guest::store().top(wasi).bytes()).to_string();
@@ -136,14 +136,14 @@ fn what_of_wasi_is_not_offered_is_refused_with_advice() {
 }
 
 #[test]
-fn of_many_foreign_imports_the_first_few_are_named() {
+fn long_foreign_import_list_is_truncated() {
     let imports: String = (0..20).map(|number| format!(r#"(import "f{number}" (func))"#)).collect();
     let message = refusal(&Guest::store().top(&imports).bytes()).to_string();
     assert!(message.contains("\"f4\", 15 more,"), "{message}");
 }
 
 #[test]
-fn imports_of_every_sort_are_foreign() {
+fn unknown_imports_of_every_kind_are_refused() {
     for import in [
         r#"(import "a" (core module))"#,
         r#"(import "a" (component))"#,
@@ -157,14 +157,14 @@ fn imports_of_every_sort_are_foreign() {
 }
 
 #[test]
-fn a_type_that_is_imported_by_value_is_no_foreign_import() {
+fn value_type_import_is_allowed() {
     let guest = Guest::store().top(r#"(type $t (enum "a")) (import "level" (type (eq $t)))"#);
     check(&guest.bytes(), &PluginLimits::default()).expect("`use host.{level}` in a world generates such an import");
 }
 
 #[test]
-fn a_function_the_contract_does_not_have_is_foreign() {
-    let refusal = refusal(&changed(
+fn unknown_host_function_is_refused() {
+    let refusal = refusal(&patched_store_machine(
         r#"(export "random" (func (result u64)))"#,
         r#"(export "random" (func (result u64))) (export "now" (func (result u64)))"#,
     ));
@@ -173,9 +173,9 @@ fn a_function_the_contract_does_not_have_is_foreign() {
 }
 
 #[test]
-fn another_version_is_refused_with_both_versions() {
+fn contract_version_mismatch_reports_both_versions() {
     for (name, found) in [("host@0.2.0", "0.2.0"), ("host@0.1.1", "0.1.1"), ("host", "none")] {
-        let refusal = refusal(&changed("quorate:machine/host@0.1.0", &format!("quorate:machine/{name}")));
+        let refusal = refusal(&patched_store_machine("quorate:machine/host@0.1.0", &format!("quorate:machine/{name}")));
         assert_eq!(
             refusal,
             PluginRefusal::WrongVersion {
@@ -185,7 +185,7 @@ fn another_version_is_refused_with_both_versions() {
             }
         );
     }
-    let refusal = refusal(&changed("quorate:machine/machine@0.1.0", "quorate:machine/machine@1.0.0"));
+    let refusal = refusal(&patched_store_machine("quorate:machine/machine@0.1.0", "quorate:machine/machine@1.0.0"));
     assert!(
         matches!(refusal, PluginRefusal::WrongVersion { .. }),
         "exports must be checked too: {refusal}"
@@ -193,26 +193,26 @@ fn another_version_is_refused_with_both_versions() {
 }
 
 #[test]
-fn a_component_without_machine_is_refused() {
-    let refusal = refusal(&changed("quorate:machine/machine@0.1.0", "acme:other/machine@0.1.0"));
+fn missing_machine_export_is_refused() {
+    let refusal = refusal(&patched_store_machine("quorate:machine/machine@0.1.0", "acme:other/machine@0.1.0"));
     assert_eq!(refusal, PluginRefusal::MissingExport { name: "quorate:machine/machine@0.1.0".into() });
 }
 
 #[test]
-fn a_missing_function_is_named() {
-    for (interface, function, lost) in [
+fn refusal_names_missing_function() {
+    for (interface, function, removed_export) in [
         ("machine", "query", r#"(export "query" (func $query))"#),
         ("lifecycle", "shutdown", r#"(export "shutdown" (func $shutdown))"#),
     ] {
-        let refusal = refusal(&changed(lost, ""));
+        let refusal = refusal(&patched_store_machine(removed_export, ""));
         let name = format!("quorate:machine/{interface}@0.1.0#{function}");
         assert_eq!(refusal, PluginRefusal::MissingExport { name });
     }
 }
 
 #[test]
-fn an_export_of_another_type_is_shown_beside_the_right_one() {
-    let refusal = refusal(&changed(r#"(param "request" (list u8))"#, r#"(param "request" string)"#));
+fn export_type_mismatch_reports_both_types() {
+    let refusal = refusal(&patched_store_machine(r#"(param "request" (list u8))"#, r#"(param "request" string)"#));
     assert_eq!(
         refusal,
         PluginRefusal::WrongType {
@@ -224,8 +224,8 @@ fn an_export_of_another_type_is_shown_beside_the_right_one() {
 }
 
 #[test]
-fn an_export_that_is_no_interface_is_refused() {
-    let refusal = refusal(&changed(
+fn non_interface_export_is_refused() {
+    let refusal = refusal(&patched_store_machine(
         r#"(export "quorate:machine/machine@0.1.0" (instance $i-machine))"#,
         r#"(component $c) (export "quorate:machine/machine@0.1.0" (component $c))"#,
     ));
@@ -233,22 +233,22 @@ fn an_export_that_is_no_interface_is_refused() {
 }
 
 #[test]
-fn an_import_of_another_type_is_refused() {
-    let refusal = refusal(&changed(r#""warn" "error""#, r#""warning" "error""#));
+fn import_type_mismatch_is_refused() {
+    let refusal = refusal(&patched_store_machine(r#""warn" "error""#, r#""warning" "error""#));
     let PluginRefusal::WrongType { name, found, .. } = refusal else { panic!("{refusal}") };
     assert_eq!(name, "quorate:machine/host@0.1.0#log");
     assert!(found.contains("warning"), "{found}");
 }
 
 #[test]
-fn unknown_exports_are_let_be() {
+fn unknown_exports_are_ignored() {
     // QuickJS adds an extra export.
     let guest = Guest::store().top(r#"(component $extra) (export "extra" (component $extra))"#);
     check(&guest.bytes(), &PluginLimits::default()).expect("extra exports are allowed");
 }
 
 #[test]
-fn a_plugin_is_of_exactly_one_kind() {
+fn plugin_must_have_exactly_one_kind() {
     // Both kinds: a memory machine, which exports `snapshot`, that also imports `store`.
     let text = Guest::memory().text();
     let store = r#"(component (import "quorate:machine/store@0.1.0" (instance))"#;
@@ -258,7 +258,7 @@ fn a_plugin_is_of_exactly_one_kind() {
 }
 
 #[test]
-fn every_part_is_counted() {
+fn every_plugin_limit_is_enforced() {
     let defaults = PluginLimits::default;
     let cases = [
         ("core modules", PluginLimits { modules_max: 1, ..defaults() }),
@@ -283,7 +283,7 @@ fn every_part_is_counted() {
 }
 
 #[test]
-fn components_that_unfold_into_millions_of_instances_are_refused() {
+fn exponential_instantiation_is_refused() {
     // Each component instantiates the previous one ten times, so a few hundred bytes yield ten million module
     // instances.
     let mut text = String::from("(component $c0 (core module $m) (core instance (instantiate $m)))");
@@ -298,34 +298,34 @@ fn components_that_unfold_into_millions_of_instances_are_refused() {
 
 /// Builds a component with one function that has `locals` locals. Its body is `before`, `text` and `after`,
 /// each repeated `count` times.
-fn repeated(locals: usize, before: &str, count: usize, text: &str, after: &str) -> Vec<u8> {
+fn repetitive_function(locals: usize, before: &str, count: usize, text: &str, after: &str) -> Vec<u8> {
     let locals = "i32 ".repeat(locals);
     let body = before.repeat(count) + &text.repeat(count) + &after.repeat(count);
     wat(&format!("(component (core module (func (local {locals}) {body})))"))
 }
 
 #[test]
-fn functions_that_take_minutes_to_compile_are_refused_in_no_time() {
-    let refused = |bytes: &[u8], expected: &str| {
+fn slow_to_compile_functions_are_refused() {
+    let assert_refused = |bytes: &[u8], expected: &str| {
         let refusal = refusal(bytes);
         assert!(matches!(refusal, PluginRefusal::TooMany { what, .. } if what == expected), "{refusal}");
     };
-    let one = "units of compilation effort in one function";
+    let effort_limit = "units of compilation effort in one function";
     // These functions of 30 to 250 KB each take between twenty seconds and several minutes to compile.
-    refused(&repeated(4_000, "", 8_000, "local.get 3 if i32.const 1 local.set 9 end ", ""), one);
-    refused(&repeated(20_000, "", 4_000, "loop local.get 3 br_if 0 end ", ""), one);
-    refused(&repeated(1, "", 12_000, "loop local.get 0 br_if 0 end ", ""), one);
-    refused(
-        &repeated(1, "loop ", 150, "", "local.get 0 br_if 0 end "),
+    assert_refused(&repetitive_function(4_000, "", 8_000, "local.get 3 if i32.const 1 local.set 9 end ", ""), effort_limit);
+    assert_refused(&repetitive_function(20_000, "", 4_000, "loop local.get 3 br_if 0 end ", ""), effort_limit);
+    assert_refused(&repetitive_function(1, "", 12_000, "loop local.get 0 br_if 0 end ", ""), effort_limit);
+    assert_refused(
+        &repetitive_function(1, "loop ", 150, "", "local.get 0 br_if 0 end "),
         "levels of nested loops in one function",
     );
     // A branch table counts each of its targets.
     let table = format!("local.get 0 br_table {} ", "0 ".repeat(1_000));
-    refused(&repeated(300, "", 100, &format!("block {table} end "), ""), one);
+    assert_refused(&repetitive_function(300, "", 100, &format!("block {table} end "), ""), effort_limit);
 }
 
 #[test]
-fn functions_that_do_nothing_take_their_time_as_well() {
+fn empty_functions_and_locals_count_as_compile_effort() {
     // In measurements, thousands of empty functions take seconds to compile, and so do millions of locals
     // declared in a few kilobytes.
     let limits = PluginLimits { effort_max: 300_000, ..PluginLimits::default() };
@@ -345,7 +345,7 @@ fn functions_that_do_nothing_take_their_time_as_well() {
 
 #[test]
 fn large_ordinary_functions_pass() {
-    let passes = |bytes: &[u8]| {
+    let assert_within_limits = |bytes: &[u8]| {
         let refusal = refusal(bytes);
         assert!(
             matches!(refusal, PluginRefusal::MissingExport { .. }),
@@ -356,18 +356,18 @@ fn large_ordinary_functions_pass() {
     // deep.
     let cases: String = (0..1_000).map(|case| format!("{case} ")).collect();
     let switch = format!("local.get 0 br_table {cases} end ");
-    passes(&wat(&format!(
+    assert_within_limits(&wat(&format!(
         "(component (core module (func (local {}) {} {switch} {})))",
         "i32 ".repeat(200),
         "block ".repeat(1_001),
         "local.get 1 local.set 2 br 0 end ".repeat(1_000)
     )));
-    passes(&repeated(200, "", 50_000, "local.get 3 local.set 4 ", ""));
-    passes(&repeated(200, "loop ", 20, "", "local.get 0 br_if 0 end "));
+    assert_within_limits(&repetitive_function(200, "", 50_000, "local.get 3 local.set 4 ", ""));
+    assert_within_limits(&repetitive_function(200, "loop ", 20, "", "local.get 0 br_if 0 end "));
 }
 
 #[test]
-fn types_that_unfold_exponentially_are_cut() {
+fn exponentially_nested_type_is_truncated_in_refusal() {
     let mut types = String::from("(type $t0 (tuple u8 u8))");
     for level in 1..16 {
         types += &format!("(type $t{level} (tuple $t{0} $t{0}))", level - 1);
@@ -381,7 +381,7 @@ fn types_that_unfold_exponentially_are_cut() {
 }
 
 #[test]
-fn the_contract_is_that_of_the_wit_file() {
+fn contract_matches_wit_file() {
     let wit = include_str!("../../../../wit/machine.wit");
     assert!(wit.contains(&format!("package quorate:machine@{};", crate::CONTRACT_VERSION)));
     for interface in super::IMPORTS.iter().chain(super::EXPORTS) {
@@ -393,12 +393,12 @@ fn the_contract_is_that_of_the_wit_file() {
         for (name, function) in interface.functions {
             let line = declared.iter().find(|line| line.trim_start().starts_with(&format!("{name}: ")));
             let line = line.expect(name).trim().trim_end_matches(';');
-            let named = function
+            let with_type_names = function
                 .replace("record { id: u64, name: string }", "group-info")
                 .replace("record { tenant: option<string>, name: string, role: string }", "identity")
                 .replace("enum { trace, debug, info, warn, error }", "level")
                 .replace("record { key: list<u8>, value: list<u8> }", "pair");
-            assert_eq!(line, format!("{name}: {named}"));
+            assert_eq!(line, format!("{name}: {with_type_names}"));
         }
     }
 }

@@ -11,7 +11,7 @@ use wasmparser::types::TypesRef;
 const TEXT_BYTES_MAX: usize = 512;
 
 /// Formats a function's signature. For any other item, returns the name of its kind.
-pub(crate) fn entity(types: TypesRef<'_>, item: ComponentEntityType) -> String {
+pub(crate) fn describe(types: TypesRef<'_>, item: ComponentEntityType) -> String {
     match item {
         ComponentEntityType::Func(id) => function(types, id),
         ComponentEntityType::Module(_) => "core module".into(),
@@ -24,26 +24,26 @@ pub(crate) fn entity(types: TypesRef<'_>, item: ComponentEntityType) -> String {
 
 fn function(types: TypesRef<'_>, id: ComponentFuncTypeId) -> String {
     let function = &types[id];
-    let mut text = Text { types, text: String::new() };
+    let mut text = TypeWriter { types, text: String::new() };
     if function.async_ {
         text.push("async ");
     }
     text.push("func(");
-    text.fields(function.params.iter().map(|(name, value)| (name.as_str(), Some(*value))));
+    text.write_fields(function.params.iter().map(|(name, value)| (name.as_str(), Some(*value))));
     text.push(")");
     if let Some(result) = function.result {
         text.push(" -> ");
-        text.value(result);
+        text.write_value(result);
     }
     text.finish()
 }
 
-struct Text<'a> {
+struct TypeWriter<'a> {
     types: TypesRef<'a>,
     text: String,
 }
 
-impl Text<'_> {
+impl TypeWriter<'_> {
     fn is_full(&self) -> bool {
         self.text.len() > TEXT_BYTES_MAX
     }
@@ -62,12 +62,12 @@ impl Text<'_> {
         self.text
     }
 
-    fn fields<'n>(&mut self, fields: impl Iterator<Item = (&'n str, Option<ComponentValType>)>) {
-        for (place, (name, value)) in fields.enumerate() {
+    fn write_fields<'n>(&mut self, fields: impl Iterator<Item = (&'n str, Option<ComponentValType>)>) {
+        for (index, (name, value)) in fields.enumerate() {
             if self.is_full() {
                 return;
             }
-            if place > 0 {
+            if index > 0 {
                 self.push(", ");
             }
             self.push(name);
@@ -75,80 +75,80 @@ impl Text<'_> {
                 if !name.is_empty() {
                     self.push(": ");
                 }
-                self.value(value);
+                self.write_value(value);
             }
         }
     }
 
-    fn value(&mut self, value: ComponentValType) {
+    fn write_value(&mut self, value: ComponentValType) {
         if self.is_full() {
             return;
         }
         match value {
             ComponentValType::Primitive(primitive) => self.push(&primitive.to_string()),
-            ComponentValType::Type(id) => self.defined(&self.types[id].clone()),
+            ComponentValType::Type(id) => self.write_defined(&self.types[id].clone()),
         }
     }
 
-    fn wrapped(&mut self, name: &str, values: &[Option<ComponentValType>]) {
+    fn write_generic(&mut self, name: &str, values: &[Option<ComponentValType>]) {
         self.push(name);
         self.push("<");
-        for (place, value) in values.iter().enumerate() {
-            if place > 0 {
+        for (index, value) in values.iter().enumerate() {
+            if index > 0 {
                 self.push(", ");
             }
             match value {
-                Some(value) => self.value(*value),
+                Some(value) => self.write_value(*value),
                 None => self.push("_"),
             }
         }
         self.push(">");
     }
 
-    fn braced<'n>(&mut self, name: &str, fields: impl Iterator<Item = (&'n str, Option<ComponentValType>)>) {
+    fn write_braced<'n>(&mut self, name: &str, fields: impl Iterator<Item = (&'n str, Option<ComponentValType>)>) {
         self.push(name);
         self.push(" { ");
-        self.fields(fields);
+        self.write_fields(fields);
         self.push(" }");
     }
 
-    fn defined(&mut self, defined: &ComponentDefinedType) {
+    fn write_defined(&mut self, defined: &ComponentDefinedType) {
         match defined {
             ComponentDefinedType::Primitive(primitive) => self.push(&primitive.to_string()),
             ComponentDefinedType::Record(record) => {
-                self.braced(
+                self.write_braced(
                     "record",
                     record.fields.iter().map(|(name, value)| (name.as_str(), Some(*value))),
                 );
             }
             ComponentDefinedType::Variant(variant) => {
-                self.braced("variant", variant.cases.iter().map(|(name, case)| (name.as_str(), case.ty)));
+                self.write_braced("variant", variant.cases.iter().map(|(name, case)| (name.as_str(), case.ty)));
             }
             ComponentDefinedType::Flags(names) => {
-                self.braced("flags", names.iter().map(|name| (name.as_str(), None)));
+                self.write_braced("flags", names.iter().map(|name| (name.as_str(), None)));
             }
             ComponentDefinedType::Enum(names) => {
-                self.braced("enum", names.iter().map(|name| (name.as_str(), None)));
+                self.write_braced("enum", names.iter().map(|name| (name.as_str(), None)));
             }
             ComponentDefinedType::Tuple(tuple) => {
                 self.push("tuple<");
-                self.fields(tuple.types.iter().map(|value| ("", Some(*value))));
+                self.write_fields(tuple.types.iter().map(|value| ("", Some(*value))));
                 self.push(">");
             }
-            ComponentDefinedType::List { element, .. } => self.wrapped("list", &[Some(*element)]),
+            ComponentDefinedType::List { element, .. } => self.write_generic("list", &[Some(*element)]),
             ComponentDefinedType::FixedLengthList { element, length, .. } => {
                 self.push(&format!("list of {length} "));
-                self.value(*element);
+                self.write_value(*element);
             }
             ComponentDefinedType::Map { key, value, .. } => {
-                self.wrapped("map", &[Some(*key), Some(*value)]);
+                self.write_generic("map", &[Some(*key), Some(*value)]);
             }
-            ComponentDefinedType::Option { ty, .. } => self.wrapped("option", &[Some(*ty)]),
+            ComponentDefinedType::Option { ty, .. } => self.write_generic("option", &[Some(*ty)]),
             ComponentDefinedType::Result { ok: None, err: None, .. } => self.push("result"),
             ComponentDefinedType::Result { ok: Some(ok), err: None, .. } => {
-                self.wrapped("result", &[Some(*ok)]);
+                self.write_generic("result", &[Some(*ok)]);
             }
-            ComponentDefinedType::Result { ok, err, .. } => self.wrapped("result", &[*ok, *err]),
+            ComponentDefinedType::Result { ok, err, .. } => self.write_generic("result", &[*ok, *err]),
             ComponentDefinedType::Own(_) => self.push("own<…>"),
             ComponentDefinedType::Borrow(_) => self.push("borrow<…>"),
             ComponentDefinedType::Future { .. } => self.push("future<…>"),

@@ -17,53 +17,53 @@ const LENGTH_BYTES: usize = 8;
 /// The extension of complete files.
 const EXTENSION: &str = ".code";
 /// The extension of files that are still being written.
-const UNFINISHED_EXTENSION: &str = ".new";
+const TEMPORARY_EXTENSION: &str = ".new";
 /// The number of hex digits of the hashed fingerprint in a file name.
-const TERMS_DIGITS: usize = 16;
+const FINGERPRINT_DIGITS: usize = 16;
 
 /// The reason that a cache file cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Refused {
+pub(super) enum CacheMiss {
     #[error("the cache file does not exist")]
     Missing,
     #[error("failed to read the cache file: {0}")]
     Unreadable(String),
     #[error("the cache file is corrupt")]
-    Damaged,
+    Corrupt,
     #[error("the cache file belongs to another plugin, engine, CPU or node")]
-    Foreign,
+    HeaderMismatch,
     #[error("the engine rejected the cache file: {0}")]
-    Engine(String),
+    RejectedByEngine(String),
 }
 
 /// Returns the file name suffix for code compiled under `fingerprint`.
-pub(super) fn suffix(terms: &str) -> String {
-    let digest = Sha256::digest(terms.as_bytes());
-    let short: String = digest.iter().take(TERMS_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect();
+pub(super) fn suffix(fingerprint: &str) -> String {
+    let digest = Sha256::digest(fingerprint.as_bytes());
+    let short: String = digest.iter().take(FINGERPRINT_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect();
     format!("-{short}{EXTENSION}")
 }
 
 /// Whether `name` is the name of a complete cache file, with any fingerprint.
-pub(super) fn is_whole(name: &str) -> bool {
-    let terms = name.strip_suffix(EXTENSION).and_then(|name| name.rsplit_once('-'));
-    terms.is_some_and(|(_, terms)| {
-        terms.len() == TERMS_DIGITS && terms.bytes().all(|byte| byte.is_ascii_hexdigit())
+pub(super) fn is_complete(name: &str) -> bool {
+    let fingerprint = name.strip_suffix(EXTENSION).and_then(|name| name.rsplit_once('-'));
+    fingerprint.is_some_and(|(_, fingerprint)| {
+        fingerprint.len() == FINGERPRINT_DIGITS && fingerprint.bytes().all(|byte| byte.is_ascii_hexdigit())
     })
 }
 
 /// Whether `name` is the name of a temporary file created by `write`.
-pub(super) fn is_unfinished(name: &str) -> bool {
-    let writer = name.strip_suffix(UNFINISHED_EXTENSION).and_then(|name| name.rsplit_once('.'));
+pub(super) fn is_temporary(name: &str) -> bool {
+    let writer = name.strip_suffix(TEMPORARY_EXTENSION).and_then(|name| name.rsplit_once('.'));
     let numbers = writer.and_then(|(_, writer)| writer.split_once('-'));
     let is_number = |text: &str| text.parse::<u64>().is_ok();
-    numbers.is_some_and(|(process, number)| is_number(process) && is_number(number))
+    numbers.is_some_and(|(process, sequence)| is_number(process) && is_number(sequence))
 }
 
 /// Writes a file atomically.
 ///
 /// The file is not synced: if a power failure truncates it, its checksum fails.
 pub(super) fn write(path: &Path, header: &str, code: &[u8]) -> io::Result<()> {
-    static NUMBER: AtomicU64 = AtomicU64::new(0);
+    static NEXT_SEQUENCE: AtomicU64 = AtomicU64::new(0);
     let mut rest = Vec::with_capacity(LENGTH_BYTES + header.len() + code.len());
     rest.extend_from_slice(&header.len().to_le_bytes());
     rest.extend_from_slice(header.as_bytes());
@@ -72,8 +72,8 @@ pub(super) fn write(path: &Path, header: &str, code: &[u8]) -> io::Result<()> {
     bytes.extend_from_slice(MAGIC);
     bytes.extend_from_slice(&Sha256::digest(&rest));
     bytes.append(&mut rest);
-    let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-    let temporary = path.with_extension(format!("{}-{number}{UNFINISHED_EXTENSION}", process::id()));
+    let sequence = NEXT_SEQUENCE.fetch_add(1, Ordering::Relaxed);
+    let temporary = path.with_extension(format!("{}-{sequence}{TEMPORARY_EXTENSION}", process::id()));
     let written = fs::write(&temporary, &bytes).and_then(|()| fs::rename(&temporary, path));
     if written.is_err() {
         let _ = fs::remove_file(&temporary);
@@ -82,7 +82,7 @@ pub(super) fn write(path: &Path, header: &str, code: &[u8]) -> io::Result<()> {
 }
 
 /// Sets the file's access time to now. Many systems update it only once a day, or never.
-pub(super) fn note_use(path: &Path) {
+pub(super) fn touch(path: &Path) {
     let opened = fs::File::options().write(true).open(path);
     let now = fs::FileTimes::new().set_accessed(SystemTime::now());
     // If this fails, the file merely appears older than it is.
@@ -90,24 +90,24 @@ pub(super) fn note_use(path: &Path) {
 }
 
 /// Returns the code in a file, if the file is intact and its header equals `header`.
-pub(super) fn read(path: &Path, header: &str) -> Result<Vec<u8>, Refused> {
+pub(super) fn read(path: &Path, header: &str) -> Result<Vec<u8>, CacheMiss> {
     let mut bytes = match fs::read(path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Refused::Missing),
-        Err(error) => return Err(Refused::Unreadable(error.to_string())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(CacheMiss::Missing),
+        Err(error) => return Err(CacheMiss::Unreadable(error.to_string())),
     };
-    let code_begins = code_begins(&bytes, header)?;
-    Ok(bytes.split_off(code_begins))
+    let code_offset = code_offset(&bytes, header)?;
+    Ok(bytes.split_off(code_offset))
 }
 
-fn code_begins(bytes: &[u8], header: &str) -> Result<usize, Refused> {
-    let rest = bytes.strip_prefix(MAGIC).ok_or(Refused::Damaged)?;
-    let (checksum, rest) = rest.split_at_checked(CHECKSUM_BYTES).ok_or(Refused::Damaged)?;
+fn code_offset(bytes: &[u8], header: &str) -> Result<usize, CacheMiss> {
+    let rest = bytes.strip_prefix(MAGIC).ok_or(CacheMiss::Corrupt)?;
+    let (checksum, rest) = rest.split_at_checked(CHECKSUM_BYTES).ok_or(CacheMiss::Corrupt)?;
     if Sha256::digest(rest).as_slice() != checksum {
-        return Err(Refused::Damaged);
+        return Err(CacheMiss::Corrupt);
     }
-    let (length, rest) = rest.split_first_chunk::<LENGTH_BYTES>().ok_or(Refused::Damaged)?;
-    let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| Refused::Damaged)?;
-    let (found, code) = rest.split_at_checked(length).ok_or(Refused::Damaged)?;
-    if found == header.as_bytes() { Ok(bytes.len() - code.len()) } else { Err(Refused::Foreign) }
+    let (length, rest) = rest.split_first_chunk::<LENGTH_BYTES>().ok_or(CacheMiss::Corrupt)?;
+    let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| CacheMiss::Corrupt)?;
+    let (found, code) = rest.split_at_checked(length).ok_or(CacheMiss::Corrupt)?;
+    if found == header.as_bytes() { Ok(bytes.len() - code.len()) } else { Err(CacheMiss::HeaderMismatch) }
 }

@@ -7,7 +7,7 @@
 mod file;
 mod processor;
 
-use file::Refused;
+use file::CacheMiss;
 use quorate_types::{CodeId, ExecutionVersion, PluginDigest};
 use std::{
     fs, io,
@@ -17,7 +17,7 @@ use std::{
 use wasmtime::{Engine, Result, component::Component};
 
 /// The age at which a temporary file counts as left over from an interrupted write.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(60 * 60);
+const STALE_TEMPORARY_AGE: Duration = Duration::from_secs(60 * 60);
 
 /// The default size limit of a shared cache directory.
 const SHARED_BYTES_MAX: u64 = 1 << 30;
@@ -26,7 +26,7 @@ const SHARED_BYTES_MAX: u64 = 1 << 30;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CodeCacheConfig {
     /// A directory dedicated to the cache.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// Identifies the directory's owner. Code compiled by another owner is never loaded, and is removed along
     /// with all unrelated files. With `None`, all programs of one user share the directory, and no other user
     /// may write to it.
@@ -39,69 +39,69 @@ pub struct CodeCacheConfig {
 impl CodeCacheConfig {
     /// Returns the configuration for a directory that all programs of one user share.
     #[must_use]
-    pub fn shared(folder: impl Into<PathBuf>) -> Self {
-        Self { folder: folder.into(), owner: None, bytes_max: SHARED_BYTES_MAX }
+    pub fn shared(directory: impl Into<PathBuf>) -> Self {
+        Self { directory: directory.into(), owner: None, bytes_max: SHARED_BYTES_MAX }
     }
 }
 
 /// One engine's on-disk cache of compiled plugins.
 pub(crate) struct CodeCache {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Identifies the engine build, the CPU features and the owner. A file's header must match it.
-    terms: String,
+    fingerprint: String,
     bytes_max: u64,
 }
 
 impl CodeCache {
     /// Opens the directory, and removes the files that its owner cannot use. `build` identifies the engine build.
     pub(crate) fn open(config: &CodeCacheConfig, build: &str) -> io::Result<Self> {
-        create_private(&config.folder)?;
-        if let Err(error) = check_private(&config.folder) {
+        create_private(&config.directory)?;
+        if let Err(error) = check_private(&config.directory) {
             // The contents of a shared directory, which the user chose, must not be deleted.
             if config.owner.is_none() || error.kind() != io::ErrorKind::PermissionDenied {
                 return Err(error);
             }
-            tracing::warn!(directory = %config.folder.display(), %error, "discarding cached code; plugins will be recompiled");
-            make_private(&config.folder)?;
+            tracing::warn!(directory = %config.directory.display(), %error, "discarding cached code; plugins will be recompiled");
+            make_private(&config.directory)?;
         }
         let owner = config.owner.as_deref().unwrap_or("all programs of one user");
-        let terms = format!("{build}\n{}\n{owner}", processor::features());
-        let suffix = file::suffix(&terms);
-        for entry in fs::read_dir(&config.folder)? {
+        let fingerprint = format!("{build}\n{}\n{owner}", processor::features());
+        let suffix = file::suffix(&fingerprint);
+        for entry in fs::read_dir(&config.directory)? {
             let entry = entry?;
-            let Some(metadata) = unless_gone(entry.metadata())? else { continue };
+            let Some(metadata) = ignore_not_found(entry.metadata())? else { continue };
             if !metadata.is_file() {
                 continue;
             }
             let name = entry.file_name().to_string_lossy().into_owned();
-            let is_useless = if config.owner.is_some() {
+            let should_remove = if config.owner.is_some() {
                 // Any other file comes from another version, CPU or owner, or from an interrupted write.
                 !name.ends_with(&suffix)
             } else {
                 // Other engines may need the code that this one cannot use, and unrelated files belong to the
                 // user.
-                let is_old = metadata.modified()?.elapsed().is_ok_and(|elapsed| elapsed > WRITTEN_WITHIN);
-                is_old && file::is_unfinished(&name)
+                let is_old = metadata.modified()?.elapsed().is_ok_and(|elapsed| elapsed > STALE_TEMPORARY_AGE);
+                is_old && file::is_temporary(&name)
             };
-            if is_useless {
-                unless_gone(fs::remove_file(entry.path()))?;
+            if should_remove {
+                ignore_not_found(fs::remove_file(entry.path()))?;
             }
         }
-        let cache = Self { folder: config.folder.clone(), terms, bytes_max: config.bytes_max };
-        cache.make_room()?;
+        let cache = Self { directory: config.directory.clone(), fingerprint, bytes_max: config.bytes_max };
+        cache.evict()?;
         Ok(cache)
     }
 
     /// Evicts the least recently used files until the cache fits in `bytes_max`. Scans the directory each
     /// time, because several programs may write to it.
-    fn make_room(&self) -> io::Result<()> {
+    fn evict(&self) -> io::Result<()> {
         let mut files = Vec::new();
-        for entry in fs::read_dir(&self.folder)? {
+        for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
-            let Some(metadata) = unless_gone(entry.metadata())? else { continue };
-            if metadata.is_file() && file::is_whole(&entry.file_name().to_string_lossy()) {
-                let used = metadata.accessed().or_else(|_| metadata.modified())?;
-                files.push((used, entry.path(), metadata.len()));
+            let Some(metadata) = ignore_not_found(entry.metadata())? else { continue };
+            if metadata.is_file() && file::is_complete(&entry.file_name().to_string_lossy()) {
+                let last_used = metadata.accessed().or_else(|_| metadata.modified())?;
+                files.push((last_used, entry.path(), metadata.len()));
             }
         }
         files.sort_unstable();
@@ -120,13 +120,13 @@ impl CodeCache {
     pub(crate) fn load(&self, engine: &Engine, plugin: CodeId) -> Option<Component> {
         let path = self.path(plugin);
         let loaded = match file::read(&path, &self.header(plugin)) {
-            Ok(code) => load_code(engine, &code).map_err(|error| Refused::Engine(error.to_string())),
-            Err(Refused::Missing) => return None,
+            Ok(code) => load_code(engine, &code).map_err(|error| CacheMiss::RejectedByEngine(error.to_string())),
+            Err(CacheMiss::Missing) => return None,
             Err(refused) => Err(refused),
         };
         match loaded {
             Ok(component) => {
-                file::note_use(&path);
+                file::touch(&path);
                 Some(component)
             }
             Err(refused) => {
@@ -139,19 +139,19 @@ impl CodeCache {
     }
 
     /// Caches a component's code. A failure is only logged, because it costs no more than a recompilation.
-    pub(crate) fn keep(&self, plugin: CodeId, component: &Component) {
-        if let Err(error) = self.try_keep(plugin, component) {
+    pub(crate) fn store(&self, plugin: CodeId, component: &Component) {
+        if let Err(error) = self.try_store(plugin, component) {
             tracing::warn!(%plugin, error = %format!("{error:#}"), "failed to cache compiled code; the plugin \
                 will be compiled again");
         }
     }
 
-    fn try_keep(&self, plugin: CodeId, component: &Component) -> Result<()> {
+    fn try_store(&self, plugin: CodeId, component: &Component) -> Result<()> {
         let code = component.serialize()?;
         let path = self.path(plugin);
         file::write(&path, &self.header(plugin), &code)?;
-        file::note_use(&path);
-        self.make_room()?;
+        file::touch(&path);
+        self.evict()?;
         Ok(())
     }
 
@@ -163,29 +163,29 @@ impl CodeCache {
     }
 
     fn path(&self, CodeId { plugin, execution }: CodeId) -> PathBuf {
-        self.folder.join(format!("{plugin}-v{execution}{}", file::suffix(&self.terms)))
+        self.directory.join(format!("{plugin}-v{execution}{}", file::suffix(&self.fingerprint)))
     }
 
     fn header(&self, CodeId { plugin, execution }: CodeId) -> String {
-        format!("{plugin}\n{execution}\n{}", self.terms)
+        format!("{plugin}\n{execution}\n{}", self.fingerprint)
     }
 }
 
 /// Maps `NotFound` to `None`, because another process that opens the directory may have removed the file.
-fn unless_gone<T>(done: io::Result<T>) -> io::Result<Option<T>> {
-    match done {
+fn ignore_not_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        done => done.map(Some),
+        result => result.map(Some),
     }
 }
 
 /// Creates a directory that only the current user can access, so that no other user can plant code in it.
-fn create_private(folder: &Path) -> io::Result<()> {
+fn create_private(directory: &Path) -> io::Result<()> {
     let mut builder = fs::DirBuilder::new();
     builder.recursive(true);
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(folder)
+    builder.create(directory)
 }
 
 /// Empties a directory and revokes other users' access. The directory may be a mount point or a link, so it
@@ -204,15 +204,15 @@ fn make_private(directory: &Path) -> io::Result<()> {
 
 /// Fails if other users can write to the directory, which is possible if it already existed.
 #[cfg(unix)]
-fn check_private(folder: &Path) -> io::Result<()> {
+fn check_private(directory: &Path) -> io::Result<()> {
     /// The write permission bits for the group and for others.
-    const WRITTEN_BY_OTHERS: u32 = 0o022;
-    let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(folder)?.permissions());
-    if mode & WRITTEN_BY_OTHERS == 0 {
+    const WRITABLE_BY_OTHERS: u32 = 0o022;
+    let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(directory)?.permissions());
+    if mode & WRITABLE_BY_OTHERS == 0 {
         return Ok(());
     }
-    let why = "it is writable by other users, and its contents are executed as native code";
-    Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
+    let reason = "it is writable by other users, and its contents are executed as native code";
+    Err(io::Error::new(io::ErrorKind::PermissionDenied, reason))
 }
 
 #[cfg(not(unix))]

@@ -15,7 +15,7 @@ struct Identity {
     role: String,
 }
 
-pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
     linker.instance(&CALLER.full_name())?.func_wrap("get", |context, (): ()| get(context))
 }
 

@@ -1,6 +1,6 @@
 //! Implements `quorate:machine/event-key`, which sets the routing key of emitted events.
 
-use super::{copied_for_entry, length};
+use super::{copy_to_arena, length};
 use crate::{
     check::EVENT_KEY,
     fuel,
@@ -12,7 +12,7 @@ use wasmtime::{
     component::{Linker, WasmList},
 };
 
-pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
     linker
         .instance(&EVENT_KEY.full_name())?
         .func_wrap("set", |context, (key,): (WasmList<u8>,)| set(context, &key))
@@ -24,6 +24,6 @@ fn set(mut context: StoreContextMut<'_, State>, key: &WasmList<u8>) -> Result<()
     }
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(key.len()))?;
     context.data_mut().at_most("a routing key", length(key.len()), length(ROUTING_KEY_BYTES_MAX))?;
-    context.data_mut().event_key = Some(copied_for_entry(&context, key));
+    context.data_mut().event_key = Some(copy_to_arena(&context, key));
     Ok(())
 }

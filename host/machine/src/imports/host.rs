@@ -1,6 +1,6 @@
 //! Implements `quorate:machine/host`: group identity, logging, events, random numbers, proposals and timers.
 
-use super::{copied, copied_for_entry, length};
+use super::{copy_bytes, copy_to_arena, length};
 use crate::{
     check::HOST,
     fuel,
@@ -53,7 +53,7 @@ impl From<Level> for LogLevel {
 
 type Context<'a> = StoreContextMut<'a, State>;
 
-pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
     let mut instance = linker.instance(&HOST.full_name())?;
     instance.func_wrap("group", |context, (): ()| group(context))?;
     instance.func_wrap("log", |context, (level, message): (Level, WasmStr)| log(context, level, &message))?;
@@ -82,8 +82,8 @@ fn log(mut context: Context<'_>, level: Level, message: &WasmStr) -> Result<()> 
     let limits = context.data().limits.clone();
     let bytes_max = usize::try_from(limits.log_line_bytes_max).unwrap_or(usize::MAX);
     let bytes = message.len();
-    let room = length(context.data().logs.len()) < limits.log_lines_per_command_max;
-    let line = room.then(|| text::log_line(&message, bytes_max));
+    let has_capacity = length(context.data().logs.len()) < limits.log_lines_per_command_max;
+    let line = has_capacity.then(|| text::log_line(&message, bytes_max));
     drop(message);
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(bytes))?;
     if let Some(message) = line {
@@ -97,8 +97,8 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
         return Err(context.data_mut().not_allowed("host.emit", "only in apply"));
     }
     let topic = topic.to_str(&context)?;
-    let same = context.data().topic.as_ref().filter(|last| ***last == *topic);
-    let topic = same.map_or_else(|| Arc::from(topic.as_ref()), Arc::clone);
+    let cached_topic = context.data().topic.as_ref().filter(|last| ***last == *topic);
+    let topic = cached_topic.map_or_else(|| Arc::from(topic.as_ref()), Arc::clone);
     let bytes = topic.len().saturating_add(payload.len());
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(bytes))?;
     let GroupLimits { event_bytes_max, events_per_command_max, .. } = *context.data().limits;
@@ -108,7 +108,7 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
             format!("the command emitted more events than the group's limit of {events_per_command_max}");
         return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
     }
-    let payload = copied_for_entry(&context, payload);
+    let payload = copy_to_arena(&context, payload);
     let state = context.data_mut();
     if state.topic.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &topic)) {
         state.topic = Some(topic.clone());
@@ -146,16 +146,16 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
         );
         return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
     }
-    let command = copied(&context, command);
+    let command = copy_bytes(&context, command);
     context.data_mut().proposals.push(command);
     Ok(())
 }
 
 /// Sets a timer, or cancels it if `at_ms` is `None`. Only the replica knows the pending timers, so it checks
 /// their total against the group's limit after the call.
-fn change_timer(mut context: Context<'_>, what: &str, id: u64, at_ms: Option<u64>) -> Result<()> {
+fn change_timer(mut context: Context<'_>, function: &str, id: u64, at_ms: Option<u64>) -> Result<()> {
     if !matches!(context.data().phase, Phase::Apply | Phase::Release | Phase::Adopt) {
-        return Err(context.data_mut().not_allowed(what, "only in apply and when a timer fires"));
+        return Err(context.data_mut().not_allowed(function, "only in apply and when a timer fires"));
     }
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT)?;
     context.data_mut().timers.insert(id, at_ms);

@@ -19,23 +19,23 @@ use wasmtime::{
 /// may call it.
 pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
     let mut linker = Linker::new(engine);
-    host::add(&mut linker)?;
-    caller::add(&mut linker)?;
-    event_key::add(&mut linker)?;
-    range::add(&mut linker)?;
-    store::add(&mut linker)?;
-    snapshot_stream::add(&mut linker)?;
+    host::add_to_linker(&mut linker)?;
+    caller::add_to_linker(&mut linker)?;
+    event_key::add_to_linker(&mut linker)?;
+    range::add_to_linker(&mut linker)?;
+    store::add_to_linker(&mut linker)?;
+    snapshot_stream::add_to_linker(&mut linker)?;
     Ok(linker)
 }
 
 /// Copies a byte list out of the plugin's memory. The caller must check its length first.
-fn copied(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
+fn copy_bytes(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
     Bytes::copy_from_slice(list.as_le_slice(context))
 }
 
 /// Like `copy_bytes`, but uses the shared arena. Only for data that is dropped once its entry is applied.
-fn copied_for_entry(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
-    context.data().copies.of(list.as_le_slice(context))
+fn copy_to_arena(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
+    context.data().copies.copy(list.as_le_slice(context))
 }
 
 /// Converts a length to `u64`, the type of the group's limits.

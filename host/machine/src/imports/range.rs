@@ -18,7 +18,7 @@ const HASH_BLOCK_BYTES: u64 = 64;
 type Context<'a> = StoreContextMut<'a, State>;
 type StartAndEnd = (Vec<u8>, Option<Vec<u8>>);
 
-pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
     let mut instance = linker.instance(&RANGE.full_name())?;
     instance.func_wrap("key", |context, (): ()| key(context))?;
     instance.func_wrap("position", |context, (key,): (WasmList<u8>,)| position(context, &key))?;

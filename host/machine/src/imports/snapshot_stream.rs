@@ -19,7 +19,7 @@ pub(crate) const CHUNK_BYTES_MAX: u32 = 1 << 20;
 
 type Context<'a> = StoreContextMut<'a, State>;
 
-pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
     let mut instance = linker.instance(&SNAPSHOT_STREAM.full_name())?;
     instance.func_wrap("write", |context, (chunk,): (WasmList<u8>,)| write(context, &chunk))?;
     instance.func_wrap("read", |context, (limit,): (u32,)| read(context, limit))

@@ -1,6 +1,6 @@
 //! Implements `quorate:machine/store`, the ordered key-value store of a store machine.
 
-use super::{copied, copied_for_entry};
+use super::{copy_bytes, copy_to_arena};
 use crate::{
     check::STORE,
     fuel,
@@ -23,67 +23,67 @@ struct Pair {
 }
 
 type Context<'a> = StoreContextMut<'a, State>;
-type Bytes = WasmList<u8>;
+type GuestBytes = WasmList<u8>;
 
-pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
     let mut instance = linker.instance(&STORE.full_name())?;
-    instance.func_wrap("get", |context, (key,): (Bytes,)| get(context, &key))?;
-    instance.func_wrap("put", |context, (key, value): (Bytes, Bytes)| put(context, &key, &value))?;
-    instance.func_wrap("delete", |context, (key,): (Bytes,)| delete(context, &key))?;
-    instance.func_wrap("delete-range", |context, (start, end): (Bytes, Option<Bytes>)| {
+    instance.func_wrap("get", |context, (key,): (GuestBytes,)| get(context, &key))?;
+    instance.func_wrap("put", |context, (key, value): (GuestBytes, GuestBytes)| put(context, &key, &value))?;
+    instance.func_wrap("delete", |context, (key,): (GuestBytes,)| delete(context, &key))?;
+    instance.func_wrap("delete-range", |context, (start, end): (GuestBytes, Option<GuestBytes>)| {
         delete_range(context, &start, end.as_ref())
     })?;
-    instance.func_wrap("scan", |context, (start, end, limit, reverse): (Bytes, Option<Bytes>, u32, bool)| {
+    instance.func_wrap("scan", |context, (start, end, limit, reverse): (GuestBytes, Option<GuestBytes>, u32, bool)| {
         scan(context, &start, end.as_ref(), limit, reverse)
     })
 }
 
-fn get(mut context: Context<'_>, key: &Bytes) -> Result<(Option<Vec<u8>>,)> {
+fn get(mut context: Context<'_>, key: &GuestBytes) -> Result<(Option<Vec<u8>>,)> {
     fuel::charge(&mut context, fuel::CALL + fuel::STORE_READ + fuel::bytes(key.len()))?;
     // Read the key directly from the plugin's memory. The store is moved out of the state meanwhile, because
     // the memory borrows the context.
     let Some(store) = context.data_mut().store.take() else {
-        return Err(no_store(&mut context, "store.get"));
+        return Err(store_unavailable(&mut context, "store.get"));
     };
     let value = store.get(key.as_le_slice(&context));
     context.data_mut().store = Some(store);
-    let value = value.map_err(|error| stopped(&mut context, error))?;
+    let value = value.map_err(|error| abort_call(&mut context, error))?;
     if let Some(value) = &value {
         fuel::charge(&mut context, fuel::bytes(value.len()))?;
     }
     Ok((value.map(Vec::from),))
 }
 
-fn put(mut context: Context<'_>, key: &Bytes, value: &Bytes) -> Result<()> {
+fn put(mut context: Context<'_>, key: &GuestBytes, value: &GuestBytes) -> Result<()> {
     let bytes = key.len().saturating_add(value.len());
     fuel::charge(&mut context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(bytes))?;
-    let (key, value) = (copied_for_entry(&context, key), copied_for_entry(&context, value));
+    let (key, value) = (copy_to_arena(&context, key), copy_to_arena(&context, value));
     write(context, "store.put", |store| store.put(key, value))
 }
 
-fn delete(mut context: Context<'_>, key: &Bytes) -> Result<()> {
+fn delete(mut context: Context<'_>, key: &GuestBytes) -> Result<()> {
     fuel::charge(&mut context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(key.len()))?;
-    let key = copied_for_entry(&context, key);
+    let key = copy_to_arena(&context, key);
     write(context, "store.delete", |store| store.delete(key))
 }
 
-fn delete_range(mut context: Context<'_>, start: &Bytes, end: Option<&Bytes>) -> Result<()> {
-    let range = range(&mut context, fuel::STORE_WRITE, start, end)?;
+fn delete_range(mut context: Context<'_>, start: &GuestBytes, end: Option<&GuestBytes>) -> Result<()> {
+    let range = read_range(&mut context, fuel::STORE_WRITE, start, end)?;
     write(context, "store.delete-range", |store| store.delete_range(range))
 }
 
 fn scan(
     mut context: Context<'_>,
-    start: &Bytes,
-    end: Option<&Bytes>,
+    start: &GuestBytes,
+    end: Option<&GuestBytes>,
     limit: u32,
     reverse: bool,
 ) -> Result<(Vec<Pair>,)> {
-    let keys = range(&mut context, fuel::STORE_READ, start, end)?;
+    let keys = read_range(&mut context, fuel::STORE_READ, start, end)?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let range = ScanRange { keys, limit, bytes_max: SCAN_BYTES_MAX, reverse };
-    let Some(store) = context.data().store.as_ref() else { return Err(no_store(&mut context, "store.scan")) };
-    let pairs = store.scan(&range).map_err(|error| stopped(&mut context, error))?;
+    let Some(store) = context.data().store.as_ref() else { return Err(store_unavailable(&mut context, "store.scan")) };
+    let pairs = store.scan(&range).map_err(|error| abort_call(&mut context, error))?;
     let cost = pairs.iter().map(|(key, value)| fuel::STORE_PAIR + fuel::bytes(key.len() + value.len())).sum();
     fuel::charge(&mut context, cost)?;
     let pairs = pairs.into_iter().map(|(key, value)| Pair { key: key.into(), value: value.into() });
@@ -91,15 +91,15 @@ fn scan(
 }
 
 /// Charges fuel for a range operation, and copies the bounds out of the plugin's memory.
-fn range(context: &mut Context<'_>, cost: u64, start: &Bytes, end: Option<&Bytes>) -> Result<KeyRange> {
+fn read_range(context: &mut Context<'_>, cost: u64, start: &GuestBytes, end: Option<&GuestBytes>) -> Result<KeyRange> {
     let bytes = start.len().saturating_add(end.map_or(0, WasmList::len));
     fuel::charge(&mut *context, fuel::CALL + cost + fuel::bytes(bytes))?;
-    Ok(KeyRange { start: copied(context, start), end: end.map(|end| copied(context, end)) })
+    Ok(KeyRange { start: copy_bytes(context, start), end: end.map(|end| copy_bytes(context, end)) })
 }
 
 fn write(
     mut context: Context<'_>,
-    what: &str,
+    function: &str,
     change: impl FnOnce(&mut Overlay) -> Result<(), StoreError>,
 ) -> Result<()> {
     let state = context.data_mut();
@@ -107,18 +107,18 @@ fn write(
         state.phase,
         Phase::Apply | Phase::Release | Phase::Adopt | Phase::Migrate(MigratedState::Store)
     ) {
-        return Err(state.not_allowed(what, "which cannot modify the store"));
+        return Err(state.not_allowed(function, "which cannot modify the store"));
     }
-    let Some(store) = state.store.as_mut() else { return Err(no_store(&mut context, what)) };
-    change(store).map_err(|error| stopped(&mut context, error))
+    let Some(store) = state.store.as_mut() else { return Err(store_unavailable(&mut context, function)) };
+    change(store).map_err(|error| abort_call(&mut context, error))
 }
 
-fn no_store(context: &mut Context<'_>, what: &str) -> wasmtime::Error {
-    context.data_mut().not_allowed(what, "where the store is not available")
+fn store_unavailable(context: &mut Context<'_>, function: &str) -> wasmtime::Error {
+    context.data_mut().not_allowed(function, "where the store is not available")
 }
 
 // Aborts the call: an exceeded limit becomes a trap, and a storage failure a host fault.
-fn stopped(context: &mut Context<'_>, error: StoreError) -> wasmtime::Error {
+fn abort_call(context: &mut Context<'_>, error: StoreError) -> wasmtime::Error {
     match error {
         StoreError::Host(fault) => context.data_mut().fault(fault),
         limit @ StoreError::Limit { .. } => {

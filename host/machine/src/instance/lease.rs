@@ -1,7 +1,7 @@
 //! Obtains a sandbox in its initial state, and rewinds it for the next user when it is released.
 
-use super::sandbox::{Sandbox, Started};
-use crate::{instance_pool::InstancePermit, plugin::Inner};
+use super::sandbox::{Sandbox, StartResult};
+use crate::{instance_pool::InstancePermit, plugin::PluginInner};
 use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault, Trap};
 use quorate_types::MachineKind;
 use std::{
@@ -21,27 +21,27 @@ pub(crate) enum Purpose {
 }
 
 /// The exclusive use of a sandbox.
-pub(super) struct Lease {
-    plugin: Arc<Inner>,
+pub(super) struct SandboxLease {
+    plugin: Arc<PluginInner>,
     /// `None` only while the lease is being dropped.
     sandbox: Option<Box<Sandbox>>,
     /// Released last, so that a waiting thread finds the slot free or the sandbox idle.
     _permit: InstancePermit,
 }
 
-impl Lease {
+impl SandboxLease {
     /// Waits for capacity, and returns a sandbox, or the trap raised during instantiation.
     pub(super) fn acquire(
-        plugin: &Arc<Inner>,
+        plugin: &Arc<PluginInner>,
         group: &GroupInfo,
         limits: &GroupLimits,
         purpose: Purpose,
     ) -> Result<Result<Self, Trap>, HostFault> {
         let pool = &plugin.instance_pool;
         let (started, permit) = match purpose {
-            Purpose::Group => pool.make(plugin.checked.kind, || reuse_or_create(plugin, group, limits)),
+            Purpose::Group => pool.create_instance(plugin.checked.kind, || reuse_or_create(plugin, group, limits)),
             Purpose::Trial => {
-                pool.make(MachineKind::Store, || Sandbox::create(plugin, group, limits, &Arc::default()))
+                pool.create_instance(MachineKind::Store, || Sandbox::create(plugin, group, limits, &Arc::default()))
             }
         }?;
         Ok(started.map(|sandbox| Self { plugin: plugin.clone(), sandbox: Some(sandbox), _permit: permit }))
@@ -49,42 +49,42 @@ impl Lease {
 }
 
 fn reuse_or_create(
-    plugin: &Inner,
+    plugin: &PluginInner,
     group: &GroupInfo,
     limits: &GroupLimits,
-) -> Result<Option<Started>, HostFault> {
+) -> Result<Option<StartResult>, HostFault> {
     if let Some(rewinder) = &plugin.rewinder
         && let Some(mut sandbox) = plugin.instance_pool.take_idle(rewinder.key, group, limits)
     {
         rewinder.budget.note_reuse();
         sandbox.store.data_mut().resume(group);
-        if plugin.config.verifies_rewinds {
+        if plugin.config.verify_rewinds {
             sandbox.verify(plugin, rewinder)?;
         }
         return Ok(Some(Ok(sandbox)));
     }
     let mut started = Sandbox::create(plugin, group, limits, &plugin.memory.of(group.name.tenant()))?;
     if let Some(Ok(sandbox)) = &mut started {
-        plugin.instance_pool.note_created();
+        plugin.instance_pool.record_created();
         if let Some(rewinder) = plugin.rewinder.as_ref().filter(|rewinder| rewinder.budget.try_capture()) {
-            sandbox.capture(plugin, rewinder);
+            sandbox.capture_baseline(plugin, rewinder);
         }
     }
     Ok(started)
 }
 
-impl Drop for Lease {
+impl Drop for SandboxLease {
     fn drop(&mut self) {
         if let (Some(mut sandbox), Some(rewinder)) = (self.sandbox.take(), &self.plugin.rewinder)
             && !thread::panicking()
             && sandbox.rewind(&self.plugin, rewinder)
         {
-            self.plugin.instance_pool.keep_idle(rewinder.key, sandbox);
+            self.plugin.instance_pool.put_idle(rewinder.key, sandbox);
         }
     }
 }
 
-impl Deref for Lease {
+impl Deref for SandboxLease {
     type Target = Sandbox;
 
     fn deref(&self) -> &Sandbox {
@@ -92,7 +92,7 @@ impl Deref for Lease {
     }
 }
 
-impl DerefMut for Lease {
+impl DerefMut for SandboxLease {
     fn deref_mut(&mut self) -> &mut Sandbox {
         self.sandbox.as_mut().expect("a lease has its sandbox until it is dropped")
     }

@@ -1,6 +1,6 @@
 //! Calls a plugin's `quorate:machine/lifecycle` callbacks.
 
-use super::{Terms, WasmInstance};
+use super::{CallOptions, WasmInstance};
 use crate::{outcome::Watchdog, state::Phase};
 use quorate_replica::ports::{Callback, HostFault, LifecycleEvent, StoreView, Trap};
 use quorate_types::{MemberRole, Position};
@@ -8,17 +8,17 @@ use std::{mem, sync::Arc};
 
 impl WasmInstance {
     /// Runs the callback for a lifecycle event. A callback that traps proposes nothing.
-    pub(super) fn tell(
+    pub(super) fn notify(
         &mut self,
-        at: Position,
+        position: Position,
         event: &LifecycleEvent,
         store: Arc<dyn StoreView>,
     ) -> Result<Callback, HostFault> {
-        self.lend_view(store);
-        let ended = self.call_back(at, event);
+        self.attach_store_view(store);
+        let result = self.invoke_callback(position, event);
         let state = self.sandbox.store.data_mut();
         state.store = None;
-        let failure = ended?.err();
+        let failure = result?.err();
         let proposals = mem::take(&mut state.proposals);
         Ok(Callback {
             proposals: if failure.is_none() { proposals } else { Vec::new() },
@@ -27,47 +27,47 @@ impl WasmInstance {
         })
     }
 
-    fn call_back(&mut self, at: Position, event: &LifecycleEvent) -> Result<Result<(), Trap>, HostFault> {
+    fn invoke_callback(&mut self, position: Position, event: &LifecycleEvent) -> Result<Result<(), Trap>, HostFault> {
         let plugin = self.plugin.clone();
         let Some(exports) = plugin.exports.lifecycle.as_ref() else { return Ok(Ok(())) };
         // Leaders and followers are both notified of membership changes. The replica drops a follower's
         // proposals.
-        let leads = matches!(
+        let may_propose = matches!(
             event,
             LifecycleEvent::LeaderStart { .. } | LifecycleEvent::ConfigurationCommitted { .. }
         );
-        let terms = Terms {
-            phase: Phase::Lifecycle { leads },
-            position: at,
+        let options = CallOptions {
+            phase: Phase::Lifecycle { leads: may_propose },
+            position,
             fuel: self.sandbox.store.data().limits.fuel_per_callback,
             ticks: plugin.config.lifecycle_ticks_max,
             watchdog: Watchdog::IsTrap,
         };
-        let ended = match event {
+        let result = match event {
             LifecycleEvent::LeaderStart { term } => {
-                self.call::<_, ()>(&exports.leader_start, (*term,), &terms)
+                self.call::<_, ()>(&exports.leader_start, (*term,), &options)
             }
-            LifecycleEvent::LeaderStop { term } => self.call(&exports.leader_stop, (*term,), &terms),
+            LifecycleEvent::LeaderStop { term } => self.call(&exports.leader_stop, (*term,), &options),
             LifecycleEvent::StartFollowing { leader, term } => {
-                self.call(&exports.start_following, (leader.0, *term), &terms)
+                self.call(&exports.start_following, (leader.0, *term), &options)
             }
             LifecycleEvent::StopFollowing { leader, term } => {
-                self.call(&exports.stop_following, (leader.0, *term), &terms)
+                self.call(&exports.stop_following, (leader.0, *term), &options)
             }
             LifecycleEvent::ConfigurationCommitted { index, members } => {
-                let with = |role| -> Vec<u64> {
+                let members_with_role = |role| -> Vec<u64> {
                     members
                         .iter()
                         .filter(|member| member.role == role)
                         .map(|member| member.replica.0)
                         .collect()
                 };
-                let parameters = (*index, with(MemberRole::Voter), with(MemberRole::Learner));
-                self.call(&exports.configuration_committed, parameters, &terms)
+                let parameters = (*index, members_with_role(MemberRole::Voter), members_with_role(MemberRole::Learner));
+                self.call(&exports.configuration_committed, parameters, &options)
             }
-            LifecycleEvent::Error { message } => self.call(&exports.error, (message.as_str(),), &terms),
-            LifecycleEvent::Shutdown => self.call(&exports.shutdown, (), &terms),
+            LifecycleEvent::Error { message } => self.call(&exports.error, (message.as_str(),), &options),
+            LifecycleEvent::Shutdown => self.call(&exports.shutdown, (), &options),
         };
-        Ok(ended?.map(|((), _)| ()))
+        Ok(result?.map(|((), _)| ()))
     }
 }

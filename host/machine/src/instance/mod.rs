@@ -9,14 +9,14 @@ mod trapped_on_start;
 mod upgrade;
 
 use crate::{
-    execution::Rules,
+    execution::ExecutionRules,
     outcome::{Watchdog, classify, with_words},
-    plugin::Inner,
+    plugin::PluginInner,
     stack,
     state::{Phase, State},
 };
 use bytes::Bytes;
-use lease::Lease;
+use lease::SandboxLease;
 use quorate_replica::{
     Overlay,
     ports::{
@@ -36,21 +36,21 @@ use wasmtime::{
 };
 
 /// The return type of `apply` and `query`: a reply or a rejection.
-type Answer = (Result<Vec<u8>, Vec<u8>>,);
+type Response = (Result<Vec<u8>, Vec<u8>>,);
 /// The parameters of `apply`: index, ordinal, log time and command. A cached function uses `'static`, and can
 /// be called with any shorter lifetime.
-type Command<'a> = (u64, u32, u64, &'a [u8]);
+type ApplyParams<'a> = (u64, u32, u64, &'a [u8]);
 /// The parameters of `query`. The lifetime works as in `ApplyParams`.
-type Query<'a> = (&'a [u8],);
+type QueryParams<'a> = (&'a [u8],);
 
 /// One instance of a plugin. Callers cannot observe whether it is new or rewound.
 pub(crate) struct WasmInstance {
-    plugin: Arc<Inner>,
-    sandbox: Lease,
+    plugin: Arc<PluginInner>,
+    sandbox: SandboxLease,
 }
 
 /// The context and the resource limits of one call into a plugin.
-struct Terms {
+struct CallOptions {
     phase: Phase,
     position: Position,
     fuel: u64,
@@ -65,17 +65,17 @@ pub(crate) use trapped_on_start::TrappedOnStart;
 impl WasmInstance {
     /// Returns an instance in its initial state, or the trap raised during instantiation.
     pub(crate) fn start(
-        plugin: Arc<Inner>,
+        plugin: Arc<PluginInner>,
         group: &GroupInfo,
         limits: &GroupLimits,
         purpose: Purpose,
     ) -> Result<Result<Self, Trap>, HostFault> {
         check_limits(&plugin, limits)?;
-        Ok(Lease::acquire(&plugin, group, limits, purpose)?.map(|sandbox| Self { plugin, sandbox }))
+        Ok(SandboxLease::acquire(&plugin, group, limits, purpose)?.map(|sandbox| Self { plugin, sandbox }))
     }
 
     /// Finds an exported function and checks its type.
-    fn find<P, R>(&mut self, function: &ComponentExportIndex) -> Result<TypedFunc<P, R>, HostFault>
+    fn typed_export<P, R>(&mut self, function: &ComponentExportIndex) -> Result<TypedFunc<P, R>, HostFault>
     where
         P: ComponentNamedList + Lower,
         R: ComponentNamedList + Lift + 'static,
@@ -90,75 +90,75 @@ impl WasmInstance {
         &mut self,
         function: &ComponentExportIndex,
         parameters: P,
-        terms: &Terms,
+        options: &CallOptions,
     ) -> Result<Result<(R, u64), Trap>, HostFault>
     where
         P: ComponentNamedList + Lower,
         R: ComponentNamedList + Lift + 'static,
     {
-        let function = self.find::<P, R>(function)?;
-        self.call_found(&function, parameters, terms)
+        let function = self.typed_export::<P, R>(function)?;
+        self.call_typed(&function, parameters, options)
     }
 
     /// Calls an exported function, and returns its result and the fuel used. A trap or a fault poisons the
     /// instance.
-    fn call_found<P, R>(
+    fn call_typed<P, R>(
         &mut self,
         function: &TypedFunc<P, R>,
         parameters: P,
-        terms: &Terms,
+        options: &CallOptions,
     ) -> Result<Result<(R, u64), Trap>, HostFault>
     where
         P: ComponentNamedList + Lower,
         R: ComponentNamedList + Lift + 'static,
     {
-        if mem::replace(&mut self.sandbox.spent, true) {
+        if mem::replace(&mut self.sandbox.is_poisoned, true) {
             return Err(HostFault::from_message("a plugin instance was called again after a trap or a fault"));
         }
-        let calling = |error: wasmtime::Error| HostFault::from_message(format!("calling a plugin: {error:#}"));
-        self.sandbox.store.data_mut().begin(terms.phase, terms.position);
-        self.sandbox.store.set_epoch_deadline(terms.ticks);
-        self.sandbox.store.set_fuel(terms.fuel).map_err(calling)?;
+        let to_fault = |error: wasmtime::Error| HostFault::from_message(format!("calling a plugin: {error:#}"));
+        self.sandbox.store.data_mut().begin(options.phase, options.position);
+        self.sandbox.store.set_epoch_deadline(options.ticks);
+        self.sandbox.store.set_fuel(options.fuel).map_err(to_fault)?;
         let execution = self.plugin.execution;
-        match run(execution, &mut self.sandbox.store, |store| function.call(store, parameters)) {
+        match run_guest(execution, &mut self.sandbox.store, |store| function.call(store, parameters)) {
             Ok(result) => {
-                let left = self.sandbox.store.get_fuel().map_err(calling)?;
-                self.sandbox.spent = false;
-                Ok(Ok((result, terms.fuel.saturating_sub(left))))
+                let remaining = self.sandbox.store.get_fuel().map_err(to_fault)?;
+                self.sandbox.is_poisoned = false;
+                Ok(Ok((result, options.fuel.saturating_sub(remaining))))
             }
-            Err(error) => classify(error, self.sandbox.store.data_mut(), terms.watchdog).map(Err),
+            Err(error) => classify(error, self.sandbox.store.data_mut(), options.watchdog).map(Err),
         }
     }
 
     /// Calls `apply` or `query`, and enforces the group's limit on the size of the response.
-    fn answer<P>(
+    fn call_for_response<P>(
         &mut self,
-        function: &TypedFunc<P, Answer>,
+        function: &TypedFunc<P, Response>,
         parameters: P,
-        terms: &Terms,
+        options: &CallOptions,
     ) -> Result<Call, HostFault>
     where
         P: ComponentNamedList + Lower,
     {
-        let ended = self.call_found(function, parameters, terms)?;
+        let result = self.call_typed(function, parameters, options)?;
         let max = self.sandbox.store.data().limits.reply_bytes_max;
-        let (outcome, fuel) = match ended {
-            Ok(((Ok(answer) | Err(answer),), _)) if u64::try_from(answer.len()).unwrap_or(u64::MAX) > max => {
-                self.sandbox.spent = true;
+        let (outcome, fuel) = match result {
+            Ok(((Ok(response) | Err(response),), _)) if u64::try_from(response.len()).unwrap_or(u64::MAX) > max => {
+                self.sandbox.is_poisoned = true;
                 let message =
-                    format!("the response is {} bytes, but the group's limit is {max}", answer.len());
-                (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), terms.fuel)
+                    format!("the response is {} bytes, but the group's limit is {max}", response.len());
+                (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), options.fuel)
             }
             Ok(((Ok(reply),), fuel)) => (Outcome::Reply(reply.into()), fuel),
             Ok(((Err(rejection),), fuel)) => (Outcome::Rejection(rejection.into()), fuel),
-            Err(trap) => (Outcome::Trapped(trap), terms.fuel),
+            Err(trap) => (Outcome::Trapped(trap), options.fuel),
         };
-        Ok(self.ended(outcome, fuel))
+        Ok(self.finish_call(outcome, fuel))
     }
 
     /// Collects the outcome, logs and effects of a finished call. Events and timer changes are kept only if
     /// the call replied.
-    fn ended(&mut self, outcome: Outcome, fuel: u64) -> Call {
+    fn finish_call(&mut self, outcome: Outcome, fuel: u64) -> Call {
         let state = self.sandbox.store.data_mut();
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
         let (event_key, logs) = (state.event_key.take(), state.take_logs());
@@ -175,8 +175,8 @@ impl WasmInstance {
     }
 
     /// Returns the options for a command or a timer, which may change replicated state.
-    fn apply_terms(&self, position: Position) -> Terms {
-        Terms {
+    fn apply_options(&self, position: Position) -> CallOptions {
+        CallOptions {
             phase: Phase::Apply,
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_command,
@@ -191,8 +191,8 @@ impl WasmInstance {
         self.sandbox.store.get_fuel().expect("fuel metering is enabled")
     }
 
-    fn snapshot_terms(&self, phase: Phase, position: Position) -> Terms {
-        Terms {
+    fn snapshot_options(&self, phase: Phase, position: Position) -> CallOptions {
+        CallOptions {
             phase,
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_snapshot,
@@ -204,21 +204,21 @@ impl WasmInstance {
     fn save_or_load(
         &mut self,
         function: Option<ComponentExportIndex>,
-        terms: &Terms,
+        options: &CallOptions,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = function.ok_or_else(|| {
             HostFault::from_message("a store machine was asked for a snapshot, which only memory machines export")
         })?;
-        Ok(match self.call::<_, (Result<(), String>,)>(&function, (), terms)? {
+        Ok(match self.call::<_, (Result<(), String>,)>(&function, (), options)? {
             Ok(((Ok(()),), _)) => Ok(()),
             Ok(((Err(reason),), _)) => Err(CallFailure::Refused(crate::text::shown(&reason))),
-            Err(trap) => Err(self.trapped(trap)),
+            Err(trap) => Err(self.trap_failure(trap)),
         })
     }
 
     /// Converts a trap into a `CallFailure` whose message quotes the plugin's logged errors. The log lines
     /// remain available to `take_logs`.
-    fn trapped(&mut self, trap: Trap) -> CallFailure {
+    fn trap_failure(&mut self, trap: Trap) -> CallFailure {
         let state = self.sandbox.store.data_mut();
         let logs = state.take_logs();
         let trap = with_words(trap, &logs);
@@ -228,14 +228,14 @@ impl WasmInstance {
 }
 
 /// Runs plugin code under the rules of its execution version.
-fn run<T>(
+fn run_guest<T>(
     execution: ExecutionVersion,
     store: &mut Store<State>,
     call: impl FnOnce(&mut Store<State>) -> wasmtime::Result<T>,
 ) -> wasmtime::Result<T> {
     let result = stack::call(execution, || call(store))?;
     // The engine checks fuel only at some instructions, and which ones differs between its releases.
-    if Rules::of(execution).pins_fuel && store.get_fuel()? == 0 {
+    if ExecutionRules::for_version(execution).pins_fuel && store.get_fuel()? == 0 {
         return Err(wasmtime::Trap::OutOfFuel.into());
     }
     Ok(result)
@@ -243,7 +243,7 @@ fn run<T>(
 
 /// Fails if the group's limits exceed the size of the pool's slots. Otherwise a memory or table could fail to
 /// grow on this node alone.
-fn check_limits(plugin: &Inner, limits: &GroupLimits) -> Result<(), HostFault> {
+fn check_limits(plugin: &PluginInner, limits: &GroupLimits) -> Result<(), HostFault> {
     let config = &plugin.config;
     if limits.memory_bytes_max > config.memory_reservation_bytes {
         return Err(HostFault::from_message(format!(
@@ -283,27 +283,27 @@ impl Instance for WasmInstance {
         command: &Bytes,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let terms = self.apply_terms(position);
-        let function: TypedFunc<Command<'_>, Answer> = match self.sandbox.apply {
+        let options = self.apply_options(position);
+        let function: TypedFunc<ApplyParams<'_>, Response> = match self.sandbox.apply {
             Some(function) => function,
             None => {
                 let index = self.plugin.exports.apply;
-                let function = self.find(&index)?;
+                let function = self.typed_export(&index)?;
                 *self.sandbox.apply.insert(function)
             }
         };
         let parameters = (position.index, position.ordinal, position.time_ms, command.as_ref());
         if self.plugin.checked.kind == MachineKind::Memory {
             // A memory machine does not use the store.
-            return Ok((self.answer(&function, parameters, &terms)?, store));
+            return Ok((self.call_for_response(&function, parameters, &options)?, store));
         }
         self.sandbox.store.data_mut().store = Some(store);
-        let call = self.answer(&function, parameters, &terms)?;
+        let call = self.call_for_response(&function, parameters, &options)?;
         Ok((call, self.take_overlay()?))
     }
 
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        self.fire(position, id, store)
+        self.fire_timer(position, id, store)
     }
 
     fn release(
@@ -326,83 +326,83 @@ impl Instance for WasmInstance {
         self.adopt_slice(position, source, store)
     }
 
-    fn query(&mut self, at: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        let terms = Terms {
+    fn query(&mut self, position: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {
+        let options = CallOptions {
             phase: Phase::Query,
-            position: at,
+            position,
             fuel: self.sandbox.store.data().limits.fuel_per_query,
             ticks: self.plugin.config.query_ticks_max,
             watchdog: Watchdog::IsTrap,
         };
-        let function: TypedFunc<Query<'_>, Answer> = match self.sandbox.query {
+        let function: TypedFunc<QueryParams<'_>, Response> = match self.sandbox.query {
             Some(function) => function,
             None => {
                 let index = self.plugin.exports.query;
-                let function = self.find(&index)?;
+                let function = self.typed_export(&index)?;
                 *self.sandbox.query.insert(function)
             }
         };
-        self.lend_view(store);
-        let call = self.answer(&function, (request.as_ref(),), &terms);
+        self.attach_store_view(store);
+        let call = self.call_for_response(&function, (request.as_ref(),), &options);
         self.sandbox.store.data_mut().store = None;
         call
     }
 
     fn save(
         &mut self,
-        at: Position,
+        position: Position,
         sink: Box<dyn Write + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = self.plugin.exports.snapshot.as_ref().map(|snapshot| snapshot.save);
-        let terms = self.snapshot_terms(Phase::Save, at);
+        let options = self.snapshot_options(Phase::Save, position);
         self.sandbox.store.data_mut().sink = Some(sink);
-        let ended = self.save_or_load(function, &terms);
+        let result = self.save_or_load(function, &options);
         let sink = self.sandbox.store.data_mut().sink.take();
-        let ended = ended?;
-        if let (Ok(()), Some(mut sink)) = (&ended, sink) {
+        let result = result?;
+        if let (Ok(()), Some(mut sink)) = (&result, sink) {
             sink.flush().map_err(|error| HostFault::new("writing a snapshot", error))?;
         }
-        Ok(ended)
+        Ok(result)
     }
 
     fn load(
         &mut self,
-        at: Position,
+        position: Position,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = self.plugin.exports.snapshot.as_ref().map(|snapshot| snapshot.load);
-        let terms = self.snapshot_terms(Phase::Load, at);
+        let options = self.snapshot_options(Phase::Load, position);
         self.sandbox.store.data_mut().source = Some(source);
-        let ended = self.save_or_load(function, &terms);
+        let result = self.save_or_load(function, &options);
         self.sandbox.store.data_mut().source = None;
-        ended
+        result
     }
 
     fn migrate_store(
         &mut self,
-        at: Position,
-        from: u32,
+        position: Position,
+        from_version: u32,
         store: Overlay,
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
-        self.migrate_in_store(at, from, store)
+        self.migrate_in_store(position, from_version, store)
     }
 
     fn migrate_memory(
         &mut self,
-        at: Position,
-        from: u32,
+        position: Position,
+        from_version: u32,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        self.migrate_in_memory(at, from, source)
+        self.migrate_in_memory(position, from_version, source)
     }
 
     fn lifecycle(
         &mut self,
-        at: Position,
+        position: Position,
         event: &LifecycleEvent,
         store: Arc<dyn StoreView>,
     ) -> Result<Callback, HostFault> {
-        self.tell(at, event, store)
+        self.notify(position, event, store)
     }
 
     fn memory_bytes(&self) -> u64 {
@@ -435,7 +435,7 @@ impl WasmInstance {
 
     /// Gives a query or callback read access to the store. The overlay stays empty, because writes trap in
     /// these phases.
-    fn lend_view(&mut self, view: Arc<dyn StoreView>) {
+    fn attach_store_view(&mut self, view: Arc<dyn StoreView>) {
         if self.plugin.checked.kind == MachineKind::Store {
             let state = self.sandbox.store.data_mut();
             state.store = Some(Overlay::new(view, &state.limits));

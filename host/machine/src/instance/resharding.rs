@@ -1,7 +1,7 @@
 //! Calls a plugin's `quorate:machine/resharding` exports. The replica validates the returned boundary and
 //! limits the size of the slice.
 
-use super::{Terms, WasmInstance};
+use super::{CallOptions, WasmInstance};
 use crate::{outcome::Watchdog, state::Phase, text::shown};
 use bytes::Bytes;
 use quorate_replica::{
@@ -25,7 +25,7 @@ impl WasmInstance {
         (state.store, state.sink) = (Some(store), Some(sink));
         let (function, parameters) = (self.plugin.exports.release, (position.time_ms, floor, bytes));
         let call =
-            self.reshard(function, Phase::Release, position, parameters, |border: Vec<u8>| border.into());
+            self.reshard(function, Phase::Release, position, parameters, |boundary: Vec<u8>| boundary.into());
         if let Some(mut sink) = self.sandbox.store.data_mut().sink.take() {
             sink.flush().map_err(|error| HostFault::new("writing a slice", error))?;
         }
@@ -56,18 +56,18 @@ impl WasmInstance {
     ) -> Result<Call, HostFault> {
         let function = function
             .ok_or_else(|| HostFault::from_message("a plugin without `resharding` cannot move a slice"))?;
-        let terms = Terms {
+        let options = CallOptions {
             phase,
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_migration,
             ticks: self.plugin.config.migration_ticks_max,
             watchdog: Watchdog::IsFault,
         };
-        let (outcome, fuel) = match self.call::<_, (Result<T, String>,)>(&function, parameters, &terms)? {
+        let (outcome, fuel) = match self.call::<_, (Result<T, String>,)>(&function, parameters, &options)? {
             Ok(((Ok(value),), fuel)) => (Outcome::Reply(reply(value)), fuel),
             Ok(((Err(reason),), fuel)) => (Outcome::Rejection(shown(&reason).into()), fuel),
-            Err(trap) => (Outcome::Trapped(trap), terms.fuel),
+            Err(trap) => (Outcome::Trapped(trap), options.fuel),
         };
-        Ok(self.ended(outcome, fuel))
+        Ok(self.finish_call(outcome, fuel))
     }
 }

@@ -1,10 +1,10 @@
 //! Manages an instantiated component, which may serve many log entries if it is rewound between them.
 
-use super::{Answer, Command, Query, run};
+use super::{Response, ApplyParams, QueryParams, run_guest};
 use crate::{
     fuel,
     outcome::{Watchdog, classify},
-    plugin::Inner,
+    plugin::PluginInner,
     rewind::{Baseline, Rewinder},
     stack,
     state::State,
@@ -18,17 +18,17 @@ use wasmtime::{
 };
 
 /// A sandbox, or the trap raised during instantiation.
-pub(super) type Started = Result<Box<Sandbox>, Trap>;
+pub(super) type StartResult = Result<Box<Sandbox>, Trap>;
 
 pub(crate) struct Sandbox {
     pub(super) store: Store<State>,
     pub(super) instance: Instance,
     /// The `apply` export, looked up and type-checked at the first command.
-    pub(super) apply: Option<TypedFunc<Command<'static>, Answer>>,
+    pub(super) apply: Option<TypedFunc<ApplyParams<'static>, Response>>,
     /// The `query` export, looked up and type-checked at the first query.
-    pub(super) query: Option<TypedFunc<Query<'static>, Answer>>,
+    pub(super) query: Option<TypedFunc<QueryParams<'static>, Response>>,
     /// Whether a call trapped or hit a host fault. No further calls are allowed after that.
-    pub(super) spent: bool,
+    pub(super) is_poisoned: bool,
     /// `None` if the sandbox will not be rewound.
     pub(super) baseline: Option<Baseline>,
 }
@@ -36,22 +36,22 @@ pub(crate) struct Sandbox {
 impl Sandbox {
     /// Instantiates a plugin. Returns `None` if wasmtime's pool has no free slot.
     pub(super) fn create(
-        plugin: &Inner,
+        plugin: &PluginInner,
         group: &GroupInfo,
         limits: &GroupLimits,
-        of_tenant: &Arc<AtomicU64>,
-    ) -> Result<Option<Started>, HostFault> {
-        let state = State::new(Arc::new(group.clone()), Arc::new(limits.clone()), of_tenant.clone());
-        let mut store = Store::new(plugin.pre.engine(), state);
+        tenant_bytes: &Arc<AtomicU64>,
+    ) -> Result<Option<StartResult>, HostFault> {
+        let state = State::new(Arc::new(group.clone()), Arc::new(limits.clone()), tenant_bytes.clone());
+        let mut store = Store::new(plugin.instance_pre.engine(), state);
         store.limiter(|state| &mut state.memory);
         store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
         store.set_epoch_deadline(plugin.config.apply_ticks_max);
-        let starting = |error: wasmtime::Error| HostFault::from_message(format!("starting a plugin: {error:#}"));
-        store.set_fuel(fuel::START).map_err(starting)?;
-        match run(plugin.execution, &mut store, |store| plugin.pre.instantiate(store)) {
+        let to_fault = |error: wasmtime::Error| HostFault::from_message(format!("starting a plugin: {error:#}"));
+        store.set_fuel(fuel::START).map_err(to_fault)?;
+        match run_guest(plugin.execution, &mut store, |store| plugin.instance_pre.instantiate(store)) {
             Ok(instance) => {
                 let sandbox =
-                    Self { store, instance, apply: None, query: None, spent: false, baseline: None };
+                    Self { store, instance, apply: None, query: None, is_poisoned: false, baseline: None };
                 Ok(Some(Ok(Box::new(sandbox))))
             }
             // An initial memory or table size above the group's limits is denied without a wasmtime trap.
@@ -59,20 +59,20 @@ impl Sandbox {
                 classify(error, store.data_mut(), Watchdog::IsFault).map(|trap| Some(Err(trap)))
             }
             Err(error) if error.is::<PoolConcurrencyLimitError>() => Ok(None),
-            Err(error) => Err(starting(error)),
+            Err(error) => Err(to_fault(error)),
         }
     }
 
     /// Prepares a new sandbox for rewinding, if that is possible.
-    pub(super) fn capture(&mut self, plugin: &Inner, rewinder: &Rewinder) {
+    pub(super) fn capture_baseline(&mut self, plugin: &PluginInner, rewinder: &Rewinder) {
         let baseline =
             stack::call(plugin.execution, || Baseline::capture(rewinder, &mut self.store, &self.instance));
         self.baseline = baseline.inspect_err(|reason| self.log_discard(reason)).ok();
     }
 
     /// Restores the state just after instantiation. Returns `false` if the sandbox must be dropped instead.
-    pub(super) fn rewind(&mut self, plugin: &Inner, rewinder: &Rewinder) -> bool {
-        let Some(baseline) = self.baseline.as_mut().filter(|_| !self.spent) else { return false };
+    pub(super) fn rewind(&mut self, plugin: &PluginInner, rewinder: &Rewinder) -> bool {
+        let Some(baseline) = self.baseline.as_mut().filter(|_| !self.is_poisoned) else { return false };
         if let Err(reason) = stack::call(plugin.execution, || baseline.restore(rewinder, &mut self.store)) {
             self.log_discard(&reason);
             return false;
@@ -90,12 +90,12 @@ impl Sandbox {
     pub(crate) fn can_serve(&self, group: &GroupInfo, limits: &GroupLimits) -> bool {
         let state = self.store.data();
         let is_portable = self.baseline.as_ref().is_some_and(|baseline| !baseline.depends_on_group);
-        let fits = if is_portable {
+        let matches_group = if is_portable {
             state.owner().name.tenant() == group.name.tenant()
         } else {
             state.owner() == group
         };
-        fits && *state.limits == *limits
+        matches_group && *state.limits == *limits
     }
 
     /// The memory that a rewound sandbox occupies: its private pages, their copies and its tables.
@@ -105,7 +105,7 @@ impl Sandbox {
     }
 
     /// Compares the memories, globals and tables with those of a new instance for the same group.
-    pub(super) fn verify(&mut self, plugin: &Inner, rewinder: &Rewinder) -> Result<(), HostFault> {
+    pub(super) fn verify(&mut self, plugin: &PluginInner, rewinder: &Rewinder) -> Result<(), HostFault> {
         let state = self.store.data();
         let Some(Ok(mut fresh)) = Self::create(plugin, state.owner(), &state.limits, &Arc::default())? else {
             return Err(HostFault::from_message("cannot start an instance to verify a rewound one"));

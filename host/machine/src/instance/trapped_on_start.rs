@@ -24,7 +24,7 @@ impl TrappedOnStart {
         Self { trap: Trap { kind, message: format!("the plugin failed to start in this group: {message}") } }
     }
 
-    fn call(&self) -> Call {
+    fn trapped_call(&self) -> Call {
         Call::from_outcome(Outcome::Trapped(self.trap.clone()))
     }
 }
@@ -35,11 +35,11 @@ impl Instance for TrappedOnStart {
     }
 
     fn apply(&mut self, _: Position, _: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        Ok((self.call(), store))
+        Ok((self.trapped_call(), store))
     }
 
     fn fired(&mut self, _: Position, _: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        Ok((self.call(), store))
+        Ok((self.trapped_call(), store))
     }
 
     fn release(
@@ -50,7 +50,7 @@ impl Instance for TrappedOnStart {
         _: Box<dyn Write + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        Ok((self.call(), store))
+        Ok((self.trapped_call(), store))
     }
 
     fn adopt(
@@ -59,11 +59,11 @@ impl Instance for TrappedOnStart {
         _: Box<dyn Read + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        Ok((self.call(), store))
+        Ok((self.trapped_call(), store))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        Ok(self.call())
+        Ok(self.trapped_call())
     }
 
     fn save(&mut self, _: Position, _: Box<dyn Write + Send>) -> Result<Result<(), CallFailure>, HostFault> {

@@ -1,6 +1,6 @@
 //! Calls a plugin's `quorate:machine/upgrade` exports, which report and migrate the version of its state.
 
-use super::{Terms, WasmInstance};
+use super::{CallOptions, WasmInstance};
 use crate::{
     outcome::Watchdog,
     state::{MigratedState, Phase},
@@ -15,45 +15,45 @@ use std::io::Read;
 use wasmtime::component::ComponentExportIndex;
 
 /// The return type of `migrate`: success or an error message.
-type Answer = (Result<(), String>,);
+type MigrateResult = (Result<(), String>,);
 
 impl WasmInstance {
     /// Returns the state version that the plugin reports, or 0 if it does not export `upgrade`.
     pub(crate) fn state_version(&mut self) -> Result<Result<u32, Trap>, HostFault> {
         let plugin = self.plugin.clone();
         let Some(exports) = plugin.exports.upgrade.as_ref() else { return Ok(Ok(0)) };
-        let terms = Terms {
+        let options = CallOptions {
             phase: Phase::StateVersion,
             position: Position::default(),
             fuel: self.sandbox.store.data().limits.fuel_per_query,
             ticks: plugin.config.query_ticks_max,
             watchdog: Watchdog::IsTrap,
         };
-        let ended = self.call::<_, (u32,)>(&exports.state_version, (), &terms)?;
-        Ok(ended.map(|((version,), _)| version))
+        let result = self.call::<_, (u32,)>(&exports.state_version, (), &options)?;
+        Ok(result.map(|((version,), _)| version))
     }
 
     pub(super) fn migrate_in_store(
         &mut self,
-        at: Position,
-        from: u32,
+        position: Position,
+        from_version: u32,
         store: Overlay,
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
         let function = self.migrate_function()?;
         self.sandbox.store.data_mut().store = Some(store);
-        let migrated = self.migrate(&function, at, from, MigratedState::Store)?;
+        let migrated = self.migrate(&function, position, from_version, MigratedState::Store)?;
         Ok((migrated, self.take_overlay()?))
     }
 
     pub(super) fn migrate_in_memory(
         &mut self,
-        at: Position,
-        from: u32,
+        position: Position,
+        from_version: u32,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = self.migrate_function()?;
         self.sandbox.store.data_mut().source = Some(source);
-        let migrated = self.migrate(&function, at, from, MigratedState::Memory);
+        let migrated = self.migrate(&function, position, from_version, MigratedState::Memory);
         self.sandbox.store.data_mut().source = None;
         migrated
     }
@@ -68,21 +68,21 @@ impl WasmInstance {
     fn migrate(
         &mut self,
         function: &ComponentExportIndex,
-        at: Position,
-        from: u32,
+        position: Position,
+        from_version: u32,
         state: MigratedState,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        let terms = Terms {
+        let options = CallOptions {
             phase: Phase::Migrate(state),
-            position: at,
+            position,
             fuel: self.sandbox.store.data().limits.fuel_per_migration,
             ticks: self.plugin.config.migration_ticks_max,
             watchdog: Watchdog::IsFault,
         };
-        Ok(match self.call::<_, Answer>(function, (from,), &terms)? {
+        Ok(match self.call::<_, MigrateResult>(function, (from_version,), &options)? {
             Ok(((Ok(()),), _)) => Ok(()),
             Ok(((Err(reason),), _)) => Err(CallFailure::Refused(shown(&reason))),
-            Err(trap) => Err(self.trapped(trap)),
+            Err(trap) => Err(self.trap_failure(trap)),
         })
     }
 }

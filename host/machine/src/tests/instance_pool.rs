@@ -12,7 +12,7 @@ use std::{
 };
 
 /// A timeout that no test reaches.
-const LONG: Duration = Duration::from_secs(600);
+const LONG_WAIT: Duration = Duration::from_secs(600);
 
 fn engine(instances_max: u32, instance_wait: Duration) -> Engine {
     Engine::new(&EngineConfig { instances_max, instance_wait, ..small() }).expect("starts")
@@ -23,25 +23,25 @@ fn start(plugin: &dyn Plugin) -> Result<Box<dyn Instance>, HostFault> {
 }
 
 #[test]
-fn without_room_a_store_machine_waits_for_an_instance_to_end() {
-    let engine = engine(1, LONG);
+fn full_pool_blocks_until_an_instance_ends() {
+    let engine = engine(1, LONG_WAIT);
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
     let held = start(plugin.as_ref()).expect("the pool has capacity");
-    let (done, waited) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     thread::scope(|scope| {
         scope.spawn(|| {
             let mut instance = start(plugin.as_ref()).expect("the instance starts once a slot is free");
-            done.send(reply(apply(instance.as_mut(), b"x"))).expect("the receiver is alive");
+            sender.send(reply(apply(instance.as_mut(), b"x"))).expect("the receiver is alive");
         });
-        assert!(waited.recv_timeout(Duration::from_millis(50)).is_err(), "the only slot is taken");
+        assert!(receiver.recv_timeout(Duration::from_millis(50)).is_err(), "the only slot is taken");
         drop(held);
-        assert_eq!(waited.recv().expect("the reply arrives"), "x");
+        assert_eq!(receiver.recv().expect("the reply arrives"), "x");
     });
     assert_eq!(engine.instances(), 0);
 }
 
 #[test]
-fn a_wait_without_end_is_a_fault_of_the_host() {
+fn pool_wait_timeout_is_a_host_fault() {
     let engine = engine(2, Duration::from_millis(20));
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
     let held: Vec<_> = (0..2).map(|_| start(plugin.as_ref()).expect("the pool has capacity")).collect();
@@ -53,7 +53,7 @@ fn a_wait_without_end_is_a_fault_of_the_host() {
 }
 
 #[test]
-fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
+fn memory_machines_leave_capacity_for_short_lived_instances() {
     let engine = engine(16, Duration::from_millis(20));
     let memory = engine.compile(&Guest::memory().bytes()).expect("compiles");
     let store = engine.compile(&Guest::store().bytes()).expect("compiles");
@@ -61,7 +61,7 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
     assert!(!memory.has_capacity(), "the remaining slots are reserved for short-lived instances");
     assert!(store.has_capacity());
     // A short-lived instance, such as a replacement or one for a single query.
-    let short = start(memory.as_ref()).expect("the pool has capacity");
+    let short_lived = start(memory.as_ref()).expect("the pool has capacity");
     held.push(start(store.as_ref()).expect("the pool has capacity"));
     let fault = start(memory.as_ref()).err().expect("the pool is completely full");
     assert!(fault.is_out_of_capacity(), "{fault}");
@@ -70,12 +70,12 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
         "{fault}"
     );
     assert!(!store.has_capacity());
-    drop(short);
+    drop(short_lived);
     engine.compile(&Guest::memory().apply("(call $ok_u64 (i64.const 1))").bytes()).expect("compiles");
 }
 
 #[test]
-fn a_pool_that_is_short_of_memories_is_waited_for_as_well() {
+fn running_out_of_memory_slots_is_a_capacity_fault() {
     // The pool has slots for four instances with one memory each, plus the 32 memories of one large plugin.
     let engine = engine(4, Duration::from_millis(20));
     let modules: String = (0..17)
@@ -92,11 +92,11 @@ fn a_pool_that_is_short_of_memories_is_waited_for_as_well() {
 }
 
 #[test]
-fn an_instance_takes_no_more_memory_maps_than_the_engine_counts_with() {
+fn instance_stays_within_memory_map_estimate() {
     let Ok(before) = fs::read_to_string("/proc/self/maps") else {
         return quorate_skip::say_skipped("memory maps", "/proc/self/maps cannot be read");
     };
-    let engine = engine(256, LONG);
+    let engine = engine(256, LONG_WAIT);
     let guest = Guest::memory().apply("(drop (memory.grow (i32.const 3))) (call $ok_u64 (i64.const 0))");
     let plugin = engine.compile(&guest.bytes()).expect("compiles");
     let mut held: Vec<_> = (0..200).map(|_| start(plugin.as_ref()).expect("the pool has capacity")).collect();
@@ -104,22 +104,22 @@ fn an_instance_takes_no_more_memory_maps_than_the_engine_counts_with() {
         reply(apply(instance.as_mut(), b""));
     }
     let after = fs::read_to_string("/proc/self/maps").expect("/proc/self/maps is still readable");
-    let taken = after.lines().count().saturating_sub(before.lines().count());
+    let added_maps = after.lines().count().saturating_sub(before.lines().count());
     // Allow for the maps of other tests that run concurrently in this process.
-    let others = 1_000;
-    assert!(u64::try_from(taken).expect("the count fits in u64") <= 200 * MAPS_PER_INSTANCE + others, "{taken}");
+    let slack = 1_000;
+    assert!(u64::try_from(added_maps).expect("the count fits in u64") <= 200 * MAPS_PER_INSTANCE + slack, "{added_maps}");
 }
 
 #[test]
-fn without_memory_for_another_instance_none_is_made() {
+fn memory_limit_prevents_new_instances() {
     let pool = |instances_memory_bytes_max| {
         let instance_wait = Duration::from_millis(1);
         Arc::new(InstancePool::new(&EngineConfig { instances_memory_bytes_max, instance_wait, ..small() }))
     };
-    let make = |pool: &Arc<InstancePool>| pool.make(MachineKind::Store, || Ok(Some(())));
-    let none = pool(0);
-    let fault = make(&none).err().expect("the memory limit is zero");
+    let create = |pool: &Arc<InstancePool>| pool.create_instance(MachineKind::Store, || Ok(Some(())));
+    let no_memory = pool(0);
+    let fault = create(&no_memory).err().expect("the memory limit is zero");
     assert!(fault.is_out_of_capacity() && fault.to_string().contains("raise plugin_memory_bytes_max"), "{fault}");
-    assert!(!none.has_room_to_stay(MachineKind::Memory));
-    assert!(make(&pool(u64::MAX - 1)).is_ok());
+    assert!(!no_memory.has_long_lived_capacity(MachineKind::Memory));
+    assert!(create(&pool(u64::MAX - 1)).is_ok());
 }

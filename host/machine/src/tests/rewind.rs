@@ -17,12 +17,12 @@ use std::{
     time::Duration,
 };
 
-struct Subject {
+struct Fixture {
     engine: Engine,
     plugin: Arc<CompiledPlugin>,
 }
 
-impl Subject {
+impl Fixture {
     fn new(component: &[u8], config: &EngineConfig) -> Self {
         let engine = Engine::new(config).expect("the engine starts");
         Self { plugin: engine.compile(component).expect("it compiles"), engine }
@@ -32,7 +32,7 @@ impl Subject {
         self.plugin.start(group, &GroupLimits::default()).expect("it starts")
     }
 
-    fn entry(&self, group: &GroupInfo, command: &Bytes) -> Call {
+    fn apply_entry(&self, group: &GroupInfo, command: &Bytes) -> Call {
         self.start(group).apply(Position::default(), command, Overlay::empty()).expect("no fault").0
     }
 
@@ -41,7 +41,7 @@ impl Subject {
     }
 }
 
-fn named(id: u64, name: &str) -> GroupInfo {
+fn named_group(id: u64, name: &str) -> GroupInfo {
     GroupInfo { id: GroupId(id), name: name.parse().expect("a name") }
 }
 
@@ -50,20 +50,20 @@ fn named(id: u64, name: &str) -> GroupInfo {
 #[track_caller]
 fn assert_like_new(component: &[u8], entries: &[(GroupInfo, Bytes)], reused: u64) {
     let run = |config: EngineConfig| {
-        let subject = Subject::new(component, &config);
-        let calls = entries.iter().map(|(group, command)| subject.entry(group, command));
-        (calls.map(|call| (call.fuel, reply(call))).collect::<Vec<_>>(), subject.reused())
+        let fixture = Fixture::new(component, &config);
+        let calls = entries.iter().map(|(group, command)| fixture.apply_entry(group, command));
+        (calls.map(|call| (call.fuel, reply(call))).collect::<Vec<_>>(), fixture.reused())
     };
-    let (expected, never) = run(EngineConfig { rewinds: false, ..small() });
-    assert_eq!(never, 0);
+    let (expected, reuse_count) = run(EngineConfig { rewind_instances: false, ..small() });
+    assert_eq!(reuse_count, 0);
     // Verification reads all pages, which could hide a bug. The plugin's own view is therefore also tested
     // without it.
-    for (scans_pages, verifies_rewinds) in [(true, true), (true, false), (false, true), (false, false)] {
-        let found = run(EngineConfig { scans_pages, verifies_rewinds, ..small() });
+    for (use_page_scan, verify_rewinds) in [(true, true), (true, false), (false, true), (false, false)] {
+        let found = run(EngineConfig { use_page_scan, verify_rewinds, ..small() });
         assert_eq!(
             found,
             (expected.clone(), reused),
-            "scan: {scans_pages}, verification: {verifies_rewinds}"
+            "scan: {use_page_scan}, verification: {verify_rewinds}"
         );
     }
 }
@@ -104,7 +104,7 @@ fn scattered_writes_are_undone_in_every_memory() {
 }
 
 #[test]
-fn globals_of_every_type_return_to_their_values_after_the_start() {
+fn rewind_restores_globals_of_every_type() {
     let (mut module, mut begin, mut body) = (String::new(), String::new(), String::new());
     for (place, kind) in ["i32", "i64", "f32", "f64", "v128"].into_iter().enumerate() {
         let value = |number: u8| match kind {
@@ -125,8 +125,8 @@ fn globals_of_every_type_return_to_their_values_after_the_start() {
 
     // A memory machine has no accessors.
     let start_fuel = |guest: Guest| {
-        let subject = Subject::new(&guest.module(&module).bytes(), &small());
-        subject.plugin.start_measured(&group(), &GroupLimits::default()).fuel_left()
+        let fixture = Fixture::new(&guest.module(&module).bytes(), &small());
+        fixture.plugin.start_measured(&group(), &GroupLimits::default()).fuel_left()
     };
     assert_eq!(start_fuel(Guest::store()), start_fuel(Guest::memory()));
 }
@@ -179,8 +179,8 @@ fn a_change_of_resource_handles_prevents_reuse() {
 }
 
 #[test]
-fn an_instance_changes_groups_only_within_its_tenant_and_if_its_start_ignored_the_group() {
-    let groups = [named(1, "acme/a"), named(2, "acme/b"), named(3, "other/a"), named(1, "acme/a")];
+fn cross_group_reuse_needs_same_tenant_and_group_independent_start() {
+    let groups = [named_group(1, "acme/a"), named_group(2, "acme/b"), named_group(3, "other/a"), named_group(1, "acme/a")];
     let entries = groups.map(|group| (group, Bytes::new()));
     let body = "(call $group (i32.const 272)) (i64.store (i32.const 288) (call $random))
         (call $ok (i32.const 256) (i32.const 40))";
@@ -193,59 +193,59 @@ fn an_instance_changes_groups_only_within_its_tenant_and_if_its_start_ignored_th
 }
 
 #[test]
-fn a_query_is_rewound_but_a_trap_or_other_limits_need_a_new_instance() {
-    let subject = Subject::new(&Guest::store().pages(2).apply("unreachable").bytes(), &small());
-    reply(query(subject.start(&group()).as_mut(), b"x"));
+fn query_allows_reuse_but_trap_or_new_limits_do_not() {
+    let fixture = Fixture::new(&Guest::store().pages(2).apply("unreachable").bytes(), &small());
+    reply(query(fixture.start(&group()).as_mut(), b"x"));
     let too_little = GroupLimits { memory_bytes_max: 1 << 16, ..GroupLimits::default() };
-    assert!(subject.plugin.start(&group(), &too_little).expect("no fault").start_trap().is_some());
-    trapped(&apply(subject.start(&group()).as_mut(), b""));
-    subject.start(&group()).set_limits(&too_little);
-    assert_eq!((subject.reused(), subject.engine.instance_stats().idle), (1, 0));
+    assert!(fixture.plugin.start(&group(), &too_little).expect("no fault").start_trap().is_some());
+    trapped(&apply(fixture.start(&group()).as_mut(), b""));
+    fixture.start(&group()).set_limits(&too_little);
+    assert_eq!((fixture.reused(), fixture.engine.instance_stats().idle), (1, 0));
 }
 
 #[test]
 fn memory_machines_and_execution_version_1_are_not_rewound() {
-    let subject = Subject::new(&Guest::memory().bytes(), &small());
-    drop(subject.start(&group()));
-    let old = subject.engine.load(&Guest::store().bytes(), ExecutionVersion::V1).expect("it compiles");
+    let fixture = Fixture::new(&Guest::memory().bytes(), &small());
+    drop(fixture.start(&group()));
+    let old = fixture.engine.load(&Guest::store().bytes(), ExecutionVersion::V1).expect("it compiles");
     drop(old.start(&group(), &GroupLimits::default()).expect("it starts"));
-    assert_eq!(subject.engine.instance_stats().idle, 0);
+    assert_eq!(fixture.engine.instance_stats().idle, 0);
 }
 
 /// Uses an instance three times for each of `tenants` tenants.
-fn serve_tenants(subject: &Subject, tenants: u64) {
+fn serve_tenants(fixture: &Fixture, tenants: u64) {
     for tenant in (0..3 * tenants).map(|entry| entry / 3) {
-        reply(subject.entry(&named(tenant, &format!("tenant{tenant}/a")), &Bytes::new()));
+        reply(fixture.apply_entry(&named_group(tenant, &format!("tenant{tenant}/a")), &Bytes::new()));
     }
 }
 
 #[test]
-fn idle_instances_are_bounded_count_for_no_tenant_and_expire() {
-    let subject = Subject::new(&Guest::store().bytes(), &small());
-    serve_tenants(&subject, 80);
-    assert_eq!((subject.engine.instance_stats().idle, subject.engine.instances()), (64, 0));
-    let bytes = subject.engine.memory_by_tenant().of("tenant79");
-    let held = subject.start(&named(79, "tenant79/a"));
+fn idle_instances_are_bounded_uncharged_and_expire() {
+    let fixture = Fixture::new(&Guest::store().bytes(), &small());
+    serve_tenants(&fixture, 80);
+    assert_eq!((fixture.engine.instance_stats().idle, fixture.engine.instances()), (64, 0));
+    let bytes = fixture.engine.memory_by_tenant().of("tenant79");
+    let held = fixture.start(&named_group(79, "tenant79/a"));
     assert_eq!(bytes.load(Ordering::Relaxed), 1 << 16);
     drop(held);
     assert_eq!(bytes.load(Ordering::Relaxed), 0);
-    (0..40).for_each(|_| subject.engine.tick());
-    assert_eq!((subject.engine.instance_stats().idle, bytes.load(Ordering::Relaxed)), (0, 0));
+    (0..40).for_each(|_| fixture.engine.tick());
+    assert_eq!((fixture.engine.instance_stats().idle, bytes.load(Ordering::Relaxed)), (0, 0));
 }
 
 #[test]
 fn idle_instances_take_an_eighth_of_the_memory_limit() {
     let body = "(memory.fill (i32.const 0) (i32.const 1) (i32.const 0x800000)) (call $ok_u64 (i64.const 0))";
     let config = EngineConfig { instances_memory_bytes_max: 512 << 20, ..small() };
-    let subject = Subject::new(&Guest::store().pages(128).apply(body).bytes(), &config);
-    serve_tenants(&subject, 6);
-    assert_eq!(subject.engine.instance_stats().idle, 4, "each instance takes 8 MiB, plus its saved copy");
+    let fixture = Fixture::new(&Guest::store().pages(128).apply(body).bytes(), &config);
+    serve_tenants(&fixture, 6);
+    assert_eq!(fixture.engine.instance_stats().idle, 4, "each instance takes 8 MiB, plus its saved copy");
 }
 
 #[test]
-fn idle_instances_give_up_their_slots_without_a_wait() {
+fn idle_instances_are_evicted_without_waiting() {
     let config = EngineConfig { instances_max: 2, instance_wait: Duration::ZERO, ..small() };
-    let subject = Subject::new(&Guest::store().bytes(), &config);
-    serve_tenants(&subject, 5);
-    assert_eq!((subject.reused(), subject.engine.instance_stats().idle), (10, 2));
+    let fixture = Fixture::new(&Guest::store().bytes(), &config);
+    serve_tenants(&fixture, 5);
+    assert_eq!((fixture.reused(), fixture.engine.instance_stats().idle), (10, 2));
 }

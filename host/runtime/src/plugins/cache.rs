@@ -41,7 +41,7 @@ impl PluginLoader for Engine {
     }
 
     fn evict(&self, plugin: PluginDigest) {
-        self.remove_code(plugin);
+        self.remove_cached_code(plugin);
     }
 }
 

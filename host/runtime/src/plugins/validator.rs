@@ -33,7 +33,7 @@ pub(crate) struct UploadValidator {
 
 impl UploadValidator {
     pub(crate) fn new(engine: &Engine, meters: Arc<Meters>) -> Self {
-        Self { normal: engine.clone(), throttled: Arc::new(Mutex::new(engine.compiling_apart())), meters }
+        Self { normal: engine.clone(), throttled: Arc::new(Mutex::new(engine.with_own_compile_lock())), meters }
     }
 
     /// Validates a plugin, and returns the result of its static checks.

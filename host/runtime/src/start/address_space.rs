@@ -31,7 +31,7 @@ pub(super) fn fit<E>(
     let engine = loop {
         let instances = config.plugin_instances_max;
         match start(config) {
-            Err(EngineError::Refused { .. } | EngineError::MapLimit { .. }) if instances > INSTANCES_MIN => {
+            Err(EngineError::Wasmtime { .. } | EngineError::MapLimit { .. }) if instances > INSTANCES_MIN => {
                 config.plugin_instances_max = (instances - instances / 4).max(INSTANCES_MIN);
             }
             started => break started?,
@@ -83,7 +83,7 @@ mod tests {
         config.plugin_instances_fixed = is_fixed;
         let start = |config: &NodeConfig| match config.plugin_instances_max {
             instances if instances <= capacity => Ok(()),
-            _ => Err(EngineError::Refused { reason: "out of address space".to_owned() }),
+            _ => Err(EngineError::Wasmtime { reason: "out of address space".to_owned() }),
         };
         fit(&mut config, start).ok().map(|()| config.plugin_instances_max)
     }

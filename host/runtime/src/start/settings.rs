@@ -87,7 +87,7 @@ pub(super) fn peers_config(config: &NodeConfig, certificates: Option<Arc<Certifi
 pub(super) fn start_engine(config: &NodeConfig, directory: &DataDirectory) -> Result<Engine, EngineError> {
     let bytes_max = config.compiled_bytes_max;
     if let Some(directory) = config.compiled_directory.clone() {
-        match Engine::new(&engine_config(config, CodeCacheConfig { folder: directory, owner: None, bytes_max })) {
+        match Engine::new(&engine_config(config, CodeCacheConfig { directory, owner: None, bytes_max })) {
             Err(error @ EngineError::CodeCache { .. }) => {
                 tracing::warn!(%error, "shared compilation cache unavailable; using the data directory instead");
             }
@@ -97,7 +97,7 @@ pub(super) fn start_engine(config: &NodeConfig, directory: &DataDirectory) -> Re
     // Tag the cache with its owner, so that a node loads only its own code even if directories are copied or
     // swapped.
     let owner = Some(format!("{} {}", directory.id(), directory.identity().node));
-    Engine::new(&engine_config(config, CodeCacheConfig { folder: directory.compiled_code_path(), owner, bytes_max }))
+    Engine::new(&engine_config(config, CodeCacheConfig { directory: directory.compiled_code_path(), owner, bytes_max }))
 }
 
 /// The memory in which a development node caches compiled functions.
@@ -107,8 +107,8 @@ fn engine_config(config: &NodeConfig, code_cache: CodeCacheConfig) -> EngineConf
     let mut engine = EngineConfig {
         instances_max: config.plugin_instances_max,
         instances_memory_bytes_max: config.plugin_memory_bytes_max.unwrap_or(u64::MAX),
-        rewinds: config.plugin_rewind,
-        scans_pages: config.plugin_page_scan,
+        rewind_instances: config.plugin_rewind,
+        use_page_scan: config.plugin_page_scan,
         code_cache: Some(code_cache),
         function_cache_bytes_max: config.develops_plugin.then_some(FUNCTION_CACHE_BYTES_MAX),
         ..EngineConfig::default()

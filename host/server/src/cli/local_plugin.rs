@@ -197,7 +197,7 @@ pub(super) fn trial_engine() -> Result<Engine, Failure> {
     // Cache compiled code, because a Python plugin takes seconds to compile and is tested and checked
     // repeatedly.
     let code_cache = compiled_folder().map(|folder| CodeCacheConfig {
-        folder,
+        directory: folder,
         owner: None,
         bytes_max: COMPILED_BYTES_MAX,
     });

@@ -258,7 +258,7 @@ fn engine_failure(error: &EngineError) -> Failure {
     match error {
         // The configuration requires more resources than the machine provides. The error names the relevant
         // keys.
-        EngineError::MapLimit { .. } | EngineError::Refused { .. } => {
+        EngineError::MapLimit { .. } | EngineError::Wasmtime { .. } => {
             Failure::new(reason::CONFIG_INVALID, error.to_string()).exit(Exit::Usage)
         }
         EngineError::CodeCache { .. } => Failure::new(reason::FOLDER_UNUSABLE, error.to_string()).cure(

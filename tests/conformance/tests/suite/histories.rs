@@ -140,7 +140,7 @@ fn texts(questions: &[&'static str]) -> Vec<Bytes> {
 }
 
 fn without_rewinding() -> Engine {
-    Engine::new(&EngineConfig { rewinds: false, ..config() }).unwrap()
+    Engine::new(&EngineConfig { rewind_instances: false, ..config() }).unwrap()
 }
 
 fn balance(subject: Subject, entries: u64) -> Fuzz {

@@ -45,10 +45,10 @@ fn leaves_nothing(language: &str, name: &str) {
         let engine = Engine::new(&config).unwrap();
         (run(&load(&engine, name), name.starts_with("probe")), engine.instance_stats())
     };
-    let (expected, without) = run_with(EngineConfig { rewinds: false, ..config() });
+    let (expected, without) = run_with(EngineConfig { rewind_instances: false, ..config() });
     assert_eq!(without.reused, 0);
     for scans_pages in [true, false] {
-        let (found, with) = run_with(EngineConfig { scans_pages, verifies_rewinds: true, ..config() });
+        let (found, with) = run_with(EngineConfig { use_page_scan: scans_pages, verify_rewinds: true, ..config() });
         assert_eq!(found, expected);
         assert_eq!((with.created, with.reused), (1, without.created - 1));
     }

@@ -31,8 +31,8 @@ pub(super) fn exit(instance: &mut Instance<'_>) -> Result<()> {
     instance.func_wrap(
         "exit",
         |mut context: Context<'_>, (status,): (std::result::Result<(), ()>,)| -> Result<()> {
-            let how = if status.is_ok() { "success" } else { "failure" };
-            let message = format!("the plugin exited with {how}, but plugins must not exit");
+            let status_text = if status.is_ok() { "success" } else { "failure" };
+            let message = format!("the plugin exited with {status_text}, but plugins must not exit");
             Err(context.data_mut().trap(TrapKind::Instruction, message))
         },
     )

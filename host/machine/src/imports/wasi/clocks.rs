@@ -21,7 +21,7 @@ struct Datetime {
 }
 
 impl Datetime {
-    fn of(time_ms: u64) -> Self {
+    fn from_millis(time_ms: u64) -> Self {
         let milliseconds = u32::try_from(time_ms % MILLISECONDS_PER_SECOND).unwrap_or_default();
         Self { seconds: time_ms / MILLISECONDS_PER_SECOND, nanoseconds: milliseconds * 1_000_000 }
     }
@@ -36,11 +36,11 @@ fn time_ms(context: &Context<'_>) -> u64 {
 pub(super) fn wall(instance: &mut Instance<'_>) -> Result<()> {
     instance.func_wrap("now", |mut context: Context<'_>, (): ()| {
         fuel::charge(&mut context, fuel::CALL)?;
-        Ok((Datetime::of(time_ms(&context)),))
+        Ok((Datetime::from_millis(time_ms(&context)),))
     })?;
     instance.func_wrap("resolution", |context: Context<'_>, (): ()| {
         fuel::charge(context, fuel::CALL)?;
-        Ok((Datetime::of(1),))
+        Ok((Datetime::from_millis(1),))
     })
 }
 

@@ -2,7 +2,7 @@
 //! pollables are always ready.
 
 use super::resources::{InputStream, OutputStream, Pollable, StreamFailure, new_handle};
-use crate::{fuel, imports::copied, state::State};
+use crate::{fuel, imports::copy_bytes, state::State};
 use quorate_replica::ports::LogLevel;
 use wasmtime::{
     Result, StoreContextMut,
@@ -14,7 +14,7 @@ const WRITE_BYTES_MAX: u64 = 64 << 10;
 
 type Instance<'a> = LinkerInstance<'a, State>;
 type Context<'a> = StoreContextMut<'a, State>;
-type Streamed<T> = std::result::Result<T, StreamError>;
+type StreamResult<T> = std::result::Result<T, StreamError>;
 
 #[derive(ComponentType, Lower)]
 #[component(variant)]
@@ -28,16 +28,16 @@ enum StreamError {
 }
 
 pub(super) fn poll(instance: &mut Instance<'_>) -> Result<()> {
-    instance.func_wrap("[method]pollable.ready", |context: Context<'_>, (_it,): (Resource<Pollable>,)| {
+    instance.func_wrap("[method]pollable.ready", |context: Context<'_>, (_resource,): (Resource<Pollable>,)| {
         fuel::charge(context, fuel::CALL)?;
         Ok((true,))
     })?;
-    instance.func_wrap("[method]pollable.block", |context: Context<'_>, (_it,): (Resource<Pollable>,)| {
+    instance.func_wrap("[method]pollable.block", |context: Context<'_>, (_resource,): (Resource<Pollable>,)| {
         fuel::charge(context, fuel::CALL)
     })?;
-    instance.func_wrap("poll", |context: Context<'_>, (all,): (Vec<Resource<Pollable>>,)| {
-        fuel::charge(context, fuel::CALL + fuel::bytes(all.len() * size_of::<u32>()))?;
-        Ok(((0_u32..).take(all.len()).collect::<Vec<u32>>(),))
+    instance.func_wrap("poll", |context: Context<'_>, (pollables,): (Vec<Resource<Pollable>>,)| {
+        fuel::charge(context, fuel::CALL + fuel::bytes(pollables.len() * size_of::<u32>()))?;
+        Ok(((0_u32..).take(pollables.len()).collect::<Vec<u32>>(),))
     })
 }
 
@@ -49,55 +49,55 @@ pub(super) fn streams(instance: &mut Instance<'_>) -> Result<()> {
 fn input(instance: &mut Instance<'_>) -> Result<()> {
     for name in ["read", "blocking-read"] {
         let name = format!("[method]input-stream.{name}");
-        instance.func_wrap(&name, |context: Context<'_>, (_it, _length): (Resource<InputStream>, u64)| {
+        instance.func_wrap(&name, |context: Context<'_>, (_resource, _length): (Resource<InputStream>, u64)| {
             fuel::charge(context, fuel::CALL)?;
-            Ok((Streamed::<Vec<u8>>::Err(StreamError::Closed),))
+            Ok((StreamResult::<Vec<u8>>::Err(StreamError::Closed),))
         })?;
     }
     for name in ["skip", "blocking-skip"] {
         let name = format!("[method]input-stream.{name}");
-        instance.func_wrap(&name, |context: Context<'_>, (_it, _length): (Resource<InputStream>, u64)| {
+        instance.func_wrap(&name, |context: Context<'_>, (_resource, _length): (Resource<InputStream>, u64)| {
             fuel::charge(context, fuel::CALL)?;
-            Ok((Streamed::<u64>::Err(StreamError::Closed),))
+            Ok((StreamResult::<u64>::Err(StreamError::Closed),))
         })?;
     }
     instance.func_wrap(
         "[method]input-stream.subscribe",
-        |context: Context<'_>, (_it,): (Resource<InputStream>,)| new_handle::<Pollable>(context, 0),
+        |context: Context<'_>, (_resource,): (Resource<InputStream>,)| new_handle::<Pollable>(context, 0),
     )
 }
 
 fn output(instance: &mut Instance<'_>) -> Result<()> {
     instance.func_wrap(
         "[method]output-stream.check-write",
-        |context: Context<'_>, (_it,): (Resource<OutputStream>,)| {
+        |context: Context<'_>, (_resource,): (Resource<OutputStream>,)| {
             fuel::charge(context, fuel::CALL)?;
-            Ok((Streamed::Ok(WRITE_BYTES_MAX),))
+            Ok((StreamResult::Ok(WRITE_BYTES_MAX),))
         },
     )?;
     for name in ["write", "blocking-write-and-flush"] {
         let name = format!("[method]output-stream.{name}");
         instance.func_wrap(
             &name,
-            |mut context: Context<'_>, (it, bytes): (Resource<OutputStream>, WasmList<u8>)| {
+            |mut context: Context<'_>, (stream, bytes): (Resource<OutputStream>, WasmList<u8>)| {
                 fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(bytes.len()))?;
-                let bytes = copied(&context, &bytes);
-                let is_error = it.rep() == OutputStream::STDERR;
+                let bytes = copy_bytes(&context, &bytes);
+                let is_error = stream.rep() == OutputStream::STDERR;
                 let level = if is_error { LogLevel::Warn } else { LogLevel::Info };
                 context.data_mut().print(level, &bytes);
-                Ok((Streamed::Ok(()),))
+                Ok((StreamResult::Ok(()),))
             },
         )?;
     }
     for name in ["flush", "blocking-flush"] {
         let name = format!("[method]output-stream.{name}");
-        instance.func_wrap(&name, |context: Context<'_>, (_it,): (Resource<OutputStream>,)| {
+        instance.func_wrap(&name, |context: Context<'_>, (_resource,): (Resource<OutputStream>,)| {
             fuel::charge(context, fuel::CALL)?;
-            Ok((Streamed::Ok(()),))
+            Ok((StreamResult::Ok(()),))
         })?;
     }
     instance.func_wrap(
         "[method]output-stream.subscribe",
-        |context: Context<'_>, (_it,): (Resource<OutputStream>,)| new_handle::<Pollable>(context, 0),
+        |context: Context<'_>, (_resource,): (Resource<OutputStream>,)| new_handle::<Pollable>(context, 0),
     )
 }

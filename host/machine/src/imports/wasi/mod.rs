@@ -18,17 +18,17 @@ use wasmtime::{
     component::{Component, Linker, LinkerInstance},
 };
 
-type Add = fn(&mut LinkerInstance<'_, State>) -> Result<()>;
+type LinkFn = fn(&mut LinkerInstance<'_, State>) -> Result<()>;
 
 /// The supported interfaces, by unversioned name, each with the function that links it.
-const INTERFACES: &[(&str, Add)] = &[
+const INTERFACES: &[(&str, LinkFn)] = &[
     ("wasi:cli/environment", cli::environment),
     ("wasi:cli/exit", cli::exit),
     ("wasi:cli/stderr", cli::stderr),
     ("wasi:cli/stdin", cli::stdin),
     ("wasi:cli/stdout", cli::stdout),
-    ("wasi:cli/terminal-input", nothing),
-    ("wasi:cli/terminal-output", nothing),
+    ("wasi:cli/terminal-input", no_functions),
+    ("wasi:cli/terminal-output", no_functions),
     ("wasi:cli/terminal-stderr", cli::terminal_stderr),
     ("wasi:cli/terminal-stdin", cli::terminal_stdin),
     ("wasi:cli/terminal-stdout", cli::terminal_stdout),
@@ -36,63 +36,63 @@ const INTERFACES: &[(&str, Add)] = &[
     ("wasi:clocks/wall-clock", clocks::wall),
     // There are no preopened directories, so a plugin can never obtain a file descriptor to use.
     ("wasi:filesystem/preopens", cli::preopens),
-    ("wasi:filesystem/types", nothing),
-    ("wasi:io/error", nothing),
+    ("wasi:filesystem/types", no_functions),
+    ("wasi:io/error", no_functions),
     ("wasi:io/poll", io::poll),
     ("wasi:io/streams", io::streams),
     ("wasi:random/insecure", random::insecure),
     ("wasi:random/insecure-seed", random::insecure_seed),
     ("wasi:random/random", random::random),
     // Python's runtime always imports these. All of their functions trap.
-    ("wasi:sockets/instance-network", nothing),
-    ("wasi:sockets/ip-name-lookup", nothing),
-    ("wasi:sockets/network", nothing),
-    ("wasi:sockets/tcp", nothing),
-    ("wasi:sockets/tcp-create-socket", nothing),
-    ("wasi:sockets/udp", nothing),
-    ("wasi:sockets/udp-create-socket", nothing),
+    ("wasi:sockets/instance-network", no_functions),
+    ("wasi:sockets/ip-name-lookup", no_functions),
+    ("wasi:sockets/network", no_functions),
+    ("wasi:sockets/tcp", no_functions),
+    ("wasi:sockets/tcp-create-socket", no_functions),
+    ("wasi:sockets/udp", no_functions),
+    ("wasi:sockets/udp-create-socket", no_functions),
 ];
 
 /// Strips the version from an interface name.
-fn interface(name: &str) -> &str {
+fn strip_version(name: &str) -> &str {
     name.split_once('@').map_or(name, |(interface, _)| interface)
 }
 
-fn find(name: &str) -> Option<Add> {
+fn find(name: &str) -> Option<LinkFn> {
     let (interface, version) = name.split_once('@')?;
     // All 0.2.x releases are backward compatible. Version 0.3 is asynchronous.
     if !version.starts_with("0.2.") {
         return None;
     }
-    INTERFACES.iter().find(|(known, _)| *known == interface).map(|(_, add)| *add)
+    INTERFACES.iter().find(|(known, _)| *known == interface).map(|(_, link)| *link)
 }
 
 /// Whether the import `name` is a supported WASI interface.
-pub(crate) fn offers(name: &str) -> bool {
+pub(crate) fn is_supported(name: &str) -> bool {
     find(name).is_some()
 }
 
 /// Links the WASI interfaces that a component imports, under the versions that it requests.
-pub(crate) fn add<'a>(
+pub(crate) fn add_to_linker<'a>(
     linker: &mut Linker<State>,
     component: &Component,
     imports: impl Iterator<Item = &'a String>,
 ) -> Result<()> {
-    let mut any = false;
+    let mut imports_wasi = false;
     for name in imports {
-        if let Some(add) = find(name) {
+        if let Some(link) = find(name) {
             let mut instance = linker.instance(name)?;
-            resources::add(interface(name), &mut instance)?;
-            add(&mut instance)?;
-            any = true;
+            resources::add_to_linker(strip_version(name), &mut instance)?;
+            link(&mut instance)?;
+            imports_wasi = true;
         }
     }
     // Any import that is still undefined belongs to these interfaces, because validation refused all others.
-    if any { linker.define_unknown_imports_as_traps(component) } else { Ok(()) }
+    if imports_wasi { linker.define_unknown_imports_as_traps(component) } else { Ok(()) }
 }
 
 // The signature must match `LinkFn`.
 #[allow(clippy::unnecessary_wraps)]
-fn nothing(_: &mut LinkerInstance<'_, State>) -> Result<()> {
+fn no_functions(_: &mut LinkerInstance<'_, State>) -> Result<()> {
     Ok(())
 }

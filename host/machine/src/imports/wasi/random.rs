@@ -11,13 +11,13 @@ type Instance<'a> = LinkerInstance<'a, State>;
 type Context<'a> = StoreContextMut<'a, State>;
 
 pub(super) fn random(instance: &mut Instance<'_>) -> Result<()> {
-    bytes(instance, "get-random-bytes")?;
-    number(instance, "get-random-u64")
+    define_bytes(instance, "get-random-bytes")?;
+    define_u64(instance, "get-random-u64")
 }
 
 pub(super) fn insecure(instance: &mut Instance<'_>) -> Result<()> {
-    bytes(instance, "get-insecure-random-bytes")?;
-    number(instance, "get-insecure-random-u64")
+    define_bytes(instance, "get-insecure-random-bytes")?;
+    define_u64(instance, "get-insecure-random-u64")
 }
 
 pub(super) fn insecure_seed(instance: &mut Instance<'_>) -> Result<()> {
@@ -28,18 +28,18 @@ pub(super) fn insecure_seed(instance: &mut Instance<'_>) -> Result<()> {
     })
 }
 
-fn number(instance: &mut Instance<'_>, name: &str) -> Result<()> {
+fn define_u64(instance: &mut Instance<'_>, name: &str) -> Result<()> {
     instance.func_wrap(name, |mut context: Context<'_>, (): ()| {
         fuel::charge(&mut context, fuel::CALL)?;
         Ok((context.data_mut().draw(),))
     })
 }
 
-fn bytes(instance: &mut Instance<'_>, name: &str) -> Result<()> {
+fn define_bytes(instance: &mut Instance<'_>, name: &str) -> Result<()> {
     instance.func_wrap(name, |mut context: Context<'_>, (length,): (u64,)| {
         fuel::charge(&mut context, fuel::CALL)?;
-        let fits = usize::try_from(length).ok().filter(|_| length <= BYTES_MAX);
-        let Some(count) = fits else {
+        let allowed_count = usize::try_from(length).ok().filter(|_| length <= BYTES_MAX);
+        let Some(count) = allowed_count else {
             let message =
                 format!("{length} random bytes were requested, but the limit per call is {BYTES_MAX}");
             return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));

@@ -30,7 +30,7 @@ impl OutputStream {
 }
 
 /// The resource types that each interface defines or uses.
-const NAMES: &[(&str, &[&str])] = &[
+const RESOURCES_BY_INTERFACE: &[(&str, &[&str])] = &[
     ("wasi:cli/stderr", &["output-stream"]),
     ("wasi:cli/stdin", &["input-stream"]),
     ("wasi:cli/stdout", &["output-stream"]),
@@ -55,8 +55,8 @@ const NAMES: &[(&str, &[&str])] = &[
 ];
 
 /// Registers the resource types of an interface with the linker.
-pub(super) fn add(interface: &str, instance: &mut LinkerInstance<'_, State>) -> Result<()> {
-    let names = NAMES.iter().find(|(known, _)| *known == interface).map_or(&[][..], |(_, names)| names);
+pub(super) fn add_to_linker(interface: &str, instance: &mut LinkerInstance<'_, State>) -> Result<()> {
+    let names = RESOURCES_BY_INTERFACE.iter().find(|(known, _)| *known == interface).map_or(&[][..], |(_, names)| names);
     for name in names {
         let resource = match *name {
             "descriptor" => ResourceType::host::<Descriptor>(),
@@ -80,9 +80,9 @@ pub(super) fn add(interface: &str, instance: &mut LinkerInstance<'_, State>) -> 
 /// rewinding can detect it.
 pub(super) fn new_handle<T: 'static>(
     mut context: StoreContextMut<'_, State>,
-    number: u32,
+    rep: u32,
 ) -> Result<(Resource<T>,)> {
     context.data_mut().has_changed_handles = true;
     fuel::charge(context, fuel::CALL)?;
-    Ok((Resource::new_own(number),))
+    Ok((Resource::new_own(rep),))
 }

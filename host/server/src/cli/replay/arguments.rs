@@ -81,7 +81,7 @@ impl ScratchArguments {
     /// Returns the replay options. Compiled code is cached in the same directory as for
     /// `quorate plugin check`.
     pub(crate) fn options(&self) -> ReplayOptions {
-        let cache = |folder| CodeCacheConfig { folder, owner: None, bytes_max: COMPILED_BYTES_MAX };
+        let cache = |folder| CodeCacheConfig { directory: folder, owner: None, bytes_max: COMPILED_BYTES_MAX };
         ReplayOptions {
             scratch: self.scratch.clone(),
             code_cache: compiled_folder().map(cache),
