@@ -13,7 +13,7 @@ use crate::{
     plugin::{CodeOrigin, Exports, PluginInner},
     rewind::{Accessors, PageMap, Rewinder},
     slots::SlotsByKind,
-    text::shown,
+    text::sanitize,
 };
 use quorate_types::{CodeId, ExecutionVersion, MachineKind, PluginDigest};
 use std::{
@@ -221,9 +221,9 @@ impl Engine {
         execution: ExecutionVersion,
     ) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
         let does_not_compile =
-            |error: wasmtime::Error| PluginRefusal::DoesNotCompile { reason: shown(&format!("{error:#}")) };
+            |error: wasmtime::Error| PluginRefusal::DoesNotCompile { reason: sanitize(&format!("{error:#}")) };
         let (component, origin) = self.load_or_compile(bytes, &checked, execution).map_err(does_not_compile)?;
-        let mut linker = self.inner.slots.of(checked.kind, execution).linker.clone();
+        let mut linker = self.inner.slots.get(checked.kind, execution).linker.clone();
         imports::wasi::add_to_linker(&mut linker, &component, checked.wasi.iter()).map_err(does_not_compile)?;
         let instance_pre = linker.instantiate_pre(&component).map_err(does_not_compile)?;
         let exports = Exports::resolve(&component).ok_or_else(|| PluginRefusal::DoesNotCompile {
@@ -233,7 +233,7 @@ impl Engine {
         let (state_version, memory) = (OnceLock::new(), self.memory.clone());
         let rewinder =
             self.inner.page_map.clone().and_then(|page_map| {
-                Some(Rewinder::new(Accessors::of(&component, checked.digest)?, page_map))
+                Some(Rewinder::new(Accessors::resolve(&component, checked.digest)?, page_map))
             });
         let inner = PluginInner {
             checked,
@@ -267,7 +267,7 @@ impl Engine {
         execution: ExecutionVersion,
     ) -> wasmtime::Result<(Component, CodeOrigin)> {
         let EngineInner { slots, config, code_cache, function_cache, .. } = self.inner.as_ref();
-        let engine = &slots.of(checked.kind, execution).engine;
+        let engine = &slots.get(checked.kind, execution).engine;
         let code = CodeId { plugin: checked.digest, execution };
         let cached = || code_cache.as_ref()?.load(engine, code);
         if let Some(component) = cached() {
@@ -302,7 +302,7 @@ fn build_id(slots: &SlotsByKind) -> String {
     let mut settings = DefaultHasher::new();
     compiler::INSTRUMENTATION_REVISION.hash(&mut settings);
     for version in ExecutionVersion::ALL {
-        slots.of(MachineKind::Memory, version).engine.precompile_compatibility_hash().hash(&mut settings);
+        slots.get(MachineKind::Memory, version).engine.precompile_compatibility_hash().hash(&mut settings);
     }
     format!("quorate-{}/wasmtime-{WASMTIME_VERSION}/{:016x}", env!("CARGO_PKG_VERSION"), settings.finish())
 }

@@ -5,7 +5,7 @@
 //! runs out of fuel about as quickly as any other loop. Every value here determines where commands trap, so
 //! changing a cost requires a new [execution version](crate::execution).
 
-use crate::state::State;
+use crate::state::HostState;
 use wasmtime::{AsContextMut, Result, Trap};
 
 /// The base cost of every host call.
@@ -35,7 +35,7 @@ pub(crate) fn bytes(count: usize) -> u64 {
 }
 
 /// Deducts `cost` from the current call's fuel. Traps if not enough is left.
-pub(crate) fn charge(mut context: impl AsContextMut<Data = State>, cost: u64) -> Result<()> {
+pub(crate) fn charge(mut context: impl AsContextMut<Data = HostState>, cost: u64) -> Result<()> {
     let mut context = context.as_context_mut();
     match context.get_fuel()?.checked_sub(cost) {
         Some(remaining) => context.set_fuel(remaining),

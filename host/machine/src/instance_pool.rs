@@ -13,7 +13,7 @@ use crate::{
     EngineConfig,
     instance::Sandbox,
     memory::memory_bytes,
-    rewind::{Idle, IdleInstances, PluginKey},
+    rewind::{IdleInstance, IdleInstances, PluginKey},
 };
 use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault};
 use quorate_types::MachineKind;
@@ -142,7 +142,7 @@ impl InstancePool {
     }
 
     /// Drops the instances that `select` removes, and wakes the threads that wait for a slot.
-    fn evict(&self, select: impl FnOnce(&mut IdleInstances) -> Vec<Idle>) {
+    fn evict(&self, select: impl FnOnce(&mut IdleInstances) -> Vec<IdleInstance>) {
         let evicted = select(&mut self.idle());
         if !evicted.is_empty() {
             drop(evicted);

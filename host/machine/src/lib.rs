@@ -24,7 +24,7 @@ mod map_limit;
 mod memory;
 mod outcome;
 mod plugin;
-mod printed;
+mod stdio;
 mod random;
 mod refusal;
 mod rewind;

@@ -6,18 +6,18 @@ use std::fs;
 /// The memory maps of one live instance: its linear memory, its initial image and their guard regions.
 pub(crate) const MAPS_PER_INSTANCE: u64 = 4;
 /// The memory maps reserved for the rest of the process: code, threads, databases and the allocator.
-const MAPS_OF_THE_REST: u64 = 8_192;
+const OTHER_MAPS: u64 = 8_192;
 const LIMIT_FILE: &str = "/proc/sys/vm/max_map_count";
 
 /// Fails if `instances_max` instances would exceed `vm.max_map_count`.
 pub(crate) fn check(instances_max: u32) -> Result<(), EngineError> {
     // Only Linux has this limit.
     let limit = fs::read_to_string(LIMIT_FILE).ok().and_then(|text| text.trim().parse().ok());
-    limit.map_or(Ok(()), |limit| fits(instances_max, limit))
+    limit.map_or(Ok(()), |limit| check_against(instances_max, limit))
 }
 
-fn fits(instances_max: u32, limit: u64) -> Result<(), EngineError> {
-    let needed = u64::from(instances_max) * MAPS_PER_INSTANCE + MAPS_OF_THE_REST;
+fn check_against(instances_max: u32, limit: u64) -> Result<(), EngineError> {
+    let needed = u64::from(instances_max) * MAPS_PER_INSTANCE + OTHER_MAPS;
     if needed <= limit { Ok(()) } else { Err(EngineError::MapLimit { instances_max, needed, limit }) }
 }
 
@@ -29,9 +29,9 @@ mod tests {
     const LINUX_DEFAULT: u64 = 65_530;
 
     #[test]
-    fn instances_must_fit_into_the_systems_limit() {
-        assert!(fits(14_000, LINUX_DEFAULT).is_ok());
-        let error = fits(15_000, LINUX_DEFAULT).expect_err("the instances alone need 60,000 maps");
+    fn too_many_instances_exceed_map_limit() {
+        assert!(check_against(14_000, LINUX_DEFAULT).is_ok());
+        let error = check_against(15_000, LINUX_DEFAULT).expect_err("the instances alone need 60,000 maps");
         let message = error.to_string();
         assert!(message.contains("vm.max_map_count=68192"), "{message}");
         assert!(message.contains("instances_max"), "{message}");

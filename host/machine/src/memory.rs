@@ -26,7 +26,7 @@ pub struct MemoryByTenant(Arc<Mutex<BTreeMap<String, Weak<AtomicU64>>>>);
 impl MemoryByTenant {
     /// Returns the live counter of a tenant's linear memory, in bytes.
     #[must_use]
-    pub fn of(&self, tenant: &str) -> Arc<AtomicU64> {
+    pub fn counter(&self, tenant: &str) -> Arc<AtomicU64> {
         let mut tenants = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // The fast path: this runs for every new instance.
         if let Some(bytes) = tenants.get(tenant).and_then(Weak::upgrade) {
@@ -43,7 +43,7 @@ impl MemoryByTenant {
 /// wasmtime's error message for growth beyond what the memory's type can address. The plugin is at fault, but
 /// wasmtime does not call [`ResourceLimiter::memory_growing`] in this case. A test fails if the message
 /// changes.
-const PAST_TYPE: &str = "memory growth exceeds memory type's limits";
+const TYPE_LIMIT_MESSAGE: &str = "memory growth exceeds memory type's limits";
 
 /// Enforces the group's memory and table limits on one instance.
 #[derive(Debug)]
@@ -51,28 +51,28 @@ pub(crate) struct MemoryLimiter {
     memory_bytes_max: u64,
     memory_bytes: u64,
     /// The total linear memory of the tenant's instances, including this one.
-    of_tenant: Arc<AtomicU64>,
+    tenant_bytes: Arc<AtomicU64>,
     /// Whether the instance is idle, so that its memory is excluded from the counters.
     is_suspended: bool,
     table_elements_max: u64,
     table_elements: u64,
     /// Whether a growth request was denied during the current call. A later trap is then reported as out of
     /// memory, because trapping is how the plugin's allocator signals that.
-    pub(crate) refused: bool,
+    pub(crate) growth_denied: bool,
     /// Set if a growth within the limits failed, which means that the node is out of memory or address space.
     pub(crate) fault: Option<HostFault>,
 }
 
 impl MemoryLimiter {
-    pub(crate) fn new(limits: &GroupLimits, of_tenant: Arc<AtomicU64>) -> Self {
+    pub(crate) fn new(limits: &GroupLimits, tenant_bytes: Arc<AtomicU64>) -> Self {
         Self {
             memory_bytes_max: limits.memory_bytes_max,
             memory_bytes: 0,
-            of_tenant,
+            tenant_bytes,
             is_suspended: false,
             table_elements_max: limits.table_elements_max,
             table_elements: 0,
-            refused: false,
+            growth_denied: false,
             fault: None,
         }
     }
@@ -90,7 +90,7 @@ impl MemoryLimiter {
     /// Returns a limiter for the same instance that does not count its memory until it is
     /// [resumed](Self::resume).
     pub(crate) fn suspended(&self) -> Self {
-        Self { of_tenant: self.of_tenant.clone(), is_suspended: true, refused: false, fault: None, ..*self }
+        Self { tenant_bytes: self.tenant_bytes.clone(), is_suspended: true, growth_denied: false, fault: None, ..*self }
     }
 
     pub(crate) fn resume(&mut self) {
@@ -108,7 +108,7 @@ impl MemoryLimiter {
 
     /// The process and tenant counters that include this instance's memory.
     fn counters(&self) -> [&AtomicU64; 2] {
-        [&MEMORY_BYTES, &self.of_tenant]
+        [&MEMORY_BYTES, &self.tenant_bytes]
     }
 }
 
@@ -128,7 +128,7 @@ impl Drop for MemoryLimiter {
 ///
 /// `maximum` is the lower of the declared maximum and the pool's. An instance starts only if the pool's
 /// maximum is at least the group's limit, so the result is the same on every node.
-fn grown(total: u64, current: usize, desired: usize, maximum: Option<usize>, limit: u64) -> Option<u64> {
+fn total_after_growth(total: u64, current: usize, desired: usize, maximum: Option<usize>, limit: u64) -> Option<u64> {
     let added = u64::try_from(desired.checked_sub(current)?).ok()?;
     let total = total.checked_add(added)?;
     (total <= limit && maximum.is_none_or(|maximum| desired <= maximum)).then_some(total)
@@ -136,7 +136,7 @@ fn grown(total: u64, current: usize, desired: usize, maximum: Option<usize>, lim
 
 impl ResourceLimiter for MemoryLimiter {
     fn memory_growing(&mut self, current: usize, desired: usize, maximum: Option<usize>) -> Result<bool> {
-        let total = grown(self.memory_bytes, current, desired, maximum, self.memory_bytes_max);
+        let total = total_after_growth(self.memory_bytes, current, desired, maximum, self.memory_bytes_max);
         match total {
             Some(total) => {
                 for counter in self.counters() {
@@ -144,14 +144,14 @@ impl ResourceLimiter for MemoryLimiter {
                 }
                 self.memory_bytes = total;
             }
-            None => self.refused = true,
+            None => self.growth_denied = true,
         }
         Ok(total.is_some())
     }
 
     fn memory_grow_failed(&mut self, error: Error) -> Result<()> {
-        if error.to_string() == PAST_TYPE {
-            self.refused = true;
+        if error.to_string() == TYPE_LIMIT_MESSAGE {
+            self.growth_denied = true;
             return Ok(());
         }
         self.fault =
@@ -160,10 +160,10 @@ impl ResourceLimiter for MemoryLimiter {
     }
 
     fn table_growing(&mut self, current: usize, desired: usize, maximum: Option<usize>) -> Result<bool> {
-        let total = grown(self.table_elements, current, desired, maximum, self.table_elements_max);
+        let total = total_after_growth(self.table_elements, current, desired, maximum, self.table_elements_max);
         match total {
             Some(total) => self.table_elements = total,
-            None => self.refused = true,
+            None => self.growth_denied = true,
         }
         Ok(total.is_some())
     }
@@ -174,12 +174,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tenants_are_forgotten_that_have_no_instances_any_more() {
+    fn unused_tenant_counters_are_dropped() {
         let memory = MemoryByTenant::default();
-        let stays = memory.of("stays");
-        drop(memory.of("goes"));
-        let _comes = memory.of("comes");
-        assert!(Arc::ptr_eq(&stays, &memory.of("stays")));
+        let retained = memory.counter("stays");
+        drop(memory.counter("goes"));
+        let _added = memory.counter("comes");
+        assert!(Arc::ptr_eq(&retained, &memory.counter("stays")));
         assert!(memory.0.lock().expect("no panic").keys().eq(["comes", "stays"]));
     }
 }

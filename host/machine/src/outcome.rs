@@ -2,61 +2,61 @@
 
 use crate::{
     depth,
-    state::{State, Stop},
-    text::shown,
+    state::{HostState, AbortReason},
+    text::sanitize,
 };
 use quorate_replica::ports::{HostFault, LogLevel, LogLine, Trap, TrapKind};
 use wasmtime::{Error, OutOfMemory};
 
 /// wasmtime's error message for a host call that copies more than `set_hostcall_fuel` allows. The error type
 /// is private, so the text is matched. A test fails if it changes.
-const COPIED_TOO_MUCH: &str = "too much data is being copied between the host and the guest";
+const COPY_LIMIT_MESSAGE: &str = "too much data is being copied between the host and the guest";
 
 /// The prefix of wasmtime's error message for a call to an undefined import that is stubbed with a trap. A
 /// test fails if it changes.
-const NOT_OFFERED: &str = "unknown import: `";
+const UNKNOWN_IMPORT_PREFIX: &str = "unknown import: `";
 
 /// The maximum number of bytes of the plugin's log that a trap message quotes.
-const WORDS_BYTES_MAX: usize = 1_000;
+const LOG_EXCERPT_BYTES_MAX: usize = 1_000;
 
 /// Appends the plugin's logged warnings and errors to the message of an instruction trap. The engine knows
 /// only that the plugin aborted, while the log says why.
-pub(crate) fn with_words(trap: Trap, logs: &[LogLine]) -> Trap {
-    let said = logs.iter().filter(|line| line.level >= LogLevel::Warn && !line.message.is_empty());
-    let said = said.map(|line| line.message.as_str()).collect::<Vec<_>>().join(" / ");
-    if trap.kind != TrapKind::Instruction || said.is_empty() {
+pub(crate) fn with_log_excerpt(trap: Trap, logs: &[LogLine]) -> Trap {
+    let logged = logs.iter().filter(|line| line.level >= LogLevel::Warn && !line.message.is_empty());
+    let logged = logged.map(|line| line.message.as_str()).collect::<Vec<_>>().join(" / ");
+    if trap.kind != TrapKind::Instruction || logged.is_empty() {
         return trap;
     }
-    Trap { message: format!("{}; the plugin logged: {}", trap.message, both_ends(said)), ..trap }
+    Trap { message: format!("{}; the plugin logged: {}", trap.message, truncate_middle(logged)), ..trap }
 }
 
 /// Shortens a long text by removing its middle. Plugins log an error with its stack trace: JavaScript and Go
 /// put the error first, and Python puts it last.
-fn both_ends(text: String) -> String {
-    if text.len() <= WORDS_BYTES_MAX {
+fn truncate_middle(text: String) -> String {
+    if text.len() <= LOG_EXCERPT_BYTES_MAX {
         return text;
     }
-    let begin = &text[..text.floor_char_boundary(WORDS_BYTES_MAX / 2)];
-    let end = &text[text.ceil_char_boundary(text.len() - WORDS_BYTES_MAX / 2)..];
-    format!("{begin} … {end}")
+    let head = &text[..text.floor_char_boundary(LOG_EXCERPT_BYTES_MAX / 2)];
+    let tail = &text[text.ceil_char_boundary(text.len() - LOG_EXCERPT_BYTES_MAX / 2)..];
+    format!("{head} … {tail}")
 }
 
 /// How a watchdog timeout is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Watchdog {
+pub(crate) enum WatchdogAction {
     /// As a host fault, because the call is replicated but only this replica timed out.
-    IsFault,
+    Fault,
     /// As a trap, for a query or callback, which does not affect replicated state.
-    IsTrap,
+    Trap,
 }
 
 /// Classifies an error as a trap, which the plugin caused, or as a host fault.
 // Takes the error by value because it is consumed here.
 #[allow(clippy::needless_pass_by_value)]
-pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> Result<Trap, HostFault> {
-    match state.take_stop() {
-        Some(Stop::Fault(fault)) => return Err(fault),
-        Some(Stop::Trap(trap)) => return Ok(trap),
+pub(crate) fn classify(error: Error, state: &mut HostState, watchdog: WatchdogAction) -> Result<Trap, HostFault> {
+    match state.take_abort_reason() {
+        Some(AbortReason::Fault(fault)) => return Err(fault),
+        Some(AbortReason::Trap(trap)) => return Ok(trap),
         None => {}
     }
     if let Some(error) = error.downcast_ref::<OutOfMemory>() {
@@ -76,12 +76,12 @@ pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> R
             trap(TrapKind::StackOverflow, "the call exceeded the maximum stack size".into())
         }
         Some(wasmtime::Trap::Interrupt) => match watchdog {
-            Watchdog::IsTrap => trap(TrapKind::Watchdog, "the call exceeded this node's time limit".into()),
-            Watchdog::IsFault => Err(HostFault::from_message(
+            WatchdogAction::Trap => trap(TrapKind::Watchdog, "the call exceeded this node's time limit".into()),
+            WatchdogAction::Fault => Err(HostFault::from_message(
                 "the watchdog interrupted a plugin call that still had fuel: this node is too slow or overloaded",
             )),
         },
-        _ if state.memory.refused => trap(
+        _ if state.memory.growth_denied => trap(
             TrapKind::OutOfMemory,
             format!(
                 "the plugin tried to grow its memory beyond the group's limit of {} bytes",
@@ -93,7 +93,7 @@ pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> R
         }
         None => {
             let cause = error.root_cause().to_string();
-            if cause.starts_with(COPIED_TOO_MUCH) {
+            if cause.starts_with(COPY_LIMIT_MESSAGE) {
                 let max = state.limits.host_call_bytes_max;
                 return trap(
                     TrapKind::LimitExceeded,
@@ -103,11 +103,11 @@ pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> R
                     ),
                 );
             }
-            if let Some(name) = cause.strip_prefix(NOT_OFFERED) {
+            if let Some(name) = cause.strip_prefix(UNKNOWN_IMPORT_PREFIX) {
                 let name = name.split('`').next().unwrap_or(name);
-                return trap(TrapKind::NotAllowed, format!("this host does not provide {}", shown(name)));
+                return trap(TrapKind::NotAllowed, format!("this host does not provide {}", sanitize(name)));
             }
-            trap(TrapKind::Instruction, format!("the plugin violated the component ABI: {}", shown(&cause)))
+            trap(TrapKind::Instruction, format!("the plugin violated the component ABI: {}", sanitize(&cause)))
         }
     }
 }
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_trap_names_the_error_before_and_behind_a_long_stack() {
+    fn trap_message_keeps_both_ends_of_long_stack_trace() {
         let line = |message: String| LogLine { level: LogLevel::Error, message };
         let calls = (0..200).map(|call| line(format!("at é{call}")));
         let logs: Vec<_> = [line("TypeError: no".to_owned())]
@@ -126,10 +126,10 @@ mod tests {
             .chain([line("ValueError: no".to_owned())])
             .collect();
         let trap = || Trap { kind: TrapKind::Instruction, message: "unreachable".to_owned() };
-        let long = with_words(trap(), &logs).message;
+        let long = with_log_excerpt(trap(), &logs).message;
         assert!(long.starts_with("unreachable; the plugin logged: TypeError: no / at é0 / "), "{long}");
-        assert!(long.ends_with(" / at é199 / ValueError: no") && long.len() < WORDS_BYTES_MAX + 50, "{long}");
-        let short = with_words(trap(), &logs[..2]).message;
+        assert!(long.ends_with(" / at é199 / ValueError: no") && long.len() < LOG_EXCERPT_BYTES_MAX + 50, "{long}");
+        let short = with_log_excerpt(trap(), &logs[..2]).message;
         assert_eq!(short, "unreachable; the plugin logged: TypeError: no / at é0");
     }
 }

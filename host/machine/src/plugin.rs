@@ -7,8 +7,8 @@ use crate::{
     instance_pool::InstancePool,
     memory::MemoryByTenant,
     rewind::Rewinder,
-    state::State,
-    text::shown,
+    state::HostState,
+    text::sanitize,
 };
 use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault, Instance, Plugin, Trap, TrapKind};
 use quorate_types::{ExecutionVersion, GroupId, MachineKind, NameError, PluginDigest};
@@ -38,7 +38,7 @@ pub(crate) struct PluginInner {
     pub(crate) checked: CheckedPlugin,
     pub(crate) execution: ExecutionVersion,
     pub(crate) origin: CodeOrigin,
-    pub(crate) instance_pre: InstancePre<State>,
+    pub(crate) instance_pre: InstancePre<HostState>,
     pub(crate) exports: Exports,
     pub(crate) config: Arc<EngineConfig>,
     /// The state version that the plugin reports. Set by the trial start.
@@ -183,7 +183,7 @@ impl CompiledPlugin {
 }
 
 fn start_refusal(reason: &dyn fmt::Display) -> PluginRefusal {
-    PluginRefusal::DoesNotStart { reason: shown(&reason.to_string()) }
+    PluginRefusal::DoesNotStart { reason: sanitize(&reason.to_string()) }
 }
 
 impl fmt::Debug for CompiledPlugin {

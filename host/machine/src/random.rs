@@ -42,21 +42,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_generator_is_splitmix64() {
+    fn generator_matches_splitmix64_reference() {
         // The reference values for seed 1234567.
         let mut stream = RandomStream(1_234_567);
-        let drawn: Vec<u64> = (0..3).map(|_| stream.next()).collect();
-        assert_eq!(drawn, [6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423]);
+        let values: Vec<u64> = (0..3).map(|_| stream.next()).collect();
+        assert_eq!(values, [6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423]);
     }
 
     #[test]
-    fn every_group_index_and_ordinal_has_a_stream_of_its_own() {
+    fn stream_depends_on_group_index_and_ordinal() {
         let first = |group, index, ordinal, time_ms| {
             RandomStream::new(GroupId(group), Position { index, ordinal, time_ms }).next()
         };
         let streams = [first(1, 2, 3, 0), first(2, 2, 3, 0), first(1, 3, 3, 0), first(1, 2, 4, 0)];
-        for (place, stream) in streams.iter().enumerate() {
-            assert!(!streams[..place].contains(stream), "{streams:?}");
+        for (offset, stream) in streams.iter().enumerate() {
+            assert!(!streams[..offset].contains(stream), "{streams:?}");
         }
         assert_eq!(first(1, 2, 3, 4), first(1, 2, 3, 5), "the time must not affect the stream");
     }

@@ -5,7 +5,7 @@
 //! resident and overwrites them. That also writes to pages that no instance has touched. Memory machines
 //! occupy thousands of slots and seldom release them, so their slots return all pages to the system.
 
-use crate::{EngineConfig, imports, settings, state::State};
+use crate::{EngineConfig, imports, settings, state::HostState};
 use quorate_types::{ExecutionVersion, MachineKind};
 use wasmtime::{Engine, Result, component::Linker};
 
@@ -15,7 +15,7 @@ const MEMORY_RESERVATION_BYTES_MIN: u64 = 256 << 20;
 /// A wasmtime engine with its pool of instance slots, and a linker with the host functions.
 pub(crate) struct Slots {
     pub(crate) engine: Engine,
-    pub(crate) linker: Linker<State>,
+    pub(crate) linker: Linker<HostState>,
 }
 
 impl Slots {
@@ -39,7 +39,7 @@ impl SlotsByVersion {
         Ok(Self { v1: slots(ExecutionVersion::V1)?, v2: slots(ExecutionVersion::V2)? })
     }
 
-    fn of(&self, version: ExecutionVersion) -> &Slots {
+    fn get(&self, version: ExecutionVersion) -> &Slots {
         match version {
             ExecutionVersion::V1 => &self.v1,
             ExecutionVersion::V2 => &self.v2,
@@ -57,16 +57,16 @@ impl SlotsByKind {
     /// Reserves address space, and returns the slots and the effective configuration. If there is too little,
     /// the reservation per memory is halved until it fits. Plugins then run slower, and groups with a higher
     /// memory limit cannot run on this node.
-    pub(crate) fn reserve(wanted: &EngineConfig) -> Result<(Self, EngineConfig)> {
-        let mut config = wanted.clone();
+    pub(crate) fn reserve(requested: &EngineConfig) -> Result<(Self, EngineConfig)> {
+        let mut config = requested.clone();
         let memory = loop {
-            let is_least = config.memory_reservation_bytes <= MEMORY_RESERVATION_BYTES_MIN;
+            let is_minimum = config.memory_reservation_bytes <= MEMORY_RESERVATION_BYTES_MIN;
             match SlotsByVersion::new(&config, 0) {
-                Err(_) if !is_least => config.memory_reservation_bytes /= 2,
+                Err(_) if !is_minimum => config.memory_reservation_bytes /= 2,
                 slots => break slots?,
             }
         };
-        if config.memory_reservation_bytes < wanted.memory_reservation_bytes {
+        if config.memory_reservation_bytes < requested.memory_reservation_bytes {
             let mebibytes = config.memory_reservation_bytes >> 20;
             tracing::warn!(
                 mebibytes,
@@ -83,10 +83,10 @@ impl SlotsByKind {
         Ok((Self { memory, store }, config))
     }
 
-    pub(crate) fn of(&self, kind: MachineKind, version: ExecutionVersion) -> &Slots {
+    pub(crate) fn get(&self, kind: MachineKind, version: ExecutionVersion) -> &Slots {
         match (kind, &self.store) {
-            (MachineKind::Store, Some(store)) => store.of(version),
-            _ => self.memory.of(version),
+            (MachineKind::Store, Some(store)) => store.get(version),
+            _ => self.memory.get(version),
         }
     }
 
@@ -94,7 +94,7 @@ impl SlotsByKind {
     pub(crate) fn tick(&self) {
         for slots in self.store.iter().chain([&self.memory]) {
             for version in ExecutionVersion::ALL {
-                slots.of(version).engine.increment_epoch();
+                slots.get(version).engine.increment_epoch();
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Holds the host-side state of an instance and of its current call.
 
-use crate::{byte_arena::ByteArena, memory::MemoryLimiter, printed::Printed, random::RandomStream};
+use crate::{byte_arena::ByteArena, memory::MemoryLimiter, stdio::StdioBuffer, random::RandomStream};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -26,20 +26,20 @@ pub(crate) enum Phase {
     /// The plugin reports the version of its state.
     StateVersion,
     /// The plugin migrates the state of another version.
-    Migrate(MigratedState),
+    Migrate(MigrationSource),
     /// The plugin writes a slice for another range.
     Release,
     /// The plugin reads a slice from another range.
     Adopt,
     /// A lifecycle callback, and whether it may propose commands.
     Lifecycle {
-        leads: bool,
+        may_propose: bool,
     },
 }
 
 /// The location of the state that is being migrated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MigratedState {
+pub(crate) enum MigrationSource {
     /// The store of a store machine.
     Store,
     /// The saved snapshot of a memory machine.
@@ -64,7 +64,7 @@ impl Phase {
 }
 
 /// The data of a wasmtime `Store`: the host's state for one instance and its current call.
-pub(crate) struct State {
+pub(crate) struct HostState {
     group: Arc<GroupInfo>,
     /// Whether the plugin has received a value that depends on the group.
     pub(crate) has_read_group: bool,
@@ -86,12 +86,12 @@ pub(crate) struct State {
     pub(crate) range: Option<Arc<RangeState>>,
     pub(crate) random: Option<RandomStream>,
     pub(crate) logs: Vec<LogLine>,
-    printed: Printed,
+    stdio: StdioBuffer,
     pub(crate) events: Vec<Event>,
     pub(crate) event_key: Option<Bytes>,
     /// The topic of the last event, cached because the next event usually has the same one.
-    pub(crate) topic: Option<Arc<str>>,
-    pub(crate) copies: ByteArena,
+    pub(crate) last_topic: Option<Arc<str>>,
+    pub(crate) arena: ByteArena,
     pub(crate) timers: TimerChanges,
     pub(crate) proposals: Vec<Bytes>,
     pub(crate) store: Option<Overlay>,
@@ -100,21 +100,21 @@ pub(crate) struct State {
     pub(crate) snapshot_bytes: u64,
     pub(crate) source: Option<Box<dyn Read + Send>>,
     /// Set if a host function aborted the current call.
-    stop: Option<Stop>,
+    abort_reason: Option<AbortReason>,
 }
 
 /// The reason that a host function aborted a call.
-pub(crate) enum Stop {
+pub(crate) enum AbortReason {
     /// The plugin is at fault.
     Trap(Trap),
     /// The host failed.
     Fault(HostFault),
 }
 
-impl State {
+impl HostState {
     /// Creates the state of a new instance, whose memory is also charged to `tenant_bytes`.
-    pub(crate) fn new(group: Arc<GroupInfo>, limits: Arc<GroupLimits>, of_tenant: Arc<AtomicU64>) -> Self {
-        let memory = MemoryLimiter::new(&limits, of_tenant);
+    pub(crate) fn new(group: Arc<GroupInfo>, limits: Arc<GroupLimits>, tenant_bytes: Arc<AtomicU64>) -> Self {
+        let memory = MemoryLimiter::new(&limits, tenant_bytes);
         Self::with_memory(group, limits, memory)
     }
 
@@ -134,18 +134,18 @@ impl State {
             range: None,
             random: None,
             logs: Vec::new(),
-            printed: Printed::default(),
+            stdio: StdioBuffer::default(),
             events: Vec::new(),
             event_key: None,
-            topic: None,
-            copies: ByteArena::default(),
+            last_topic: None,
+            arena: ByteArena::default(),
             timers: TimerChanges::new(),
             proposals: Vec::new(),
             store: None,
             sink: None,
             snapshot_bytes: 0,
             source: None,
-            stop: None,
+            abort_reason: None,
         }
     }
 
@@ -175,14 +175,14 @@ impl State {
     }
 
     /// Resets the per-call state for a new call.
-    pub(crate) fn begin(&mut self, phase: Phase, position: Position) {
+    pub(crate) fn begin_call(&mut self, phase: Phase, position: Position) {
         self.phase = phase;
         self.position = position;
         self.caller = self.next_caller.take();
         self.routing_key = self.next_routing_key.take();
         self.random = None;
         self.logs.clear();
-        self.printed.clear();
+        self.stdio.clear();
         self.events.clear();
         self.event_key = None;
         if !self.timers.is_empty() {
@@ -190,63 +190,63 @@ impl State {
         }
         self.proposals.clear();
         self.snapshot_bytes = 0;
-        self.stop = None;
-        self.memory.refused = false;
+        self.abort_reason = None;
+        self.memory.growth_denied = false;
     }
 
     /// Logs bytes that the plugin wrote to standard output or standard error.
     pub(crate) fn print(&mut self, level: LogLevel, bytes: &[u8]) {
-        self.printed.print(level, bytes, &self.limits, &mut self.logs);
+        self.stdio.write(level, bytes, &self.limits, &mut self.logs);
     }
 
     /// Takes the log lines of the current call, including incomplete lines of output.
     pub(crate) fn take_logs(&mut self) -> Vec<LogLine> {
-        self.printed.finish(&self.limits, &mut self.logs);
+        self.stdio.flush(&self.limits, &mut self.logs);
         std::mem::take(&mut self.logs)
     }
 
     /// Whether the plugin caused the call to fail: a host function trapped, or a growth request was denied.
-    pub(crate) fn ended_by_plugin(&self) -> bool {
-        self.memory.refused || matches!(self.stop, Some(Stop::Trap(_)))
+    pub(crate) fn is_plugin_failure(&self) -> bool {
+        self.memory.growth_denied || matches!(self.abort_reason, Some(AbortReason::Trap(_)))
     }
 
     /// Takes the reason that a host function or the memory limiter aborted the call, if any.
-    pub(crate) fn take_stop(&mut self) -> Option<Stop> {
-        self.memory.fault.take().map(Stop::Fault).or_else(|| self.stop.take())
+    pub(crate) fn take_abort_reason(&mut self) -> Option<AbortReason> {
+        self.memory.fault.take().map(AbortReason::Fault).or_else(|| self.abort_reason.take())
     }
 
     /// Aborts the call with a trap. The returned error serves only to unwind the plugin.
     pub(crate) fn trap(&mut self, kind: TrapKind, message: String) -> Error {
         let error = Error::msg(message.clone());
-        self.stop = Some(Stop::Trap(Trap { kind, message }));
+        self.abort_reason = Some(AbortReason::Trap(Trap { kind, message }));
         error
     }
 
     /// Aborts the call with a trap because `function` is not allowed in the current phase. `detail` completes
     /// the message.
-    pub(crate) fn not_allowed(&mut self, what: &str, but: &str) -> Error {
-        let message = format!("{what} may not be called in {}, {but}", self.phase.name());
+    pub(crate) fn not_allowed(&mut self, function: &str, detail: &str) -> Error {
+        let message = format!("{function} may not be called in {}, {detail}", self.phase.name());
         self.trap(TrapKind::NotAllowed, message)
     }
 
     /// Aborts the call with a host fault. The returned error serves only to unwind the plugin.
     pub(crate) fn fault(&mut self, fault: HostFault) -> Error {
         let error = Error::msg(fault.to_string());
-        self.stop = Some(Stop::Fault(fault));
+        self.abort_reason = Some(AbortReason::Fault(fault));
         error
     }
 
     /// Aborts the call with a trap if the size `found` exceeds the group's limit `max`.
-    pub(crate) fn at_most(&mut self, what: &str, found: u64, max: u64) -> wasmtime::Result<()> {
+    pub(crate) fn check_size(&mut self, subject: &str, found: u64, max: u64) -> wasmtime::Result<()> {
         if found <= max {
             return Ok(());
         }
-        let message = format!("{what} is {found} bytes, but the group's limit is {max}");
+        let message = format!("{subject} is {found} bytes, but the group's limit is {max}");
         Err(self.trap(TrapKind::LimitExceeded, message))
     }
 
     /// Returns the next number of the call's random stream.
-    pub(crate) fn draw(&mut self) -> u64 {
+    pub(crate) fn next_random(&mut self) -> u64 {
         let (group, position) = (self.read_group().id, self.position);
         self.random.get_or_insert_with(|| RandomStream::new(group, position)).next()
     }

@@ -1,16 +1,16 @@
 //! Sanitizes text from a plugin for use in messages and logs.
 
 /// The maximum number of characters of a plugin's text that a message quotes.
-const SHOWN_CHARACTERS_MAX: usize = 300;
+const QUOTED_CHARACTERS_MAX: usize = 300;
 
 /// Truncates untrusted text and escapes its control characters, so that it can be quoted in a message.
-pub(crate) fn shown(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len().min(SHOWN_CHARACTERS_MAX));
-    push_escaped(&mut shown, text.chars().take(SHOWN_CHARACTERS_MAX));
-    if text.chars().nth(SHOWN_CHARACTERS_MAX).is_some() {
-        shown.push('…');
+pub(crate) fn sanitize(text: &str) -> String {
+    let mut sanitized = String::with_capacity(text.len().min(QUOTED_CHARACTERS_MAX));
+    push_escaped(&mut sanitized, text.chars().take(QUOTED_CHARACTERS_MAX));
+    if text.chars().nth(QUOTED_CHARACTERS_MAX).is_some() {
+        sanitized.push('…');
     }
-    shown
+    sanitized
 }
 
 /// Truncates `text` to at most `bytes_max` bytes at a character boundary, and then escapes its control
@@ -25,9 +25,9 @@ pub(crate) fn log_line(text: &str, bytes_max: usize) -> String {
 fn push_escaped(target: &mut String, text: impl Iterator<Item = char>) {
     for character in text {
         // Bidirectional formatting characters are not control characters, but can disguise text.
-        let hides =
+        let is_bidi_control =
             matches!(character, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if hides || (character.is_control() && character != '\t') {
+        if is_bidi_control || (character.is_control() && character != '\t') {
             target.extend(character.escape_default());
         } else {
             target.push(character);
@@ -40,17 +40,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn control_characters_are_escaped_and_long_texts_cut() {
-        assert_eq!(shown("a\u{1b}[31m\nb\tc"), "a\\u{1b}[31m\\nb\tc");
-        assert_eq!(shown("left\u{202e}right"), "left\\u{202e}right");
-        let long = shown(&"é".repeat(SHOWN_CHARACTERS_MAX + 1));
-        assert_eq!(long.chars().count(), SHOWN_CHARACTERS_MAX + 1);
+    fn sanitize_escapes_and_truncates() {
+        assert_eq!(sanitize("a\u{1b}[31m\nb\tc"), "a\\u{1b}[31m\\nb\tc");
+        assert_eq!(sanitize("left\u{202e}right"), "left\\u{202e}right");
+        let long = sanitize(&"é".repeat(QUOTED_CHARACTERS_MAX + 1));
+        assert_eq!(long.chars().count(), QUOTED_CHARACTERS_MAX + 1);
         assert!(long.ends_with('…'));
-        assert!(!shown(&"é".repeat(SHOWN_CHARACTERS_MAX)).ends_with('…'));
+        assert!(!sanitize(&"é".repeat(QUOTED_CHARACTERS_MAX)).ends_with('…'));
     }
 
     #[test]
-    fn a_log_line_is_cut_between_characters() {
+    fn log_line_truncates_at_character_boundary() {
         assert_eq!(log_line("aéé", 3), "aé");
         assert_eq!(log_line("aéé", 4), "aé");
         assert_eq!(log_line("aéé", 100), "aéé");

@@ -27,7 +27,7 @@ impl Meters {
 
     /// Returns the tenant's meter, creating it if necessary.
     pub(crate) fn for_tenant(&self, tenant: &str) -> Arc<Meter> {
-        let meter = || Arc::new(Meter::new(self.memory.of(tenant)));
+        let meter = || Arc::new(Meter::new(self.memory.counter(tenant)));
         self.lock().entry(tenant.to_owned()).or_insert_with(meter).clone()
     }
 

@@ -21,7 +21,7 @@ pub(crate) use features::FEATURES;
 pub use limits::PluginLimits;
 pub use timer_retries::requests_timer_retries;
 
-use crate::{CONTRACT_VERSION, PluginRefusal, imports::wasi, text::shown};
+use crate::{CONTRACT_VERSION, PluginRefusal, imports::wasi, text::sanitize};
 use contract::{EXPORTS, IMPORTS, Interface, PACKAGE};
 use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use structure::Structure;
@@ -95,7 +95,7 @@ fn check_header(bytes: &[u8]) -> Result<(), PluginRefusal> {
             Ok(text) if text.trim_start().starts_with('(') => "WebAssembly in text format".into(),
             Ok(text) if text.trim_start().starts_with('<') => "an HTML or XML page".into(),
             Ok(text) => {
-                format!("text that begins with \"{}\"", shown(text.lines().next().unwrap_or_default()))
+                format!("text that begins with \"{}\"", sanitize(text.lines().next().unwrap_or_default()))
             }
             Err(_) if bytes.starts_with(b"\x7fELF") => "a Linux executable or library".into(),
             Err(_) if bytes.starts_with(b"\x1f\x8b") => "a gzip file".into(),
@@ -126,8 +126,8 @@ fn check_versions(plugin: &Structure) -> Result<(), PluginRefusal> {
         match split_interface_name(name) {
             Some((interface, version)) if version != CONTRACT_VERSION && known(interfaces, interface) => {
                 return Err(PluginRefusal::WrongVersion {
-                    name: shown(name),
-                    found: shown(version),
+                    name: sanitize(name),
+                    found: sanitize(version),
                     expected: CONTRACT_VERSION,
                 });
             }
@@ -182,7 +182,7 @@ fn is_value_type(id: ComponentAnyTypeId) -> bool {
 
 fn foreign_imports_refusal(foreign: &[String]) -> PluginRefusal {
     let mut names: Vec<String> =
-        foreign.iter().take(LISTED_IMPORTS_MAX).map(|name| format!("\"{}\"", shown(name))).collect();
+        foreign.iter().take(LISTED_IMPORTS_MAX).map(|name| format!("\"{}\"", sanitize(name))).collect();
     if foreign.len() > LISTED_IMPORTS_MAX {
         names.push(format!("{} more", foreign.len() - LISTED_IMPORTS_MAX));
     }
@@ -235,8 +235,8 @@ fn check_type(
         return Ok(());
     }
     Err(PluginRefusal::WrongType {
-        name: shown(&full_name()),
-        found: shown(&found),
+        name: sanitize(&full_name()),
+        found: sanitize(&found),
         expected: expected.into(),
     })
 }

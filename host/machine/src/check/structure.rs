@@ -2,7 +2,7 @@
 //! imports and exports.
 
 use super::{PluginLimits, effort, features::FEATURES};
-use crate::{PluginRefusal, text::shown};
+use crate::{PluginRefusal, text::sanitize};
 use wasmparser::{
     BinaryReaderError, ComponentInstance, Encoding, FuncValidatorAllocations, Instance, Parser, Payload,
     ValidPayload, Validator, types::Types,
@@ -63,7 +63,7 @@ pub(crate) fn parse(bytes: &[u8], limits: &PluginLimits) -> Result<Structure, Pl
 // Takes the error by value so that it can be passed to `map_err`.
 #[allow(clippy::needless_pass_by_value)]
 pub(super) fn invalid(error: BinaryReaderError) -> PluginRefusal {
-    PluginRefusal::Invalid { offset: error.offset(), reason: shown(error.message()) }
+    PluginRefusal::Invalid { offset: error.offset(), reason: sanitize(error.message()) }
 }
 
 /// Running totals of everything that `PluginLimits` restricts.

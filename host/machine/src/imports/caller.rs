@@ -1,6 +1,6 @@
 //! Implements `quorate:machine/caller`, which identifies the sender of the current request.
 
-use crate::{check::CALLER, fuel, state::State};
+use crate::{check::CALLER, fuel, state::HostState};
 use quorate_types::Caller;
 use wasmtime::{
     Result, StoreContextMut,
@@ -15,11 +15,11 @@ struct Identity {
     role: String,
 }
 
-pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     linker.instance(&CALLER.full_name())?.func_wrap("get", |context, (): ()| get(context))
 }
 
-fn get(mut context: StoreContextMut<'_, State>) -> Result<(Option<Identity>,)> {
+fn get(mut context: StoreContextMut<'_, HostState>) -> Result<(Option<Identity>,)> {
     let bytes = context.data().caller.as_ref().map_or(0, Caller::size);
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(bytes))?;
     let identity = context.data().caller.as_ref().map(|caller| Identity {

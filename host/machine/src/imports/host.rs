@@ -4,7 +4,7 @@ use super::{copy_bytes, copy_to_arena, length};
 use crate::{
     check::HOST,
     fuel,
-    state::{Phase, State},
+    state::{Phase, HostState},
     text,
 };
 use quorate_replica::ports::{Event, GroupLimits, LogLevel, LogLine, TrapKind};
@@ -51,9 +51,9 @@ impl From<Level> for LogLevel {
     }
 }
 
-type Context<'a> = StoreContextMut<'a, State>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 
-pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     let mut instance = linker.instance(&HOST.full_name())?;
     instance.func_wrap("group", |context, (): ()| group(context))?;
     instance.func_wrap("log", |context, (level, message): (Level, WasmStr)| log(context, level, &message))?;
@@ -97,12 +97,12 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
         return Err(context.data_mut().not_allowed("host.emit", "only in apply"));
     }
     let topic = topic.to_str(&context)?;
-    let cached_topic = context.data().topic.as_ref().filter(|last| ***last == *topic);
+    let cached_topic = context.data().last_topic.as_ref().filter(|last| ***last == *topic);
     let topic = cached_topic.map_or_else(|| Arc::from(topic.as_ref()), Arc::clone);
     let bytes = topic.len().saturating_add(payload.len());
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(bytes))?;
     let GroupLimits { event_bytes_max, events_per_command_max, .. } = *context.data().limits;
-    context.data_mut().at_most("an event", length(bytes), event_bytes_max)?;
+    context.data_mut().check_size("an event", length(bytes), event_bytes_max)?;
     if length(context.data().events.len()) >= events_per_command_max {
         let message =
             format!("the command emitted more events than the group's limit of {events_per_command_max}");
@@ -110,8 +110,8 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
     }
     let payload = copy_to_arena(&context, payload);
     let state = context.data_mut();
-    if state.topic.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &topic)) {
-        state.topic = Some(topic.clone());
+    if state.last_topic.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &topic)) {
+        state.last_topic = Some(topic.clone());
     }
     if state.events.is_empty() {
         // Most commands emit a single event, and the events of a whole entry are held in memory together.
@@ -123,13 +123,13 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
 
 fn random(mut context: Context<'_>) -> Result<(u64,)> {
     fuel::charge(&mut context, fuel::CALL)?;
-    Ok((context.data_mut().draw(),))
+    Ok((context.data_mut().next_random(),))
 }
 
 fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
     match context.data().phase {
-        Phase::Lifecycle { leads: true } => {}
-        Phase::Lifecycle { leads: false } => {
+        Phase::Lifecycle { may_propose: true } => {}
+        Phase::Lifecycle { may_propose: false } => {
             return Err(context
                 .data_mut()
                 .not_allowed("host.propose", "because this replica is not the leader"));
@@ -138,7 +138,7 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
     }
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(command.len()))?;
     let limits = context.data().limits.clone();
-    context.data_mut().at_most("a proposed command", length(command.len()), limits.command_bytes_max)?;
+    context.data_mut().check_size("a proposed command", length(command.len()), limits.command_bytes_max)?;
     if length(context.data().proposals.len()) >= limits.proposals_per_callback_max {
         let message = format!(
             "the callback proposed more commands than the group's limit of {}",

@@ -8,7 +8,7 @@ mod snapshot_stream;
 mod store;
 pub(crate) mod wasi;
 
-use crate::state::State;
+use crate::state::HostState;
 use bytes::Bytes;
 use wasmtime::{
     Engine, Result, StoreContextMut,
@@ -17,7 +17,7 @@ use wasmtime::{
 
 /// Creates a linker with every function of the contract. Each function checks at call time whether the plugin
 /// may call it.
-pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
+pub(crate) fn linker(engine: &Engine) -> Result<Linker<HostState>> {
     let mut linker = Linker::new(engine);
     host::add_to_linker(&mut linker)?;
     caller::add_to_linker(&mut linker)?;
@@ -29,13 +29,13 @@ pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
 }
 
 /// Copies a byte list out of the plugin's memory. The caller must check its length first.
-fn copy_bytes(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
+fn copy_bytes(context: &StoreContextMut<'_, HostState>, list: &WasmList<u8>) -> Bytes {
     Bytes::copy_from_slice(list.as_le_slice(context))
 }
 
 /// Like `copy_bytes`, but uses the shared arena. Only for data that is dropped once its entry is applied.
-fn copy_to_arena(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
-    context.data().copies.copy(list.as_le_slice(context))
+fn copy_to_arena(context: &StoreContextMut<'_, HostState>, list: &WasmList<u8>) -> Bytes {
+    context.data().arena.copy(list.as_le_slice(context))
 }
 
 /// Converts a length to `u64`, the type of the group's limits.

@@ -5,7 +5,7 @@ use super::length;
 use crate::{
     check::RANGE,
     fuel,
-    state::{Phase, State},
+    state::{Phase, HostState},
 };
 use quorate_types::{Bounds, Partitioning};
 use wasmtime::{
@@ -15,10 +15,10 @@ use wasmtime::{
 
 const HASH_BLOCK_BYTES: u64 = 64;
 
-type Context<'a> = StoreContextMut<'a, State>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 type StartAndEnd = (Vec<u8>, Option<Vec<u8>>);
 
-pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     let mut instance = linker.instance(&RANGE.full_name())?;
     instance.func_wrap("key", |context, (): ()| key(context))?;
     instance.func_wrap("position", |context, (key,): (WasmList<u8>,)| position(context, &key))?;

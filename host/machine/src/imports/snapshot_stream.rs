@@ -5,7 +5,7 @@ use super::length;
 use crate::{
     check::SNAPSHOT_STREAM,
     fuel,
-    state::{MigratedState, Phase, State},
+    state::{MigrationSource, Phase, HostState},
 };
 use quorate_replica::ports::HostFault;
 use std::io::Read;
@@ -17,9 +17,9 @@ use wasmtime::{
 /// The maximum number of bytes that one call writes or reads, as specified by the contract.
 pub(crate) const CHUNK_BYTES_MAX: u32 = 1 << 20;
 
-type Context<'a> = StoreContextMut<'a, State>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 
-pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     let mut instance = linker.instance(&SNAPSHOT_STREAM.full_name())?;
     instance.func_wrap("write", |context, (chunk,): (WasmList<u8>,)| write(context, &chunk))?;
     instance.func_wrap("read", |context, (limit,): (u32,)| read(context, limit))
@@ -30,11 +30,11 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     if !matches!(state.phase, Phase::Save | Phase::Release) {
         return Err(state.not_allowed("snapshot-stream.write", "only in save"));
     }
-    state.at_most("a snapshot chunk", length(chunk.len()), u64::from(CHUNK_BYTES_MAX))?;
+    state.check_size("a snapshot chunk", length(chunk.len()), u64::from(CHUNK_BYTES_MAX))?;
     state.snapshot_bytes = state.snapshot_bytes.saturating_add(length(chunk.len()));
     // In `release`, the replica limits the size of the slice instead.
     if state.phase == Phase::Save {
-        state.at_most("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
+        state.check_size("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
     }
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(chunk.len()))?;
     let Some(mut sink) = context.data_mut().sink.take() else {
@@ -48,7 +48,7 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
 }
 
 fn read(mut context: Context<'_>, limit: u32) -> Result<(Vec<u8>,)> {
-    if !matches!(context.data().phase, Phase::Load | Phase::Adopt | Phase::Migrate(MigratedState::Memory)) {
+    if !matches!(context.data().phase, Phase::Load | Phase::Adopt | Phase::Migrate(MigrationSource::Memory)) {
         return Err(context.data_mut().not_allowed("snapshot-stream.read", "only in load and migrate"));
     }
     let limit = u64::from(limit.min(CHUNK_BYTES_MAX));

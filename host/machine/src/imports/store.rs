@@ -4,7 +4,7 @@ use super::{copy_bytes, copy_to_arena};
 use crate::{
     check::STORE,
     fuel,
-    state::{MigratedState, Phase, State},
+    state::{MigrationSource, Phase, HostState},
 };
 use quorate_replica::{
     Overlay, StoreError,
@@ -22,10 +22,10 @@ struct Pair {
     value: Vec<u8>,
 }
 
-type Context<'a> = StoreContextMut<'a, State>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 type GuestBytes = WasmList<u8>;
 
-pub(super) fn add_to_linker(linker: &mut Linker<State>) -> Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     let mut instance = linker.instance(&STORE.full_name())?;
     instance.func_wrap("get", |context, (key,): (GuestBytes,)| get(context, &key))?;
     instance.func_wrap("put", |context, (key, value): (GuestBytes, GuestBytes)| put(context, &key, &value))?;
@@ -105,7 +105,7 @@ fn write(
     let state = context.data_mut();
     if !matches!(
         state.phase,
-        Phase::Apply | Phase::Release | Phase::Adopt | Phase::Migrate(MigratedState::Store)
+        Phase::Apply | Phase::Release | Phase::Adopt | Phase::Migrate(MigrationSource::Store)
     ) {
         return Err(state.not_allowed(function, "which cannot modify the store"));
     }

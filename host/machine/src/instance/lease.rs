@@ -56,14 +56,14 @@ fn reuse_or_create(
     if let Some(rewinder) = &plugin.rewinder
         && let Some(mut sandbox) = plugin.instance_pool.take_idle(rewinder.key, group, limits)
     {
-        rewinder.budget.note_reuse();
+        rewinder.budget.record_reuse();
         sandbox.store.data_mut().resume(group);
         if plugin.config.verify_rewinds {
             sandbox.verify(plugin, rewinder)?;
         }
         return Ok(Some(Ok(sandbox)));
     }
-    let mut started = Sandbox::create(plugin, group, limits, &plugin.memory.of(group.name.tenant()))?;
+    let mut started = Sandbox::create(plugin, group, limits, &plugin.memory.counter(group.name.tenant()))?;
     if let Some(Ok(sandbox)) = &mut started {
         plugin.instance_pool.record_created();
         if let Some(rewinder) = plugin.rewinder.as_ref().filter(|rewinder| rewinder.budget.try_capture()) {

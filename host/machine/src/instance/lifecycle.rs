@@ -1,7 +1,7 @@
 //! Calls a plugin's `quorate:machine/lifecycle` callbacks.
 
 use super::{CallOptions, WasmInstance};
-use crate::{outcome::Watchdog, state::Phase};
+use crate::{outcome::WatchdogAction, state::Phase};
 use quorate_replica::ports::{Callback, HostFault, LifecycleEvent, StoreView, Trap};
 use quorate_types::{MemberRole, Position};
 use std::{mem, sync::Arc};
@@ -37,11 +37,11 @@ impl WasmInstance {
             LifecycleEvent::LeaderStart { .. } | LifecycleEvent::ConfigurationCommitted { .. }
         );
         let options = CallOptions {
-            phase: Phase::Lifecycle { leads: may_propose },
+            phase: Phase::Lifecycle { may_propose },
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_callback,
             ticks: plugin.config.lifecycle_ticks_max,
-            watchdog: Watchdog::IsTrap,
+            watchdog: WatchdogAction::Trap,
         };
         let result = match event {
             LifecycleEvent::LeaderStart { term } => {

@@ -10,10 +10,10 @@ mod upgrade;
 
 use crate::{
     execution::ExecutionRules,
-    outcome::{Watchdog, classify, with_words},
+    outcome::{WatchdogAction, classify, with_log_excerpt},
     plugin::PluginInner,
     stack,
-    state::{Phase, State},
+    state::{Phase, HostState},
 };
 use bytes::Bytes;
 use lease::SandboxLease;
@@ -55,7 +55,7 @@ struct CallOptions {
     position: Position,
     fuel: u64,
     ticks: u64,
-    watchdog: Watchdog,
+    watchdog: WatchdogAction,
 }
 
 pub(crate) use lease::Purpose;
@@ -116,7 +116,7 @@ impl WasmInstance {
             return Err(HostFault::from_message("a plugin instance was called again after a trap or a fault"));
         }
         let to_fault = |error: wasmtime::Error| HostFault::from_message(format!("calling a plugin: {error:#}"));
-        self.sandbox.store.data_mut().begin(options.phase, options.position);
+        self.sandbox.store.data_mut().begin_call(options.phase, options.position);
         self.sandbox.store.set_epoch_deadline(options.ticks);
         self.sandbox.store.set_fuel(options.fuel).map_err(to_fault)?;
         let execution = self.plugin.execution;
@@ -163,7 +163,7 @@ impl WasmInstance {
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
         let (event_key, logs) = (state.event_key.take(), state.take_logs());
         let outcome = match outcome {
-            Outcome::Trapped(trap) => Outcome::Trapped(with_words(trap, &logs)),
+            Outcome::Trapped(trap) => Outcome::Trapped(with_log_excerpt(trap, &logs)),
             other => other,
         };
         let call = Call { fuel, logs, ..Call::from_outcome(outcome) };
@@ -181,7 +181,7 @@ impl WasmInstance {
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_command,
             ticks: self.plugin.config.apply_ticks_max,
-            watchdog: Watchdog::IsFault,
+            watchdog: WatchdogAction::Fault,
         }
     }
 
@@ -197,7 +197,7 @@ impl WasmInstance {
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_snapshot,
             ticks: self.plugin.config.snapshot_ticks_max,
-            watchdog: Watchdog::IsFault,
+            watchdog: WatchdogAction::Fault,
         }
     }
 
@@ -211,7 +211,7 @@ impl WasmInstance {
         })?;
         Ok(match self.call::<_, (Result<(), String>,)>(&function, (), options)? {
             Ok(((Ok(()),), _)) => Ok(()),
-            Ok(((Err(reason),), _)) => Err(CallFailure::Refused(crate::text::shown(&reason))),
+            Ok(((Err(reason),), _)) => Err(CallFailure::Refused(crate::text::sanitize(&reason))),
             Err(trap) => Err(self.trap_failure(trap)),
         })
     }
@@ -221,7 +221,7 @@ impl WasmInstance {
     fn trap_failure(&mut self, trap: Trap) -> CallFailure {
         let state = self.sandbox.store.data_mut();
         let logs = state.take_logs();
-        let trap = with_words(trap, &logs);
+        let trap = with_log_excerpt(trap, &logs);
         state.logs = logs;
         CallFailure::Trapped(trap)
     }
@@ -230,8 +230,8 @@ impl WasmInstance {
 /// Runs plugin code under the rules of its execution version.
 fn run_guest<T>(
     execution: ExecutionVersion,
-    store: &mut Store<State>,
-    call: impl FnOnce(&mut Store<State>) -> wasmtime::Result<T>,
+    store: &mut Store<HostState>,
+    call: impl FnOnce(&mut Store<HostState>) -> wasmtime::Result<T>,
 ) -> wasmtime::Result<T> {
     let result = stack::call(execution, || call(store))?;
     // The engine checks fuel only at some instructions, and which ones differs between its releases.
@@ -332,7 +332,7 @@ impl Instance for WasmInstance {
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_query,
             ticks: self.plugin.config.query_ticks_max,
-            watchdog: Watchdog::IsTrap,
+            watchdog: WatchdogAction::Trap,
         };
         let function: TypedFunc<QueryParams<'_>, Response> = match self.sandbox.query {
             Some(function) => function,

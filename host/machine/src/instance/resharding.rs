@@ -2,7 +2,7 @@
 //! limits the size of the slice.
 
 use super::{CallOptions, WasmInstance};
-use crate::{outcome::Watchdog, state::Phase, text::shown};
+use crate::{outcome::WatchdogAction, state::Phase, text::sanitize};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -61,11 +61,11 @@ impl WasmInstance {
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_migration,
             ticks: self.plugin.config.migration_ticks_max,
-            watchdog: Watchdog::IsFault,
+            watchdog: WatchdogAction::Fault,
         };
         let (outcome, fuel) = match self.call::<_, (Result<T, String>,)>(&function, parameters, &options)? {
             Ok(((Ok(value),), fuel)) => (Outcome::Reply(reply(value)), fuel),
-            Ok(((Err(reason),), fuel)) => (Outcome::Rejection(shown(&reason).into()), fuel),
+            Ok(((Err(reason),), fuel)) => (Outcome::Rejection(sanitize(&reason).into()), fuel),
             Err(trap) => (Outcome::Trapped(trap), options.fuel),
         };
         Ok(self.finish_call(outcome, fuel))

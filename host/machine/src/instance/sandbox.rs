@@ -3,11 +3,11 @@
 use super::{Response, ApplyParams, QueryParams, run_guest};
 use crate::{
     fuel,
-    outcome::{Watchdog, classify},
+    outcome::{WatchdogAction, classify},
     plugin::PluginInner,
     rewind::{Baseline, Rewinder},
     stack,
-    state::State,
+    state::HostState,
 };
 use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault, Trap};
 use std::sync::{Arc, atomic::AtomicU64};
@@ -21,7 +21,7 @@ use wasmtime::{
 pub(super) type StartResult = Result<Box<Sandbox>, Trap>;
 
 pub(crate) struct Sandbox {
-    pub(super) store: Store<State>,
+    pub(super) store: Store<HostState>,
     pub(super) instance: Instance,
     /// The `apply` export, looked up and type-checked at the first command.
     pub(super) apply: Option<TypedFunc<ApplyParams<'static>, Response>>,
@@ -41,7 +41,7 @@ impl Sandbox {
         limits: &GroupLimits,
         tenant_bytes: &Arc<AtomicU64>,
     ) -> Result<Option<StartResult>, HostFault> {
-        let state = State::new(Arc::new(group.clone()), Arc::new(limits.clone()), tenant_bytes.clone());
+        let state = HostState::new(Arc::new(group.clone()), Arc::new(limits.clone()), tenant_bytes.clone());
         let mut store = Store::new(plugin.instance_pre.engine(), state);
         store.limiter(|state| &mut state.memory);
         store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
@@ -55,8 +55,8 @@ impl Sandbox {
                 Ok(Some(Ok(Box::new(sandbox))))
             }
             // An initial memory or table size above the group's limits is denied without a wasmtime trap.
-            Err(error) if error.is::<wasmtime::Trap>() || store.data().ended_by_plugin() => {
-                classify(error, store.data_mut(), Watchdog::IsFault).map(|trap| Some(Err(trap)))
+            Err(error) if error.is::<wasmtime::Trap>() || store.data().is_plugin_failure() => {
+                classify(error, store.data_mut(), WatchdogAction::Fault).map(|trap| Some(Err(trap)))
             }
             Err(error) if error.is::<PoolConcurrencyLimitError>() => Ok(None),
             Err(error) => Err(to_fault(error)),
@@ -113,7 +113,7 @@ impl Sandbox {
         let verified = stack::call(plugin.execution, || {
             let dump = |sandbox: &mut Self| rewinder.accessors.dump(&mut sandbox.store, &sandbox.instance);
             ensure!(dump(self)? == dump(&mut fresh)?, "it differs from a new one");
-            self.baseline.iter().try_for_each(|baseline| baseline.forget_reads(&mut self.store))
+            self.baseline.iter().try_for_each(|baseline| baseline.unmap_read_pages(&mut self.store))
         });
         verified.map_err(|error| HostFault::from_message(format!("verifying a rewound instance: {error:#}")))
     }

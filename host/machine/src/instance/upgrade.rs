@@ -2,9 +2,9 @@
 
 use super::{CallOptions, WasmInstance};
 use crate::{
-    outcome::Watchdog,
-    state::{MigratedState, Phase},
-    text::shown,
+    outcome::WatchdogAction,
+    state::{MigrationSource, Phase},
+    text::sanitize,
 };
 use quorate_replica::{
     Overlay,
@@ -27,7 +27,7 @@ impl WasmInstance {
             position: Position::default(),
             fuel: self.sandbox.store.data().limits.fuel_per_query,
             ticks: plugin.config.query_ticks_max,
-            watchdog: Watchdog::IsTrap,
+            watchdog: WatchdogAction::Trap,
         };
         let result = self.call::<_, (u32,)>(&exports.state_version, (), &options)?;
         Ok(result.map(|((version,), _)| version))
@@ -41,7 +41,7 @@ impl WasmInstance {
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
         let function = self.migrate_function()?;
         self.sandbox.store.data_mut().store = Some(store);
-        let migrated = self.migrate(&function, position, from_version, MigratedState::Store)?;
+        let migrated = self.migrate(&function, position, from_version, MigrationSource::Store)?;
         Ok((migrated, self.take_overlay()?))
     }
 
@@ -53,7 +53,7 @@ impl WasmInstance {
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = self.migrate_function()?;
         self.sandbox.store.data_mut().source = Some(source);
-        let migrated = self.migrate(&function, position, from_version, MigratedState::Memory);
+        let migrated = self.migrate(&function, position, from_version, MigrationSource::Memory);
         self.sandbox.store.data_mut().source = None;
         migrated
     }
@@ -70,18 +70,18 @@ impl WasmInstance {
         function: &ComponentExportIndex,
         position: Position,
         from_version: u32,
-        state: MigratedState,
+        state: MigrationSource,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let options = CallOptions {
             phase: Phase::Migrate(state),
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_migration,
             ticks: self.plugin.config.migration_ticks_max,
-            watchdog: Watchdog::IsFault,
+            watchdog: WatchdogAction::Fault,
         };
         Ok(match self.call::<_, MigrateResult>(function, (from_version,), &options)? {
             Ok(((Ok(()),), _)) => Ok(()),
-            Ok(((Err(reason),), _)) => Err(CallFailure::Refused(shown(&reason))),
+            Ok(((Err(reason),), _)) => Err(CallFailure::Refused(sanitize(&reason))),
             Err(trap) => Err(self.trap_failure(trap)),
         })
     }

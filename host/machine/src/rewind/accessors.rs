@@ -1,6 +1,6 @@
 //! Calls the accessors: functions added to a component that let the host access its globals and memories.
 
-use crate::state::State;
+use crate::state::HostState;
 use quorate_types::PluginDigest;
 use wasmtime::{
     Result, Store,
@@ -18,12 +18,12 @@ pub(super) enum Accessor {
 
 impl Accessor {
     /// The export's name. A plugin cannot contain its own digest, so it can neither imitate the name nor clash with it.
-    pub(super) fn name(self, plugin: PluginDigest, number: usize) -> String {
+    pub(super) fn name(self, plugin: PluginDigest, index: usize) -> String {
         let kind = match self {
             Self::Control => "control",
             Self::Memory => "memory",
         };
-        format!("rewind{plugin}-{kind}{number}")
+        format!("rewind{plugin}-{kind}{index}")
     }
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct Accessors {
 
 impl Accessors {
     /// Returns `None` if the component was not instrumented.
-    pub(crate) fn of(component: &Component, plugin: PluginDigest) -> Option<Self> {
+    pub(crate) fn resolve(component: &Component, plugin: PluginDigest) -> Option<Self> {
         let series = |kind: Accessor| {
             (0..)
                 .map_while(|number| component.get_export_index(None, kind.name(plugin, number).as_str()))
@@ -57,7 +57,7 @@ impl Accessors {
         (!accessors.controls.is_empty()).then_some(accessors)
     }
 
-    pub(super) fn controls(&self, store: &mut Store<State>, instance: &Instance) -> Result<Controls> {
+    pub(super) fn controls(&self, store: &mut Store<HostState>, instance: &Instance) -> Result<Controls> {
         let functions = self.controls.iter().map(|index| instance.get_typed_func(&mut *store, index));
         functions.collect::<Result<_>>().map(Controls)
     }
@@ -65,10 +65,10 @@ impl Accessors {
     /// Returns views of the instance's memories, at their current sizes. Nothing is copied.
     pub(super) fn memories(
         &self,
-        store: &mut Store<State>,
+        store: &mut Store<HostState>,
         instance: &Instance,
     ) -> Result<Vec<WasmList<u8>>> {
-        lift_limits(store)?;
+        remove_limits(store)?;
         let copy_limit = store.hostcall_fuel();
         store.set_hostcall_fuel(usize::MAX);
         let view = |index| {
@@ -82,7 +82,7 @@ impl Accessors {
     /// Returns a copy of all memories, and the hashes of all globals and tables.
     pub(crate) fn dump(
         &self,
-        store: &mut Store<State>,
+        store: &mut Store<HostState>,
         instance: &Instance,
     ) -> Result<(Vec<Vec<u8>>, Vec<u64>)> {
         let memories = self.memories(store, instance)?;
@@ -96,15 +96,15 @@ pub(super) struct Controls(Vec<TypedFunc<(u32,), (u64,)>>);
 
 impl Controls {
     /// Runs the operation on every core instance.
-    pub(super) fn run(&self, store: &mut Store<State>, operation: Operation) -> Result<Vec<u64>> {
-        lift_limits(store)?;
+    pub(super) fn run(&self, store: &mut Store<HostState>, operation: Operation) -> Result<Vec<u64>> {
+        remove_limits(store)?;
         self.0.iter().map(|control| Ok(control.call(&mut *store, (operation as u32,))?.0)).collect()
     }
 }
 
 /// Removes the fuel and time limits. Accessors run none of the plugin's code and always terminate, and the
 /// next plugin call sets its own limits.
-fn lift_limits(store: &mut Store<State>) -> Result<()> {
+fn remove_limits(store: &mut Store<HostState>) -> Result<()> {
     store.set_epoch_deadline(u32::MAX.into());
     store.set_fuel(u32::MAX.into())
 }

@@ -6,7 +6,7 @@ use super::{
     page_map::revert_to_backing,
     saved_pages::SavedPages,
 };
-use crate::state::State;
+use crate::state::HostState;
 use std::{mem, ptr, slice};
 use wasmtime::{
     Result, Store,
@@ -41,7 +41,7 @@ impl Baseline {
     /// If the instance cannot be rewound. Its state is unchanged.
     pub(crate) fn capture(
         rewinder: &Rewinder,
-        store: &mut Store<State>,
+        store: &mut Store<HostState>,
         instance: &Instance,
     ) -> Result<Self> {
         let memory_bytes = store.data().memory.bytes();
@@ -67,7 +67,7 @@ impl Baseline {
     ///
     /// # Errors
     /// If the instance must be discarded.
-    pub(crate) fn restore(&mut self, rewinder: &Rewinder, store: &mut Store<State>) -> Result<()> {
+    pub(crate) fn restore(&mut self, rewinder: &Rewinder, store: &mut Store<HostState>) -> Result<()> {
         ensure!(store.data().memory.bytes() == self.memory_bytes, "its memory has grown");
         ensure!(!store.data().has_changed_handles, "it has created or dropped a WASI resource");
         self.rewinds += 1;
@@ -86,7 +86,7 @@ impl Baseline {
 
     /// Unmaps the zero pages that were mapped by reading a rewound instance, because they would count as
     /// modified.
-    pub(crate) fn forget_reads(&self, store: &mut Store<State>) -> Result<()> {
+    pub(crate) fn unmap_read_pages(&self, store: &mut Store<HostState>) -> Result<()> {
         for (view, saved) in &self.memories {
             let memory = writable(view, store);
             revert_to_backing(memory)?;
@@ -103,7 +103,7 @@ impl Baseline {
 
 /// Returns write access to a linear memory, which wasmtime's component API does not offer.
 #[allow(unsafe_code)]
-fn writable<'a>(view: &WasmList<u8>, store: &'a mut Store<State>) -> &'a mut [u8] {
+fn writable<'a>(view: &WasmList<u8>, store: &'a mut Store<HostState>) -> &'a mut [u8] {
     let address = view.as_le_slice(&*store).as_ptr().addr();
     // SAFETY: wasmtime has just checked that these bytes are in a linear memory of this store, which is writable and not
     // shared. The exclusive borrow of the store excludes all other access, as it does in `Memory::data_mut`. The pointer

@@ -22,12 +22,12 @@ impl CaptureBudget {
     /// Records a new instance, and returns whether to capture its baseline.
     pub(crate) fn try_capture(&self) -> bool {
         let credits = self.0.load(Relaxed) + 1;
-        let rest = credits.checked_sub(CAPTURE_CREDITS);
-        self.0.store(rest.unwrap_or(credits), Relaxed);
-        rest.is_some()
+        let remaining = credits.checked_sub(CAPTURE_CREDITS);
+        self.0.store(remaining.unwrap_or(credits), Relaxed);
+        remaining.is_some()
     }
 
-    pub(crate) fn note_reuse(&self) {
+    pub(crate) fn record_reuse(&self) {
         self.0.store(CREDITS_MAX.min(self.0.load(Relaxed) + REUSE_CREDITS), Relaxed);
     }
 }
@@ -37,12 +37,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn captures_become_rare_without_reuse_and_resume_with_it() {
+    fn captures_back_off_until_an_instance_is_reused() {
         let budget = CaptureBudget::new();
         let captures = |starts| (0..starts).filter(|_| budget.try_capture()).count();
         assert_eq!(captures(16), 16);
         assert_eq!(captures(640), 10);
-        (0..8).for_each(|_| budget.note_reuse());
+        (0..8).for_each(|_| budget.record_reuse());
         assert_eq!(captures(8), 4);
     }
 }

@@ -21,7 +21,7 @@ mod saved_pages;
 pub(crate) use accessors::Accessors;
 pub(crate) use baseline::Baseline;
 pub(crate) use budget::CaptureBudget;
-pub(crate) use idle::{Idle, IdleInstances, PluginKey};
+pub(crate) use idle::{IdleInstance, IdleInstances, PluginKey};
 pub(crate) use instrument::instrument;
 pub(crate) use page_map::PageMap;
 

@@ -24,7 +24,7 @@ pub(crate) struct PageMap {
     file: File,
     page_bytes: usize,
     /// Whether to use `PAGEMAP_SCAN` of Linux 6.7, instead of reading an entry for every page.
-    scans: bool,
+    uses_scan: bool,
 }
 
 impl PageMap {
@@ -34,9 +34,9 @@ impl PageMap {
     /// If no method works, as on systems other than Linux.
     pub(crate) fn open(may_scan: bool) -> io::Result<Self> {
         let mut map =
-            Self { file: File::open(PATH)?, page_bytes: rustix::param::page_size(), scans: may_scan };
+            Self { file: File::open(PATH)?, page_bytes: rustix::param::page_size(), uses_scan: may_scan };
         if map.self_test().is_err() {
-            map.scans = false;
+            map.uses_scan = false;
             map.self_test()?;
         }
         Ok(map)
@@ -62,7 +62,7 @@ impl PageMap {
 
     /// Returns the offsets of the private pages in ascending order. `memory` must consist of whole pages.
     pub(super) fn private_pages(&self, memory: &[u8]) -> io::Result<Vec<usize>> {
-        if self.scans { self.scan(memory) } else { self.read(memory) }
+        if self.uses_scan { self.scan(memory) } else { self.read(memory) }
     }
 
     fn read(&self, memory: &[u8]) -> io::Result<Vec<usize>> {
@@ -179,10 +179,10 @@ mod tests {
     }
 
     #[test]
-    fn both_methods_find_exactly_the_modified_pages() {
+    fn scan_and_read_find_exactly_the_modified_pages() {
         for may_scan in [false, true] {
             let map = PageMap::open(may_scan).expect("Linux has a page map");
-            if may_scan && !map.scans {
+            if may_scan && !map.uses_scan {
                 return say_skipped("the page scan", "it needs Linux 6.7");
             }
             let (mut memory, modified) = partly_modified(map.page_bytes);
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     #[allow(unsafe_code)]
-    fn both_methods_find_pages_that_are_swapped_out() {
+    fn scan_and_read_find_swapped_out_pages() {
         for may_scan in [false, true] {
             let map = PageMap::open(may_scan).expect("Linux has a page map");
             let (mut memory, modified) = partly_modified(map.page_bytes);

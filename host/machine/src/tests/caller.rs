@@ -5,7 +5,7 @@ use quorate_replica::{Overlay, ports::Outcome};
 use quorate_types::Caller;
 
 #[test]
-fn a_caller_is_visible_for_exactly_one_call() {
+fn caller_is_visible_for_exactly_one_call() {
     for guest in [Guest::store(), Guest::memory()] {
         let mut instance = guest.caller().timers("(call $with_caller (i32.const 1))").start();
         for call in [apply, query] {

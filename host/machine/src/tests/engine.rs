@@ -6,7 +6,7 @@ use quorate_replica::ports::{GroupLimits, Plugin, TrapKind};
 use quorate_types::{MachineKind, PluginDigest};
 
 #[test]
-fn a_compiled_plugin_says_what_it_is() {
+fn compiled_plugin_reports_kind_and_digest() {
     let bytes = Guest::store().bytes();
     let plugin = engine().compile(&bytes).expect("a store machine");
     assert_eq!((plugin.kind(), plugin.has_lifecycle()), (MachineKind::Store, false));
@@ -16,7 +16,7 @@ fn a_compiled_plugin_says_what_it_is() {
 }
 
 #[test]
-fn a_command_gets_its_reply_on_both_kinds() {
+fn store_and_memory_machines_reply_to_commands() {
     for guest in [Guest::store(), Guest::memory()] {
         assert_eq!(reply(apply(guest.start().as_mut(), b"hello")), "hello");
     }
@@ -24,18 +24,18 @@ fn a_command_gets_its_reply_on_both_kinds() {
 
 #[test]
 #[cfg(all(target_arch = "x86_64", target_os = "linux"))]
-fn the_fingerprint_is_the_one_that_released_groups_store() {
+fn fingerprint_matches_released_value() {
     assert_eq!(engine().fingerprint().as_str(), "wasmtime-48.0.8/x86_64-unknown-linux-gnu/6f0cba947235a787");
 }
 
 #[test]
-fn the_wasmtime_version_is_the_one_that_is_linked() {
+fn wasmtime_version_matches_lock_file() {
     let lock = include_str!("../../../../Cargo.lock");
     assert!(lock.contains(&format!("name = \"wasmtime\"\nversion = \"{WASMTIME_VERSION}\"\n")));
 }
 
 #[test]
-fn simd_runs_on_the_oldest_processors() {
+fn simd_runs_on_baseline_cpu_target() {
     // A swizzle and a float rounding, which have dedicated instructions only on newer CPUs.
     let guest = Guest::store().apply(
         "(i64.extend_i32_u (i8x16.extract_lane_u 0 (i8x16.swizzle
@@ -56,7 +56,7 @@ fn nans_are_canonical() {
 }
 
 #[test]
-fn a_plugin_that_traps_as_it_starts_is_refused() {
+fn plugin_that_traps_on_start_is_refused() {
     let guest = Guest::store().module("(func $start unreachable) (start $start)");
     let refusal = engine().compile(&guest.bytes()).expect_err("it cannot start");
     assert!(matches!(refusal, PluginRefusal::DoesNotStart { .. }), "{refusal}");
@@ -64,7 +64,7 @@ fn a_plugin_that_traps_as_it_starts_is_refused() {
 }
 
 #[test]
-fn a_plugin_that_starts_forever_is_refused() {
+fn endless_start_function_is_refused() {
     let guest = Guest::store().module("(func $start (loop $again (br $again))) (start $start)");
     let refusal = engine().compile(&guest.bytes()).expect_err("it never starts");
     assert!(matches!(refusal, PluginRefusal::DoesNotStart { .. }), "{refusal}");
@@ -72,7 +72,7 @@ fn a_plugin_that_starts_forever_is_refused() {
 }
 
 #[test]
-fn a_plugin_that_begins_with_more_memory_than_groups_allow_is_refused() {
+fn oversized_initial_memory_is_refused_or_traps() {
     let refusal = engine().compile(&Guest::store().pages(5_000).bytes()).expect_err("313 MiB");
     assert!(matches!(refusal, PluginRefusal::DoesNotStart { .. }), "{refusal}");
     let limits = GroupLimits { memory_bytes_max: 64 << 10, ..GroupLimits::default() };
@@ -84,7 +84,7 @@ fn a_plugin_that_begins_with_more_memory_than_groups_allow_is_refused() {
 }
 
 #[test]
-fn a_group_that_allows_more_than_the_engine_has_room_for_does_not_start() {
+fn group_limits_above_engine_capacity_are_a_host_fault() {
     let engine =
         Engine::new(&EngineConfig { memory_reservation_bytes: 64 << 20, ..small() }).expect("starts");
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
@@ -96,14 +96,14 @@ fn a_group_that_allows_more_than_the_engine_has_room_for_does_not_start() {
 }
 
 #[test]
-fn settings_that_cannot_be_are_an_error() {
+fn impossible_engine_config_is_an_error() {
     let error = Engine::new(&EngineConfig { table_elements_max: u32::MAX, instances_max: 4_000, ..small() })
         .expect_err("256 TiB of tables");
     assert!(error.to_string().contains("failed to start"), "{error}");
 }
 
 #[test]
-fn compiling_on_several_threads_gives_plugins_that_work() {
+fn concurrent_compilations_succeed() {
     std::thread::scope(|scope| {
         for number in 0..4_u32 {
             scope.spawn(move || {
@@ -118,7 +118,7 @@ fn compiling_on_several_threads_gives_plugins_that_work() {
 }
 
 #[test]
-fn a_component_of_many_core_modules_fits_into_the_pool() {
+fn plugin_with_many_core_modules_fits_in_pool() {
     // As in a Python plugin, each module has its own memory and table.
     let modules: String = (0..20)
         .map(|number| {

@@ -14,7 +14,7 @@ fn endless_recursion() -> Guest {
 }
 
 #[test]
-fn endless_recursion_traps_on_a_thread_with_a_tiny_stack() {
+fn endless_recursion_traps_on_small_thread_stack() {
     for (version, message) in [(V1, "maximum stack size"), (V2, "maximum call depth")] {
         let plugin = engine().load(&endless_recursion().bytes(), version).expect("it compiles");
         let run =
@@ -31,14 +31,14 @@ fn endless_recursion_traps_on_a_thread_with_a_tiny_stack() {
 }
 
 #[test]
-fn a_plugin_cannot_imitate_an_exceeded_depth() {
+fn plugin_cannot_fake_call_depth_trap() {
     let imitation = r#"(func $fake (@name "quorate:call-depth-exceeded") unreachable)"#;
     let mut instance = Guest::store().module(imitation).apply(&format!("(call $fake) {OK}")).start();
     assert_eq!(trapped(&apply(instance.as_mut(), b"")).0, TrapKind::Instruction);
 }
 
 #[test]
-fn every_way_to_leave_a_function_releases_its_depth() {
+fn every_function_exit_releases_call_depth() {
     let exits = [
         "(i32.const 1) (i64.const 2)",
         "(block (loop (return (i32.const 1) (i64.const 2)))) unreachable",
@@ -65,7 +65,7 @@ fn every_way_to_leave_a_function_releases_its_depth() {
 }
 
 #[test]
-fn a_call_that_overdraws_its_fuel_after_the_last_check_traps_from_version_2() {
+fn fuel_overrun_after_last_check_traps_in_v2() {
     let straight = "(local.set $i (i32.add (local.get $i) (i32.const 1)))".repeat(5_000);
     let bytes = Guest::store().apply(&format!("(drop {OK}) {straight} (i32.const 16)")).bytes();
     let outcome = |version| {
@@ -79,7 +79,7 @@ fn a_call_that_overdraws_its_fuel_after_the_last_check_traps_from_version_2() {
 
 /// Each core instance has its own counter, so a long chain of instances can exceed the native stack first.
 #[test]
-fn a_native_stack_overflow_traps_and_does_not_stop_the_replica() {
+fn native_stack_overflow_is_a_trap() {
     let chain: String = (1..=40)
         .map(|link| {
             format!(
@@ -105,7 +105,7 @@ fn a_native_stack_overflow_traps_and_does_not_stop_the_replica() {
 }
 
 #[test]
-fn a_plugin_whose_components_call_each_other_runs_on_version_1_only() {
+fn inter_component_calls_require_v1() {
     let nested = r#"
         (component $Inner (core module $M (func (export "f"))) (core instance $m (instantiate $M))
             (func (export "f") (canon lift (core func $m "f"))))
@@ -120,7 +120,7 @@ fn a_plugin_whose_components_call_each_other_runs_on_version_1_only() {
 }
 
 #[test]
-fn only_a_second_component_that_always_traps_is_harmless() {
+fn only_trapping_stub_components_are_allowed_in_v2() {
     let version = |body: &str, more: &str| {
         let nested = format!(
             r#"(component $Inner (core module $M (func (export "f") (result i32) {body})) (core instance $m (instantiate $M))

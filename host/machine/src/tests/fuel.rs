@@ -22,7 +22,7 @@ fn worker() -> Guest {
     )
 }
 
-fn burnt(instance: &mut dyn Instance, command: &'static [u8]) -> u64 {
+fn fuel_used(instance: &mut dyn Instance, command: &'static [u8]) -> u64 {
     let call = apply(instance, command);
     let fuel = call.fuel;
     assert_eq!(reply(call), command);
@@ -30,65 +30,65 @@ fn burnt(instance: &mut dyn Instance, command: &'static [u8]) -> u64 {
 }
 
 #[test]
-fn the_fuel_of_a_command_is_known_to_the_unit() {
+fn command_fuel_matches_exact_values() {
     // Replicas must agree on these values. Changing a cost requires a new execution version.
     for (version, expected) in
         [(ExecutionVersion::V1, (38, [3_889, 7_889])), (ExecutionVersion::V2, (62, [3_913, 7_913]))]
     {
-        let burn = |guest: Guest, command| {
+        let measure = |guest: Guest, command| {
             let plugin = engine().load(&guest.bytes(), version).expect("compiles");
-            burnt(plugin.start(&group(), &GroupLimits::default()).expect("starts").as_mut(), command)
+            fuel_used(plugin.start(&group(), &GroupLimits::default()).expect("starts").as_mut(), command)
         };
-        let work = [&b"\x01abc"[..], b"\x09abc"].map(|command| burn(worker(), command));
-        assert_eq!((burn(Guest::store(), b"abc"), work), expected);
+        let work = [&b"\x01abc"[..], b"\x09abc"].map(|command| measure(worker(), command));
+        assert_eq!((measure(Guest::store(), b"abc"), work), expected);
     }
 }
 
 #[test]
-fn fresh_instances_burn_the_same() {
+fn fresh_instances_use_same_fuel() {
     let plugin = worker().compile();
-    let burn = || {
+    let measure = || {
         let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("starts");
-        [burnt(instance.as_mut(), b"\x05one"), burnt(instance.as_mut(), b"\x07two")]
+        [fuel_used(instance.as_mut(), b"\x05one"), fuel_used(instance.as_mut(), b"\x07two")]
     };
-    let first = burn();
-    assert!((0..20).all(|_| burn() == first));
+    let first = measure();
+    assert!((0..20).all(|_| measure() == first));
 }
 
 #[test]
-fn engines_of_other_sizes_burn_the_same() {
+fn engine_config_does_not_affect_fuel() {
     let configs = [
         EngineConfig { instances_max: 4, memory_keep_resident_bytes: 0, ..small() },
         EngineConfig { parallel_compilation: false, memory_reservation_bytes: 512 << 20, ..small() },
         EngineConfig { query_ticks_max: 1, table_elements_max: 200_000, ..small() },
     ];
-    let expected = burnt(worker().start().as_mut(), b"\x05one");
+    let expected = fuel_used(worker().start().as_mut(), b"\x05one");
     for config in configs {
         let engine = Engine::new(&config).expect("starts");
         let plugin = engine.compile(&worker().bytes()).expect("compiles");
         let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("starts");
-        assert_eq!(burnt(instance.as_mut(), b"\x05one"), expected, "{config:?}");
+        assert_eq!(fuel_used(instance.as_mut(), b"\x05one"), expected, "{config:?}");
     }
 }
 
 #[test]
-fn a_command_that_just_fits_its_budget_replies_and_one_unit_less_traps() {
-    let fuel = burnt(worker().start().as_mut(), b"\xffabc");
-    let with = |fuel_per_command| {
+fn command_traps_at_exact_fuel_limit() {
+    let fuel = fuel_used(worker().start().as_mut(), b"\xffabc");
+    let apply_with_fuel = |fuel_per_command| {
         let limits = GroupLimits { fuel_per_command, ..GroupLimits::default() };
         apply(worker().start_with(&limits).as_mut(), b"\xffabc")
     };
     // A call must return with fuel left.
-    let call = with(fuel + 1);
+    let call = apply_with_fuel(fuel + 1);
     assert_eq!(call.fuel, fuel);
     reply(call);
-    let call = with(fuel);
+    let call = apply_with_fuel(fuel);
     assert_eq!(call.fuel, fuel, "a trap costs the whole budget");
     super::kit::trapped(&call);
 }
 
 #[test]
-fn calls_of_the_host_cost_by_the_bytes_they_copy() {
+fn host_calls_cost_fuel_per_byte() {
     let logger = Guest::store().apply(
         "(call $log (i32.const 2) (i32.const 0) (i32.load8_u (local.get $ptr)))
         (call $ok (i32.const 0) (i32.const 0))",
@@ -98,16 +98,16 @@ fn calls_of_the_host_cost_by_the_bytes_they_copy() {
 }
 
 #[test]
-fn each_call_has_a_budget_of_its_own() {
+fn each_call_has_its_own_fuel_budget() {
     let mut instance = worker().start();
-    let first = burnt(instance.as_mut(), b"\x05one");
+    let first = fuel_used(instance.as_mut(), b"\x05one");
     for _ in 0..50 {
-        assert_eq!(burnt(instance.as_mut(), b"\x05one"), first, "this guest's allocator is stateless");
+        assert_eq!(fuel_used(instance.as_mut(), b"\x05one"), first, "this guest's allocator is stateless");
     }
 }
 
 #[test]
-fn the_parameters_of_a_command_reach_it() {
+fn apply_receives_log_position() {
     let guest = Guest::store().apply(
         "(i64.store (i32.const 64) (local.get $index))
         (i32.store (i32.const 72) (local.get $ordinal))

@@ -12,7 +12,7 @@ use quorate_replica::{
 use quorate_types::{ExecutionVersion, Member, MemberRole, NodeId, ReplicaId};
 use std::{io::Cursor, sync::Arc};
 
-const ON_CHANGE: &str = "fuel is counted otherwise than before, so commands that just fitted their budget may trap now, and \
+const MISMATCH_MESSAGE: &str = "fuel is counted otherwise than before, so commands that just fitted their budget may trap now, and \
     the other way round. Execution version 1 must not change: different costs need a new execution version";
 
 const BUDGET: u64 = 1_000_000_000;
@@ -43,14 +43,14 @@ const OK: &str = "(call $ok (i32.const 600) (i32.const 5))";
 const DONE: &str = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
 
 /// Returns module fields that put "hello" at address 600, and run `WORK` during instantiation.
-fn module() -> String {
+fn module_fields() -> String {
     let hello = data(600, "hello");
     format!("{hello} (func $begin (local $i i32) {WORK}) (start $begin)")
 }
 
 fn store_guest() -> Guest {
     Guest::store()
-        .module(&module())
+        .module(&module_fields())
         .apply(&format!("{EFFECTS} {READS} {WRITES} {WORK} {OK}"))
         .query(&format!("{READS} {WORK} {OK}"))
         .lifecycle(&format!("{READS} {PROPOSES}"))
@@ -59,7 +59,7 @@ fn store_guest() -> Guest {
 
 fn memory_guest() -> Guest {
     Guest::memory()
-        .module(&module())
+        .module(&module_fields())
         .apply(&format!("{EFFECTS} {WORK} {OK}"))
         .query(&format!("{WORK} {OK}"))
         .save(&format!("{WORK} (call $write (i32.const 512) (i32.const 32)) {DONE}"))
@@ -68,7 +68,7 @@ fn memory_guest() -> Guest {
         .timers(&format!("{EFFECTS} {DONE}"))
 }
 
-fn on_version_1(guest: &Guest) -> Arc<CompiledPlugin> {
+fn compile_v1(guest: &Guest) -> Arc<CompiledPlugin> {
     engine().load(&guest.bytes(), ExecutionVersion::V1).expect("it compiles")
 }
 
@@ -82,7 +82,7 @@ fn limits() -> GroupLimits {
     }
 }
 
-fn events() -> Vec<LifecycleEvent> {
+fn lifecycle_events() -> Vec<LifecycleEvent> {
     let member = |replica, role| Member { replica: ReplicaId(replica), node: NodeId(1), role };
     vec![
         LifecycleEvent::LeaderStart { term: 5 },
@@ -99,45 +99,45 @@ fn events() -> Vec<LifecycleEvent> {
 }
 
 /// Makes each kind of call on one instance, and returns the name and fuel consumption of each.
-fn burnt(guest: &Guest) -> Vec<(String, u64)> {
+fn fuel_per_call(guest: &Guest) -> Vec<(String, u64)> {
     let view = || MapView::of(&[("hello", "world"), ("help", "me")]);
-    let mut instance = on_version_1(guest).start_measured(&group(), &limits());
-    let mut burnt = vec![("start".to_owned(), fuel::START - instance.fuel_left())];
-    let mut note = |name: &str, instance: &WasmInstance| {
-        burnt.push((name.to_owned(), BUDGET - instance.fuel_left()));
+    let mut instance = compile_v1(guest).start_measured(&group(), &limits());
+    let mut usage = vec![("start".to_owned(), fuel::START - instance.fuel_left())];
+    let mut record = |name: &str, instance: &WasmInstance| {
+        usage.push((name.to_owned(), BUDGET - instance.fuel_left()));
     };
     // The second command sees the memory that the first one left behind.
     for name in ["first command", "second command"] {
         let overlay = Overlay::new(view(), &limits());
         let (call, _) = instance.apply(at(10), &Bytes::from_static(b"command"), overlay).expect("no fault");
         assert_eq!(call.outcome, Outcome::Reply("hello".into()), "{name}");
-        note(name, &instance);
+        record(name, &instance);
         assert_eq!(call.fuel, BUDGET - instance.fuel_left(), "the reported fuel must equal the consumed fuel");
     }
     let (call, _) = instance.fired(at(11), 7, Overlay::new(view(), &limits())).expect("no fault");
     assert_eq!(call.outcome, Outcome::Reply(Bytes::new()));
-    note("timer", &instance);
+    record("timer", &instance);
     let call = instance.query(at(11), &Bytes::from_static(b"request"), view()).expect("no fault");
     assert_eq!(call.outcome, Outcome::Reply("hello".into()));
-    note("query", &instance);
-    for event in events() {
+    record("query", &instance);
+    for event in lifecycle_events() {
         let callback = instance.lifecycle(at(11), &event, view()).expect("no fault");
         assert_eq!(callback.failure, None, "{event:?}");
         let name = format!("{event:?}");
-        note(name.split(' ').next().unwrap_or_default(), &instance);
+        record(name.split(' ').next().unwrap_or_default(), &instance);
     }
-    burnt
+    usage
 }
 
-fn as_before(found: &[(String, u64)], expected: &[(&str, u64)]) {
-    let found: Vec<_> = found.iter().map(|(name, fuel)| (name.as_str(), *fuel)).collect();
-    assert_eq!(found, expected, "{ON_CHANGE}");
+fn assert_golden(actual: &[(String, u64)], expected: &[(&str, u64)]) {
+    let actual: Vec<_> = actual.iter().map(|(name, fuel)| (name.as_str(), *fuel)).collect();
+    assert_eq!(actual, expected, "{MISMATCH_MESSAGE}");
 }
 
 #[test]
-fn a_store_machine_burns_what_it_always_did() {
-    as_before(
-        &burnt(&store_guest()),
+fn store_machine_fuel_is_unchanged() {
+    assert_golden(
+        &fuel_per_call(&store_guest()),
         &[
             ("start", 33_011),
             ("first command", 45_782),
@@ -156,9 +156,9 @@ fn a_store_machine_burns_what_it_always_did() {
 }
 
 #[test]
-fn a_memory_machine_burns_what_it_always_did() {
-    as_before(
-        &burnt(&memory_guest()),
+fn memory_machine_fuel_is_unchanged() {
+    assert_golden(
+        &fuel_per_call(&memory_guest()),
         &[
             ("start", 33_011),
             ("first command", 37_701),
@@ -177,8 +177,8 @@ fn a_memory_machine_burns_what_it_always_did() {
 }
 
 #[test]
-fn saving_and_loading_burn_what_they_always_did() {
-    let plugin = on_version_1(&memory_guest());
+fn save_and_load_fuel_is_unchanged() {
+    let plugin = compile_v1(&memory_guest());
     let mut instance = plugin.start_measured(&group(), &limits());
     let sink = Sink::default();
     instance.save(at(20), Box::new(sink.clone())).expect("no fault").expect("it saves");
@@ -188,5 +188,5 @@ fn saving_and_loading_burn_what_they_always_did() {
     let mut instance = plugin.start_measured(&group(), &limits());
     instance.load(at(20), Box::new(Cursor::new(saved))).expect("no fault").expect("it loads");
     let load = BUDGET - instance.fuel_left();
-    as_before(&[("save".to_owned(), save), ("load".to_owned(), load)], &[("save", 33_153), ("load", 33_171)]);
+    assert_golden(&[("save".to_owned(), save), ("load".to_owned(), load)], &[("save", 33_153), ("load", 33_171)]);
 }

@@ -9,7 +9,7 @@ use quorate_replica::{
 use quorate_types::Position;
 
 #[test]
-fn a_plugin_knows_its_group() {
+fn plugin_reads_group_id_and_name() {
     let guest = Guest::store().apply(
         "(call $group (i32.const 64))
         (if (i64.ne (i64.load (i32.const 64)) (i64.const 7)) (then unreachable))
@@ -19,7 +19,7 @@ fn a_plugin_knows_its_group() {
 }
 
 #[test]
-fn log_lines_come_with_their_level() {
+fn log_lines_keep_their_level() {
     let guest = Guest::store().module(&data(512, "warned")).apply(
         "(call $log (i32.const 3) (i32.const 512) (i32.const 6))
         (call $log (i32.const 0) (i32.const 512) (i32.const 4))
@@ -32,7 +32,7 @@ fn log_lines_come_with_their_level() {
 }
 
 #[test]
-fn log_lines_over_the_limits_are_cut_and_dropped() {
+fn log_limits_truncate_and_drop_lines() {
     let guest = Guest::store().module(&data(512, "0123456789")).apply(
         "(local.set $i (i32.const 10))
         (loop $again
@@ -48,7 +48,7 @@ fn log_lines_over_the_limits_are_cut_and_dropped() {
 }
 
 #[test]
-fn a_log_line_cannot_forge_another() {
+fn log_line_control_characters_are_escaped() {
     let guest = Guest::store().module(&data(512, "a\\n\\1b[2Jb")).apply(
         "(call $log (i32.const 2) (i32.const 512) (i32.const 7)) (call $ok (i32.const 0) (i32.const 0))",
     );
@@ -57,7 +57,7 @@ fn a_log_line_cannot_forge_another() {
 }
 
 #[test]
-fn a_trap_keeps_the_log() {
+fn trap_keeps_log_lines() {
     let guest = Guest::store()
         .module(&data(512, "about to break"))
         .apply("(call $log (i32.const 4) (i32.const 512) (i32.const 14)) unreachable");
@@ -67,7 +67,7 @@ fn a_trap_keeps_the_log() {
 }
 
 #[test]
-fn logs_of_one_call_do_not_show_in_the_next() {
+fn log_lines_do_not_leak_into_next_call() {
     let guest = Guest::store().module(&data(512, "once")).apply(
         "(if (local.get $len) (then (call $log (i32.const 2) (i32.const 512) (i32.const 4))))
         (call $ok (i32.const 0) (i32.const 0))",
@@ -88,13 +88,13 @@ fn emitter() -> Guest {
 }
 
 #[test]
-fn events_of_a_reply_are_kept() {
+fn reply_keeps_events() {
     let call = apply(emitter().start().as_mut(), b"+payload");
     assert_eq!(call.events, [Event { topic: "topic".into(), payload: "+payload".into() }]);
 }
 
 #[test]
-fn events_of_a_rejection_or_a_trap_are_dropped() {
+fn rejection_and_trap_drop_events() {
     let call = apply(emitter().start().as_mut(), b"-payload");
     assert!(matches!(call.outcome, Outcome::Rejection(_)));
     assert_eq!(call.events, []);
@@ -104,7 +104,7 @@ fn events_of_a_rejection_or_a_trap_are_dropped() {
 }
 
 #[test]
-fn an_event_over_the_limit_traps() {
+fn oversized_event_traps() {
     let limits = GroupLimits { event_bytes_max: 8, ..GroupLimits::default() };
     let call = apply(emitter().start_with(&limits).as_mut(), b"+++");
     assert_eq!(call.events.len(), 1, "5 bytes of topic and 3 of payload");
@@ -120,7 +120,7 @@ fn too_many_events_trap() {
 }
 
 #[test]
-fn a_query_may_not_emit() {
+fn emit_in_query_traps() {
     let guest = Guest::store().query(
         "(call $emit (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0)) (call $ok (i32.const 0) (i32.const 0))",
     );
@@ -129,7 +129,7 @@ fn a_query_may_not_emit() {
 }
 
 #[test]
-fn a_command_may_not_propose() {
+fn propose_in_command_traps() {
     let guest = Guest::store()
         .apply("(call $propose (i32.const 0) (i32.const 0)) (call $ok (i32.const 0) (i32.const 0))");
     let call = apply(guest.start().as_mut(), b"");
@@ -138,7 +138,7 @@ fn a_command_may_not_propose() {
 }
 
 /// A plugin that generates one random number per byte of the request, and replies with the last.
-fn gambler() -> Guest {
+fn random_guest() -> Guest {
     let body = "(loop $again (result i64)
             (call $random)
             (local.set $len (i32.sub (local.get $len) (i32.const 1)))
@@ -147,31 +147,31 @@ fn gambler() -> Guest {
     Guest::store().apply(body).query(body)
 }
 
-fn drawn(position: Position, count: usize) -> Bytes {
+fn nth_random(position: Position, count: usize) -> Bytes {
     let command = Bytes::from(vec![0; count]);
-    let (call, _) = gambler().start().apply(position, &command, Overlay::empty()).expect("no fault");
+    let (call, _) = random_guest().start().apply(position, &command, Overlay::empty()).expect("no fault");
     reply(call)
 }
 
 #[test]
-fn random_numbers_are_the_same_on_every_replica() {
+fn random_numbers_are_deterministic() {
     // Golden values: replicas on different releases must agree on them.
     let numbers = [1, 2]
-        .map(|count| u64::from_le_bytes(drawn(at(10), count).as_ref().try_into().expect("eight bytes")));
+        .map(|count| u64::from_le_bytes(nth_random(at(10), count).as_ref().try_into().expect("eight bytes")));
     assert_eq!(numbers, [15_722_212_022_720_613_074, 18_168_463_139_138_816_410]);
-    assert_eq!(drawn(at(10), 2), drawn(at(10), 2));
+    assert_eq!(nth_random(at(10), 2), nth_random(at(10), 2));
 }
 
 #[test]
-fn random_numbers_differ_from_position_to_position() {
-    assert_ne!(drawn(at(10), 1), drawn(at(11), 1));
-    assert_ne!(drawn(at(10), 1), drawn(Position { ordinal: 1, ..at(10) }, 1));
-    assert_ne!(drawn(at(10), 1), drawn(at(10), 2));
+fn random_numbers_depend_on_log_position() {
+    assert_ne!(nth_random(at(10), 1), nth_random(at(11), 1));
+    assert_ne!(nth_random(at(10), 1), nth_random(Position { ordinal: 1, ..at(10) }, 1));
+    assert_ne!(nth_random(at(10), 1), nth_random(at(10), 2));
 }
 
 #[test]
-fn each_call_begins_its_own_stream() {
-    let mut instance = gambler().start();
+fn each_call_restarts_random_stream() {
+    let mut instance = random_guest().start();
     let first = reply(apply(instance.as_mut(), b"x"));
     assert_eq!(reply(apply(instance.as_mut(), b"x")), first, "same position, same stream");
     assert_eq!(reply(query(instance.as_mut(), b"x")), first, "a query uses the stream of the last applied position");

@@ -25,7 +25,7 @@ fn grow(command: &'static [u8]) -> Call {
 }
 
 #[test]
-fn memory_grows_up_to_the_limit_and_not_past_it() {
+fn memory_growth_stops_at_limit() {
     assert_eq!(reply(grow(b"\x1f\x00")).as_ref(), 32_u64.to_le_bytes(), "one page and 31 more are 2 MiB");
     let call = grow(b"\x20\x00");
     let (kind, message) = trapped(&call);
@@ -34,13 +34,13 @@ fn memory_grows_up_to_the_limit_and_not_past_it() {
 }
 
 #[test]
-fn a_plugin_that_copes_with_a_refused_growth_goes_on() {
+fn plugin_can_handle_denied_growth() {
     let call = grow(b"\x20\x00!");
     assert!(matches!(call.outcome, quorate_replica::ports::Outcome::Rejection(_)));
 }
 
 #[test]
-fn a_growth_past_what_memory_can_address_is_no_fault_of_the_host() {
+fn growth_beyond_address_space_is_not_a_host_fault() {
     // The group has the highest possible limit, 4 GiB, and the growth exceeds what a 32-bit memory can
     // address.
     let limits = GroupLimits { memory_bytes_max: 4 << 30, ..GroupLimits::default() };
@@ -53,7 +53,7 @@ fn a_growth_past_what_memory_can_address_is_no_fault_of_the_host() {
 }
 
 #[test]
-fn a_growth_past_the_memorys_own_maximum_is_no_fault_of_the_host() {
+fn growth_beyond_declared_maximum_is_not_a_host_fault() {
     let guest = Guest::store()
         .module("(memory $own 1 2)")
         .apply("(call $ok_u64 (i64.extend_i32_s (memory.grow $own (i32.const 2))))");
@@ -61,7 +61,7 @@ fn a_growth_past_the_memorys_own_maximum_is_no_fault_of_the_host() {
 }
 
 #[test]
-fn all_memories_of_an_instance_count_together() {
+fn memory_limit_covers_all_memories_of_instance() {
     let limits = GroupLimits { memory_bytes_max: 2 * MIB, ..GroupLimits::default() };
     let guest = Guest::store().module("(memory $own 1)").apply(
         "(drop (memory.grow (i32.const 15)))
@@ -71,24 +71,24 @@ fn all_memories_of_an_instance_count_together() {
 }
 
 #[test]
-fn memory_counts_for_the_tenant_of_a_group_while_its_instance_lives_and_that_of_trials_for_none() {
+fn tenant_memory_counts_live_instances_but_not_trials() {
     let group = GroupInfo { id: GroupId(8), name: "measured/one".parse().expect("a name") };
     let start = |engine: &Engine| {
         let plugin = engine.compile(&grower().bytes()).expect("compiles");
         plugin.start(&group, &GroupLimits::default()).expect("the guest starts")
     };
-    let measured = engine().memory_by_tenant().of("measured");
-    let tried = start(&engine().for_trials());
-    assert_eq!(measured.load(Ordering::Relaxed), 0);
+    let tenant_bytes = engine().memory_by_tenant().counter("measured");
+    let trial = start(&engine().for_trials());
+    assert_eq!(tenant_bytes.load(Ordering::Relaxed), 0);
     let mut instance = start(engine());
     reply(apply(instance.as_mut(), b"\x1f\x00"));
-    assert_eq!(measured.load(Ordering::Relaxed), 2 * MIB, "one page and 31 more");
-    drop((tried, instance));
-    assert_eq!(measured.load(Ordering::Relaxed), 0);
+    assert_eq!(tenant_bytes.load(Ordering::Relaxed), 2 * MIB, "one page and 31 more");
+    drop((trial, instance));
+    assert_eq!(tenant_bytes.load(Ordering::Relaxed), 0);
 }
 
 #[test]
-fn tables_grow_up_to_the_limit_and_not_past_it() {
+fn table_growth_stops_at_limit() {
     let guest = Guest::store().module("(table $t 10 funcref)").apply(
         "(call $ok_u64 (i64.extend_i32_s
             (table.grow $t (ref.null func) (i32.load8_u (local.get $ptr)))))",
@@ -100,7 +100,7 @@ fn tables_grow_up_to_the_limit_and_not_past_it() {
 }
 
 #[test]
-fn a_trap_after_an_earlier_call_met_the_limit_is_an_ordinary_one() {
+fn denied_growth_does_not_affect_later_traps() {
     let limits = GroupLimits { memory_bytes_max: 2 * MIB, ..GroupLimits::default() };
     let guest = Guest::store().apply(
         "(if (i32.eqz (local.get $len)) (then unreachable))

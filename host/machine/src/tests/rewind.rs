@@ -224,7 +224,7 @@ fn idle_instances_are_bounded_uncharged_and_expire() {
     let fixture = Fixture::new(&Guest::store().bytes(), &small());
     serve_tenants(&fixture, 80);
     assert_eq!((fixture.engine.instance_stats().idle, fixture.engine.instances()), (64, 0));
-    let bytes = fixture.engine.memory_by_tenant().of("tenant79");
+    let bytes = fixture.engine.memory_by_tenant().counter("tenant79");
     let held = fixture.start(&named_group(79, "tenant79/a"));
     assert_eq!(bytes.load(Ordering::Relaxed), 1 << 16);
     drop(held);

@@ -2,15 +2,15 @@
 //! files, and the output streams write to the log.
 
 use super::resources::{Descriptor, InputStream, OutputStream, TerminalInput, TerminalOutput, new_handle};
-use crate::{fuel, state::State};
+use crate::{fuel, state::HostState};
 use quorate_replica::ports::TrapKind;
 use wasmtime::{
     Result, StoreContextMut,
     component::{LinkerInstance, Resource},
 };
 
-type Instance<'a> = LinkerInstance<'a, State>;
-type Context<'a> = StoreContextMut<'a, State>;
+type Instance<'a> = LinkerInstance<'a, HostState>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 
 pub(super) fn environment(instance: &mut Instance<'_>) -> Result<()> {
     instance.func_wrap("get-environment", |context: Context<'_>, (): ()| {

@@ -1,7 +1,7 @@
 //! Implements `wasi:clocks`. The clocks return the log time of the call, and waits complete immediately.
 
 use super::resources::{Pollable, new_handle};
-use crate::{fuel, state::State};
+use crate::{fuel, state::HostState};
 use wasmtime::{
     Result, StoreContextMut,
     component::{ComponentType, LinkerInstance, Lower},
@@ -10,8 +10,8 @@ use wasmtime::{
 const NANOSECONDS_PER_MILLISECOND: u64 = 1_000_000;
 const MILLISECONDS_PER_SECOND: u64 = 1_000;
 
-type Instance<'a> = LinkerInstance<'a, State>;
-type Context<'a> = StoreContextMut<'a, State>;
+type Instance<'a> = LinkerInstance<'a, HostState>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 
 #[derive(Clone, ComponentType, Lower)]
 #[component(record)]

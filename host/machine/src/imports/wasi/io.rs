@@ -2,7 +2,7 @@
 //! pollables are always ready.
 
 use super::resources::{InputStream, OutputStream, Pollable, StreamFailure, new_handle};
-use crate::{fuel, imports::copy_bytes, state::State};
+use crate::{fuel, imports::copy_bytes, state::HostState};
 use quorate_replica::ports::LogLevel;
 use wasmtime::{
     Result, StoreContextMut,
@@ -12,8 +12,8 @@ use wasmtime::{
 /// The write size that `check-write` permits.
 const WRITE_BYTES_MAX: u64 = 64 << 10;
 
-type Instance<'a> = LinkerInstance<'a, State>;
-type Context<'a> = StoreContextMut<'a, State>;
+type Instance<'a> = LinkerInstance<'a, HostState>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 type StreamResult<T> = std::result::Result<T, StreamError>;
 
 #[derive(ComponentType, Lower)]

@@ -12,13 +12,13 @@ mod io;
 mod random;
 mod resources;
 
-use crate::state::State;
+use crate::state::HostState;
 use wasmtime::{
     Result,
     component::{Component, Linker, LinkerInstance},
 };
 
-type LinkFn = fn(&mut LinkerInstance<'_, State>) -> Result<()>;
+type LinkFn = fn(&mut LinkerInstance<'_, HostState>) -> Result<()>;
 
 /// The supported interfaces, by unversioned name, each with the function that links it.
 const INTERFACES: &[(&str, LinkFn)] = &[
@@ -74,7 +74,7 @@ pub(crate) fn is_supported(name: &str) -> bool {
 
 /// Links the WASI interfaces that a component imports, under the versions that it requests.
 pub(crate) fn add_to_linker<'a>(
-    linker: &mut Linker<State>,
+    linker: &mut Linker<HostState>,
     component: &Component,
     imports: impl Iterator<Item = &'a String>,
 ) -> Result<()> {
@@ -93,6 +93,6 @@ pub(crate) fn add_to_linker<'a>(
 
 // The signature must match `LinkFn`.
 #[allow(clippy::unnecessary_wraps)]
-fn no_functions(_: &mut LinkerInstance<'_, State>) -> Result<()> {
+fn no_functions(_: &mut LinkerInstance<'_, HostState>) -> Result<()> {
     Ok(())
 }

@@ -1,14 +1,14 @@
 //! Implements `wasi:random` with the stream of `host.random`, which is deterministic and not secret.
 
-use crate::{fuel, state::State};
+use crate::{fuel, state::HostState};
 use quorate_replica::ports::TrapKind;
 use wasmtime::{Result, StoreContextMut, component::LinkerInstance};
 
 /// The maximum number of bytes that one call returns.
 const BYTES_MAX: u64 = 1 << 20;
 
-type Instance<'a> = LinkerInstance<'a, State>;
-type Context<'a> = StoreContextMut<'a, State>;
+type Instance<'a> = LinkerInstance<'a, HostState>;
+type Context<'a> = StoreContextMut<'a, HostState>;
 
 pub(super) fn random(instance: &mut Instance<'_>) -> Result<()> {
     define_bytes(instance, "get-random-bytes")?;
@@ -24,14 +24,14 @@ pub(super) fn insecure_seed(instance: &mut Instance<'_>) -> Result<()> {
     instance.func_wrap("insecure-seed", |mut context: Context<'_>, (): ()| {
         fuel::charge(&mut context, fuel::CALL)?;
         let state = context.data_mut();
-        Ok(((state.draw(), state.draw()),))
+        Ok(((state.next_random(), state.next_random()),))
     })
 }
 
 fn define_u64(instance: &mut Instance<'_>, name: &str) -> Result<()> {
     instance.func_wrap(name, |mut context: Context<'_>, (): ()| {
         fuel::charge(&mut context, fuel::CALL)?;
-        Ok((context.data_mut().draw(),))
+        Ok((context.data_mut().next_random(),))
     })
 }
 
@@ -47,7 +47,7 @@ fn define_bytes(instance: &mut Instance<'_>, name: &str) -> Result<()> {
         fuel::charge(&mut context, fuel::bytes(count))?;
         let mut bytes = Vec::with_capacity(count + 8);
         while bytes.len() < count {
-            bytes.extend(context.data_mut().draw().to_le_bytes());
+            bytes.extend(context.data_mut().next_random().to_le_bytes());
         }
         bytes.truncate(count);
         Ok((bytes,))

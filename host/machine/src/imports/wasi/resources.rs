@@ -1,7 +1,7 @@
 //! Defines the WASI resource types. The host stores no state for a resource other than its numeric
 //! representation.
 
-use crate::{fuel, state::State};
+use crate::{fuel, state::HostState};
 use wasmtime::{
     Result, StoreContextMut,
     component::{LinkerInstance, Resource, ResourceType},
@@ -55,7 +55,7 @@ const RESOURCES_BY_INTERFACE: &[(&str, &[&str])] = &[
 ];
 
 /// Registers the resource types of an interface with the linker.
-pub(super) fn add_to_linker(interface: &str, instance: &mut LinkerInstance<'_, State>) -> Result<()> {
+pub(super) fn add_to_linker(interface: &str, instance: &mut LinkerInstance<'_, HostState>) -> Result<()> {
     let names = RESOURCES_BY_INTERFACE.iter().find(|(known, _)| *known == interface).map_or(&[][..], |(_, names)| names);
     for name in names {
         let resource = match *name {
@@ -79,7 +79,7 @@ pub(super) fn add_to_linker(interface: &str, instance: &mut LinkerInstance<'_, S
 /// Implements a host function that returns a new resource. Every handle must be created here, so that
 /// rewinding can detect it.
 pub(super) fn new_handle<T: 'static>(
-    mut context: StoreContextMut<'_, State>,
+    mut context: StoreContextMut<'_, HostState>,
     rep: u32,
 ) -> Result<(Resource<T>,)> {
     context.data_mut().has_changed_handles = true;

@@ -78,19 +78,19 @@ impl ComponentRewriter {
         let defined = (self.modules.len(), self.components.len());
         let known = (types.module_count() as usize, types.component_count() as usize);
         ensure!(defined == known, "it passes modules or components around");
-        let mut appendix = Appendix::new(types);
+        let mut appended = AppendedSections::new(types);
         // Aliases precede lifted functions in the index space.
         for &(instance, component) in &self.instances {
             for (kind, name) in self.names(self.components[component as usize]) {
-                appendix.forward(instance, kind, &name);
+                appended.forward(instance, kind, &name);
             }
         }
         for &(instance, module) in &self.core_instances {
             for (kind, name) in self.names(self.modules[module as usize]) {
-                appendix.lift(instance, kind, &name);
+                appended.lift(instance, kind, &name);
             }
         }
-        let exports = appendix.append_to(&mut self.bytes, self.plugin);
+        let exports = appended.append_to(&mut self.bytes, self.plugin);
         Ok(Instrumented { bytes: self.bytes, exports })
     }
 
@@ -103,7 +103,7 @@ impl ComponentRewriter {
 }
 
 /// The sections that are appended to a component.
-struct Appendix {
+struct AppendedSections {
     types: ComponentTypeSection,
     aliases: ComponentAliasSection,
     lifted: CanonicalFunctionSection,
@@ -116,7 +116,7 @@ struct Appendix {
     functions: Vec<Accessor>,
 }
 
-impl Appendix {
+impl AppendedSections {
     fn new(existing: TypesRef<'_>) -> Self {
         let list_type = existing.component_type_count();
         let mut types = ComponentTypeSection::new();

@@ -73,7 +73,7 @@ impl<'a> ModuleRewriter<'a> {
         ensure!(globals.len() <= MUTABLE_GLOBALS_MAX, "it has too many mutable globals");
         let mut exports = AccessorCounts::default();
         if !globals.is_empty() || self.defined_tables > 0 {
-            let body = control(&globals, defined(types.table_count(), self.defined_tables));
+            let body = control_function(&globals, defined(types.table_count(), self.defined_tables));
             self.export_function(&Accessor::Control.name(plugin, 0), &[ValType::I32], &[ValType::I64], &body);
             exports.controls = 1;
         }
@@ -153,29 +153,29 @@ fn is_irreversible(operator: &Operator<'_>) -> bool {
 }
 
 /// Builds the body of an [`Accessor::Control`].
-fn control(globals: &[MutableGlobal], tables: Range<u32>) -> Function {
+fn control_function(globals: &[MutableGlobal], tables: Range<u32>) -> Function {
     let mut function = Function::new([(1, ValType::I64), (1, ValType::I32)]);
     let code = &mut function.instructions();
-    copy_on(code, Operation::Restore, globals.iter().map(|global| (global.shadow, global.index)));
-    copy_on(code, Operation::Save, globals.iter().map(|global| (global.index, global.shadow)));
+    emit_copy(code, Operation::Restore, globals.iter().map(|global| (global.shadow, global.index)));
+    emit_copy(code, Operation::Save, globals.iter().map(|global| (global.index, global.shadow)));
     for global in globals {
         code.global_get(global.index);
-        mix(match global.value_type {
+        emit_hash_step(match global.value_type {
             ValType::I32 => code.i64_extend_i32_u(),
             ValType::F32 => code.i32_reinterpret_f32().i64_extend_i32_u(),
             ValType::F64 => code.i64_reinterpret_f64(),
             ValType::V128 => {
-                mix(code.i64x2_extract_lane(0));
+                emit_hash_step(code.i64x2_extract_lane(0));
                 code.global_get(global.index).i64x2_extract_lane(1)
             }
             _ => code,
         });
     }
     for table in tables {
-        mix(code.table_size(table).local_tee(ELEMENT).i64_extend_i32_u());
+        emit_hash_step(code.table_size(table).local_tee(ELEMENT).i64_extend_i32_u());
         code.loop_(BlockType::Empty).local_get(ELEMENT).if_(BlockType::Empty);
         code.local_get(ELEMENT).i32_const(1).i32_sub().local_tee(ELEMENT);
-        mix(code.table_get(table).ref_is_null().i64_extend_i32_u());
+        emit_hash_step(code.table_get(table).ref_is_null().i64_extend_i32_u());
         code.br(1).end().end();
     }
     code.local_get(HASH).end();
@@ -183,7 +183,7 @@ fn control(globals: &[MutableGlobal], tables: Range<u32>) -> Function {
 }
 
 /// Emits code that, for this operation, copies each pair's first global to its second, and returns.
-fn copy_on(code: &mut InstructionSink<'_>, operation: Operation, pairs: impl Iterator<Item = (u32, u32)>) {
+fn emit_copy(code: &mut InstructionSink<'_>, operation: Operation, pairs: impl Iterator<Item = (u32, u32)>) {
     code.local_get(OPERATION).i32_const(operation as i32).i32_eq().if_(BlockType::Empty);
     for (source, target) in pairs {
         code.global_get(source).global_set(target);
@@ -192,6 +192,6 @@ fn copy_on(code: &mut InstructionSink<'_>, operation: Operation, pairs: impl Ite
 }
 
 /// Emits code that pops an `i64` and adds it to the hash.
-fn mix(code: &mut InstructionSink<'_>) {
+fn emit_hash_step(code: &mut InstructionSink<'_>) {
     code.local_get(HASH).i64_xor().i64_const(HASH_FACTOR).i64_mul().local_set(HASH);
 }

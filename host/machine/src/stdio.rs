@@ -5,51 +5,51 @@ use quorate_replica::ports::{GroupLimits, LogLevel, LogLine};
 
 /// Buffers the incomplete last lines of standard output and standard error.
 #[derive(Default)]
-pub(crate) struct Printed {
-    output: Vec<u8>,
-    error: Vec<u8>,
+pub(crate) struct StdioBuffer {
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
 }
 
-impl Printed {
+impl StdioBuffer {
     /// Appends bytes to standard error if `level` is `Warn`, and otherwise to standard output. Adds completed
     /// lines to `logs`, up to the group's limit.
-    pub(crate) fn print(
+    pub(crate) fn write(
         &mut self,
         level: LogLevel,
         bytes: &[u8],
         limits: &GroupLimits,
         logs: &mut Vec<LogLine>,
     ) {
-        let rest = if level == LogLevel::Warn { &mut self.error } else { &mut self.output };
+        let buffer = if level == LogLevel::Warn { &mut self.stderr } else { &mut self.stdout };
         let bytes_max = usize::try_from(limits.log_line_bytes_max).unwrap_or(usize::MAX);
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let whole = piece.strip_suffix(b"\n");
+        for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let complete_line = chunk.strip_suffix(b"\n");
             // Longer lines are truncated anyway, so the excess is not buffered.
-            let room = bytes_max.saturating_add(1).saturating_sub(rest.len());
-            let text = whole.unwrap_or(piece);
-            rest.extend_from_slice(&text[..text.len().min(room)]);
-            if whole.is_some() {
-                push(level, rest, limits, logs);
+            let capacity = bytes_max.saturating_add(1).saturating_sub(buffer.len());
+            let text = complete_line.unwrap_or(chunk);
+            buffer.extend_from_slice(&text[..text.len().min(capacity)]);
+            if complete_line.is_some() {
+                push_line(level, buffer, limits, logs);
             }
         }
     }
 
     /// Flushes the incomplete lines at the end of a call.
-    pub(crate) fn finish(&mut self, limits: &GroupLimits, logs: &mut Vec<LogLine>) {
-        for (level, rest) in [(LogLevel::Info, &mut self.output), (LogLevel::Warn, &mut self.error)] {
-            if !rest.is_empty() {
-                push(level, rest, limits, logs);
+    pub(crate) fn flush(&mut self, limits: &GroupLimits, logs: &mut Vec<LogLine>) {
+        for (level, buffer) in [(LogLevel::Info, &mut self.stdout), (LogLevel::Warn, &mut self.stderr)] {
+            if !buffer.is_empty() {
+                push_line(level, buffer, limits, logs);
             }
         }
     }
 
     pub(crate) fn clear(&mut self) {
-        self.output.clear();
-        self.error.clear();
+        self.stdout.clear();
+        self.stderr.clear();
     }
 }
 
-fn push(level: LogLevel, line: &mut Vec<u8>, limits: &GroupLimits, logs: &mut Vec<LogLine>) {
+fn push_line(level: LogLevel, line: &mut Vec<u8>, limits: &GroupLimits, logs: &mut Vec<LogLine>) {
     let count = u64::try_from(logs.len()).unwrap_or(u64::MAX);
     if count < limits.log_lines_per_command_max {
         let bytes_max = usize::try_from(limits.log_line_bytes_max).unwrap_or(usize::MAX);
