@@ -102,7 +102,7 @@ mod tests {
     use crate::{
         EngineConfig,
         compiler::precompile,
-        tests::kit::{small, wat},
+        tests::kit::{small_config, wat},
     };
     use quorate_types::ExecutionVersion;
     use std::sync::Arc;
@@ -116,7 +116,7 @@ mod tests {
                 .map(|result| format!("(func (result i64) i64.const {result})"))
                 .collect();
             let component = wat(&format!("(component (core module {functions}))"));
-            let config = EngineConfig { parallel_compilation: false, ..small() };
+            let config = EngineConfig { parallel_compilation: false, ..small_config() };
             precompile(&config, cache, ExecutionVersion::LATEST, &component, None).expect("the component should compile")
         };
         compile(1, Some(&cache));

@@ -1,6 +1,6 @@
 //! Tests of the `caller` interface.
 
-use super::kit::{Guest, Run as _, apply, at, query, reply};
+use super::kit::{Guest, GuestExt as _, apply, position_at, query, expect_reply};
 use quorate_replica::{Overlay, ports::Outcome};
 use quorate_types::Caller;
 
@@ -10,11 +10,11 @@ fn caller_is_visible_for_exactly_one_call() {
         let mut instance = guest.caller().timers("(call $with_caller (i32.const 1))").start();
         for call in [apply, query] {
             instance.set_caller(Some(&Caller::new(Some("shop"), "zoë", "write")));
-            assert_eq!(reply(call(instance.as_mut(), b"")), "shop/zoë/write");
-            assert_eq!(reply(call(instance.as_mut(), b"")), "");
+            assert_eq!(expect_reply(call(instance.as_mut(), b"")), "shop/zoë/write");
+            assert_eq!(expect_reply(call(instance.as_mut(), b"")), "");
             instance.set_caller(Some(&Caller::new(None, "root", "admin")));
-            assert_eq!(reply(call(instance.as_mut(), b"")), "root/admin");
-            let (fired, _) = instance.fired(at(11), 1, Overlay::empty()).expect("no fault");
+            assert_eq!(expect_reply(call(instance.as_mut(), b"")), "root/admin");
+            let (fired, _) = instance.fired(position_at(11), 1, Overlay::empty()).expect("no fault");
             assert_eq!(fired.outcome, Outcome::Rejection("".into()));
         }
     }

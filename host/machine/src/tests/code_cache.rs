@@ -1,6 +1,6 @@
 //! Tests of the on-disk cache of compiled code.
 
-use super::kit::{Guest, apply, group, reply, small};
+use super::kit::{Guest, apply, group, expect_reply, small_config};
 use crate::{CodeCacheConfig, CodeOrigin, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::{GroupLimits, Plugin as _};
 use std::{
@@ -20,7 +20,7 @@ fn cache_config(directory: &TempDir, owner: Option<&str>, bytes_max: u64) -> Cod
 /// Creates an engine that caches its code in `directory`.
 fn engine(directory: &TempDir, owner: &str, bytes_max: u64) -> Engine {
     let code_cache = Some(cache_config(directory, Some(owner), bytes_max));
-    Engine::new(&EngineConfig { code_cache, ..small() }).expect("starts")
+    Engine::new(&EngineConfig { code_cache, ..small_config() }).expect("starts")
 }
 
 fn guest(number: u64) -> Guest {
@@ -30,7 +30,7 @@ fn guest(number: u64) -> Guest {
 fn compile(engine: &Engine, number: u64) -> Arc<CompiledPlugin> {
     let plugin = engine.compile(&guest(number).bytes()).unwrap_or_else(|refusal| panic!("{refusal}"));
     let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("starts");
-    assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), number.to_le_bytes(), "compiled and cached code must behave the same");
+    assert_eq!(expect_reply(apply(instance.as_mut(), b"")).as_ref(), number.to_le_bytes(), "compiled and cached code must behave the same");
     plugin
 }
 
@@ -90,7 +90,7 @@ fn code_of_another_engine_build_is_never_loaded() {
 
     let (directory, bytes) = (directory(), guest(7).bytes());
     let code = CodeId { plugin: PluginDigest::of(&bytes), execution: V1 };
-    let mut settings = settings::config(&small(), V1).expect("valid settings");
+    let mut settings = settings::config(&small_config(), V1).expect("valid settings");
     let current = wasmtime::Engine::new(&settings).expect("it starts");
     settings.module_version(ModuleVersionStrategy::Custom("48.0.7/1".to_owned())).expect("a short version");
     let older = wasmtime::Engine::new(&settings).expect("it starts");
@@ -184,7 +184,7 @@ fn full_cache_evicts_least_recently_used() {
 #[test]
 fn shared_cache_reuses_code_and_keeps_unrelated_files() {
     let directory = directory();
-    let shared = || Engine::new(&EngineConfig { code_cache: Some(cache_config(&directory, None, CACHE_BYTES)), ..small() });
+    let shared = || Engine::new(&EngineConfig { code_cache: Some(cache_config(&directory, None, CACHE_BYTES)), ..small_config() });
     let first = shared().expect("starts");
     let second = shared().expect("starts");
     assert_eq!(compile(&first, 7).origin(), CodeOrigin::Compiled);
@@ -216,7 +216,7 @@ fn shared_cache_size_limit_covers_all_programs() {
     let directory = directory();
     let shared = |bytes_max| {
         let code_cache = Some(cache_config(&directory, None, bytes_max));
-        Engine::new(&EngineConfig { code_cache, ..small() }).expect("starts")
+        Engine::new(&EngineConfig { code_cache, ..small_config() }).expect("starts")
     };
     compile(&shared(CACHE_BYTES), 1);
     let file_bytes = fs::metadata(&files(&directory)[0]).expect("a file").len();
@@ -237,7 +237,7 @@ fn world_writable_shared_cache_is_refused() {
     let shared = cache_config(&directory, None, CACHE_BYTES);
     fs::create_dir(&shared.directory).expect("created");
     fs::set_permissions(&shared.directory, fs::Permissions::from_mode(0o777)).expect("this user owns the directory");
-    let error = Engine::new(&EngineConfig { code_cache: Some(shared), ..small() }).expect_err("other users can write to the directory");
+    let error = Engine::new(&EngineConfig { code_cache: Some(shared), ..small_config() }).expect_err("other users can write to the directory");
     assert!(error.to_string().contains("writable by other users"), "{error}");
 }
 
@@ -256,7 +256,7 @@ fn unusable_cache_directory_is_an_error() {
     let directory = directory();
     fs::write(directory.path().join("code"), "a file").expect("written");
     let code_cache = Some(cache_config(&directory, None, CACHE_BYTES));
-    let error = Engine::new(&EngineConfig { code_cache, ..small() }).expect_err("the path is not a directory");
+    let error = Engine::new(&EngineConfig { code_cache, ..small_config() }).expect_err("the path is not a directory");
     assert!(error.to_string().contains("cannot use the code cache directory"), "{error}");
 }
 

@@ -1,6 +1,6 @@
 //! Tests of creating an engine, and of compiling and starting plugins.
 
-use super::kit::{Guest, Run as _, apply, engine, group, reply, small, trapped, wat};
+use super::kit::{Guest, GuestExt as _, apply, engine, group, expect_reply, small_config, expect_trap, wat};
 use crate::{Engine, EngineConfig, PluginRefusal, WASMTIME_VERSION};
 use quorate_replica::ports::{GroupLimits, Plugin, TrapKind};
 use quorate_types::{MachineKind, PluginDigest};
@@ -18,7 +18,7 @@ fn compiled_plugin_reports_kind_and_digest() {
 #[test]
 fn store_and_memory_machines_reply_to_commands() {
     for guest in [Guest::store(), Guest::memory()] {
-        assert_eq!(reply(apply(guest.start().as_mut(), b"hello")), "hello");
+        assert_eq!(expect_reply(apply(guest.start().as_mut(), b"hello")), "hello");
     }
 }
 
@@ -43,7 +43,7 @@ fn simd_runs_on_baseline_cpu_target() {
         (i64.trunc_f64_s (f64.ceil (f64.const 1.5)))
         i64.add (call $ok_u64)",
     );
-    assert_eq!(reply(apply(guest.start().as_mut(), b"")).as_ref(), 8_u64.to_le_bytes());
+    assert_eq!(expect_reply(apply(guest.start().as_mut(), b"")).as_ref(), 8_u64.to_le_bytes());
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn nans_are_canonical() {
         "(call $ok_u64 (i64.reinterpret_f64 (f64.add
             (f64.reinterpret_i64 (i64.const 0x7ff8dead00000001)) (f64.const 1))))",
     );
-    assert_eq!(reply(apply(guest.start().as_mut(), b"")).as_ref(), 0x7ff8_0000_0000_0000_u64.to_le_bytes());
+    assert_eq!(expect_reply(apply(guest.start().as_mut(), b"")).as_ref(), 0x7ff8_0000_0000_0000_u64.to_le_bytes());
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn oversized_initial_memory_is_refused_or_traps() {
     let limits = GroupLimits { memory_bytes_max: 64 << 10, ..GroupLimits::default() };
     // If the group's limit is below that of the trial start, commands trap. This is not a host fault.
     let call = apply(Guest::store().pages(2).start_with(&limits).as_mut(), b"");
-    let (kind, message) = trapped(&call);
+    let (kind, message) = expect_trap(&call);
     assert_eq!(kind, TrapKind::OutOfMemory, "it needs two pages");
     assert!(message.contains("failed to start in this group"), "{message}");
 }
@@ -86,7 +86,7 @@ fn oversized_initial_memory_is_refused_or_traps() {
 #[test]
 fn group_limits_above_engine_capacity_are_a_host_fault() {
     let engine =
-        Engine::new(&EngineConfig { memory_reservation_bytes: 64 << 20, ..small() }).expect("starts");
+        Engine::new(&EngineConfig { memory_reservation_bytes: 64 << 20, ..small_config() }).expect("starts");
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
     let fault = plugin.start(&group(), &GroupLimits::default()).err().expect("a 256 MiB limit exceeds the 64 MiB slot");
     assert!(fault.to_string().contains("ulimit -v"), "{fault}");
@@ -97,7 +97,7 @@ fn group_limits_above_engine_capacity_are_a_host_fault() {
 
 #[test]
 fn impossible_engine_config_is_an_error() {
-    let error = Engine::new(&EngineConfig { table_elements_max: u32::MAX, instances_max: 4_000, ..small() })
+    let error = Engine::new(&EngineConfig { table_elements_max: u32::MAX, instances_max: 4_000, ..small_config() })
         .expect_err("256 TiB of tables");
     assert!(error.to_string().contains("failed to start"), "{error}");
 }
@@ -109,7 +109,7 @@ fn concurrent_compilations_succeed() {
             scope.spawn(move || {
                 let guest = Guest::store().apply(&format!("(call $ok_u64 (i64.const {number}))"));
                 assert_eq!(
-                    reply(apply(guest.start().as_mut(), b"")).as_ref(),
+                    expect_reply(apply(guest.start().as_mut(), b"")).as_ref(),
                     u64::from(number).to_le_bytes()
                 );
             });
@@ -128,7 +128,7 @@ fn plugin_with_many_core_modules_fits_in_pool() {
         })
         .collect();
     let guest = Guest::store().top(&modules);
-    assert_eq!(reply(apply(guest.start().as_mut(), b"x")), "x");
+    assert_eq!(expect_reply(apply(guest.start().as_mut(), b"x")), "x");
     // Sanity check: the text is a valid component.
     assert!(!wat(&guest.text()).is_empty());
 }

@@ -1,6 +1,6 @@
 //! Tests of the rules of execution version 2. The crate `quorate-execution` records their exact values.
 
-use super::kit::{Guest, Run as _, apply, engine, group, query, reply, small, trapped, wat};
+use super::kit::{Guest, GuestExt as _, apply, engine, group, query, expect_reply, small_config, expect_trap, wat};
 use crate::{Engine, EngineConfig, PluginLimits, newest_execution_version};
 use bytes::Bytes;
 use quorate_replica::ports::{GroupLimits, Outcome, Plugin, TrapKind};
@@ -25,8 +25,8 @@ fn endless_recursion_traps_on_small_thread_stack() {
             .expect("a thread")
             .join()
             .expect("no panic");
-        assert_eq!(trapped(&call).0, TrapKind::StackOverflow);
-        assert!(trapped(&call).1.contains(message), "{call:?}");
+        assert_eq!(expect_trap(&call).0, TrapKind::StackOverflow);
+        assert!(expect_trap(&call).1.contains(message), "{call:?}");
     }
 }
 
@@ -34,7 +34,7 @@ fn endless_recursion_traps_on_small_thread_stack() {
 fn plugin_cannot_fake_call_depth_trap() {
     let imitation = r#"(func $fake (@name "quorate:call-depth-exceeded") unreachable)"#;
     let mut instance = Guest::store().module(imitation).apply(&format!("(call $fake) {OK}")).start();
-    assert_eq!(trapped(&apply(instance.as_mut(), b"")).0, TrapKind::Instruction);
+    assert_eq!(expect_trap(&apply(instance.as_mut(), b"")).0, TrapKind::Instruction);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn every_function_exit_releases_call_depth() {
                     (br_if $again (i32.lt_u (local.get $i) (i32.const 200000))))
                  (call $ok_u64 (local.get $n))",
             );
-        assert_eq!(reply(apply(guest.start().as_mut(), b"")).as_ref(), 400_000_u64.to_le_bytes(), "{exit}");
+        assert_eq!(expect_reply(apply(guest.start().as_mut(), b"")).as_ref(), 400_000_u64.to_le_bytes(), "{exit}");
     }
 }
 
@@ -74,7 +74,7 @@ fn fuel_overrun_after_last_check_traps_in_v2() {
         apply(plugin.start(&group(), &limits).expect("it starts").as_mut(), b"")
     };
     assert_eq!(outcome(V1).outcome, Outcome::Reply(Bytes::new()));
-    assert_eq!(trapped(&outcome(V2)).0, TrapKind::OutOfFuel);
+    assert_eq!(expect_trap(&outcome(V2)).0, TrapKind::OutOfFuel);
 }
 
 /// Each core instance has its own counter, so a long chain of instances can exceed the native stack first.
@@ -100,8 +100,8 @@ fn native_stack_overflow_is_a_trap() {
     let text = text.replace("(instantiate $Main", r#"(instantiate $Main (with "chain" (instance $link40))"#);
     let plugin = engine().load(&wat(&text), V2).expect("it compiles");
     let start = || plugin.start(&group(), &GroupLimits::default()).expect("it starts");
-    assert_eq!(trapped(&apply(start().as_mut(), b"")).0, TrapKind::StackOverflow);
-    assert_eq!(trapped(&query(start().as_mut(), b"")).0, TrapKind::StackOverflow);
+    assert_eq!(expect_trap(&apply(start().as_mut(), b"")).0, TrapKind::StackOverflow);
+    assert_eq!(expect_trap(&query(start().as_mut(), b"")).0, TrapKind::StackOverflow);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn only_trapping_stub_components_are_allowed_in_v2() {
 #[test]
 fn upload_limits_do_not_apply_to_a_published_plugin() {
     let plugin = PluginLimits { bytes_max: 100, ..PluginLimits::default() };
-    let engine = Engine::new(&EngineConfig { plugin, ..small() }).expect("it starts");
+    let engine = Engine::new(&EngineConfig { plugin, ..small_config() }).expect("it starts");
     assert!(engine.compile(&Guest::store().bytes()).is_err());
     assert!(engine.load(&Guest::store().bytes(), V1).is_ok());
 }

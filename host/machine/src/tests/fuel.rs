@@ -1,6 +1,6 @@
 //! Tests that fuel consumption is exact and deterministic.
 
-use super::kit::{Guest, Run as _, apply, at, engine, group, reply, small};
+use super::kit::{Guest, GuestExt as _, apply, position_at, engine, group, expect_reply, small_config};
 use crate::{Engine, EngineConfig};
 use bytes::Bytes;
 use quorate_replica::{
@@ -25,7 +25,7 @@ fn worker() -> Guest {
 fn fuel_used(instance: &mut dyn Instance, command: &'static [u8]) -> u64 {
     let call = apply(instance, command);
     let fuel = call.fuel;
-    assert_eq!(reply(call), command);
+    assert_eq!(expect_reply(call), command);
     fuel
 }
 
@@ -58,9 +58,9 @@ fn fresh_instances_use_same_fuel() {
 #[test]
 fn engine_config_does_not_affect_fuel() {
     let configs = [
-        EngineConfig { instances_max: 4, memory_keep_resident_bytes: 0, ..small() },
-        EngineConfig { parallel_compilation: false, memory_reservation_bytes: 512 << 20, ..small() },
-        EngineConfig { query_ticks_max: 1, table_elements_max: 200_000, ..small() },
+        EngineConfig { instances_max: 4, memory_keep_resident_bytes: 0, ..small_config() },
+        EngineConfig { parallel_compilation: false, memory_reservation_bytes: 512 << 20, ..small_config() },
+        EngineConfig { query_ticks_max: 1, table_elements_max: 200_000, ..small_config() },
     ];
     let expected = fuel_used(worker().start().as_mut(), b"\x05one");
     for config in configs {
@@ -81,10 +81,10 @@ fn command_traps_at_exact_fuel_limit() {
     // A call must return with fuel left.
     let call = apply_with_fuel(fuel + 1);
     assert_eq!(call.fuel, fuel);
-    reply(call);
+    expect_reply(call);
     let call = apply_with_fuel(fuel);
     assert_eq!(call.fuel, fuel, "a trap costs the whole budget");
-    super::kit::trapped(&call);
+    super::kit::expect_trap(&call);
 }
 
 #[test]
@@ -117,10 +117,10 @@ fn apply_receives_log_position() {
     let position = quorate_types::Position { index: 3, ordinal: 4, time_ms: 5 };
     let command = Bytes::new();
     let (call, _) = guest.start().apply(position, &command, Overlay::empty()).expect("no fault");
-    let reply = reply(call);
+    let reply = expect_reply(call);
     assert_eq!(reply[..8], 3_u64.to_le_bytes());
     assert_eq!(reply[8..12], 4_u32.to_le_bytes());
     assert_eq!(reply[16..], 5_u64.to_le_bytes());
-    assert_eq!(at(10).index, 10);
+    assert_eq!(position_at(10).index, 10);
     assert!(!engine().fingerprint().as_str().is_empty());
 }

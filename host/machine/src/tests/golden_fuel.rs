@@ -2,7 +2,7 @@
 //!
 //! Replicas agree on outcomes only if they count fuel identically, so groups depend on these values.
 
-use super::kit::{Guest, MapView, Sink, at, data, engine, group};
+use super::kit::{Guest, MapView, SharedBuffer, position_at, data_segment, engine, group};
 use crate::{CompiledPlugin, fuel, instance::WasmInstance};
 use bytes::Bytes;
 use quorate_replica::{
@@ -44,7 +44,7 @@ const DONE: &str = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
 
 /// Returns module fields that put "hello" at address 600, and run `WORK` during instantiation.
 fn module_fields() -> String {
-    let hello = data(600, "hello");
+    let hello = data_segment(600, "hello");
     format!("{hello} (func $begin (local $i i32) {WORK}) (start $begin)")
 }
 
@@ -100,7 +100,7 @@ fn lifecycle_events() -> Vec<LifecycleEvent> {
 
 /// Makes each kind of call on one instance, and returns the name and fuel consumption of each.
 fn fuel_per_call(guest: &Guest) -> Vec<(String, u64)> {
-    let view = || MapView::of(&[("hello", "world"), ("help", "me")]);
+    let view = || MapView::from_pairs(&[("hello", "world"), ("help", "me")]);
     let mut instance = compile_v1(guest).start_measured(&group(), &limits());
     let mut usage = vec![("start".to_owned(), fuel::START - instance.fuel_left())];
     let mut record = |name: &str, instance: &WasmInstance| {
@@ -109,19 +109,19 @@ fn fuel_per_call(guest: &Guest) -> Vec<(String, u64)> {
     // The second command sees the memory that the first one left behind.
     for name in ["first command", "second command"] {
         let overlay = Overlay::new(view(), &limits());
-        let (call, _) = instance.apply(at(10), &Bytes::from_static(b"command"), overlay).expect("no fault");
+        let (call, _) = instance.apply(position_at(10), &Bytes::from_static(b"command"), overlay).expect("no fault");
         assert_eq!(call.outcome, Outcome::Reply("hello".into()), "{name}");
         record(name, &instance);
         assert_eq!(call.fuel, BUDGET - instance.fuel_left(), "the reported fuel must equal the consumed fuel");
     }
-    let (call, _) = instance.fired(at(11), 7, Overlay::new(view(), &limits())).expect("no fault");
+    let (call, _) = instance.fired(position_at(11), 7, Overlay::new(view(), &limits())).expect("no fault");
     assert_eq!(call.outcome, Outcome::Reply(Bytes::new()));
     record("timer", &instance);
-    let call = instance.query(at(11), &Bytes::from_static(b"request"), view()).expect("no fault");
+    let call = instance.query(position_at(11), &Bytes::from_static(b"request"), view()).expect("no fault");
     assert_eq!(call.outcome, Outcome::Reply("hello".into()));
     record("query", &instance);
     for event in lifecycle_events() {
-        let callback = instance.lifecycle(at(11), &event, view()).expect("no fault");
+        let callback = instance.lifecycle(position_at(11), &event, view()).expect("no fault");
         assert_eq!(callback.failure, None, "{event:?}");
         let name = format!("{event:?}");
         record(name.split(' ').next().unwrap_or_default(), &instance);
@@ -180,13 +180,13 @@ fn memory_machine_fuel_is_unchanged() {
 fn save_and_load_fuel_is_unchanged() {
     let plugin = compile_v1(&memory_guest());
     let mut instance = plugin.start_measured(&group(), &limits());
-    let sink = Sink::default();
-    instance.save(at(20), Box::new(sink.clone())).expect("no fault").expect("it saves");
+    let sink = SharedBuffer::default();
+    instance.save(position_at(20), Box::new(sink.clone())).expect("no fault").expect("it saves");
     let save = BUDGET - instance.fuel_left();
     let saved = sink.0.lock().expect("not poisoned").clone();
     assert_eq!(saved.len(), 32);
     let mut instance = plugin.start_measured(&group(), &limits());
-    instance.load(at(20), Box::new(Cursor::new(saved))).expect("no fault").expect("it loads");
+    instance.load(position_at(20), Box::new(Cursor::new(saved))).expect("no fault").expect("it loads");
     let load = BUDGET - instance.fuel_left();
     assert_golden(&[("save".to_owned(), save), ("load".to_owned(), load)], &[("save", 33_153), ("load", 33_171)]);
 }

@@ -1,6 +1,6 @@
 //! Tests of the `host` interface: group identity, logging, events and random numbers.
 
-use super::kit::{Guest, Run as _, apply, at, data, query, reply, trapped};
+use super::kit::{Guest, GuestExt as _, apply, position_at, data_segment, query, expect_reply, expect_trap};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -15,12 +15,12 @@ fn plugin_reads_group_id_and_name() {
         (if (i64.ne (i64.load (i32.const 64)) (i64.const 7)) (then unreachable))
         (call $ok (i32.load (i32.const 72)) (i32.load (i32.const 76)))",
     );
-    assert_eq!(reply(apply(guest.start().as_mut(), b"")), "acme/orders");
+    assert_eq!(expect_reply(apply(guest.start().as_mut(), b"")), "acme/orders");
 }
 
 #[test]
 fn log_lines_keep_their_level() {
-    let guest = Guest::store().module(&data(512, "warned")).apply(
+    let guest = Guest::store().module(&data_segment(512, "warned")).apply(
         "(call $log (i32.const 3) (i32.const 512) (i32.const 6))
         (call $log (i32.const 0) (i32.const 512) (i32.const 4))
         (call $err (i32.const 0) (i32.const 0))",
@@ -33,7 +33,7 @@ fn log_lines_keep_their_level() {
 
 #[test]
 fn log_limits_truncate_and_drop_lines() {
-    let guest = Guest::store().module(&data(512, "0123456789")).apply(
+    let guest = Guest::store().module(&data_segment(512, "0123456789")).apply(
         "(local.set $i (i32.const 10))
         (loop $again
             (call $log (i32.const 2) (i32.const 512) (i32.const 10))
@@ -49,7 +49,7 @@ fn log_limits_truncate_and_drop_lines() {
 
 #[test]
 fn log_line_control_characters_are_escaped() {
-    let guest = Guest::store().module(&data(512, "a\\n\\1b[2Jb")).apply(
+    let guest = Guest::store().module(&data_segment(512, "a\\n\\1b[2Jb")).apply(
         "(call $log (i32.const 2) (i32.const 512) (i32.const 7)) (call $ok (i32.const 0) (i32.const 0))",
     );
     let call = apply(guest.start().as_mut(), b"");
@@ -59,16 +59,16 @@ fn log_line_control_characters_are_escaped() {
 #[test]
 fn trap_keeps_log_lines() {
     let guest = Guest::store()
-        .module(&data(512, "about to break"))
+        .module(&data_segment(512, "about to break"))
         .apply("(call $log (i32.const 4) (i32.const 512) (i32.const 14)) unreachable");
     let call = apply(guest.start().as_mut(), b"");
-    assert!(trapped(&call).1.ends_with("the plugin logged: about to break"), "{call:?}");
+    assert!(expect_trap(&call).1.ends_with("the plugin logged: about to break"), "{call:?}");
     assert_eq!(call.logs[0].message, "about to break");
 }
 
 #[test]
 fn log_lines_do_not_leak_into_next_call() {
-    let guest = Guest::store().module(&data(512, "once")).apply(
+    let guest = Guest::store().module(&data_segment(512, "once")).apply(
         "(if (local.get $len) (then (call $log (i32.const 2) (i32.const 512) (i32.const 4))))
         (call $ok (i32.const 0) (i32.const 0))",
     );
@@ -80,7 +80,7 @@ fn log_lines_do_not_leak_into_next_call() {
 /// A plugin that emits the command as an event on `topic`. It then traps if the first byte is `!`, rejects if
 /// it is `-`, and otherwise replies.
 fn emitter() -> Guest {
-    Guest::store().module(&data(512, "topic")).apply(
+    Guest::store().module(&data_segment(512, "topic")).apply(
         "(call $emit (i32.const 512) (i32.const 5) (local.get $ptr) (local.get $len))
         (if (i32.eq (i32.load8_u (local.get $ptr)) (i32.const 0x21)) (then unreachable))
         (call $answer (i32.eq (i32.load8_u (local.get $ptr)) (i32.const 0x2d)) (i32.const 0) (i32.const 0))",
@@ -99,7 +99,7 @@ fn rejection_and_trap_drop_events() {
     assert!(matches!(call.outcome, Outcome::Rejection(_)));
     assert_eq!(call.events, []);
     let call = apply(emitter().start().as_mut(), b"!payload");
-    trapped(&call);
+    expect_trap(&call);
     assert_eq!(call.events, []);
 }
 
@@ -109,14 +109,14 @@ fn oversized_event_traps() {
     let call = apply(emitter().start_with(&limits).as_mut(), b"+++");
     assert_eq!(call.events.len(), 1, "5 bytes of topic and 3 of payload");
     let call = apply(emitter().start_with(&limits).as_mut(), b"++++");
-    assert_eq!(trapped(&call), (TrapKind::LimitExceeded, "an event is 9 bytes, but the group's limit is 8"));
+    assert_eq!(expect_trap(&call), (TrapKind::LimitExceeded, "an event is 9 bytes, but the group's limit is 8"));
 }
 
 #[test]
 fn too_many_events_trap() {
     let limits = GroupLimits { events_per_command_max: 0, ..GroupLimits::default() };
     let call = apply(emitter().start_with(&limits).as_mut(), b"+");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded);
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn emit_in_query_traps() {
         "(call $emit (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0)) (call $ok (i32.const 0) (i32.const 0))",
     );
     let call = query(guest.start().as_mut(), b"");
-    assert_eq!(trapped(&call), (TrapKind::NotAllowed, "host.emit may not be called in query, only in apply"));
+    assert_eq!(expect_trap(&call), (TrapKind::NotAllowed, "host.emit may not be called in query, only in apply"));
 }
 
 #[test]
@@ -133,8 +133,8 @@ fn propose_in_command_traps() {
     let guest = Guest::store()
         .apply("(call $propose (i32.const 0) (i32.const 0)) (call $ok (i32.const 0) (i32.const 0))");
     let call = apply(guest.start().as_mut(), b"");
-    assert_eq!(trapped(&call).0, TrapKind::NotAllowed);
-    assert!(trapped(&call).1.contains("only in a lifecycle callback"));
+    assert_eq!(expect_trap(&call).0, TrapKind::NotAllowed);
+    assert!(expect_trap(&call).1.contains("only in a lifecycle callback"));
 }
 
 /// A plugin that generates one random number per byte of the request, and replies with the last.
@@ -150,29 +150,29 @@ fn random_guest() -> Guest {
 fn nth_random(position: Position, count: usize) -> Bytes {
     let command = Bytes::from(vec![0; count]);
     let (call, _) = random_guest().start().apply(position, &command, Overlay::empty()).expect("no fault");
-    reply(call)
+    expect_reply(call)
 }
 
 #[test]
 fn random_numbers_are_deterministic() {
     // Golden values: replicas on different releases must agree on them.
     let numbers = [1, 2]
-        .map(|count| u64::from_le_bytes(nth_random(at(10), count).as_ref().try_into().expect("eight bytes")));
+        .map(|count| u64::from_le_bytes(nth_random(position_at(10), count).as_ref().try_into().expect("eight bytes")));
     assert_eq!(numbers, [15_722_212_022_720_613_074, 18_168_463_139_138_816_410]);
-    assert_eq!(nth_random(at(10), 2), nth_random(at(10), 2));
+    assert_eq!(nth_random(position_at(10), 2), nth_random(position_at(10), 2));
 }
 
 #[test]
 fn random_numbers_depend_on_log_position() {
-    assert_ne!(nth_random(at(10), 1), nth_random(at(11), 1));
-    assert_ne!(nth_random(at(10), 1), nth_random(Position { ordinal: 1, ..at(10) }, 1));
-    assert_ne!(nth_random(at(10), 1), nth_random(at(10), 2));
+    assert_ne!(nth_random(position_at(10), 1), nth_random(position_at(11), 1));
+    assert_ne!(nth_random(position_at(10), 1), nth_random(Position { ordinal: 1, ..position_at(10) }, 1));
+    assert_ne!(nth_random(position_at(10), 1), nth_random(position_at(10), 2));
 }
 
 #[test]
 fn each_call_restarts_random_stream() {
     let mut instance = random_guest().start();
-    let first = reply(apply(instance.as_mut(), b"x"));
-    assert_eq!(reply(apply(instance.as_mut(), b"x")), first, "same position, same stream");
-    assert_eq!(reply(query(instance.as_mut(), b"x")), first, "a query uses the stream of the last applied position");
+    let first = expect_reply(apply(instance.as_mut(), b"x"));
+    assert_eq!(expect_reply(apply(instance.as_mut(), b"x")), first, "same position, same stream");
+    assert_eq!(expect_reply(query(instance.as_mut(), b"x")), first, "a query uses the stream of the last applied position");
 }

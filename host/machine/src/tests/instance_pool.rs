@@ -1,6 +1,6 @@
 //! Tests of the instance pool's limits, and of waiting for capacity.
 
-use super::kit::{Guest, apply, group, reply, small};
+use super::kit::{Guest, apply, group, expect_reply, small_config};
 use crate::{Engine, EngineConfig, instance_pool::InstancePool, map_limit::MAPS_PER_INSTANCE};
 use quorate_replica::ports::{GroupLimits, HostFault, Instance, Plugin};
 use quorate_types::MachineKind;
@@ -15,7 +15,7 @@ use std::{
 const LONG_WAIT: Duration = Duration::from_secs(600);
 
 fn engine(instances_max: u32, instance_wait: Duration) -> Engine {
-    Engine::new(&EngineConfig { instances_max, instance_wait, ..small() }).expect("starts")
+    Engine::new(&EngineConfig { instances_max, instance_wait, ..small_config() }).expect("starts")
 }
 
 fn start(plugin: &dyn Plugin) -> Result<Box<dyn Instance>, HostFault> {
@@ -31,7 +31,7 @@ fn full_pool_blocks_until_an_instance_ends() {
     thread::scope(|scope| {
         scope.spawn(|| {
             let mut instance = start(plugin.as_ref()).expect("the instance starts once a slot is free");
-            sender.send(reply(apply(instance.as_mut(), b"x"))).expect("the receiver is alive");
+            sender.send(expect_reply(apply(instance.as_mut(), b"x"))).expect("the receiver is alive");
         });
         assert!(receiver.recv_timeout(Duration::from_millis(50)).is_err(), "the only slot is taken");
         drop(held);
@@ -101,7 +101,7 @@ fn instance_stays_within_memory_map_estimate() {
     let plugin = engine.compile(&guest.bytes()).expect("compiles");
     let mut held: Vec<_> = (0..200).map(|_| start(plugin.as_ref()).expect("the pool has capacity")).collect();
     for instance in &mut held {
-        reply(apply(instance.as_mut(), b""));
+        expect_reply(apply(instance.as_mut(), b""));
     }
     let after = fs::read_to_string("/proc/self/maps").expect("/proc/self/maps is still readable");
     let added_maps = after.lines().count().saturating_sub(before.lines().count());
@@ -114,7 +114,7 @@ fn instance_stays_within_memory_map_estimate() {
 fn memory_limit_prevents_new_instances() {
     let pool = |instances_memory_bytes_max| {
         let instance_wait = Duration::from_millis(1);
-        Arc::new(InstancePool::new(&EngineConfig { instances_memory_bytes_max, instance_wait, ..small() }))
+        Arc::new(InstancePool::new(&EngineConfig { instances_memory_bytes_max, instance_wait, ..small_config() }))
     };
     let create = |pool: &Arc<InstancePool>| pool.create_instance(MachineKind::Store, || Ok(Some(())));
     let no_memory = pool(0);

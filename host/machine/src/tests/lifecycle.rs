@@ -1,18 +1,18 @@
 //! Tests of lifecycle callbacks.
 
-use super::kit::{Guest, Run as _, at, data, group, small};
+use super::kit::{Guest, GuestExt as _, position_at, data_segment, group, small_config};
 use crate::Engine;
 use quorate_replica::ports::{Callback, EmptyView, GroupLimits, LifecycleEvent, Plugin, TrapKind};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::sync::Arc;
 
-fn call(guest: &Guest, event: &LifecycleEvent) -> Callback {
-    guest.start().lifecycle(at(10), event, Arc::new(EmptyView)).expect("no fault")
+fn run_callback(guest: &Guest, event: &LifecycleEvent) -> Callback {
+    guest.start().lifecycle(position_at(10), event, Arc::new(EmptyView)).expect("no fault")
 }
 
 /// A plugin whose callbacks log four digits: the callback's index (`which`), and its parameters `a`, `b` and
 /// `count`.
-fn teller() -> Guest {
+fn callback_logger() -> Guest {
     Guest::store().lifecycle(
         "(i32.store8 (i32.const 512) (i32.add (i32.const 48) (local.get $which)))
         (i32.store8 (i32.const 513) (i32.add (i32.const 48) (i32.wrap_i64 (local.get $a))))
@@ -37,7 +37,7 @@ fn every_event_reaches_its_callback() {
         (LifecycleEvent::Shutdown, "6000"),
     ];
     for (event, expected) in events {
-        let callback = call(&teller(), &event);
+        let callback = run_callback(&callback_logger(), &event);
         assert_eq!(callback.failure, None);
         assert_eq!(callback.logs[0].message, expected, "{event:?}");
     }
@@ -45,7 +45,7 @@ fn every_event_reaches_its_callback() {
 
 /// A plugin whose callbacks propose "hi" as many times as their first parameter, such as the term.
 fn proposer() -> Guest {
-    Guest::store().module(&data(512, "hi")).lifecycle(
+    Guest::store().module(&data_segment(512, "hi")).lifecycle(
         "(loop $again
             (call $propose (i32.const 512) (i32.const 2))
             (br_if $again (i64.gt_s (local.tee $a (i64.sub (local.get $a) (i64.const 1))) (i64.const 0))))",
@@ -53,13 +53,13 @@ fn proposer() -> Guest {
 }
 
 #[test]
-fn a_leader_proposes() {
-    let callback = call(&proposer(), &LifecycleEvent::LeaderStart { term: 2 });
+fn leader_callback_can_propose() {
+    let callback = run_callback(&proposer(), &LifecycleEvent::LeaderStart { term: 2 });
     assert_eq!(callback.proposals, ["hi", "hi"]);
 }
 
 #[test]
-fn who_does_not_lead_may_not_propose() {
+fn propose_on_non_leader_traps() {
     let events = [
         LifecycleEvent::LeaderStop { term: 1 },
         LifecycleEvent::StartFollowing { leader: ReplicaId(2), term: 1 },
@@ -68,18 +68,18 @@ fn who_does_not_lead_may_not_propose() {
         LifecycleEvent::Shutdown,
     ];
     for event in events {
-        let callback = call(&proposer(), &event);
+        let callback = run_callback(&proposer(), &event);
         assert_eq!(callback.failure.expect("a trap").kind, TrapKind::NotAllowed, "{event:?}");
         assert!(callback.proposals.is_empty());
     }
 }
 
 #[test]
-fn too_many_or_too_long_proposals_trap_and_none_is_made() {
+fn proposal_over_limit_traps_and_discards_all() {
     let limits = GroupLimits { proposals_per_callback_max: 3, ..GroupLimits::default() };
     let start = |limits: &GroupLimits, term| {
         let event = LifecycleEvent::LeaderStart { term };
-        proposer().start_with(limits).lifecycle(at(10), &event, Arc::new(EmptyView)).expect("no fault")
+        proposer().start_with(limits).lifecycle(position_at(10), &event, Arc::new(EmptyView)).expect("no fault")
     };
     assert_eq!(start(&limits, 3).proposals.len(), 3);
     let callback = start(&limits, 4);
@@ -90,30 +90,30 @@ fn too_many_or_too_long_proposals_trap_and_none_is_made() {
 }
 
 #[test]
-fn a_plugin_without_lifecycle_is_told_nothing() {
-    assert_eq!(call(&Guest::store(), &LifecycleEvent::Shutdown), Callback::default());
+fn plugin_without_lifecycle_ignores_events() {
+    assert_eq!(run_callback(&Guest::store(), &LifecycleEvent::Shutdown), Callback::default());
 }
 
 #[test]
-fn a_callback_has_a_budget_of_its_own() {
+fn callback_has_its_own_fuel_budget() {
     let limits = GroupLimits { fuel_per_callback: 10_000, ..GroupLimits::default() };
     let guest = Guest::store().lifecycle("(loop $again (br $again))");
     let callback = guest
         .start_with(&limits)
-        .lifecycle(at(10), &LifecycleEvent::Shutdown, Arc::new(EmptyView))
+        .lifecycle(position_at(10), &LifecycleEvent::Shutdown, Arc::new(EmptyView))
         .expect("no fault");
     assert_eq!(callback.failure.expect("a trap").kind, TrapKind::OutOfFuel);
 }
 
 #[test]
-fn the_watchdog_ends_a_callback_as_a_trap() {
-    let engine = Engine::new(&small()).expect("starts");
+fn callback_timeout_is_a_trap() {
+    let engine = Engine::new(&small_config()).expect("starts");
     let guest = Guest::store().lifecycle("(loop $again (br $again))");
     let plugin = engine.compile(&guest.bytes()).expect("compiles");
     let limits = GroupLimits { fuel_per_callback: u64::MAX >> 1, ..GroupLimits::default() };
     let callback = super::traps::while_ticking(&engine, || {
         let mut instance = plugin.start(&group(), &limits).expect("starts");
-        instance.lifecycle(at(10), &LifecycleEvent::Shutdown, Arc::new(EmptyView)).expect("no fault")
+        instance.lifecycle(position_at(10), &LifecycleEvent::Shutdown, Arc::new(EmptyView)).expect("no fault")
     });
     assert_eq!(callback.failure.expect("a trap").kind, TrapKind::Watchdog);
 }

@@ -1,6 +1,6 @@
 //! Tests of the limits on memories and tables, and of per-tenant memory accounting.
 
-use super::kit::{Guest, Run as _, apply, engine, reply, trapped};
+use super::kit::{Guest, GuestExt as _, apply, engine, expect_reply, expect_trap};
 use crate::Engine;
 use quorate_replica::ports::{Call, GroupInfo, GroupLimits, Plugin, TrapKind};
 use quorate_types::GroupId;
@@ -26,9 +26,9 @@ fn grow(command: &'static [u8]) -> Call {
 
 #[test]
 fn memory_growth_stops_at_limit() {
-    assert_eq!(reply(grow(b"\x1f\x00")).as_ref(), 32_u64.to_le_bytes(), "one page and 31 more are 2 MiB");
+    assert_eq!(expect_reply(grow(b"\x1f\x00")).as_ref(), 32_u64.to_le_bytes(), "one page and 31 more are 2 MiB");
     let call = grow(b"\x20\x00");
-    let (kind, message) = trapped(&call);
+    let (kind, message) = expect_trap(&call);
     assert_eq!(kind, TrapKind::OutOfMemory);
     assert!(message.contains("2097152 bytes"), "{message}");
 }
@@ -49,7 +49,7 @@ fn growth_beyond_address_space_is_not_a_host_fault() {
         (if (i32.ne (memory.grow (i32.const -1)) (i32.const -1)) (then unreachable))
         (call $ok (i32.const 0) (i32.const 0))",
     );
-    reply(apply(guest.start_with(&limits).as_mut(), b""));
+    expect_reply(apply(guest.start_with(&limits).as_mut(), b""));
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn growth_beyond_declared_maximum_is_not_a_host_fault() {
     let guest = Guest::store()
         .module("(memory $own 1 2)")
         .apply("(call $ok_u64 (i64.extend_i32_s (memory.grow $own (i32.const 2))))");
-    assert_eq!(reply(apply(guest.start().as_mut(), b"")).as_ref(), (-1_i64).to_le_bytes());
+    assert_eq!(expect_reply(apply(guest.start().as_mut(), b"")).as_ref(), (-1_i64).to_le_bytes());
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn memory_limit_covers_all_memories_of_instance() {
         "(drop (memory.grow (i32.const 15)))
         (call $ok_u64 (i64.extend_i32_s (memory.grow $own (i32.const 16))))",
     );
-    assert_eq!(reply(apply(guest.start_with(&limits).as_mut(), b"")).as_ref(), (-1_i64).to_le_bytes());
+    assert_eq!(expect_reply(apply(guest.start_with(&limits).as_mut(), b"")).as_ref(), (-1_i64).to_le_bytes());
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn tenant_memory_counts_live_instances_but_not_trials() {
     let trial = start(&engine().for_trials());
     assert_eq!(tenant_bytes.load(Ordering::Relaxed), 0);
     let mut instance = start(engine());
-    reply(apply(instance.as_mut(), b"\x1f\x00"));
+    expect_reply(apply(instance.as_mut(), b"\x1f\x00"));
     assert_eq!(tenant_bytes.load(Ordering::Relaxed), 2 * MIB, "one page and 31 more");
     drop((trial, instance));
     assert_eq!(tenant_bytes.load(Ordering::Relaxed), 0);
@@ -94,7 +94,7 @@ fn table_growth_stops_at_limit() {
             (table.grow $t (ref.null func) (i32.load8_u (local.get $ptr)))))",
     );
     let limits = GroupLimits { table_elements_max: 100, ..GroupLimits::default() };
-    let grow = |command| reply(apply(guest.start_with(&limits).as_mut(), command));
+    let grow = |command| expect_reply(apply(guest.start_with(&limits).as_mut(), command));
     assert_eq!(grow(b"\x5a").as_ref(), 10_i64.to_le_bytes());
     assert_eq!(grow(b"\x5b").as_ref(), (-1_i64).to_le_bytes());
 }
@@ -108,6 +108,6 @@ fn denied_growth_does_not_affect_later_traps() {
         (call $ok (i32.const 0) (i32.const 0))",
     );
     let mut instance = guest.start_with(&limits);
-    reply(apply(instance.as_mut(), b"grow"));
-    assert_eq!(trapped(&apply(instance.as_mut(), b"")).0, TrapKind::Instruction);
+    expect_reply(apply(instance.as_mut(), b"grow"));
+    assert_eq!(expect_trap(&apply(instance.as_mut(), b"")).0, TrapKind::Instruction);
 }

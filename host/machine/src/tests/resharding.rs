@@ -1,6 +1,6 @@
 //! Tests of the `range` imports and the `resharding` exports.
 
-use super::kit::{Guest, Run as _, Sink, apply, at, engine, query, reply, trapped};
+use super::kit::{Guest, GuestExt as _, SharedBuffer, apply, position_at, engine, query, expect_reply, expect_trap};
 use crate::PluginRefusal;
 use quorate_replica::{
     Overlay,
@@ -11,29 +11,29 @@ use std::{io, sync::Arc};
 
 const OK: &str = "(call $ok (i32.const 0) (i32.const 0))";
 /// WAT that replies with the list at address 104.
-const LIST: &str = "(call $ok (i32.load (i32.const 104)) (i32.load (i32.const 108)))";
+const REPLY_WITH_LIST: &str = "(call $ok (i32.load (i32.const 104)) (i32.load (i32.const 108)))";
 
 fn guest(body: &str) -> Guest {
     Guest::store().resharding(OK, OK).apply(body).query(body)
 }
 
 /// Runs `body` as `release` and as `adopt`.
-fn in_both(body: &str, limits: &GroupLimits) -> [Call; 2] {
+fn release_and_adopt(body: &str, limits: &GroupLimits) -> [Call; 2] {
     let start = || Guest::memory().resharding(body, body).start_with(limits);
     [
-        start().release(at(10), b"", 1, Box::new(io::sink()), Overlay::empty()).expect("no fault").0,
-        start().adopt(at(10), Box::new(io::empty()), Overlay::empty()).expect("no fault").0,
+        start().release(position_at(10), b"", 1, Box::new(io::sink()), Overlay::empty()).expect("no fault").0,
+        start().adopt(position_at(10), Box::new(io::empty()), Overlay::empty()).expect("no fault").0,
     ]
 }
 
 #[test]
-fn a_routing_key_is_visible_for_exactly_one_call() {
+fn routing_key_is_visible_for_exactly_one_call() {
     let absent = "(if (i32.eqz (i32.load8_u (i32.const 100))) (then (return (call $err (i32.const 0) (i32.const 0)))))";
-    let mut instance = guest(&format!("(call $key (i32.const 100)) {absent} {LIST}")).start();
+    let mut instance = guest(&format!("(call $key (i32.const 100)) {absent} {REPLY_WITH_LIST}")).start();
     for call in [apply, query] {
         for key in ["ada", ""] {
             instance.set_route(&Route::to(key));
-            assert_eq!(reply(call(instance.as_mut(), b"")), key);
+            assert_eq!(expect_reply(call(instance.as_mut(), b"")), key);
             assert_eq!(call(instance.as_mut(), b"").outcome, Outcome::Rejection("".into()));
         }
     }
@@ -47,17 +47,17 @@ fn positions_and_bounds_follow_the_range_and_cost_fuel() {
         ("$position (local.get $ptr) (local.get $len)", "abc", Partitioning::Hashed.position(b"abc"), 500),
         ("$bounds", "", "g".into(), 3),
     ] {
-        let mut instance = guest(&format!("(call {call} (i32.const 104)) {LIST}")).start();
+        let mut instance = guest(&format!("(call {call} (i32.const 104)) {REPLY_WITH_LIST}")).start();
         let before = apply(instance.as_mut(), b"abc");
         instance.set_range(&range);
         let after = apply(instance.as_mut(), b"abc");
         assert!(after.fuel >= before.fuel + extra_fuel, "{call}");
-        assert_eq!((reply(before), reply(after)), (unsharded.into(), sharded));
+        assert_eq!((expect_reply(before), expect_reply(after)), (unsharded.into(), sharded));
     }
 }
 
 #[test]
-fn a_slice_passes_through_the_stream_and_can_set_timers() {
+fn slice_is_streamed_and_can_set_timers() {
     let release =
         "(call $write (local.get $ptr) (local.get $bytes)) (call $ok (local.get $ptr) (local.get $len))";
     let adopt = format!(
@@ -67,38 +67,38 @@ fn a_slice_passes_through_the_stream_and_can_set_timers() {
         assert!(!guest.compile().reshards());
         let guest = guest.timers(OK).resharding(release, &adopt);
         assert!(guest.compile().reshards() && guest.compile().checked().imports_range);
-        let (mut instance, sink) = (guest.start(), Sink::default());
+        let (mut instance, sink) = (guest.start(), SharedBuffer::default());
         let (call, _) = instance
-            .release(at(10), b"floor", 2, Box::new(sink.clone()), Overlay::empty())
+            .release(position_at(10), b"floor", 2, Box::new(sink.clone()), Overlay::empty())
             .expect("no fault");
-        assert_eq!(reply(call), "floor");
+        assert_eq!(expect_reply(call), "floor");
         assert_eq!(*sink.0.lock().expect("not poisoned"), b"fl");
-        let (call, _) = instance.adopt(at(11), Box::new(&b"fl"[..]), Overlay::empty()).expect("no fault");
+        let (call, _) = instance.adopt(position_at(11), Box::new(&b"fl"[..]), Overlay::empty()).expect("no fault");
         assert_eq!(call.timers, [(2, Some(1_000))].into());
     }
 }
 
 #[test]
-fn resharding_has_the_fuel_of_a_migration_and_cannot_emit() {
+fn resharding_uses_migration_fuel_and_cannot_emit() {
     let limits = GroupLimits { fuel_per_migration: 12_345, ..GroupLimits::default() };
-    for call in in_both("(loop $again (br $again)) unreachable", &limits) {
-        assert_eq!((trapped(&call).0, call.fuel), (TrapKind::OutOfFuel, 12_345));
+    for call in release_and_adopt("(loop $again (br $again)) unreachable", &limits) {
+        assert_eq!((expect_trap(&call).0, call.fuel), (TrapKind::OutOfFuel, 12_345));
     }
-    for call in in_both(&format!("(call $emit {}) {OK}", "(i32.const 0)".repeat(4)), &limits) {
-        assert_eq!(trapped(&call).0, TrapKind::NotAllowed);
+    for call in release_and_adopt(&format!("(call $emit {}) {OK}", "(i32.const 0)".repeat(4)), &limits) {
+        assert_eq!(expect_trap(&call).0, TrapKind::NotAllowed);
     }
     for call in
-        in_both("(call $cancel-timer (i64.const 1)) (call $err (i32.const 200) (i32.const 1))", &limits)
+        release_and_adopt("(call $cancel-timer (i64.const 1)) (call $err (i32.const 200) (i32.const 1))", &limits)
     {
         assert_eq!((call.outcome, call.timers.len()), (Outcome::Rejection("\\u{0}".into()), 0));
     }
 }
 
 #[test]
-fn a_plugin_that_breaks_the_contract_is_refused() {
+fn early_bounds_call_or_missing_adopt_is_refused() {
     let early = guest(OK).upgrade("(call $bounds (i32.const 104)) (i32.const 1)", OK);
     let refusal = engine().compile(&early.bytes()).expect_err("the plugin should be refused");
     assert!(refusal.to_string().contains("the range is not known"), "{refusal}");
-    let half = super::kit::wat(&guest(OK).text().replace(r#"(export "adopt" (func $adopt))"#, ""));
-    assert!(matches!(engine().check(&half), Err(PluginRefusal::MissingExport { .. })));
+    let without_adopt = super::kit::wat(&guest(OK).text().replace(r#"(export "adopt" (func $adopt))"#, ""));
+    assert!(matches!(engine().check(&without_adopt), Err(PluginRefusal::MissingExport { .. })));
 }

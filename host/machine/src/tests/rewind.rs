@@ -1,7 +1,7 @@
 //! Tests of rewinding, with plugins that try to carry state from one use of an instance to the next.
 
 use super::{
-    kit::{Guest, apply, group, query, reply, small, trapped},
+    kit::{Guest, apply, group, query, expect_reply, small_config, expect_trap},
     wasi,
 };
 use crate::{CompiledPlugin, Engine, EngineConfig};
@@ -52,14 +52,14 @@ fn assert_like_new(component: &[u8], entries: &[(GroupInfo, Bytes)], reused: u64
     let run = |config: EngineConfig| {
         let fixture = Fixture::new(component, &config);
         let calls = entries.iter().map(|(group, command)| fixture.apply_entry(group, command));
-        (calls.map(|call| (call.fuel, reply(call))).collect::<Vec<_>>(), fixture.reused())
+        (calls.map(|call| (call.fuel, expect_reply(call))).collect::<Vec<_>>(), fixture.reused())
     };
-    let (expected, reuse_count) = run(EngineConfig { rewind_instances: false, ..small() });
+    let (expected, reuse_count) = run(EngineConfig { rewind_instances: false, ..small_config() });
     assert_eq!(reuse_count, 0);
     // Verification reads all pages, which could hide a bug. The plugin's own view is therefore also tested
     // without it.
     for (use_page_scan, verify_rewinds) in [(true, true), (true, false), (false, true), (false, false)] {
-        let found = run(EngineConfig { use_page_scan, verify_rewinds, ..small() });
+        let found = run(EngineConfig { use_page_scan, verify_rewinds, ..small_config() });
         assert_eq!(
             found,
             (expected.clone(), reused),
@@ -125,7 +125,7 @@ fn rewind_restores_globals_of_every_type() {
 
     // A memory machine has no accessors.
     let start_fuel = |guest: Guest| {
-        let fixture = Fixture::new(&guest.module(&module).bytes(), &small());
+        let fixture = Fixture::new(&guest.module(&module).bytes(), &small_config());
         fixture.plugin.start_measured(&group(), &GroupLimits::default()).fuel_left()
     };
     assert_eq!(start_fuel(Guest::store()), start_fuel(Guest::memory()));
@@ -194,18 +194,18 @@ fn cross_group_reuse_needs_same_tenant_and_group_independent_start() {
 
 #[test]
 fn query_allows_reuse_but_trap_or_new_limits_do_not() {
-    let fixture = Fixture::new(&Guest::store().pages(2).apply("unreachable").bytes(), &small());
-    reply(query(fixture.start(&group()).as_mut(), b"x"));
+    let fixture = Fixture::new(&Guest::store().pages(2).apply("unreachable").bytes(), &small_config());
+    expect_reply(query(fixture.start(&group()).as_mut(), b"x"));
     let too_little = GroupLimits { memory_bytes_max: 1 << 16, ..GroupLimits::default() };
     assert!(fixture.plugin.start(&group(), &too_little).expect("no fault").start_trap().is_some());
-    trapped(&apply(fixture.start(&group()).as_mut(), b""));
+    expect_trap(&apply(fixture.start(&group()).as_mut(), b""));
     fixture.start(&group()).set_limits(&too_little);
     assert_eq!((fixture.reused(), fixture.engine.instance_stats().idle), (1, 0));
 }
 
 #[test]
 fn memory_machines_and_execution_version_1_are_not_rewound() {
-    let fixture = Fixture::new(&Guest::memory().bytes(), &small());
+    let fixture = Fixture::new(&Guest::memory().bytes(), &small_config());
     drop(fixture.start(&group()));
     let old = fixture.engine.load(&Guest::store().bytes(), ExecutionVersion::V1).expect("it compiles");
     drop(old.start(&group(), &GroupLimits::default()).expect("it starts"));
@@ -215,13 +215,13 @@ fn memory_machines_and_execution_version_1_are_not_rewound() {
 /// Uses an instance three times for each of `tenants` tenants.
 fn serve_tenants(fixture: &Fixture, tenants: u64) {
     for tenant in (0..3 * tenants).map(|entry| entry / 3) {
-        reply(fixture.apply_entry(&named_group(tenant, &format!("tenant{tenant}/a")), &Bytes::new()));
+        expect_reply(fixture.apply_entry(&named_group(tenant, &format!("tenant{tenant}/a")), &Bytes::new()));
     }
 }
 
 #[test]
 fn idle_instances_are_bounded_uncharged_and_expire() {
-    let fixture = Fixture::new(&Guest::store().bytes(), &small());
+    let fixture = Fixture::new(&Guest::store().bytes(), &small_config());
     serve_tenants(&fixture, 80);
     assert_eq!((fixture.engine.instance_stats().idle, fixture.engine.instances()), (64, 0));
     let bytes = fixture.engine.memory_by_tenant().counter("tenant79");
@@ -236,7 +236,7 @@ fn idle_instances_are_bounded_uncharged_and_expire() {
 #[test]
 fn idle_instances_take_an_eighth_of_the_memory_limit() {
     let body = "(memory.fill (i32.const 0) (i32.const 1) (i32.const 0x800000)) (call $ok_u64 (i64.const 0))";
-    let config = EngineConfig { instances_memory_bytes_max: 512 << 20, ..small() };
+    let config = EngineConfig { instances_memory_bytes_max: 512 << 20, ..small_config() };
     let fixture = Fixture::new(&Guest::store().pages(128).apply(body).bytes(), &config);
     serve_tenants(&fixture, 6);
     assert_eq!(fixture.engine.instance_stats().idle, 4, "each instance takes 8 MiB, plus its saved copy");
@@ -244,7 +244,7 @@ fn idle_instances_take_an_eighth_of_the_memory_limit() {
 
 #[test]
 fn idle_instances_are_evicted_without_waiting() {
-    let config = EngineConfig { instances_max: 2, instance_wait: Duration::ZERO, ..small() };
+    let config = EngineConfig { instances_max: 2, instance_wait: Duration::ZERO, ..small_config() };
     let fixture = Fixture::new(&Guest::store().bytes(), &config);
     serve_tenants(&fixture, 5);
     assert_eq!((fixture.reused(), fixture.engine.instance_stats().idle), (10, 2));

@@ -1,11 +1,11 @@
 //! Tests that an instance slot is fully reset before it is reused.
 
-use super::kit::{Guest, Run as _, apply, group, reply, small};
+use super::kit::{Guest, GuestExt as _, apply, group, expect_reply, small_config};
 use quorate_replica::ports::{GroupLimits, Plugin};
 
 /// WAT that writes to 16 pages and one table element, and replies with how many of them were already
 /// modified.
-const MARKS: &str = "
+const WRITE_MARKERS: &str = "
     (drop (memory.grow (i32.const 16)))
     (local.set $len (i32.const 60000))
     (loop $pages
@@ -19,15 +19,15 @@ const MARKS: &str = "
     (call $ok_u64 (local.get $n))";
 
 #[test]
-fn an_instance_finds_nothing_of_the_one_before_it() {
+fn reused_slot_has_no_data_from_previous_instance() {
     for guest in [Guest::store(), Guest::memory()] {
         let guest = guest.module("(table $marked 10000 funcref) (func $mark) (elem declare func $mark)");
         // A new instance reuses a slot of the same plugin, if one is free.
-        let plugin = guest.apply(MARKS).compile();
+        let plugin = guest.apply(WRITE_MARKERS).compile();
         for _ in 0..100 {
             let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("the guest starts");
-            assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), 0_u64.to_le_bytes());
-            assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), 17_u64.to_le_bytes());
+            assert_eq!(expect_reply(apply(instance.as_mut(), b"")).as_ref(), 0_u64.to_le_bytes());
+            assert_eq!(expect_reply(apply(instance.as_mut(), b"")).as_ref(), 17_u64.to_le_bytes());
         }
     }
 }
@@ -35,6 +35,6 @@ fn an_instance_finds_nothing_of_the_one_before_it() {
 /// Slots are reused across tenants, and the scan can miss a page that the kernel is migrating. No test can
 /// trigger that race, so this checks the setting.
 #[test]
-fn no_slot_is_reset_by_what_the_page_tables_say() {
-    assert_eq!(crate::settings::pool(&small(), 0).get_pagemap_scan(), wasmtime::Enabled::No);
+fn slot_reset_does_not_use_pagemap_scan() {
+    assert_eq!(crate::settings::pool(&small_config(), 0).get_pagemap_scan(), wasmtime::Enabled::No);
 }

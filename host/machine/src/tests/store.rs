@@ -1,6 +1,6 @@
 //! Tests of the `store` interface.
 
-use super::kit::{BrokenView, Guest, MapView, Run as _, apply, at, data, query, reply, trapped};
+use super::kit::{FailingView, Guest, MapView, GuestExt as _, apply, position_at, data_segment, query, expect_reply, expect_trap};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -14,7 +14,7 @@ const FRUIT: &[(&str, &str)] =
 fn run(guest: &Guest, view: Arc<dyn StoreView>, command: &'static [u8]) -> (Call, StoreChanges) {
     let overlay = Overlay::new(view, &GroupLimits::default());
     let (call, mut overlay) =
-        guest.start().apply(at(10), &Bytes::from_static(command), overlay).expect("no fault");
+        guest.start().apply(position_at(10), &Bytes::from_static(command), overlay).expect("no fault");
     overlay.commit_command();
     (call, overlay.into_changes())
 }
@@ -29,47 +29,47 @@ fn getter() -> Guest {
 }
 
 #[test]
-fn get_finds_what_is_there() {
-    assert_eq!(reply(run(&getter(), MapView::of(FRUIT), b"banana").0), "yellow");
-    let (call, _) = run(&getter(), MapView::of(FRUIT), b"elder");
+fn get_returns_value_or_none() {
+    assert_eq!(expect_reply(run(&getter(), MapView::from_pairs(FRUIT), b"banana").0), "yellow");
+    let (call, _) = run(&getter(), MapView::from_pairs(FRUIT), b"elder");
     assert_eq!(call.outcome, Outcome::Rejection(Bytes::new()));
 }
 
 #[test]
-fn an_empty_value_is_not_a_missing_one() {
-    assert_eq!(reply(run(&getter(), MapView::of(&[("key", "")]), b"key").0), "");
+fn empty_value_differs_from_missing_key() {
+    assert_eq!(expect_reply(run(&getter(), MapView::from_pairs(&[("key", "")]), b"key").0), "");
 }
 
 #[test]
-fn put_and_delete_come_back_in_the_overlay() {
-    let guest = Guest::store().module(&data(512, "newapple")).apply(
+fn overlay_records_puts_and_deletes() {
+    let guest = Guest::store().module(&data_segment(512, "newapple")).apply(
         "(call $put (i32.const 512) (i32.const 3) (local.get $ptr) (local.get $len))
         (call $delete (i32.const 515) (i32.const 5))
         (call $get (i32.const 512) (i32.const 3) (i32.const 64))
         (call $ok (i32.load (i32.const 68)) (i32.load (i32.const 72)))",
     );
-    let (call, changes) = run(&guest, MapView::of(FRUIT), b"value");
-    assert_eq!(reply(call), "value", "a command reads its own writes");
+    let (call, changes) = run(&guest, MapView::from_pairs(FRUIT), b"value");
+    assert_eq!(expect_reply(call), "value", "a command reads its own writes");
     let keys: Vec<_> = changes.keys.into_iter().collect();
     assert_eq!(keys, [("apple".into(), None), ("new".into(), Some("value".into()))]);
 }
 
 #[test]
-fn delete_range_removes_what_is_in_it() {
-    let guest = Guest::store().module(&data(512, "bd")).apply(
+fn delete_range_removes_keys_in_range() {
+    let guest = Guest::store().module(&data_segment(512, "bd")).apply(
         "(call $delete-range (i32.const 512) (i32.const 1) (local.get $len) (i32.const 513) (i32.const 1))
         (call $scan (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 10) (i32.const 0)
             (i32.const 64))
         (call $ok_u64 (i64.load32_u (i32.const 68)))",
     );
-    let (call, changes) = run(&guest, MapView::of(FRUIT), b"x");
-    assert_eq!(reply(call).as_ref(), 2_u64.to_le_bytes(), "apple and damson are left");
+    let (call, changes) = run(&guest, MapView::from_pairs(FRUIT), b"x");
+    assert_eq!(expect_reply(call).as_ref(), 2_u64.to_le_bytes(), "apple and damson are left");
     assert_eq!(
         (changes.removed_ranges[0].start.as_ref(), changes.removed_ranges[0].end.as_deref()),
         (&b"b"[..], Some(&b"d"[..]))
     );
-    let (call, changes) = run(&guest, MapView::of(FRUIT), b"");
-    assert_eq!(reply(call).as_ref(), 1_u64.to_le_bytes(), "without an end bound, all later keys are deleted");
+    let (call, changes) = run(&guest, MapView::from_pairs(FRUIT), b"");
+    assert_eq!(expect_reply(call).as_ref(), 1_u64.to_le_bytes(), "without an end bound, all later keys are deleted");
     assert_eq!(changes.removed_ranges[0].end, None);
 }
 
@@ -90,10 +90,10 @@ fn scanner() -> Guest {
 }
 
 #[test]
-fn scan_gives_pairs_from_either_end() {
-    assert_eq!(reply(run(&scanner(), MapView::of(FRUIT), b"\x02\x00").0), "apple=red");
-    assert_eq!(reply(run(&scanner(), MapView::of(FRUIT), b"\x02\x01").0), "damson=blue");
-    let (call, _) = run(&scanner(), MapView::of(FRUIT), b"\x00\x00");
+fn scan_works_in_both_directions() {
+    assert_eq!(expect_reply(run(&scanner(), MapView::from_pairs(FRUIT), b"\x02\x00").0), "apple=red");
+    assert_eq!(expect_reply(run(&scanner(), MapView::from_pairs(FRUIT), b"\x02\x01").0), "damson=blue");
+    let (call, _) = run(&scanner(), MapView::from_pairs(FRUIT), b"\x00\x00");
     assert!(matches!(call.outcome, Outcome::Rejection(_)), "a limit of zero returns no pairs");
 }
 
@@ -108,36 +108,36 @@ fn scan_stops_at_a_mebibyte() {
     );
     let (call, _) = run(&guest, Arc::new(view), b"");
     assert!(call.fuel > 600 << 10, "the copied bytes cost fuel");
-    assert_eq!(reply(call).as_ref(), 1_u64.to_le_bytes());
+    assert_eq!(expect_reply(call).as_ref(), 1_u64.to_le_bytes());
 }
 
 #[test]
-fn a_rejection_and_a_trap_hand_the_overlay_back() {
+fn overlay_is_returned_after_rejection_or_trap() {
     let guest = Guest::store().apply(
         "(call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))
         (if (i32.eq (local.get $len) (i32.const 1)) (then unreachable))
         (call $err (i32.const 0) (i32.const 0))",
     );
     for command in [&b"x"[..], b"xy"] {
-        let overlay = Overlay::new(MapView::of(&[]), &GroupLimits::default());
+        let overlay = Overlay::new(MapView::from_pairs(&[]), &GroupLimits::default());
         let (_, mut overlay) =
-            guest.start().apply(at(10), &Bytes::from_static(command), overlay).expect("no fault");
+            guest.start().apply(position_at(10), &Bytes::from_static(command), overlay).expect("no fault");
         overlay.roll_back_command();
         assert!(overlay.into_changes().is_empty());
     }
 }
 
 #[test]
-fn a_query_reads_the_store() {
+fn query_reads_store() {
     let mut instance = getter().start();
-    let call = instance.query(at(10), &Bytes::from("cherry"), MapView::of(FRUIT)).expect("no fault");
-    assert_eq!(reply(call), "dark");
-    let call = instance.query(at(10), &Bytes::from("cherry"), MapView::of(&[("cherry", "pink")]));
-    assert_eq!(reply(call.expect("no fault")), "pink", "each query reads its own view");
+    let call = instance.query(position_at(10), &Bytes::from("cherry"), MapView::from_pairs(FRUIT)).expect("no fault");
+    assert_eq!(expect_reply(call), "dark");
+    let call = instance.query(position_at(10), &Bytes::from("cherry"), MapView::from_pairs(&[("cherry", "pink")]));
+    assert_eq!(expect_reply(call.expect("no fault")), "pink", "each query reads its own view");
 }
 
 #[test]
-fn a_query_cannot_write() {
+fn query_cannot_write_store() {
     let writes = [
         ("store.put", "(call $put (i32.const 0) (i32.const 1) (i32.const 0) (i32.const 1))"),
         ("store.delete", "(call $delete (i32.const 0) (i32.const 1))"),
@@ -150,39 +150,39 @@ fn a_query_cannot_write() {
         let guest = Guest::store().query(&format!("{write} (call $ok (i32.const 0) (i32.const 0))"));
         let call = query(guest.start().as_mut(), b"");
         let expected = format!("{name} may not be called in query, which cannot modify the store");
-        assert_eq!(trapped(&call), (TrapKind::NotAllowed, expected.as_str()));
+        assert_eq!(expect_trap(&call), (TrapKind::NotAllowed, expected.as_str()));
     }
 }
 
 #[test]
-fn a_lifecycle_callback_reads_and_cannot_write() {
+fn lifecycle_callback_has_read_only_store() {
     use quorate_replica::ports::LifecycleEvent::Shutdown;
-    let reader = Guest::store().module(&data(512, "apple")).lifecycle(
+    let reader = Guest::store().module(&data_segment(512, "apple")).lifecycle(
         "(call $get (i32.const 512) (i32.const 5) (i32.const 64))
         (call $log (i32.const 2) (i32.load (i32.const 68)) (i32.load (i32.const 72)))",
     );
-    let callback = reader.start().lifecycle(at(10), &Shutdown, MapView::of(FRUIT)).expect("no fault");
+    let callback = reader.start().lifecycle(position_at(10), &Shutdown, MapView::from_pairs(FRUIT)).expect("no fault");
     assert_eq!(callback.logs[0].message, "red");
     let writer = Guest::store().lifecycle("(call $delete (i32.const 512) (i32.const 5))");
-    let callback = writer.start().lifecycle(at(10), &Shutdown, MapView::of(FRUIT)).expect("no fault");
+    let callback = writer.start().lifecycle(position_at(10), &Shutdown, MapView::from_pairs(FRUIT)).expect("no fault");
     assert_eq!(callback.failure.expect("a trap").kind, TrapKind::NotAllowed);
 }
 
 #[test]
-fn a_broken_disk_is_a_fault_and_no_outcome() {
+fn store_read_error_is_a_host_fault() {
     let limits = GroupLimits::default();
     for (guest, command) in [(getter(), &b"key"[..]), (scanner(), b"\x01\x00")] {
-        let overlay = Overlay::new(Arc::new(BrokenView), &limits);
+        let overlay = Overlay::new(Arc::new(FailingView), &limits);
         let mut instance = guest.start();
         let fault =
-            instance.apply(at(10), &Bytes::from_static(command), overlay).expect_err("the disk is gone");
+            instance.apply(position_at(10), &Bytes::from_static(command), overlay).expect_err("the disk is gone");
         assert_eq!(fault.to_string(), "the disk is gone");
         let fault = guest
             .start()
-            .query(at(10), &Bytes::from_static(command), Arc::new(BrokenView))
+            .query(position_at(10), &Bytes::from_static(command), Arc::new(FailingView))
             .expect_err("gone");
         assert_eq!(fault.to_string(), "the disk is gone");
-        let fault = instance.query(at(10), &Bytes::new(), Arc::new(BrokenView)).expect_err("spent");
+        let fault = instance.query(position_at(10), &Bytes::new(), Arc::new(FailingView)).expect_err("spent");
         assert!(fault.to_string().contains("again"), "{fault}");
     }
 }
@@ -197,7 +197,7 @@ fn putter() -> Guest {
 }
 
 #[test]
-fn keys_and_values_and_their_sum_over_the_limits_trap() {
+fn oversized_key_value_or_write_set_traps() {
     let limits = GroupLimits {
         key_bytes_max: 10,
         value_bytes_max: 20,
@@ -205,38 +205,38 @@ fn keys_and_values_and_their_sum_over_the_limits_trap() {
         ..GroupLimits::default()
     };
     let outcome = |command: &'static [u8]| {
-        let overlay = Overlay::new(MapView::of(&[]), &limits);
+        let overlay = Overlay::new(MapView::from_pairs(&[]), &limits);
         let command = Bytes::from_static(command);
-        putter().start_with(&limits).apply(at(10), &command, overlay).expect("no fault").0
+        putter().start_with(&limits).apply(position_at(10), &command, overlay).expect("no fault").0
     };
-    reply(outcome(&[10, 15]));
-    for (command, what) in
+    expect_reply(outcome(&[10, 15]));
+    for (command, prefix) in
         [(&[11, 1], "a key"), (&[1, 21], "a value"), (&[10, 16], "the command's write set")]
     {
         let call = outcome(command);
-        let (kind, message) = trapped(&call);
+        let (kind, message) = expect_trap(&call);
         assert_eq!(kind, TrapKind::LimitExceeded);
-        assert!(message.starts_with(what), "{message}");
+        assert!(message.starts_with(prefix), "{message}");
         assert_eq!(call.fuel, limits.fuel_per_command, "a trap costs the whole budget");
     }
 }
 
 #[test]
-fn a_get_with_a_long_key_traps() {
+fn get_with_oversized_key_traps() {
     let limits = GroupLimits { key_bytes_max: 3, ..GroupLimits::default() };
-    let overlay = Overlay::new(MapView::of(FRUIT), &limits);
+    let overlay = Overlay::new(MapView::from_pairs(FRUIT), &limits);
     let command = Bytes::from("cherry");
-    let (call, _) = getter().start_with(&limits).apply(at(10), &command, overlay).expect("no fault");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded);
-    let call = getter().start_with(&limits).query(at(10), &command, MapView::of(FRUIT)).expect("no fault");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "the limit also applies to queries");
+    let (call, _) = getter().start_with(&limits).apply(position_at(10), &command, overlay).expect("no fault");
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded);
+    let call = getter().start_with(&limits).query(position_at(10), &command, MapView::from_pairs(FRUIT)).expect("no fault");
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded, "the limit also applies to queries");
 }
 
 #[test]
-fn a_loop_of_reads_ends() {
+fn endless_read_loop_runs_out_of_fuel() {
     let guest = Guest::store().apply(
         "(loop $again (call $get (i32.const 0) (i32.const 1) (i32.const 64)) (br $again)) unreachable",
     );
     let call = apply(guest.start().as_mut(), b"");
-    assert_eq!(trapped(&call).0, TrapKind::OutOfFuel);
+    assert_eq!(expect_trap(&call).0, TrapKind::OutOfFuel);
 }

@@ -1,6 +1,6 @@
 //! Tests of setting, canceling and firing timers.
 
-use super::kit::{Guest, Run as _, apply, at, query, reply, trapped};
+use super::kit::{Guest, GuestExt as _, apply, position_at, query, expect_reply, expect_trap};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -9,19 +9,19 @@ use quorate_replica::{
 use std::sync::Arc;
 
 /// WAT that sets timers 7 and 8, and then cancels timer 8.
-const SETS: &str =
+const CHANGE_TIMERS: &str =
     "(call $set-timer (i64.const 7) (i64.const 5000)) (call $set-timer (i64.const 8) (i64.const 1))
     (call $cancel-timer (i64.const 8))";
 const OK: &str = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
 
 fn fire(instance: &mut dyn Instance, id: u64) -> Call {
-    instance.fired(at(10), id, Overlay::empty()).expect("no fault").0
+    instance.fired(position_at(10), id, Overlay::empty()).expect("no fault").0
 }
 
 #[test]
-fn what_a_command_sets_and_cancels_comes_with_its_reply() {
+fn reply_includes_timer_changes() {
     for guest in [Guest::store(), Guest::memory()] {
-        let guest = guest.apply(&format!("{SETS} (call $ok (i32.const 0) (i32.const 0))")).timers(OK);
+        let guest = guest.apply(&format!("{CHANGE_TIMERS} (call $ok (i32.const 0) (i32.const 0))")).timers(OK);
         let call = apply(guest.start().as_mut(), b"");
         assert_eq!(call.timers, [(7, Some(5_000)), (8, None)].into());
         assert!(call.fuel > 3_000, "each timer change costs fuel: {}", call.fuel);
@@ -29,18 +29,18 @@ fn what_a_command_sets_and_cancels_comes_with_its_reply() {
 }
 
 #[test]
-fn what_rejects_or_traps_sets_nothing_and_the_next_call_begins_with_nothing() {
-    let rejecting = format!("{SETS} (call $err (i32.const 0) (i32.const 0))");
+fn rejection_and_trap_discard_timer_changes() {
+    let rejecting = format!("{CHANGE_TIMERS} (call $err (i32.const 0) (i32.const 0))");
     let guest = Guest::store().apply(&rejecting).timers(OK);
     let mut instance = guest.start();
     assert!(apply(instance.as_mut(), b"").timers.is_empty());
     assert!(fire(instance.as_mut(), 1).timers.is_empty());
-    let guest = Guest::store().apply(&format!("{SETS} unreachable")).timers(OK);
+    let guest = Guest::store().apply(&format!("{CHANGE_TIMERS} unreachable")).timers(OK);
     assert!(apply(guest.start().as_mut(), b"").timers.is_empty());
 }
 
 #[test]
-fn a_timer_that_fires_is_told_where_it_stands_and_may_do_what_a_command_may() {
+fn fired_timer_gets_position_and_can_have_effects() {
     let guest = Guest::store().timers(&format!(
         "(i64.store (i32.const 512) (local.get $index))
         (i32.store (i32.const 520) (local.get $ordinal))
@@ -48,10 +48,10 @@ fn a_timer_that_fires_is_told_where_it_stands_and_may_do_what_a_command_may() {
         (i64.store (i32.const 536) (local.get $id))
         (call $emit (i32.const 0) (i32.const 0) (i32.const 512) (i32.const 32))
         (call $put (i32.const 512) (i32.const 8) (i32.const 0) (i32.const 0))
-        {SETS} {OK}"
+        {CHANGE_TIMERS} {OK}"
     ));
     let mut instance = guest.start();
-    let (call, mut overlay) = instance.fired(at(10), 99, Overlay::empty()).expect("no fault");
+    let (call, mut overlay) = instance.fired(position_at(10), 99, Overlay::empty()).expect("no fault");
     assert_eq!(call.outcome, Outcome::Reply(Bytes::new()));
     let numbers: Vec<u64> = call.events[0]
         .payload
@@ -65,38 +65,38 @@ fn a_timer_that_fires_is_told_where_it_stands_and_may_do_what_a_command_may() {
 }
 
 #[test]
-fn a_timer_may_reject_and_trap_and_is_held_to_the_fuel_of_a_command() {
+fn fired_timer_has_same_outcomes_and_limits_as_command() {
     let rejecting = Guest::store().timers("(call $err (i32.const 0) (i32.const 3))");
     assert_eq!(fire(rejecting.start().as_mut(), 1).outcome, Outcome::Rejection(vec![0; 3].into()));
     let limits = GroupLimits { reply_bytes_max: 2, fuel_per_command: 50_000, ..GroupLimits::default() };
     let call = fire(rejecting.start_with(&limits).as_mut(), 1);
-    assert_eq!((trapped(&call).0, call.fuel), (TrapKind::LimitExceeded, 50_000));
+    assert_eq!((expect_trap(&call).0, call.fuel), (TrapKind::LimitExceeded, 50_000));
     let endless = Guest::memory().timers("(loop $again (br $again)) unreachable");
     let mut instance = endless.start_with(&limits);
     let call = fire(instance.as_mut(), 1);
-    assert_eq!((trapped(&call).0, call.fuel), (TrapKind::OutOfFuel, 50_000));
-    assert!(instance.fired(at(11), 1, Overlay::empty()).is_err(), "the instance is poisoned");
+    assert_eq!((expect_trap(&call).0, call.fuel), (TrapKind::OutOfFuel, 50_000));
+    assert!(instance.fired(position_at(11), 1, Overlay::empty()).is_err(), "the instance is poisoned");
 }
 
 #[test]
-fn timers_are_changed_by_commands_and_timers_alone() {
-    for body in [SETS, "(call $cancel-timer (i64.const 1))"] {
-        let asked =
+fn only_commands_and_timers_can_change_timers() {
+    for body in [CHANGE_TIMERS, "(call $cancel-timer (i64.const 1))"] {
+        let query_guest =
             Guest::store().query(&format!("{body} (call $ok (i32.const 0) (i32.const 0))")).timers(OK);
-        let call = query(asked.start().as_mut(), b"");
-        assert_eq!(trapped(&call).0, TrapKind::NotAllowed, "a query");
-        let told = Guest::store().lifecycle(body).timers(OK);
+        let call = query(query_guest.start().as_mut(), b"");
+        assert_eq!(expect_trap(&call).0, TrapKind::NotAllowed, "a query");
+        let callback_guest = Guest::store().lifecycle(body).timers(OK);
         let event = LifecycleEvent::LeaderStart { term: 1 };
-        let callback = told.start().lifecycle(at(10), &event, Arc::new(EmptyView)).expect("no fault");
+        let callback = callback_guest.start().lifecycle(position_at(10), &event, Arc::new(EmptyView)).expect("no fault");
         assert_eq!(callback.failure.expect("a trap").kind, TrapKind::NotAllowed, "a callback");
         let saved = Guest::memory().save(&format!("{body} {OK}")).timers(OK);
-        let saved = saved.start().save(at(10), Box::new(std::io::sink())).expect("no fault");
+        let saved = saved.start().save(position_at(10), Box::new(std::io::sink())).expect("no fault");
         assert!(saved.expect_err("a trap").to_string().contains("may not be called in save"));
     }
 }
 
 #[test]
-fn a_command_that_changes_more_timers_than_the_group_allows_traps() {
+fn too_many_timer_changes_trap() {
     let limits = GroupLimits { timers_max: 2, ..GroupLimits::default() };
     let guest = Guest::store()
         .apply(
@@ -107,16 +107,16 @@ fn a_command_that_changes_more_timers_than_the_group_allows_traps() {
             (call $ok (i32.const 0) (i32.const 0))",
         )
         .timers(OK);
-    reply(apply(guest.start_with(&limits).as_mut(), b"aab"));
+    expect_reply(apply(guest.start_with(&limits).as_mut(), b"aab"));
     let call = apply(guest.start_with(&limits).as_mut(), b"abc");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded);
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded);
 }
 
 #[test]
-fn a_plugin_says_whether_it_has_timers() {
+fn has_timers_reflects_export() {
     let plugin = |guest: Guest| guest.compile().checked().has_timers;
     assert!(plugin(Guest::store().timers(OK)) && plugin(Guest::memory().timers(OK)));
     assert!(!plugin(Guest::store()));
     let mut instance = Guest::store().start();
-    assert!(instance.fired(at(10), 1, Overlay::empty()).is_err(), "firing a timer without the export is a host fault");
+    assert!(instance.fired(position_at(10), 1, Overlay::empty()).is_err(), "firing a timer without the export is a host fault");
 }

@@ -1,6 +1,6 @@
 //! Tests of how failed calls are classified as traps or host faults.
 
-use super::kit::{Guest, Run as _, apply, at, group, query, reply, small, trapped};
+use super::kit::{Guest, GuestExt as _, apply, position_at, group, query, expect_reply, small_config, expect_trap};
 use crate::{Engine, EngineConfig};
 use bytes::Bytes;
 use quorate_replica::{
@@ -29,7 +29,7 @@ pub(super) fn while_ticking<T>(engine: &Engine, run: impl FnOnce() -> T) -> T {
 }
 
 #[test]
-fn an_instruction_that_traps_is_named() {
+fn trap_message_describes_failed_instruction() {
     let cases = [
         ("unreachable", "wasm `unreachable` instruction executed"),
         ("(drop (i32.div_u (i32.const 1) (i32.const 0))) unreachable", "integer divide by zero"),
@@ -38,24 +38,24 @@ fn an_instruction_that_traps_is_named() {
     ];
     for (body, message) in cases {
         let call = apply(Guest::store().apply(body).start().as_mut(), b"");
-        assert_eq!(trapped(&call), (TrapKind::Instruction, message));
+        assert_eq!(expect_trap(&call), (TrapKind::Instruction, message));
         assert_eq!(call.fuel, GroupLimits::default().fuel_per_command, "a trap costs the whole budget");
     }
 }
 
 #[test]
-fn an_endless_loop_runs_out_of_fuel() {
+fn endless_loop_runs_out_of_fuel() {
     let call = apply(Guest::store().apply("(loop $again (br $again)) unreachable").start().as_mut(), b"");
-    assert_eq!(trapped(&call), (TrapKind::OutOfFuel, "the call exceeded the group's fuel limit"));
+    assert_eq!(expect_trap(&call), (TrapKind::OutOfFuel, "the call exceeded the group's fuel limit"));
     assert_eq!(call.fuel, GroupLimits::default().fuel_per_command);
 }
 
 #[test]
-fn a_query_has_a_budget_of_its_own() {
+fn query_has_its_own_fuel_budget() {
     let limits = GroupLimits { fuel_per_query: 12_345, ..GroupLimits::default() };
     let guest = Guest::store().query("(loop $again (br $again)) unreachable");
     let call = query(guest.start_with(&limits).as_mut(), b"");
-    assert_eq!((trapped(&call).0, call.fuel), (TrapKind::OutOfFuel, 12_345));
+    assert_eq!((expect_trap(&call).0, call.fuel), (TrapKind::OutOfFuel, 12_345));
 }
 
 #[test]
@@ -66,11 +66,11 @@ fn endless_recursion_overflows_the_stack() {
         )
         .apply("(call $deeper (i32.const 0))");
     let call = apply(guest.start().as_mut(), b"");
-    assert_eq!(trapped(&call).0, TrapKind::StackOverflow);
+    assert_eq!(expect_trap(&call).0, TrapKind::StackOverflow);
 }
 
 #[test]
-fn loops_of_host_calls_end() {
+fn endless_host_call_loops_trap() {
     let calls = [
         "(call $group (i32.const 64))",
         "(call $log (i32.const 2) (i32.const 0) (i32.const 60000))",
@@ -82,26 +82,26 @@ fn loops_of_host_calls_end() {
         let call = apply(guest.start_with(&limits).as_mut(), b"");
         // Each `group` call allocates the name in the guest, so that loop may run out of either fuel or
         // memory.
-        assert!(matches!(trapped(&call).0, TrapKind::OutOfFuel | TrapKind::OutOfMemory), "{host_call}");
+        assert!(matches!(expect_trap(&call).0, TrapKind::OutOfFuel | TrapKind::OutOfMemory), "{host_call}");
         assert!(call.logs.len() <= 64);
     }
 }
 
 #[test]
-fn a_reply_over_the_limit_traps() {
+fn oversized_reply_traps() {
     let limits = GroupLimits { reply_bytes_max: 4, ..GroupLimits::default() };
-    assert_eq!(reply(apply(Guest::store().start_with(&limits).as_mut(), b"1234")), "1234");
+    assert_eq!(expect_reply(apply(Guest::store().start_with(&limits).as_mut(), b"1234")), "1234");
     let mut instance = Guest::store().start_with(&limits);
     let call = apply(instance.as_mut(), b"12345");
     assert_eq!(
-        trapped(&call),
+        expect_trap(&call),
         (TrapKind::LimitExceeded, "the response is 5 bytes, but the group's limit is 4")
     );
     assert_eq!(call.fuel, limits.fuel_per_command);
-    assert!(instance.apply(at(11), &Bytes::new(), Overlay::empty()).is_err(), "the instance is poisoned");
+    assert!(instance.apply(position_at(11), &Bytes::new(), Overlay::empty()).is_err(), "the instance is poisoned");
     let rejecting = Guest::store().query("(call $err (local.get $ptr) (local.get $len))");
     let call = query(rejecting.start_with(&limits).as_mut(), b"12345");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "the limit also applies to rejections and queries");
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded, "the limit also applies to rejections and queries");
 }
 
 #[test]
@@ -113,16 +113,16 @@ fn copying_too_much_in_one_call_traps() {
         );
         apply(Guest::store().pages(2).apply(&body).start_with(&limits).as_mut(), b"")
     };
-    reply(log(65_536));
+    expect_reply(log(65_536));
     let call = log(65_537);
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded);
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded);
     let answer = Guest::store().pages(2).apply("(call $ok (i32.const 0) (i32.const 65537))");
     let call = apply(answer.start_with(&limits).as_mut(), b"");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "the copy limit also applies to replies");
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded, "the copy limit also applies to replies");
 }
 
 #[test]
-fn breaking_the_component_abi_is_a_trap() {
+fn component_abi_violation_traps() {
     let bodies = [
         // An out-of-bounds list, a misaligned result, an invalid result discriminant, and an out-of-bounds
         // result.
@@ -133,49 +133,49 @@ fn breaking_the_component_abi_is_a_trap() {
     ];
     for body in bodies {
         let call = apply(Guest::store().apply(body).start().as_mut(), b"");
-        let (kind, message) = trapped(&call);
+        let (kind, message) = expect_trap(&call);
         assert_eq!(kind, TrapKind::Instruction, "{body}: {message}");
     }
 }
 
 #[test]
-fn text_that_is_not_utf8_is_a_trap() {
+fn invalid_utf8_string_traps() {
     let guest = Guest::store().module(r#"(data (i32.const 512) "\ff\fe")"#).apply(
         "(call $log (i32.const 2) (i32.const 512) (i32.const 2)) (call $ok (i32.const 0) (i32.const 0))",
     );
-    assert_eq!(trapped(&apply(guest.start().as_mut(), b"")).0, TrapKind::Instruction);
+    assert_eq!(expect_trap(&apply(guest.start().as_mut(), b"")).0, TrapKind::Instruction);
 }
 
 #[test]
-fn a_level_that_is_none_is_a_trap() {
+fn invalid_log_level_traps() {
     let guest = Guest::store().apply(
         "(call $log (i32.const 5) (i32.const 0) (i32.const 0)) (call $ok (i32.const 0) (i32.const 0))",
     );
-    assert_eq!(trapped(&apply(guest.start().as_mut(), b"")).0, TrapKind::Instruction);
+    assert_eq!(expect_trap(&apply(guest.start().as_mut(), b"")).0, TrapKind::Instruction);
 }
 
 #[test]
-fn an_instance_is_refused_after_a_trap() {
+fn call_after_trap_is_a_host_fault() {
     let mut instance = Guest::store().apply("unreachable").start();
-    trapped(&apply(instance.as_mut(), b""));
-    let fault = instance.apply(at(11), &Bytes::new(), Overlay::empty()).expect_err("the instance is poisoned");
+    expect_trap(&apply(instance.as_mut(), b""));
+    let fault = instance.apply(position_at(11), &Bytes::new(), Overlay::empty()).expect_err("the instance is poisoned");
     assert!(fault.to_string().contains("again"), "{fault}");
-    assert!(instance.query(at(11), &Bytes::new(), Arc::new(EmptyView)).is_err());
+    assert!(instance.query(position_at(11), &Bytes::new(), Arc::new(EmptyView)).is_err());
 }
 
 #[test]
-fn a_trap_of_one_instance_leaves_others_alone() {
+fn trap_does_not_affect_other_instances() {
     let plugin = Guest::store()
         .apply("(if (local.get $len) (then unreachable)) (call $ok (i32.const 0) (i32.const 0))")
         .compile();
     let start = || plugin.start(&group(), &GroupLimits::default()).expect("starts");
     let (mut first, mut second) = (start(), start());
-    trapped(&apply(first.as_mut(), b"x"));
-    reply(apply(second.as_mut(), b""));
+    expect_trap(&apply(first.as_mut(), b"x"));
+    expect_reply(apply(second.as_mut(), b""));
 }
 
 #[test]
-fn the_same_trap_comes_every_time() {
+fn stack_overflow_trap_is_deterministic() {
     let plugin = Guest::store()
         .module(
             "(func $deeper (param i32) (result i32) (i32.add (i32.const 1) (call $deeper (local.get 0))))",
@@ -192,8 +192,8 @@ fn the_same_trap_comes_every_time() {
 }
 
 #[test]
-fn the_watchdog_ends_a_query_as_a_trap() {
-    let engine = Engine::new(&small()).expect("starts");
+fn query_timeout_is_a_trap() {
+    let engine = Engine::new(&small_config()).expect("starts");
     for guest in [Guest::store(), Guest::memory()] {
         let guest = guest.query("(loop $again (br $again)) unreachable");
         let plugin = engine.compile(&guest.bytes()).expect("compiles");
@@ -202,28 +202,28 @@ fn the_watchdog_ends_a_query_as_a_trap() {
             let mut instance = plugin.start(&group(), &limits).expect("starts");
             query(instance.as_mut(), b"")
         });
-        assert_eq!(trapped(&call), (TrapKind::Watchdog, "the call exceeded this node's time limit"));
+        assert_eq!(expect_trap(&call), (TrapKind::Watchdog, "the call exceeded this node's time limit"));
     }
 }
 
 #[test]
-fn the_watchdog_stops_a_command_as_a_fault() {
-    let engine = Engine::new(&EngineConfig { apply_ticks_max: 10, ..small() }).expect("starts");
+fn command_timeout_is_a_host_fault() {
+    let engine = Engine::new(&EngineConfig { apply_ticks_max: 10, ..small_config() }).expect("starts");
     let guest = Guest::store().apply("(loop $again (br $again)) unreachable");
     let plugin = engine.compile(&guest.bytes()).expect("compiles");
     let limits = GroupLimits { fuel_per_command: u64::MAX >> 1, ..GroupLimits::default() };
     let mut instance = plugin.start(&group(), &limits).expect("starts");
     let fault = while_ticking(&engine, || {
-        instance.apply(at(10), &Bytes::new(), Overlay::empty()).expect_err("a timeout must not be a command's outcome")
+        instance.apply(position_at(10), &Bytes::new(), Overlay::empty()).expect_err("a timeout must not be a command's outcome")
     });
     assert!(fault.to_string().contains("watchdog"), "{fault}");
 }
 
 #[test]
-fn without_ticks_the_watchdog_never_barks() {
-    let engine = Engine::new(&EngineConfig { apply_ticks_max: 1, ..small() }).expect("starts");
+fn watchdog_never_fires_without_ticks() {
+    let engine = Engine::new(&EngineConfig { apply_ticks_max: 1, ..small_config() }).expect("starts");
     let guest = Guest::store().apply("(loop $again (br $again)) unreachable");
     let plugin = engine.compile(&guest.bytes()).expect("compiles");
     let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("starts");
-    assert_eq!(trapped(&apply(instance.as_mut(), b"")).0, TrapKind::OutOfFuel);
+    assert_eq!(expect_trap(&apply(instance.as_mut(), b"")).0, TrapKind::OutOfFuel);
 }

@@ -1,6 +1,6 @@
 //! Tests of state versions and migrations.
 
-use super::kit::{Guest, Run as _, at, data, engine};
+use super::kit::{Guest, GuestExt as _, position_at, data_segment, engine};
 use quorate_replica::{
     Overlay,
     ports::{CallFailure, EmptyView, GroupLimits, Plugin, TrapKind},
@@ -14,9 +14,9 @@ fn overlay(limits: &GroupLimits) -> Overlay {
 }
 
 /// Migrates an empty store from state version 3, and returns the result and the changes.
-fn migrated(guest: &Guest, limits: &GroupLimits) -> (Result<(), CallFailure>, Overlay) {
+fn run_migration(guest: &Guest, limits: &GroupLimits) -> (Result<(), CallFailure>, Overlay) {
     let mut instance = guest.start_with(limits);
-    instance.migrate_store(at(10), 3, overlay(limits)).expect("no fault")
+    instance.migrate_store(position_at(10), 3, overlay(limits)).expect("no fault")
 }
 
 fn trap_kind(result: &Result<(), CallFailure>) -> Option<TrapKind> {
@@ -27,7 +27,7 @@ fn trap_kind(result: &Result<(), CallFailure>) -> Option<TrapKind> {
 }
 
 #[test]
-fn a_plugin_says_which_version_of_the_state_it_keeps() {
+fn plugin_reports_state_version() {
     let plain = Guest::store().compile();
     assert_eq!((plain.state_version(), plain.migrates()), (0, false));
     let second = Guest::store().upgrade("(i32.const 7)", OK).compile();
@@ -35,7 +35,7 @@ fn a_plugin_says_which_version_of_the_state_it_keeps() {
 }
 
 #[test]
-fn one_that_cannot_say_its_version_is_refused() {
+fn failing_state_version_call_refuses_plugin() {
     for body in ["unreachable", "(loop $for_ever (br $for_ever)) unreachable"] {
         let bytes = Guest::store().upgrade(body, OK).bytes();
         let refusal = engine().compile(&bytes).expect_err("the plugin does not return a state version");
@@ -44,21 +44,21 @@ fn one_that_cannot_say_its_version_is_refused() {
 }
 
 #[test]
-fn a_store_machine_writes_its_store_when_it_migrates_and_knows_from_which_version() {
+fn store_migration_gets_source_version_and_writes_store() {
     let guest = Guest::store().upgrade(
         "(i32.const 7)",
         "(i32.store (i32.const 64) (local.get $from))
         (call $put (i32.const 64) (i32.const 1) (i32.const 64) (i32.const 4))
         (call $answer (i32.const 0) (i32.const 0) (i32.const 0))",
     );
-    let (result, store) = migrated(&guest, &GroupLimits::default());
+    let (result, store) = run_migration(&guest, &GroupLimits::default());
     assert_eq!(result, Ok(()));
     let value = store.get(&[3]).expect("no fault").expect("the migration wrote the key");
     assert_eq!(value.as_ref(), [3, 0, 0, 0]);
 }
 
 #[test]
-fn a_memory_machine_reads_what_was_saved_when_it_migrates() {
+fn memory_migration_reads_saved_state() {
     let guest = Guest::memory().upgrade(
         "(i32.const 7)",
         "(call $read (i32.const 4) (i32.const 64))
@@ -67,26 +67,26 @@ fn a_memory_machine_reads_what_was_saved_when_it_migrates() {
     );
     let migrate = |saved: &'static [u8]| {
         let mut instance = guest.start();
-        instance.migrate_memory(at(10), 0, Box::new(Cursor::new(saved))).expect("no fault")
+        instance.migrate_memory(position_at(10), 0, Box::new(Cursor::new(saved))).expect("no fault")
     };
     assert_eq!(migrate(b"abcd"), Ok(()));
     assert_eq!(trap_kind(&migrate(b"efgh")), Some(TrapKind::Instruction));
 }
 
 #[test]
-fn what_a_migration_logs_can_be_taken() {
+fn migration_logs_can_be_taken() {
     let logs = format!("(call $log (i32.const 2) (i32.const 512) (i32.const 4)) {OK}");
-    let migrating = |guest: Guest| guest.module(&data(512, "here")).upgrade("(i32.const 7)", &logs).start();
+    let migrating = |guest: Guest| guest.module(&data_segment(512, "here")).upgrade("(i32.const 7)", &logs).start();
     let mut store = migrating(Guest::store());
-    let (migrated, _) = store.migrate_store(at(10), 3, overlay(&GroupLimits::default())).expect("no fault");
-    assert_eq!((migrated, store.take_logs()[0].message.as_str()), (Ok(()), "here"));
+    let (result, _) = store.migrate_store(position_at(10), 3, overlay(&GroupLimits::default())).expect("no fault");
+    assert_eq!((result, store.take_logs()[0].message.as_str()), (Ok(()), "here"));
     let mut memory = migrating(Guest::memory());
-    let migrated = memory.migrate_memory(at(10), 3, Box::new(std::io::empty())).expect("no fault");
-    assert_eq!((migrated, memory.take_logs()[0].message.as_str()), (Ok(()), "here"));
+    let result = memory.migrate_memory(position_at(10), 3, Box::new(std::io::empty())).expect("no fault");
+    assert_eq!((result, memory.take_logs()[0].message.as_str()), (Ok(()), "here"));
 }
 
 #[test]
-fn a_migration_has_budgets_of_its_own_and_may_refuse() {
+fn migration_has_own_limits_and_can_reject() {
     let limits = GroupLimits {
         fuel_per_command: 10_000,
         fuel_per_migration: 200_000,
@@ -103,20 +103,20 @@ fn a_migration_has_budgets_of_its_own_and_may_refuse() {
         );
         Guest::store().upgrade("(i32.const 7)", &body)
     };
-    assert_eq!(migrated(&puts(99), &limits).0, Ok(()), "a migration may exceed the limits of a command");
-    assert_eq!(trap_kind(&migrated(&puts(100), &limits).0), Some(TrapKind::LimitExceeded));
+    assert_eq!(run_migration(&puts(99), &limits).0, Ok(()), "a migration may exceed the limits of a command");
+    assert_eq!(trap_kind(&run_migration(&puts(100), &limits).0), Some(TrapKind::LimitExceeded));
     let endless = Guest::store().upgrade("(i32.const 7)", "(loop $for_ever (br $for_ever)) unreachable");
-    assert_eq!(trap_kind(&migrated(&endless, &limits).0), Some(TrapKind::OutOfFuel));
+    assert_eq!(trap_kind(&run_migration(&endless, &limits).0), Some(TrapKind::OutOfFuel));
     let refusing = Guest::store().upgrade(
         "(i32.const 7)",
         "(i32.store (i32.const 64) (i32.const 0x6f6e))
         (call $answer (i32.const 1) (i32.const 64) (i32.const 2))",
     );
-    assert_eq!(migrated(&refusing, &limits).0, Err(CallFailure::Refused("no".into())));
+    assert_eq!(run_migration(&refusing, &limits).0, Err(CallFailure::Refused("no".into())));
 }
 
 #[test]
-fn a_migration_does_nothing_but_migrate() {
+fn migration_cannot_emit_propose_or_set_timers() {
     for call in [
         "(call $emit (i32.const 64) (i32.const 1) (i32.const 64) (i32.const 1))",
         "(call $propose (i32.const 64) (i32.const 1))",
@@ -124,7 +124,7 @@ fn a_migration_does_nothing_but_migrate() {
     ] {
         let body = format!("(i32.store8 (i32.const 64) (i32.const 97)) {call} {OK}");
         let guest = Guest::store().upgrade("(i32.const 7)", &body);
-        let result = migrated(&guest, &GroupLimits::default()).0;
+        let result = run_migration(&guest, &GroupLimits::default()).0;
         assert_eq!(trap_kind(&result), Some(TrapKind::NotAllowed), "{call}: {result:?}");
     }
 }

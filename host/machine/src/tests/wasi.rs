@@ -1,6 +1,6 @@
 //! Tests of the deterministic subset of WASI.
 
-use super::kit::{Guest, Run as _, apply, engine, group, trapped, wat};
+use super::kit::{Guest, GuestExt as _, apply, engine, group, expect_trap, wat};
 use crate::PluginRefusal;
 use quorate_replica::ports::{Call, GroupLimits, LogLevel, Outcome, Plugin, TrapKind};
 
@@ -28,7 +28,7 @@ const IMPORTS: &str = r#"(component
         (export "[method]descriptor.sync" (func (param "self" (borrow $d))))))
 "#;
 
-const LOWERED: &str = r#"
+const LOWERED_IMPORTS: &str = r#"
     (core func $get-stdout (canon lower (func $stdout "get-stdout")))
     (core func $print (canon lower (func $streams "[method]output-stream.blocking-write-and-flush") (memory $libc "memory")))
     (core func $splice (canon lower (func $streams "[method]output-stream.splice")))
@@ -49,7 +49,7 @@ const LOWERED: &str = r#"
         (import "wasi" "draw" (func $draw (result i64)))
 "#;
 
-const WITH: &str = r#"(with "wasi" (instance (export "get-stdout" (func $get-stdout)) (export "print" (func $print))
+const INSTANTIATION_ARGS: &str = r#"(with "wasi" (instance (export "get-stdout" (func $get-stdout)) (export "print" (func $print))
     (export "splice" (func $splice)) (export "exit" (func $end)) (export "now" (func $now)) (export "draw" (func $draw))
     (export "close" (func $close)) (export "draw-bytes" (func $draw-bytes))))
     (with "libc" (instance $libc))"#;
@@ -60,8 +60,8 @@ fn guest(apply: &str) -> Vec<u8> {
 }
 
 pub(super) fn with_wasi(guest: &Guest) -> Vec<u8> {
-    let text = guest.text().replacen("(component", IMPORTS, 1).replacen("(core module $Main", LOWERED, 1);
-    wat(&text.replacen(r#"(with "libc" (instance $libc))"#, WITH, 1))
+    let text = guest.text().replacen("(component", IMPORTS, 1).replacen("(core module $Main", LOWERED_IMPORTS, 1);
+    wat(&text.replacen(r#"(with "libc" (instance $libc))"#, INSTANTIATION_ARGS, 1))
 }
 
 fn run_with(body: &str, limits: &GroupLimits) -> Call {
@@ -79,7 +79,7 @@ const PRINT: &str = "(local.set $i (call $get-stdout))
     (call $ok (i32.const 64) (i32.const 1))";
 
 #[test]
-fn what_is_printed_becomes_lines_of_the_log() {
+fn stdout_becomes_log_lines() {
     let call = run(PRINT);
     let lines: Vec<&str> = call.logs.iter().map(|line| line.message.as_str()).collect();
     assert_eq!(lines, ["one", "two\\u{1b}[2J", "threeone"]);
@@ -88,7 +88,7 @@ fn what_is_printed_becomes_lines_of_the_log() {
 }
 
 #[test]
-fn what_is_printed_is_held_to_the_limits_of_the_log() {
+fn log_limits_apply_to_stdout() {
     let limits =
         GroupLimits { log_lines_per_command_max: 2, log_line_bytes_max: 2, ..GroupLimits::default() };
     let call = run_with(PRINT, &limits);
@@ -97,21 +97,21 @@ fn what_is_printed_is_held_to_the_limits_of_the_log() {
 }
 
 #[test]
-fn the_clock_is_that_of_the_log() {
+fn clock_returns_log_time() {
     let call = run("(call $ok_u64 (call $now))");
     let nanoseconds = 1_000_000_000_u64;
     assert_eq!(call.outcome, Outcome::Reply(nanoseconds.to_le_bytes().to_vec().into()));
 }
 
 #[test]
-fn random_numbers_are_those_of_the_group_and_position() {
+fn wasi_random_matches_host_random() {
     let wasi = run("(call $ok_u64 (call $draw))").outcome;
     assert_eq!(wasi, run("(call $ok_u64 (call $random))").outcome);
     assert!(matches!(wasi, Outcome::Reply(_)));
 }
 
 #[test]
-fn the_network_is_there_and_every_function_of_it_traps() {
+fn socket_imports_link_but_trap() {
     let network = r#"(import "wasi:sockets/instance-network@0.2.4" (instance $network (export "network" (type $n (sub resource)))
         (export "instance-network" (func (result (own $n))))))"#;
     let lowered = r#"(core func $net (canon lower (func $network "instance-network")))"#;
@@ -123,42 +123,42 @@ fn the_network_is_there_and_every_function_of_it_traps() {
     let bytes = wat(&text.replacen(r#"(with "libc" (instance $libc))"#, with, 1));
     let plugin = engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
     let call = apply(plugin.start(&group(), &GroupLimits::default()).expect("it starts").as_mut(), b"");
-    let (kind, message) = trapped(&call);
+    let (kind, message) = expect_trap(&call);
     assert_eq!(kind, TrapKind::NotAllowed);
     assert!(message.contains("wasi:sockets/instance-network"), "{message}");
 }
 
 #[test]
-fn random_bytes_and_lines_have_bounds() {
-    let drawn = run(
+fn random_bytes_and_stdout_are_bounded() {
+    let random_call = run(
         "(call $draw-bytes (i64.const 20) (i32.const 64)) (call $ok (i32.load (i32.const 64)) (i32.load (i32.const 68)))",
     );
-    let Outcome::Reply(bytes) = &drawn.outcome else { panic!("{drawn:?}") };
+    let Outcome::Reply(bytes) = &random_call.outcome else { panic!("{random_call:?}") };
     assert_eq!(bytes.len(), 20);
     let call = run("(call $draw-bytes (i64.const -1) (i32.const 64)) unreachable");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded);
+    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded);
     let call = run(
         "(local.set $i (call $get-stdout)) (loop $l (call $print (local.get $i) (local.get $ptr) (local.get $len) (i32.const 64)) (br $l)) unreachable",
     );
-    assert_eq!(trapped(&call).0, TrapKind::OutOfFuel);
+    assert_eq!(expect_trap(&call).0, TrapKind::OutOfFuel);
     assert_eq!(call.logs.len(), 64);
 }
 
 #[test]
-fn exit_and_what_is_not_offered_trap() {
+fn exit_and_unimplemented_functions_trap() {
     let call = run("(call $exit (i32.const 1)) unreachable");
     assert_eq!(
-        trapped(&call),
+        expect_trap(&call),
         (TrapKind::Instruction, "the plugin exited with failure, but plugins must not exit")
     );
     let call = run("(call $splice (call $get-stdout) (i64.const 1)) unreachable");
-    let (kind, message) = trapped(&call);
+    let (kind, message) = expect_trap(&call);
     assert_eq!(kind, TrapKind::NotAllowed);
     assert!(message.contains("output-stream.splice"), "{message}");
 }
 
 #[test]
-fn what_would_differ_between_replicas_is_still_refused() {
+fn unsupported_wasi_interfaces_are_refused() {
     for name in ["wasi:filesystem/watch@0.2.0", "wasi:http/types@0.2.0", "wasi:clocks/wall-clock@0.3.0"] {
         let text = Guest::store().text();
         let import = format!(r#"(component (import "{name}" (instance))"#);

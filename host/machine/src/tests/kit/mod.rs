@@ -19,7 +19,7 @@ use std::{
 };
 
 /// Compiles and starts a `Guest` on the shared test engine.
-pub(crate) trait Run {
+pub(crate) trait GuestExt {
     fn compile(&self) -> Arc<CompiledPlugin>;
 
     /// Starts an instance in group 7 with the default limits.
@@ -32,7 +32,7 @@ pub(crate) trait Run {
     }
 }
 
-impl Run for Guest {
+impl GuestExt for Guest {
     fn compile(&self) -> Arc<CompiledPlugin> {
         engine().compile(&self.bytes()).unwrap_or_else(|refusal| panic!("{refusal}\n{}", self.text()))
     }
@@ -40,35 +40,35 @@ impl Run for Guest {
 
 /// Returns an engine configuration that reserves little address space, so that many engines fit in one
 /// process.
-pub(crate) fn small() -> EngineConfig {
+pub(crate) fn small_config() -> EngineConfig {
     EngineConfig { instances_max: 64, ..EngineConfig::default() }
 }
 
 /// Returns the engine shared by all tests that do not need their own.
 pub(crate) fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
-    ENGINE.get_or_init(|| Engine::new(&small()).expect("the engine starts"))
+    ENGINE.get_or_init(|| Engine::new(&small_config()).expect("the engine starts"))
 }
 
 pub(crate) fn group() -> GroupInfo {
     GroupInfo { id: GroupId(7), name: "acme/orders".parse().expect("a name") }
 }
 
-pub(crate) fn at(index: u64) -> Position {
+pub(crate) fn position_at(index: u64) -> Position {
     Position { index, ordinal: 0, time_ms: 1_000 }
 }
 
 /// Applies a command to an empty store.
 pub(crate) fn apply(instance: &mut dyn Instance, command: &'static [u8]) -> Call {
-    instance.apply(at(10), &Bytes::from_static(command), Overlay::empty()).expect("no fault").0
+    instance.apply(position_at(10), &Bytes::from_static(command), Overlay::empty()).expect("no fault").0
 }
 
 pub(crate) fn query(instance: &mut dyn Instance, request: &'static [u8]) -> Call {
-    instance.query(at(10), &Bytes::from_static(request), Arc::new(EmptyView)).expect("no fault")
+    instance.query(position_at(10), &Bytes::from_static(request), Arc::new(EmptyView)).expect("no fault")
 }
 
 /// Returns the call's reply. Panics on any other outcome.
-pub(crate) fn reply(call: Call) -> Bytes {
+pub(crate) fn expect_reply(call: Call) -> Bytes {
     match call.outcome {
         Outcome::Reply(reply) => reply,
         other => panic!("expected a reply, got {other:?}"),
@@ -76,7 +76,7 @@ pub(crate) fn reply(call: Call) -> Bytes {
 }
 
 /// Returns the kind and message of the call's trap. Panics on any other outcome.
-pub(crate) fn trapped(call: &Call) -> (TrapKind, &str) {
+pub(crate) fn expect_trap(call: &Call) -> (TrapKind, &str) {
     match &call.outcome {
         Outcome::Trapped(trap) => (trap.kind, &trap.message),
         other => panic!("expected a trap, got {other:?}"),
@@ -88,7 +88,7 @@ pub(crate) fn trapped(call: &Call) -> (TrapKind, &str) {
 pub(crate) struct MapView(pub(crate) BTreeMap<Bytes, Bytes>);
 
 impl MapView {
-    pub(crate) fn of(pairs: &[(&'static str, &'static str)]) -> Arc<Self> {
+    pub(crate) fn from_pairs(pairs: &[(&'static str, &'static str)]) -> Arc<Self> {
         Arc::new(Self(pairs.iter().map(|(key, value)| (Bytes::from(*key), Bytes::from(*value))).collect()))
     }
 }
@@ -115,9 +115,9 @@ impl StoreView for MapView {
 }
 
 /// A `StoreView` whose reads all fail with a host fault.
-pub(crate) struct BrokenView;
+pub(crate) struct FailingView;
 
-impl StoreView for BrokenView {
+impl StoreView for FailingView {
     fn get(&self, _key: &[u8]) -> Result<Option<Bytes>, HostFault> {
         Err(HostFault::from_message("the disk is gone"))
     }
@@ -129,9 +129,9 @@ impl StoreView for BrokenView {
 
 /// A writer whose clones share one buffer, so that a test can inspect the written bytes.
 #[derive(Clone, Default)]
-pub(crate) struct Sink(pub(crate) Arc<Mutex<Vec<u8>>>);
+pub(crate) struct SharedBuffer(pub(crate) Arc<Mutex<Vec<u8>>>);
 
-impl Write for Sink {
+impl Write for SharedBuffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().expect("not poisoned").extend_from_slice(bytes);
         Ok(bytes.len())
@@ -143,6 +143,6 @@ impl Write for Sink {
 }
 
 /// Returns a WAT `data` segment that puts `text` at `address` in the guest's memory.
-pub(crate) fn data(address: u32, text: &str) -> String {
+pub(crate) fn data_segment(address: u32, text: &str) -> String {
     format!(r#"(data (i32.const {address}) "{text}")"#)
 }
