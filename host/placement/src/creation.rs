@@ -19,7 +19,7 @@ pub struct Candidate {
 
 /// The placement requirements of a new group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted<'a> {
+pub struct Requirements<'a> {
     /// The number of nodes to choose.
     pub replicas: usize,
     /// The fingerprint of the WebAssembly engine that data replicas must run.
@@ -36,15 +36,15 @@ pub struct Wanted<'a> {
 pub enum PlacementError {
     /// Zero replicas were requested.
     #[error("a group needs at least one replica")]
-    NoneWanted,
+    ZeroReplicas,
     /// Fewer nodes are eligible than replicas were requested.
-    #[error("not enough nodes for {wanted} replicas: {fitting} of \
-        {known} nodes are eligible{}", unfit(.not_live, .not_open, .other_engine))]
-    TooFew {
+    #[error("not enough nodes for {wanted} replicas: {eligible_count} of \
+        {known} nodes are eligible{}", describe_ineligible(.not_live, .not_open, .other_engine))]
+    TooFewNodes {
         /// The requested number of replicas.
         wanted: usize,
         /// The number of eligible nodes.
-        fitting: usize,
+        eligible_count: usize,
         /// The number of nodes that were considered, eligible or not.
         known: usize,
         /// The nodes that are silent or dead.
@@ -59,25 +59,25 @@ pub enum PlacementError {
 impl PlacementError {
     /// Returns the number of eligible nodes.
     #[must_use]
-    pub fn fitting(&self) -> usize {
+    pub fn eligible_count(&self) -> usize {
         match self {
-            Self::TooFew { fitting, .. } => *fitting,
-            Self::NoneWanted => 0,
+            Self::TooFewNodes { eligible_count, .. } => *eligible_count,
+            Self::ZeroReplicas => 0,
         }
     }
 }
 
 /// Formats the ineligible nodes and the reasons as a suffix for the error message.
-fn unfit(not_live: &[NodeId], not_open: &[NodeId], other_engine: &[NodeId]) -> String {
+fn describe_ineligible(not_live: &[NodeId], not_open: &[NodeId], other_engine: &[NodeId]) -> String {
     let reasons = [
         (not_live, "cannot be reached"),
         (not_open, "is draining"),
         (other_engine, "runs a version with a different engine"),
     ];
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-    let told = reasons.iter().filter(|(nodes, _)| !nodes.is_empty());
-    let told: Vec<String> = told.map(|(nodes, why)| format!("node {} {why}", list(nodes))).collect();
-    if told.is_empty() { String::new() } else { format!(": {}", told.join("; ")) }
+    let parts = reasons.iter().filter(|(nodes, _)| !nodes.is_empty());
+    let parts: Vec<String> = parts.map(|(nodes, reason)| format!("node {} {reason}", list(nodes))).collect();
+    if parts.is_empty() { String::new() } else { format!(": {}", parts.join("; ")) }
 }
 
 /// Chooses the nodes for a new group's data voters, in addition to the voters on `taken`.
@@ -91,14 +91,14 @@ fn unfit(not_live: &[NodeId], not_open: &[NodeId], other_engine: &[NodeId]) -> S
 pub fn place(
     candidates: &[Candidate],
     taken: &[NodeId],
-    wanted: Wanted<'_>,
+    requirements: Requirements<'_>,
 ) -> Result<Vec<NodeId>, PlacementError> {
-    if wanted.replicas == 0 {
-        return Err(PlacementError::NoneWanted);
+    if requirements.replicas == 0 {
+        return Err(PlacementError::ZeroReplicas);
     }
-    let mut chosen = choose(candidates, taken, wanted, MemberRole::Voter)?;
-    chosen.sort_by_key(|one| (!one.node.can_lead, !is_preferred(one, wanted), one.first_choices));
-    Ok(chosen.iter().map(|one| one.node.id).collect())
+    let mut chosen = choose(candidates, taken, requirements, MemberRole::Voter)?;
+    chosen.sort_by_key(|candidate| (!candidate.node.can_lead, !is_preferred(candidate, requirements), candidate.first_choices));
+    Ok(chosen.iter().map(|candidate| candidate.node.id).collect())
 }
 
 /// Like [`place`], for the witnesses of a group with voters on `data`. A witness needs no particular engine.
@@ -109,45 +109,45 @@ pub fn place(
 pub fn place_witnesses(
     candidates: &[Candidate],
     data: &[NodeId],
-    wanted: Wanted<'_>,
+    requirements: Requirements<'_>,
 ) -> Result<Vec<NodeId>, PlacementError> {
-    let chosen = choose(candidates, data, Wanted { bytes: 0, ..wanted }, MemberRole::Witness)?;
-    Ok(chosen.iter().map(|one| one.node.id).collect())
+    let chosen = choose(candidates, data, Requirements { bytes: 0, ..requirements }, MemberRole::Witness)?;
+    Ok(chosen.iter().map(|candidate| candidate.node.id).collect())
 }
 
-fn is_preferred(candidate: &Candidate, wanted: Wanted<'_>) -> bool {
-    wanted.placement.lead.as_ref().is_some_and(|label| candidate.node.has_label(label))
+fn is_preferred(candidate: &Candidate, requirements: Requirements<'_>) -> bool {
+    requirements.placement.lead.as_ref().is_some_and(|label| candidate.node.has_label(label))
 }
 
 fn choose<'a>(
     candidates: &'a [Candidate],
     taken: &[NodeId],
-    wanted: Wanted<'_>,
+    requirements: Requirements<'_>,
     role: MemberRole,
 ) -> Result<Vec<&'a Candidate>, PlacementError> {
-    let mut eligible = eligible(candidates, taken, wanted, role)?;
-    let topology = Topology::new(candidates.iter().map(|one| &one.node), &spread_keys(wanted.placement));
+    let mut eligible = eligible(candidates, taken, requirements, role)?;
+    let topology = Topology::new(candidates.iter().map(|candidate| &candidate.node), &spread_keys(requirements.placement));
     let taken = (0..candidates.len()).filter(|index| taken.contains(&candidates[*index].node.id));
     let mut voters: Vec<_> = taken.map(|index| (index, MemberRole::Voter)).collect();
     let mut chosen: Vec<&Candidate> = Vec::new();
-    while chosen.len() < wanted.replicas {
+    while chosen.len() < requirements.replicas {
         let peers = Peers::new(role, voters.iter().copied());
-        let needs_leader = !role.is_witness() && !chosen.iter().any(|one| is_preferred(one, wanted));
+        let needs_leader = !role.is_witness() && !chosen.iter().any(|candidate| is_preferred(candidate, requirements));
         let best = eligible.iter().copied().min_by_key(|index| {
-            let one = &candidates[*index];
+            let candidate = &candidates[*index];
             let is_full =
-                one.node.disk.is_some_and(|disk| disk.room(wanted.disk_fill_percent) < Some(wanted.bytes));
-            let cannot_lead = needs_leader && !is_preferred(one, wanted);
+                candidate.node.disk.is_some_and(|disk| disk.headroom(requirements.disk_fill_percent) < Some(requirements.bytes));
+            let cannot_lead = needs_leader && !is_preferred(candidate, requirements);
             // The first node chosen has no peers to conflict with, but if it is unlabeled, it counts as
             // sharing a domain with every later node.
-            let is_unlabelled = wanted.replicas > 1 && topology.is_unlabelled(*index);
+            let is_unlabeled = requirements.replicas > 1 && topology.is_unlabeled(*index);
             (
                 is_full,
                 topology.crowding(*index, &peers),
                 cannot_lead,
-                is_unlabelled,
-                one.replicas,
-                one.node.id,
+                is_unlabeled,
+                candidate.replicas,
+                candidate.node.id,
             )
         });
         let Some(best) = best else { break };
@@ -162,12 +162,12 @@ fn choose<'a>(
 fn eligible(
     candidates: &[Candidate],
     taken: &[NodeId],
-    wanted: Wanted<'_>,
+    wanted: Requirements<'_>,
     role: MemberRole,
 ) -> Result<Vec<usize>, PlacementError> {
     let (mut not_live, mut not_open, mut other_engine) = (Vec::new(), Vec::new(), Vec::new());
     let mut eligible = Vec::new();
-    let nodes = candidates.iter().map(|one| &one.node).enumerate();
+    let nodes = candidates.iter().map(|candidate| &candidate.node).enumerate();
     for (index, node) in nodes.filter(|(_, node)| !taken.contains(&node.id)) {
         if !node.is_live() {
             not_live.push(node.id);
@@ -179,23 +179,23 @@ fn eligible(
             eligible.push(index);
         }
     }
-    let (wanted, fitting) = (wanted.replicas, eligible.len());
-    if fitting >= wanted {
+    let (wanted, eligible_count) = (wanted.replicas, eligible.len());
+    if eligible_count >= wanted {
         return Ok(eligible);
     }
-    let mut known = fitting;
+    let mut known = eligible_count;
     for nodes in [&mut not_live, &mut not_open, &mut other_engine] {
         nodes.sort_unstable();
         known += nodes.len();
     }
-    Err(PlacementError::TooFew { wanted, fitting, known, not_live, not_open, other_engine })
+    Err(PlacementError::TooFewNodes { wanted, eligible_count, known, not_live, not_open, other_engine })
 }
 
 /// Returns the engine for a new group: the most common engine among the live, open nodes. The lowest node ID
 /// breaks a tie. A cluster has two engines during a rolling upgrade.
 #[must_use]
-pub fn prevailing_engine(candidates: &[Candidate]) -> Option<&str> {
-    let nodes = candidates.iter().map(|one| &one.node).filter(|node| node.accepts_replicas());
+pub fn most_common_engine(candidates: &[Candidate]) -> Option<&str> {
+    let nodes = candidates.iter().map(|candidate| &candidate.node).filter(|node| node.accepts_replicas());
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for node in nodes.clone() {
         *counts.entry(&node.engine_fingerprint).or_default() += 1;

@@ -14,7 +14,7 @@ const EMPTY_DOMAIN: usize = usize::MAX;
 
 /// The maximum crowding and rank (both inclusive) of the nodes that a search may return.
 #[derive(Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct SearchLimits {
     pub(crate) crowding: Crowding,
     pub(crate) rank: u64,
 }
@@ -39,7 +39,7 @@ impl DomainTrees {
         &mut self,
         model: &Model<'_>,
         replica: &Replica,
-        limits: Limits,
+        limits: SearchLimits,
         accept: impl FnMut(usize) -> bool,
     ) -> Option<(usize, Crowding)> {
         let topology = model.pools.topology(replica.pool);
@@ -81,7 +81,7 @@ impl Domain {
 struct Search<'a, F> {
     topology: &'a Topology<'a>,
     peers: &'a Peers,
-    limits: Limits,
+    limits: SearchLimits,
     accept: F,
 }
 
@@ -103,9 +103,9 @@ impl<F: FnMut(usize) -> bool> Search<'_, F> {
             return None;
         }
         for child in domain.children.iter().take_while(|child| child.rank_min <= limits.rank) {
-            let (nearer, cost) = self.topology.narrow(depth, child.id, self.peers, near);
+            let (child_near, cost) = self.topology.narrow(depth, child.id, self.peers, near);
             if crowding + cost <= limits.crowding
-                && let Some(found) = self.visit(child, depth + 1, nearer, crowding + cost)
+                && let Some(found) = self.visit(child, depth + 1, child_near, crowding + cost)
             {
                 return Some(found);
             }

@@ -2,7 +2,7 @@
 
 use crate::{
     ClusterFacts, DrainMove, DrainStep, Problem,
-    model::{Model, Seat, only_in},
+    model::{Model, Assignment, only_in},
     rules::catalog::Voters,
     targets::{Targets, no_target},
 };
@@ -22,15 +22,15 @@ pub fn plan_drain(facts: &ClusterFacts, node: NodeId) -> Vec<DrainMove> {
     let mut moves = Vec::new();
     for group in 0..model.groups.len() {
         let facts = model.groups[group].facts;
-        if let Some(seat) = model.seat_on(group, index) {
+        if let Some(assignment) = model.assignment_on(group, index) {
             moves.push(DrainMove {
                 group: facts.id,
-                role: seat.role,
-                step: step(&mut model, &mut targets, group, seat),
+                role: assignment.role,
+                step: step(&mut model, &mut targets, group, assignment),
             });
         } else if let Some(member) = facts.members.iter().find(|member| member.node == node) {
-            let newcomer = only_in(facts.wanted(), &facts.members).find(|other| other.role == member.role);
-            let step = DrainStep::InFlight(newcomer.map(|newcomer| newcomer.node));
+            let new_member = only_in(facts.wanted(), &facts.members).find(|other| other.role == member.role);
+            let step = DrainStep::InFlight(new_member.map(|new_member| new_member.node));
             moves.push(DrainMove { group: facts.id, role: member.role, step });
         }
     }
@@ -42,12 +42,12 @@ pub fn plan_drain(facts: &ClusterFacts, node: NodeId) -> Vec<DrainMove> {
     moves
 }
 
-fn step(model: &mut Model<'_>, targets: &mut Targets, group: usize, seat: Seat) -> DrainStep {
+fn step(model: &mut Model<'_>, targets: &mut Targets, group: usize, assignment: Assignment) -> DrainStep {
     if !model.has_quorum(group) {
         return DrainStep::Blocked(Problem::NoQuorum);
     }
-    let replica = model.replica(group, seat);
-    let Some(to) = targets.anywhere(model, replica).and_then(|tier| targets.choose(model, &tier)) else {
+    let replica = model.replica(group, assignment);
+    let Some(to) = targets.best_unbounded(model, replica).and_then(|tier| targets.choose(model, &tier)) else {
         return DrainStep::Blocked(no_target(model, &replica));
     };
     model.apply_move(&replica, to);
@@ -57,12 +57,12 @@ fn step(model: &mut Model<'_>, targets: &mut Targets, group: usize, seat: Seat) 
 fn catalog_step(model: &Model<'_>, node: usize) -> Option<DrainStep> {
     let (voters, current) = (Voters::new(model), &model.facts.catalog.voters);
     if !voters.nodes.contains(&node) {
-        let newcomer = voters.nodes.iter().map(|node| model.id(*node)).find(|id| !current.contains(id));
-        return current.contains(&model.id(node)).then_some(DrainStep::InFlight(newcomer));
+        let new_member = voters.nodes.iter().map(|node| model.id(*node)).find(|id| !current.contains(id));
+        return current.contains(&model.id(node)).then_some(DrainStep::InFlight(new_member));
     }
     let Some(after) = voters.after_drain(node) else {
         return Some(DrainStep::Blocked(voters.no_target(node)));
     };
-    let newcomer = after.into_iter().find(|node| !voters.nodes.contains(node));
-    Some(newcomer.map_or(DrainStep::Remove, |node| DrainStep::MoveTo(model.id(node))))
+    let new_member = after.into_iter().find(|node| !voters.nodes.contains(node));
+    Some(new_member.map_or(DrainStep::Remove, |node| DrainStep::MoveTo(model.id(node))))
 }

@@ -3,7 +3,7 @@
 use crate::{
     ClusterFacts, Explanation, GroupPhase, LeaderHold, NodeFacts, NodeHealth, NodeVerdict, Obstacle,
     PlanOptions, Problem, Wait, disk_warnings,
-    model::{Measure, Model, Replica, Seat},
+    model::{Measure, Model, Replica, Assignment},
     placement_warnings, plan,
     rules::{catalog::Voters, evacuate, leaders, spread},
     targets::{Targets, hard_obstacle, no_target},
@@ -45,7 +45,7 @@ pub fn availability_problems(
 ) -> Vec<(GroupId, Vec<Problem>)> {
     use Problem::{DeadMember, DrainingMember, FullDisk, NoQuorum, NoTarget, SilentMember};
     let model = Model::new(facts);
-    let of_group = |id| {
+    let group_problems = |id| {
         let index = model.groups.binary_search_by_key(&id, |group| group.facts.id).ok()?;
         let mut problems = explain_group(&model, index, None).problems;
         problems.retain(|problem| {
@@ -61,10 +61,10 @@ pub fn availability_problems(
         });
         Some((id, problems))
     };
-    groups.filter_map(of_group).collect()
+    groups.filter_map(group_problems).collect()
 }
 
-fn registered<'m>(model: &'m Model<'_>) -> impl Iterator<Item = usize> + 'm {
+fn registered_nodes<'m>(model: &'m Model<'_>) -> impl Iterator<Item = usize> + 'm {
     (0..model.nodes.len()).filter(|node| model.nodes[*node].is_registered)
 }
 
@@ -105,10 +105,10 @@ fn explain_catalog(model: &Model<'_>, decision: Option<PlacementDecision>) -> Ex
     }
     problems.extend(placement_warnings(&model.facts.nodes, &members, &GroupPlacement::default()));
     problems.extend(catalog.is_pinned.then_some(Problem::Pinned));
-    let nodes = registered(model).map(|index| {
+    let nodes = registered_nodes(model).map(|index| {
         let (node, is_voter) = (model.id(index), voters.nodes.contains(&index));
-        let is_passed_over = !is_voter && !chosen.contains(&node);
-        let obstacle = is_passed_over.then(|| voters.obstacle(index).unwrap_or(Obstacle::NoVoteNeeded));
+        let is_skipped = !is_voter && !chosen.contains(&node);
+        let obstacle = is_skipped.then(|| voters.obstacle(index).unwrap_or(Obstacle::NoVoteNeeded));
         NodeVerdict { node, role: is_voter.then_some(MemberRole::Voter), obstacle }
     });
     let replaced = members.iter().map(|member| member.node).find(|node| !chosen.contains(node));
@@ -120,14 +120,14 @@ fn explain_group(model: &Model<'_>, group: usize, decision: Option<PlacementDeci
     let (facts, mut targets) = (model.groups[group].facts, Targets::new(model));
     let (moving, chosen) = match decision.as_ref().map(|decision| &decision.action) {
         Some(PlacementAction::Move { from, to }) => {
-            (model.index(*from).and_then(|node| model.seat_on(group, node)), model.index(*to))
+            (model.index(*from).and_then(|node| model.assignment_on(group, node)), model.index(*to))
         }
         _ => (None, None),
     };
-    let due = moving.or_else(|| due_seat(model, &mut targets, group)).map(|seat| model.replica(group, seat));
+    let due = moving.or_else(|| member_to_move(model, &mut targets, group)).map(|assignment| model.replica(group, assignment));
     let best = due.and_then(|replica| match chosen {
         Some(node) => Some(model.crowding(&replica, node)),
-        None => targets.anywhere(model, replica).map(|tier| tier.crowding),
+        None => targets.best_unbounded(model, replica).map(|tier| tier.crowding),
     });
 
     let mut problems = Vec::from_iter((!model.has_quorum(group)).then_some(Problem::NoQuorum));
@@ -139,19 +139,19 @@ fn explain_group(model: &Model<'_>, group: usize, decision: Option<PlacementDeci
     ));
     problems.extend(due.filter(|_| best.is_none()).map(|replica| no_target(model, &replica)));
     let warnings = placement_warnings(&model.facts.nodes, facts.wanted(), &facts.placement);
-    let further = [
+    let additional = [
         member_problems(model, facts.wanted()),
         unmet_preferences(model, &mut targets, group),
         warnings,
-        restraints(model, group),
+        restrictions(model, group),
     ];
-    for problem in further.into_iter().flatten() {
+    for problem in additional.into_iter().flatten() {
         if !problems.contains(&problem) {
             problems.push(problem);
         }
     }
 
-    let nodes = registered(model).map(|index| {
+    let nodes = registered_nodes(model).map(|index| {
         let node = model.id(index);
         let role = facts
             .wanted()
@@ -163,39 +163,39 @@ fn explain_group(model: &Model<'_>, group: usize, decision: Option<PlacementDeci
             _ if role.is_some() || chosen == Some(index) => None,
             Some(replica) => Some(
                 obstacle(model, &replica, index, best.unwrap_or(Crowding::MAX))
-                    .unwrap_or_else(|| runner_up(model, &replica, index, chosen)),
+                    .unwrap_or_else(|| runner_up_reason(model, &replica, index, chosen)),
             ),
-            None => Some(obstacle_at_rest(model, group, index)),
+            None => Some(obstacle_without_move(model, group, index)),
         };
         NodeVerdict { node, role, obstacle }
     });
-    let replacing = due.map(|replica| model.id(replica.seat.node));
+    let replacing = due.map(|replica| model.id(replica.assignment.node));
     Explanation { problems, decision, waits: Vec::new(), replacing, nodes: nodes.collect() }
 }
 
 /// Returns the member that the rule with the highest precedence would move.
-fn due_seat(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Seat> {
-    let seats = || model.seats(group).iter().copied();
-    let dead = seats().filter(|seat| model.nodes[seat.node].facts.is_dead());
-    dead.min_by_key(|seat| evacuate::urgency(model, group, *seat))
-        .or_else(|| seats().find(|seat| model.nodes[seat.node].is_leaving()))
+fn member_to_move(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Assignment> {
+    let assignments = || model.assignments(group).iter().copied();
+    let dead = assignments().filter(|assignment| model.nodes[assignment.node].facts.is_dead());
+    dead.min_by_key(|assignment| evacuate::urgency(model, group, *assignment))
+        .or_else(|| assignments().find(|assignment| model.nodes[assignment.node].is_leaving()))
         .or_else(|| {
-            seats().find(|seat| {
-                !seat.role.is_witness() && evacuate::overfull_percent(model, seat.node).is_some()
+            assignments().find(|assignment| {
+                !assignment.role.is_witness() && evacuate::overfull_percent(model, assignment.node).is_some()
             })
         })
-        .or_else(|| spread::improvement(model, targets, group).map(|tier| tier.replica.seat))
-        .or_else(|| spread::preferred_move(model, targets, group).map(|tier| tier.replica.seat))
+        .or_else(|| spread::best_improvement(model, targets, group).map(|tier| tier.replica.assignment))
+        .or_else(|| spread::preferred_move(model, targets, group).map(|tier| tier.replica.assignment))
 }
 
 fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> Vec<Problem> {
-    let (facts, seats) = (model.groups[group].facts, model.seats(group));
+    let (facts, assignments) = (model.groups[group].facts, model.assignments(group));
     let voters: Vec<_> =
-        seats.iter().filter(|seat| seat.role.votes()).map(|seat| &*model.nodes[seat.node].facts).collect();
+        assignments.iter().filter(|assignment| assignment.role.votes()).map(|assignment| &*model.nodes[assignment.node].facts).collect();
     // Five voters in three zones must share zones, but still survive the loss of any one zone.
-    let is_at_risk = seats.iter().any(|seat| spread::voters_around(model, group, *seat) * 2 >= voters.len());
+    let is_at_risk = assignments.iter().any(|assignment| spread::voters_in_domain(model, group, *assignment) * 2 >= voters.len());
     let mut problems = Vec::new();
-    if is_at_risk || facts.placement.spread.is_some() || spread::improvement(model, targets, group).is_some()
+    if is_at_risk || facts.placement.spread.is_some() || spread::best_improvement(model, targets, group).is_some()
     {
         problems = shared_domains(&voters, &spread_keys(&facts.placement));
     }
@@ -213,7 +213,7 @@ fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> 
 }
 
 /// Returns the conditions that exempt the group from some placement rules, such as pinning or a cooldown.
-fn restraints(model: &Model<'_>, group: usize) -> Vec<Problem> {
+fn restrictions(model: &Model<'_>, group: usize) -> Vec<Problem> {
     let facts = model.groups[group].facts;
     let is_active = facts.phase == GroupPhase::Active;
     let all = [
@@ -239,11 +239,11 @@ fn obstacle(model: &Model<'_>, replica: &Replica, node: usize, best: Crowding) -
     });
     hard_obstacle(model, replica, node)
         .or(spread)
-        .or(model.has_failed(replica.group, node).then_some(Obstacle::RecentFailure))
+        .or(model.is_failed_target(replica.group, node).then_some(Obstacle::RecentFailure))
 }
 
 /// Returns the reason why an eligible node does not receive a replica that is due to move.
-fn runner_up(model: &Model<'_>, replica: &Replica, node: usize, chosen: Option<usize>) -> Obstacle {
+fn runner_up_reason(model: &Model<'_>, replica: &Replica, node: usize, chosen: Option<usize>) -> Obstacle {
     let is_preferred = |node: usize| model.is_preferred(replica.group, node);
     match chosen {
         Some(chosen) if model.decides_preference(replica) && is_preferred(chosen) && !is_preferred(node) => {
@@ -251,7 +251,7 @@ fn runner_up(model: &Model<'_>, replica: &Replica, node: usize, chosen: Option<u
         }
         _ if model.nodes[node].moves_in >= model.moves_per_node_max => Obstacle::Busy,
         Some(chosen) => {
-            Obstacle::RunnerUp { chosen: model.id(chosen), replicas: model.nodes[node].held[Measure::Count] }
+            Obstacle::RunnerUp { chosen: model.id(chosen), replicas: model.nodes[node].usage[Measure::Count] }
         }
         None => Obstacle::MoveWaits,
     }
@@ -259,11 +259,11 @@ fn runner_up(model: &Model<'_>, replica: &Replica, node: usize, chosen: Option<u
 
 /// Returns the reason why the node receives no replica of a group that has no move due. The node is evaluated
 /// as a replacement for the member that suits it best.
-fn obstacle_at_rest(model: &Model<'_>, group: usize, node: usize) -> Obstacle {
-    let obstacles = model.seats(group).iter().map(|seat| {
-        let replica = model.replica(group, *seat);
-        obstacle(model, &replica, node, model.crowding(&replica, seat.node))
+fn obstacle_without_move(model: &Model<'_>, group: usize, node: usize) -> Obstacle {
+    let obstacles = model.assignments(group).iter().map(|assignment| {
+        let replica = model.replica(group, *assignment);
+        obstacle(model, &replica, node, model.crowding(&replica, assignment.node))
     });
     let mildest = obstacles.min_by_key(Option::is_some).flatten();
-    mildest.unwrap_or(Obstacle::NoMoveNeeded { replicas: model.nodes[node].held[Measure::Count] })
+    mildest.unwrap_or(Obstacle::NoMoveNeeded { replicas: model.nodes[node].usage[Measure::Count] })
 }

@@ -60,7 +60,7 @@ impl DiskFacts {
     /// Returns the size of the largest state that keeps the disk usage within `percent`, or `None` if the
     /// usage is already higher.
     #[must_use]
-    pub fn room(self, percent: u32) -> Option<u64> {
+    pub fn headroom(self, percent: u32) -> Option<u64> {
         Some(self.limit(percent).checked_sub(self.used_bytes)? / DISK_BYTES_PER_STATE_BYTE)
     }
 }

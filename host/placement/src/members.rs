@@ -33,7 +33,7 @@ pub enum MembersStep {
     /// Propose this membership.
     Propose(Vec<Member>),
     /// Transfer the leadership to this voter, because the current leader will no longer be a voter.
-    HandOver(ReplicaId),
+    TransferLeader(ReplicaId),
     /// The change cannot proceed until a condition is met.
     Wait(MembersWait),
 }
@@ -75,14 +75,14 @@ impl fmt::Display for MembersWait {
     }
 }
 
-fn has(members: &[Member], replica: ReplicaId) -> bool {
+fn contains_replica(members: &[Member], replica: ReplicaId) -> bool {
     members.iter().any(|member| member.replica == replica)
 }
 
 /// Returns whether both lists contain the same members, in any order.
 #[must_use]
-pub fn same_members(one: &[Member], other: &[Member]) -> bool {
-    one.len() == other.len() && one.iter().all(|member| other.contains(member))
+pub fn same_members(left: &[Member], right: &[Member]) -> bool {
+    left.len() == right.len() && left.iter().all(|member| right.contains(member))
 }
 
 /// Returns the best member to take over from `leader`: the live voter that may lead and has the longest
@@ -92,12 +92,12 @@ pub fn successor<'a>(
     leader: ReplicaId,
     members: impl IntoIterator<Item = &'a MemberFacts>,
 ) -> Option<Member> {
-    let is_able = |facts: &&MemberFacts| {
+    let is_eligible = |facts: &&MemberFacts| {
         let MemberFacts { member, is_live, may_lead, .. } = facts;
         *is_live && *may_lead && member.role == MemberRole::Voter && member.replica != leader
     };
     let best =
-        members.into_iter().filter(is_able).max_by_key(|facts| (!facts.is_apply_lagging, facts.matched))?;
+        members.into_iter().filter(is_eligible).max_by_key(|facts| (!facts.is_apply_lagging, facts.matched))?;
     Some(best.member)
 }
 
@@ -106,24 +106,24 @@ pub fn successor<'a>(
 #[must_use]
 pub fn members_step(
     leader: ReplicaId,
-    now: &[MemberFacts],
+    current: &[MemberFacts],
     is_joint: bool,
     wanted: &[Member],
 ) -> MembersStep {
     if is_joint {
         return MembersStep::Wait(MembersWait::Joint);
     }
-    let members: Vec<Member> = now.iter().map(|facts| facts.member).collect();
+    let members: Vec<Member> = current.iter().map(|facts| facts.member).collect();
     if same_members(&members, wanted) {
         return MembersStep::Done;
     }
-    let newcomers = wanted.iter().filter(|member| !has(&members, member.replica));
-    let newcomers: Vec<Member> =
-        newcomers.map(|member| Member { role: member.role.before_it_votes(), ..*member }).collect();
-    if !newcomers.is_empty() {
-        return MembersStep::Propose(members.into_iter().chain(newcomers).collect());
+    let new_members = wanted.iter().filter(|member| !contains_replica(&members, member.replica));
+    let new_members: Vec<Member> =
+        new_members.map(|member| Member { role: member.role.before_it_votes(), ..*member }).collect();
+    if !new_members.is_empty() {
+        return MembersStep::Propose(members.into_iter().chain(new_members).collect());
     }
-    let voters: Vec<&MemberFacts> = now
+    let voters: Vec<&MemberFacts> = current
         .iter()
         .filter(|facts| {
             let votes = |member: &&Member| member.role.votes();
@@ -155,7 +155,7 @@ pub fn members_step(
         if voters.iter().any(|facts| facts.member == successor && facts.is_apply_lagging) {
             return MembersStep::Wait(MembersWait::CatchUp(vec![successor.node]));
         }
-        return MembersStep::HandOver(successor.replica);
+        return MembersStep::TransferLeader(successor.replica);
     }
     MembersStep::Propose(wanted.to_vec())
 }

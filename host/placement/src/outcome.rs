@@ -13,7 +13,7 @@ pub struct Plan {
     pub waits: Vec<Wait>,
     pub counts: GroupCounts,
     /// The registered nodes, sorted by ID. Moves in flight count as done, and `decisions` do not.
-    pub nodes: Vec<NodeFigures>,
+    pub nodes: Vec<NodeStats>,
 }
 
 /// The numbers of groups that need attention, without the catalog. A move counts once it has finished.
@@ -31,7 +31,7 @@ pub struct GroupCounts {
 
 /// The replicas and load of a node, without the catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NodeFigures {
+pub struct NodeStats {
     pub node: NodeId,
     pub replicas: u64,
     pub leaders: u64,
@@ -92,7 +92,7 @@ pub enum DrainStep {
 
 /// A leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HandOver {
+pub struct PlannedTransfer {
     pub group: GroupId,
     pub from: NodeId,
     pub to: NodeId,
@@ -102,7 +102,7 @@ pub struct HandOver {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rebalance {
     /// At most one transfer per group, in the order of execution.
-    pub hand_overs: Vec<HandOver>,
+    pub transfers: Vec<PlannedTransfer>,
     /// The number of selected groups that each node leads before the transfers. Lists only the nodes that
     /// lead, or could lead, a selected group.
     pub leaders: Vec<(NodeId, u64)>,

@@ -4,7 +4,7 @@ use crate::{
     ClusterFacts, GroupCounts, GroupPhase, NodeHealth, NodeIntent, Plan, Wait,
     model::{Model, Node, Replica},
     rules::{balance, catalog, evacuate, leaders, spread},
-    targets::{Targets, Tier},
+    targets::{Targets, TargetTier},
 };
 use quorate_types::{NodeId, PlacementAction, PlacementDecision, PlacementRule, PlacementSettings};
 
@@ -43,7 +43,7 @@ pub fn plan(facts: &ClusterFacts, options: PlanOptions) -> Plan {
         evacuate::drain(&mut planner);
         return planner.plan;
     }
-    let is_stable = planner.note_node_waits();
+    let is_stable = planner.record_node_waits();
     evacuate::repair(&mut planner);
     let is_repairing = planner.has_backlog();
     catalog::plan(&mut planner, is_stable);
@@ -52,9 +52,9 @@ pub fn plan(facts: &ClusterFacts, options: PlanOptions) -> Plan {
     // A waiting repair would preempt these moves.
     if is_stable && !is_repairing {
         spread::improve(&mut planner, &badly_spread);
-        spread::reach_preferred_nodes(&mut planner);
+        spread::move_to_preferred_nodes(&mut planner);
     }
-    leaders::prefer(&mut planner);
+    leaders::apply_preferences(&mut planner);
     if is_stable {
         balance::plan(&mut planner);
     }
@@ -74,10 +74,10 @@ pub(crate) struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     pub(crate) fn new(model: Model<'a>, options: PlanOptions) -> Self {
-        let nodes = model.nodes.iter().filter(|node| node.is_registered).map(Node::figures).collect();
+        let nodes = model.nodes.iter().filter(|node| node.is_registered).map(Node::stats).collect();
         Self {
             targets: Targets::new(&model),
-            plan: Plan { nodes, counts: count(&model), ..Plan::default() },
+            plan: Plan { nodes, counts: count_groups(&model), ..Plan::default() },
             model,
             drains_only: options.drains_only,
             transfers_left: options.transfers_max,
@@ -85,7 +85,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    pub(crate) fn wait(&mut self, wait: Wait) {
+    pub(crate) fn record_wait(&mut self, wait: Wait) {
         if !self.plan.waits.contains(&wait) {
             self.plan.waits.push(wait);
         }
@@ -110,20 +110,20 @@ impl<'a> Planner<'a> {
     ) {
         let group = &mut self.model.groups[group];
         (group.is_decided, group.is_movable) = (true, false);
-        let (group, changes) = (group.facts.id, group.facts.changes);
-        self.plan.decisions.push(PlacementDecision { group, changes, action, rule, reason });
+        let (group, membership_changes) = (group.facts.id, group.facts.changes);
+        self.plan.decisions.push(PlacementDecision { group, changes: membership_changes, action, rule, reason });
     }
 
     pub(crate) fn start_move(&mut self, replica: &Replica, to: usize, rule: PlacementRule, reason: String) {
         self.model.apply_move(replica, to);
-        let action = PlacementAction::Move { from: self.model.id(replica.seat.node), to: self.model.id(to) };
+        let action = PlacementAction::Move { from: self.model.id(replica.assignment.node), to: self.model.id(to) };
         self.decide(replica.group, action, rule, reason);
     }
 
     /// Moves the replica to the best node of its tier, or records that the move waits for a slot.
     pub(crate) fn try_move(
         &mut self,
-        tier: &Tier,
+        tier: &TargetTier,
         rule: PlacementRule,
         reason: impl FnOnce(&Model<'_>) -> String,
     ) {
@@ -134,41 +134,41 @@ impl<'a> Planner<'a> {
             self.start_move(&tier.replica, to, rule, reason(&self.model));
         } else {
             self.busy_replicas += 1;
-            self.wait(Wait::MoveSlots);
+            self.record_wait(Wait::MoveSlots);
         }
     }
 
     /// Records the nodes that block a rule, and returns whether optional moves may start.
-    fn note_node_waits(&mut self) -> bool {
+    fn record_node_waits(&mut self) -> bool {
         let model = &self.model;
         // A drained node can be stopped without blocking optional moves.
-        let matters = |node: &Node<'_>| node.facts.intent == NodeIntent::Open || !node.groups.is_empty();
-        let silent = model.ids_where(|node| matters(node) && node.facts.health == NodeHealth::Silent);
+        let is_relevant = |node: &Node<'_>| node.facts.intent == NodeIntent::Open || !node.groups.is_empty();
+        let silent = model.ids_where(|node| is_relevant(node) && node.facts.health == NodeHealth::Silent);
         let unsettled =
-            model.ids_where(|node| matters(node) && node.facts.is_live() && !node.facts.is_settled);
+            model.ids_where(|node| is_relevant(node) && node.facts.is_live() && !node.facts.is_settled);
         let cold = model
             .ids_where(|node| node.facts.accepts_replicas() && !(node.facts.is_warm && node.facts.can_lead));
-        let full = model.ids_where(|node| node.facts.accepts_replicas() && node.room.is_none());
+        let full = model.ids_where(|node| node.facts.accepts_replicas() && node.headroom.is_none());
         let is_stable = silent.is_empty() && unsettled.is_empty();
         let mut waits = Vec::new();
-        let mut note = |nodes: Vec<NodeId>, wait: &dyn Fn(Vec<NodeId>) -> Wait| {
+        let mut record = |nodes: Vec<NodeId>, wait: &dyn Fn(Vec<NodeId>) -> Wait| {
             waits.extend((!nodes.is_empty()).then(|| wait(nodes)));
         };
-        note(silent, &Wait::SilentNodes);
-        note(unsettled, &Wait::UnsettledNodes);
-        note(cold, &Wait::ColdNodes);
-        note(full, &Wait::FullDisks);
+        record(silent, &Wait::SilentNodes);
+        record(unsettled, &Wait::UnsettledNodes);
+        record(cold, &Wait::ColdNodes);
+        record(full, &Wait::FullDisks);
         for level in model.pools.topologies.iter().filter_map(|topology| topology.levels.first()) {
             let nodes = model.ids_where(|node| node.is_target() && node.facts.label(level.key).is_none());
-            note(nodes, &|nodes| Wait::UnlabelledNodes { key: level.key.to_owned(), nodes });
+            record(nodes, &|nodes| Wait::UnlabelledNodes { key: level.key.to_owned(), nodes });
         }
-        waits.into_iter().for_each(|wait| self.wait(wait));
+        waits.into_iter().for_each(|wait| self.record_wait(wait));
         is_stable
     }
 }
 
 /// Computes all group counts except `badly_spread`, which requires a search.
-fn count(model: &Model<'_>) -> GroupCounts {
+fn count_groups(model: &Model<'_>) -> GroupCounts {
     let dead = model.ids_where(|node| node.facts.is_dead());
     let mut counts = GroupCounts::default();
     for (index, group) in model.groups.iter().enumerate() {

@@ -20,7 +20,7 @@ pub const DEFAULT_SPREAD: [&str; 2] = ["zone", "rack"];
 /// The fewest domains with which a group keeps its quorum when any one of them fails.
 pub(crate) const SAFE_DOMAINS_MIN: usize = 3;
 /// The domain of a node that lacks the label.
-pub(crate) const UNLABELLED: usize = 0;
+pub(crate) const UNLABELED: usize = 0;
 
 /// Returns the label keys over which a group is spread, the widest first.
 pub(crate) fn spread_keys(placement: &GroupPlacement) -> Vec<&str> {
@@ -58,7 +58,7 @@ impl Peers {
 }
 
 /// The domains of one label key.
-pub(crate) struct Level<'a> {
+pub(crate) struct DomainLevel<'a> {
     pub(crate) key: &'a str,
     /// The domain ID of each node, by node index.
     pub(crate) domains: Vec<usize>,
@@ -68,7 +68,7 @@ pub(crate) struct Level<'a> {
 pub(crate) struct Topology<'a> {
     /// The levels, the widest first. Keys with fewer than two values are omitted, because they separate no
     /// nodes.
-    pub(crate) levels: Vec<Level<'a>>,
+    pub(crate) levels: Vec<DomainLevel<'a>>,
 }
 
 impl<'a> Topology<'a> {
@@ -78,10 +78,10 @@ impl<'a> Topology<'a> {
             let mut values = BTreeMap::new();
             let domains = nodes.iter().map(|node| {
                 let next = values.len() + 1;
-                node.label(key).map_or(UNLABELLED, |value| *values.entry(value).or_insert(next))
+                node.label(key).map_or(UNLABELED, |value| *values.entry(value).or_insert(next))
             });
             let domains = domains.collect();
-            (values.len() > 1).then_some(Level { key, domains })
+            (values.len() > 1).then_some(DomainLevel { key, domains })
         });
         Self { levels: levels.take(LEVELS_MAX).collect() }
     }
@@ -96,43 +96,43 @@ impl<'a> Topology<'a> {
         near: PeerSet,
     ) -> (PeerSet, Crowding) {
         let domains = &self.levels[level].domains;
-        let (mut nearer, mut cost) = (0, 0);
+        let (mut still_near, mut cost) = (0, 0);
         for peer in 0..peers.count {
-            let theirs = domains[peers.nodes[peer]];
-            if near & (1 << peer) != 0 && (theirs == domain || theirs == UNLABELLED || domain == UNLABELLED) {
-                nearer |= 1 << peer;
+            let peer_domain = domains[peers.nodes[peer]];
+            if near & (1 << peer) != 0 && (peer_domain == domain || peer_domain == UNLABELED || domain == UNLABELED) {
+                still_near |= 1 << peer;
                 cost += peers.costs[peer];
             }
         }
-        (nearer, Crowding::from(cost) << (BITS_PER_LEVEL * (LEVELS_MAX - 1 - level)))
+        (still_near, Crowding::from(cost) << (BITS_PER_LEVEL * (LEVELS_MAX - 1 - level)))
     }
 
     /// Returns the crowding that a replica on `node` adds to its group.
     pub(crate) fn crowding(&self, node: usize, peers: &Peers) -> Crowding {
         let (mut near, mut crowding) = (PeerSet::MAX, 0);
         for (index, level) in self.levels.iter().enumerate() {
-            let (nearer, cost) = self.narrow(index, level.domains[node], peers, near);
-            if nearer == 0 {
+            let (still_near, cost) = self.narrow(index, level.domains[node], peers, near);
+            if still_near == 0 {
                 break;
             }
-            (near, crowding) = (nearer, crowding + cost);
+            (near, crowding) = (still_near, crowding + cost);
         }
         crowding
     }
 
     /// Returns the widest label key at which two crowding scores differ.
-    pub(crate) fn differing_key(&self, one: Crowding, other: Crowding) -> Option<&'a str> {
-        self.levels.get((one ^ other).leading_zeros() as usize / BITS_PER_LEVEL).map(|level| level.key)
+    pub(crate) fn differing_key(&self, left: Crowding, right: Crowding) -> Option<&'a str> {
+        self.levels.get((left ^ right).leading_zeros() as usize / BITS_PER_LEVEL).map(|level| level.key)
     }
 
     /// Whether the node lacks the widest label.
-    pub(crate) fn is_unlabelled(&self, node: usize) -> bool {
-        self.levels.first().is_some_and(|level| level.domains[node] == UNLABELLED)
+    pub(crate) fn is_unlabeled(&self, node: usize) -> bool {
+        self.levels.first().is_some_and(|level| level.domains[node] == UNLABELED)
     }
 
     /// Whether the labels prove that two nodes share their widest domain.
-    pub(crate) fn are_together(&self, one: usize, other: usize) -> bool {
-        !self.is_unlabelled(one)
-            && self.levels.first().is_some_and(|level| level.domains[one] == level.domains[other])
+    pub(crate) fn share_domain(&self, node: usize, other: usize) -> bool {
+        !self.is_unlabeled(node)
+            && self.levels.first().is_some_and(|level| level.domains[node] == level.domains[other])
     }
 }

@@ -123,7 +123,7 @@ pub fn disk_warnings<'a>(
     limit_percent: u32,
 ) -> Vec<Problem> {
     let used = nodes.into_iter().filter(|node| members.iter().any(|member| member.node == node.id));
-    let full = used.filter(|node| node.disk.is_some_and(|disk| disk.room(limit_percent).is_none()));
+    let full = used.filter(|node| node.disk.is_some_and(|disk| disk.headroom(limit_percent).is_none()));
     let full: BTreeSet<_> = full.map(|node| node.id).collect();
     full.into_iter().map(|node| Problem::FullDisk { node, limit_percent }).collect()
 }

@@ -72,7 +72,7 @@ pub fn rebalance_plan(
     silent_nodes: &[NodeId],
     name: impl Fn(GroupId) -> String,
 ) -> v1::RebalancePlan {
-    let transfers = rebalance.hand_overs.iter().map(|transfer| v1::LeaderTransfer {
+    let transfers = rebalance.transfers.iter().map(|transfer| v1::LeaderTransfer {
         group: name(transfer.group),
         from_node: transfer.from.0,
         to_node: transfer.to.0,

@@ -151,7 +151,7 @@ impl MembershipChanges {
                 pass.push(ControlEffect::ProposeMembers { group, change_number: number, members, replacing });
                 ChangeWait::Commit
             }
-            MembersStep::HandOver(to) => {
+            MembersStep::TransferLeader(to) => {
                 let request = Request::TransferLeader { to: Some(to) };
                 pass.push(ControlEffect::Request { group, request });
                 ChangeWait::LeaderTransfer(to, view.node)

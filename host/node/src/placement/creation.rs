@@ -3,7 +3,7 @@
 use super::facts::registered_facts;
 use quorate_catalog::{CatalogState, Group, Node, RangeNodes};
 use quorate_placement::{
-    Candidate, DiskFacts, NodeFacts, NodeHealth, Wanted, place, place_witnesses, prevailing_engine,
+    Candidate, DiskFacts, NodeFacts, NodeHealth, Requirements, place, place_witnesses, most_common_engine,
 };
 use quorate_types::{MemberRole, NodeId};
 use std::collections::BTreeSet;
@@ -48,10 +48,10 @@ pub fn range_nodes(
     disk_fill_percent: u32,
 ) -> Result<RangeNodes, String> {
     let engine_fingerprint =
-        model.required_engine().or_else(|| prevailing_engine(candidates)).unwrap_or_default();
+        model.required_engine().or_else(|| most_common_engine(candidates)).unwrap_or_default();
     let choose = |role: MemberRole, taken: &[NodeId]| {
         let model_nodes: Vec<NodeId> = model.desired_nodes(role).collect();
-        let wanted = Wanted {
+        let wanted = Requirements {
             replicas: model_nodes.len(),
             engine_fingerprint,
             placement: &model.placement,

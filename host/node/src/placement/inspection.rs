@@ -125,7 +125,7 @@ impl Inspection {
             combined
                 .explanation
                 .problems
-                .extend(problems.map(|problem| Problem::OfRange { range, problem: Box::new(problem) }));
+                .extend(problems.map(|problem| Problem::InRange { range, problem: Box::new(problem) }));
         }
         let planned = self.ranges.decisions.iter().find(|decision| sharded.range(decision.group).is_some());
         combined.explanation.decision = combined.explanation.decision.or_else(|| planned.cloned());

@@ -339,7 +339,7 @@ impl<'a> Planner<'a> {
     fn has_disk_space(&self, node: NodeId, bytes: u64) -> bool {
         let live = self.facts.nodes.iter().find(|facts| facts.id == node && facts.health == NodeHealth::Live);
         live.is_some_and(|node| {
-            node.disk.is_none_or(|disk| disk.room(self.facts.settings.disk_fill_percent) >= Some(bytes))
+            node.disk.is_none_or(|disk| disk.headroom(self.facts.settings.disk_fill_percent) >= Some(bytes))
         })
     }
 

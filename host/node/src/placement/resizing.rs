@@ -1,7 +1,7 @@
 //! The driver's rule that adds or removes one replica at a time, until a group has its desired number.
 
 use quorate_catalog::Group;
-use quorate_placement::{Candidate, GroupFacts, NodeHealth, Wanted, place, prevailing_engine};
+use quorate_placement::{Candidate, GroupFacts, NodeHealth, Requirements, place, most_common_engine};
 use quorate_types::{MemberRole, NodeId, PlacementAction};
 
 /// Returns the next step for a group that has too few or too many replicas. The error describes what prevents
@@ -13,11 +13,11 @@ pub(super) fn next_step(
     disk_fill_percent: u32,
 ) -> Result<PlacementAction, String> {
     let voters: Vec<NodeId> = group.desired_nodes(MemberRole::Voter).collect();
-    let wanted = Wanted {
+    let wanted = Requirements {
         replicas: 1,
         engine_fingerprint: group
             .required_engine()
-            .or_else(|| prevailing_engine(candidates))
+            .or_else(|| most_common_engine(candidates))
             .unwrap_or_default(),
         placement: &group.placement,
         bytes: facts.bytes,
@@ -34,7 +34,7 @@ pub(super) fn next_step(
     }
     let current: Vec<_> = candidates.iter().filter(|candidate| voters.contains(&candidate.node.id)).cloned().collect();
     let kept =
-        place(&current, &[], Wanted { replicas: voters.len() - 1, bytes: 0, ..wanted }).unwrap_or_default();
+        place(&current, &[], Requirements { replicas: voters.len() - 1, bytes: 0, ..wanted }).unwrap_or_default();
     // Removing a live replica while another one is down could cost the quorum.
     let victim = current.iter().max_by_key(|candidate| {
         let node = &candidate.node;

@@ -1,6 +1,6 @@
 //! The placement driver's status types, for operators and metrics.
 
-use quorate_placement::{Explanation, GroupCounts, GroupFacts, NodeFacts, NodeFigures, Rebalance, Wait};
+use quorate_placement::{Explanation, GroupCounts, GroupFacts, NodeFacts, NodeStats, Rebalance, Wait};
 use quorate_types::{GroupId, NodeId, PlacementDecision, PlacementRule, PlacementSettings};
 use std::fmt;
 
@@ -26,7 +26,7 @@ pub struct Overview {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeOverview {
     pub facts: NodeFacts,
-    pub figures: NodeFigures,
+    pub figures: NodeStats,
     /// `None` unless the node is live.
     pub uptime_ms: Option<u64>,
     /// How much of [`PlacementSettings::dead_after_ms`] has elapsed. It stays 0 while another node is in

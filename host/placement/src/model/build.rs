@@ -1,6 +1,6 @@
 //! Builds the model from the facts.
 
-use super::{Amounts, Group, Measure, Model, Node, Pools, Scale, Seat};
+use super::{Amounts, Group, Measure, Model, Node, Pools, Scale, Assignment};
 use crate::{
     ClusterFacts, DiskFacts, GroupFacts, GroupPhase, NodeFacts, NodeHealth, facts::DISK_BYTES_PER_STATE_BYTE,
 };
@@ -46,7 +46,7 @@ impl<'a> Model<'a> {
             scale: Scale::default(),
             moves_left: facts.settings.moves_max,
             moves_per_node_max: facts.settings.moves_per_node_max,
-            seats: Vec::with_capacity(facts.groups.len() * 3),
+            assignments: Vec::with_capacity(facts.groups.len() * 3),
         };
         let mut groups: Vec<&GroupFacts> = facts.groups.iter().collect();
         groups.sort_unstable_by_key(|group| group.id);
@@ -62,21 +62,21 @@ impl<'a> Model<'a> {
         facts: &'a GroupFacts,
         index: &mut impl FnMut(NodeId) -> Option<usize>,
     ) {
-        let start = self.seats.len();
+        let start = self.assignments.len();
         let wanted = facts.wanted().iter();
-        self.seats
-            .extend(wanted.filter_map(|member| Some(Seat { node: index(member.node)?, role: member.role })));
+        self.assignments
+            .extend(wanted.filter_map(|member| Some(Assignment { node: index(member.node)?, role: member.role })));
         if facts.change.is_some() {
             for member in &facts.members {
                 index(member.node);
             }
         }
-        let seats = &self.seats[start..];
+        let assignments = &self.assignments[start..];
         let leader = facts.leader.and_then(index).filter(|node| !nodes[*node].is_dead());
         let is_active = facts.phase == GroupPhase::Active;
         let is_healthy = leader.is_some()
             && facts.lagging.is_empty()
-            && seats.iter().all(|seat| nodes[seat.node].is_live());
+            && assignments.iter().all(|assignment| nodes[assignment.node].is_live());
         let group = Group {
             facts,
             pool: self.pools.resolve(nodes, facts),
@@ -84,12 +84,12 @@ impl<'a> Model<'a> {
             is_decided: false,
             is_movable: is_active && is_healthy && !facts.placement.is_pinned && facts.change.is_none(),
             is_changing: facts.change.is_some(),
-            weight: Amounts::of_replica(facts.bytes, facts.command_load),
-            seats: start..self.seats.len(),
+            weight: Amounts::for_replica(facts.bytes, facts.command_load),
+            assignments: start..self.assignments.len(),
         };
-        for seat in seats {
-            self.nodes[seat.node].held += group.weight(seat.role);
-            self.nodes[seat.node].groups.push(self.groups.len());
+        for assignment in assignments {
+            self.nodes[assignment.node].usage += group.weight(assignment.role);
+            self.nodes[assignment.node].groups.push(self.groups.len());
         }
         if let Some(leader) = leader.filter(|_| is_active) {
             let node = &mut self.nodes[leader];
@@ -120,13 +120,13 @@ impl<'a> Model<'a> {
         }
         let mut total = Amounts::default();
         for (node, bytes_in) in self.nodes.iter_mut().zip(bytes_in) {
-            total += node.held;
+            total += node.usage;
             let Some(disk) = node.facts.disk else { continue };
             let on_disk = |bytes: u64| bytes.saturating_mul(DISK_BYTES_PER_STATE_BYTE);
             // The node's disk report may predate its latest replicas, or their first snapshots.
-            let reserved = on_disk(node.held[Measure::Bytes].saturating_add(node.bytes_out));
+            let reserved = on_disk(node.usage[Measure::Bytes].saturating_add(node.bytes_out));
             let used_bytes = disk.used_bytes.saturating_add(on_disk(bytes_in)).max(reserved);
-            node.room = DiskFacts { used_bytes, ..disk }.room(self.facts.settings.disk_fill_percent);
+            node.headroom = DiskFacts { used_bytes, ..disk }.headroom(self.facts.settings.disk_fill_percent);
         }
         self.scale = Scale::new(total, self.nodes.iter().filter(|node| !node.is_leaving()).count());
         self
@@ -138,10 +138,10 @@ impl<'a> Node<'a> {
         Self {
             is_registered: matches!(facts, Cow::Borrowed(_)),
             facts,
-            held: Amounts::default(),
+            usage: Amounts::default(),
             leaders: 0,
             query_load: 0,
-            room: Some(u64::MAX),
+            headroom: Some(u64::MAX),
             moves_in: 0,
             moves_out: 0,
             bytes_out: 0,

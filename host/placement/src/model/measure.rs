@@ -42,7 +42,7 @@ impl Measure {
 pub(crate) struct Amounts([u64; 3]);
 
 impl Amounts {
-    pub(crate) fn of_replica(bytes: u64, load: u64) -> Self {
+    pub(crate) fn for_replica(bytes: u64, load: u64) -> Self {
         Self([bytes, 1, load])
     }
 }
@@ -87,14 +87,14 @@ impl Scale {
     }
 
     /// Returns the dot product of the scaled amounts.
-    pub(crate) fn product(&self, one: Amounts, other: Amounts) -> f64 {
-        (0..self.0.len()).map(|index| self.0[index] * one.0[index] as f64 * other.0[index] as f64).sum()
+    pub(crate) fn dot_product(&self, left: Amounts, right: Amounts) -> f64 {
+        (0..self.0.len()).map(|index| self.0[index] * left.0[index] as f64 * right.0[index] as f64).sum()
     }
 
     /// Returns the benefit of moving `weight` between two nodes: half of the reduction in the sum of the
     /// squares of all nodes' scaled amounts.
     pub(crate) fn gain(&self, weight: Amounts, mut from: Amounts, to: Amounts) -> f64 {
         from -= weight;
-        self.product(weight, from) - self.product(weight, to)
+        self.dot_product(weight, from) - self.dot_product(weight, to)
     }
 }

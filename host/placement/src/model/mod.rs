@@ -11,7 +11,7 @@ pub(crate) use measure::{Amounts, Measure, Scale};
 pub(crate) use pools::{Filter, Pool, Pools};
 
 use crate::{
-    ClusterFacts, GroupFacts, NodeFacts, NodeFigures,
+    ClusterFacts, GroupFacts, NodeFacts, NodeStats,
     topology::{Crowding, Peers},
 };
 use quorate_types::{MemberRole, NodeId};
@@ -27,19 +27,19 @@ pub(crate) struct Model<'a> {
     pub(crate) moves_left: u32,
     pub(crate) moves_per_node_max: u32,
     /// The desired members of all groups. Each group refers to its range of this list.
-    seats: Vec<Seat>,
+    assignments: Vec<Assignment>,
 }
 
 pub(crate) struct Node<'a> {
     pub(crate) facts: Cow<'a, NodeFacts>,
     pub(crate) is_registered: bool,
-    pub(crate) held: Amounts,
+    pub(crate) usage: Amounts,
     /// The number of active groups that the node leads.
     pub(crate) leaders: u64,
     pub(crate) query_load: u64,
     /// The size of the largest state that still fits on the disk, or `None` if the disk is over the fill
     /// limit.
-    pub(crate) room: Option<u64>,
+    pub(crate) headroom: Option<u64>,
     pub(crate) moves_in: u32,
     pub(crate) moves_out: u32,
     /// The total size of the states that are moving off the node.
@@ -59,12 +59,12 @@ pub(crate) struct Group<'a> {
     pub(crate) is_movable: bool,
     is_changing: bool,
     weight: Amounts,
-    seats: Range<usize>,
+    assignments: Range<usize>,
 }
 
 /// A desired member of a group: its node index and role.
 #[derive(Clone, Copy)]
-pub(crate) struct Seat {
+pub(crate) struct Assignment {
     pub(crate) node: usize,
     pub(crate) role: MemberRole,
 }
@@ -73,7 +73,7 @@ pub(crate) struct Seat {
 #[derive(Clone, Copy)]
 pub(crate) struct Replica {
     pub(crate) group: usize,
-    pub(crate) seat: Seat,
+    pub(crate) assignment: Assignment,
     pub(crate) weight: Amounts,
     pub(crate) pool: Pool,
     pub(crate) peers: Peers,
@@ -81,7 +81,7 @@ pub(crate) struct Replica {
 
 impl Node<'_> {
     pub(crate) fn is_target(&self) -> bool {
-        self.facts.accepts_replicas() && self.room.is_some()
+        self.facts.accepts_replicas() && self.headroom.is_some()
     }
 
     /// Returns whether repair or a drain is removing the node's replicas.
@@ -89,17 +89,17 @@ impl Node<'_> {
         self.facts.is_dead() || self.facts.is_draining()
     }
 
-    pub(crate) fn has_room_for(&self, weight: Amounts) -> bool {
-        self.room >= Some(weight[Measure::Bytes])
+    pub(crate) fn has_space_for(&self, weight: Amounts) -> bool {
+        self.headroom >= Some(weight[Measure::Bytes])
     }
 
-    pub(crate) fn figures(&self) -> NodeFigures {
-        NodeFigures {
+    pub(crate) fn stats(&self) -> NodeStats {
+        NodeStats {
             node: self.facts.id,
-            replicas: self.held[Measure::Count],
+            replicas: self.usage[Measure::Count],
             leaders: self.leaders,
-            bytes: self.held[Measure::Bytes],
-            command_load: self.held[Measure::Load],
+            bytes: self.usage[Measure::Bytes],
+            command_load: self.usage[Measure::Load],
             query_load: self.query_load,
         }
     }
@@ -107,7 +107,7 @@ impl Node<'_> {
 
 impl Group<'_> {
     pub(crate) fn weight(&self, role: MemberRole) -> Amounts {
-        if role.is_witness() { Amounts::of_replica(0, 0) } else { self.weight }
+        if role.is_witness() { Amounts::for_replica(0, 0) } else { self.weight }
     }
 }
 
@@ -125,29 +125,29 @@ impl Model<'_> {
     }
 
     /// Returns the group's desired members before this plan.
-    pub(crate) fn seats(&self, group: usize) -> &[Seat] {
-        &self.seats[self.groups[group].seats.clone()]
+    pub(crate) fn assignments(&self, group: usize) -> &[Assignment] {
+        &self.assignments[self.groups[group].assignments.clone()]
     }
 
-    pub(crate) fn seat_on(&self, group: usize, node: usize) -> Option<Seat> {
-        self.seats(group).iter().copied().find(|seat| seat.node == node)
+    pub(crate) fn assignment_on(&self, group: usize, node: usize) -> Option<Assignment> {
+        self.assignments(group).iter().copied().find(|assignment| assignment.node == node)
     }
 
     /// Returns the members that stay when `assignment` moves, except for members on dead or draining nodes.
-    fn others(&self, group: usize, seat: Seat) -> impl Iterator<Item = &Seat> {
-        self.seats(group)
+    fn remaining_members(&self, group: usize, assignment: Assignment) -> impl Iterator<Item = &Assignment> {
+        self.assignments(group)
             .iter()
-            .filter(move |other| other.node != seat.node && !self.nodes[other.node].is_leaving())
+            .filter(move |other| other.node != assignment.node && !self.nodes[other.node].is_leaving())
     }
 
-    pub(crate) fn replica(&self, group: usize, seat: Seat) -> Replica {
+    pub(crate) fn replica(&self, group: usize, assignment: Assignment) -> Replica {
         let mut pool = self.groups[group].pool;
         pool.lead = Filter::ANY;
-        if seat.role.is_witness() {
+        if assignment.role.is_witness() {
             pool.engine = Filter::ANY;
         }
-        let peers = Peers::new(seat.role, self.others(group, seat).map(|other| (other.node, other.role)));
-        Replica { group, seat, weight: self.groups[group].weight(seat.role), pool, peers }
+        let peers = Peers::new(assignment.role, self.remaining_members(group, assignment).map(|other| (other.node, other.role)));
+        Replica { group, assignment, weight: self.groups[group].weight(assignment.role), pool, peers }
     }
 
     pub(crate) fn crowding(&self, replica: &Replica, node: usize) -> Crowding {
@@ -162,28 +162,28 @@ impl Model<'_> {
     /// Returns whether the group's leader preference depends on this replica's node, because no other voter
     /// can meet it.
     pub(crate) fn decides_preference(&self, replica: &Replica) -> bool {
-        let Replica { group, seat, .. } = *replica;
-        let can_meet = |other: &Seat| {
+        let Replica { group, assignment, .. } = *replica;
+        let can_meet = |other: &Assignment| {
             other.role == MemberRole::Voter
                 && self.is_preferred(group, other.node)
                 && !self.groups[group].facts.outranked.contains(&self.id(other.node))
         };
         self.groups[group].pool.lead != Filter::ANY
-            && seat.role == MemberRole::Voter
-            && !self.others(group, seat).any(can_meet)
+            && assignment.role == MemberRole::Voter
+            && !self.remaining_members(group, assignment).any(can_meet)
     }
 
     /// Whether the node has a replica of the group, including one that is being added or removed.
-    pub(crate) fn holds(&self, group: usize, node: usize) -> bool {
+    pub(crate) fn has_replica(&self, group: usize, node: usize) -> bool {
         let Group { facts, is_changing, .. } = self.groups[group];
         let is_being_removed = |id: NodeId| {
             facts.members.iter().any(|member| member.node == id)
                 || facts.change.as_ref().is_some_and(|change| change.leaving.contains(&id))
         };
-        self.seat_on(group, node).is_some() || (is_changing && is_being_removed(self.id(node)))
+        self.assignment_on(group, node).is_some() || (is_changing && is_being_removed(self.id(node)))
     }
 
-    pub(crate) fn has_failed(&self, group: usize, node: usize) -> bool {
+    pub(crate) fn is_failed_target(&self, group: usize, node: usize) -> bool {
         self.groups[group].facts.failed_targets.contains(&self.id(node))
     }
 
@@ -193,18 +193,18 @@ impl Model<'_> {
     }
 
     /// Counts the group's current voters whose node and role satisfy `matches`.
-    pub(crate) fn voters_where(
+    pub(crate) fn count_voters(
         &self,
         group: usize,
         matches: impl Fn(&NodeFacts, MemberRole) -> bool,
     ) -> usize {
-        let counts = |seat: &Seat| seat.role.votes() && matches(&self.nodes[seat.node].facts, seat.role);
+        let counts = |assignment: &Assignment| assignment.role.votes() && matches(&self.nodes[assignment.node].facts, assignment.role);
         if !self.groups[group].is_changing {
-            return self.seats(group).iter().filter(|seat| counts(seat)).count();
+            return self.assignments(group).iter().filter(|assignment| counts(assignment)).count();
         }
         let members = self.groups[group].facts.members.iter();
         members
-            .filter_map(|member| Some(Seat { node: self.index(member.node)?, role: member.role }))
+            .filter_map(|member| Some(Assignment { node: self.index(member.node)?, role: member.role }))
             .filter(counts)
             .count()
     }
@@ -213,22 +213,22 @@ impl Model<'_> {
     /// has a leader, which may reach them although the driver cannot. Dead nodes never count, because a
     /// hibernating leader does not notice that its followers have died.
     pub(crate) fn has_quorum(&self, group: usize) -> bool {
-        let is_led = self.groups[group].leader.is_some();
-        let reachable = self.voters_where(group, |node, _| node.is_live() || (is_led && !node.is_dead()));
-        reachable * 2 > self.voters_where(group, |_, _| true)
+        let has_leader = self.groups[group].leader.is_some();
+        let reachable = self.count_voters(group, |node, _| node.is_live() || (has_leader && !node.is_dead()));
+        reachable * 2 > self.count_voters(group, |_, _| true)
     }
 
     /// Accounts for a planned move.
     pub(crate) fn apply_move(&mut self, replica: &Replica, to: usize) {
         let bytes = replica.weight[Measure::Bytes];
-        let source = &mut self.nodes[replica.seat.node];
-        source.held -= replica.weight;
+        let source = &mut self.nodes[replica.assignment.node];
+        source.usage -= replica.weight;
         source.moves_out += 1;
         source.bytes_out = source.bytes_out.saturating_add(bytes);
         let target = &mut self.nodes[to];
-        target.held += replica.weight;
+        target.usage += replica.weight;
         target.moves_in += 1;
-        target.room = target.room.and_then(|room| room.checked_sub(bytes));
+        target.headroom = target.headroom.and_then(|headroom| headroom.checked_sub(bytes));
         self.moves_left = self.moves_left.saturating_sub(1);
     }
 }

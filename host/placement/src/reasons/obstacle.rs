@@ -14,7 +14,7 @@ pub enum Obstacle {
     /// An earlier replica of the group is still being removed from the node.
     RemovalPending,
     OtherEngine,
-    NoRoom {
+    NoSpace {
         limit_percent: u32,
     },
     WorseSpread {
@@ -56,7 +56,7 @@ impl Obstacle {
             Self::Closed => "closed",
             Self::RemovalPending => "removal-pending",
             Self::OtherEngine => "other-engine",
-            Self::NoRoom { .. } => "no-room",
+            Self::NoSpace { .. } => "no-room",
             Self::WorseSpread { .. } => "worse-spread",
             Self::Unlabelled { .. } => "unlabelled",
             Self::RecentFailure => "recent-failure",
@@ -81,7 +81,7 @@ impl fmt::Display for Obstacle {
             Self::Closed => formatter.write_str("the node accepts no new replicas"),
             Self::RemovalPending => formatter.write_str("the node's earlier replica is still being removed"),
             Self::OtherEngine => formatter.write_str("the node runs a version with a different engine"),
-            Self::NoRoom { limit_percent } => write!(
+            Self::NoSpace { limit_percent } => write!(
                 formatter,
                 "the disk would be over {limit_percent}% full, including space reserved for snapshots"
             ),

@@ -84,7 +84,7 @@ pub enum Problem {
         first: GroupId,
     },
     /// A problem in a range other than the one being explained.
-    OfRange {
+    InRange {
         range: GroupId,
         problem: Box<Problem>,
     },
@@ -122,7 +122,7 @@ impl Problem {
             Self::ReshardingInFlight => "resharding-in-flight",
             Self::ReshardingFailed { .. } => "resharding-failed",
             Self::Sharded { .. } => "sharded",
-            Self::OfRange { problem, .. } => problem.name(),
+            Self::InRange { problem, .. } => problem.name(),
         }
     }
 
@@ -211,7 +211,7 @@ impl fmt::Display for Problem {
                 "the group has {}; the size and the loads are totals, and the nodes are those of range {first}",
                 count_text(*ranges as u64, "range")
             ),
-            Self::OfRange { range, problem } => write!(formatter, "range {range}: {problem}"),
+            Self::InRange { range, problem } => write!(formatter, "range {range}: {problem}"),
             Self::ChangeInFlight => formatter.write_str("a membership change is in flight"),
             Self::NotActive => formatter.write_str(
                 "the group is deleted or being imported, so its replicas move only for repair or a drain",

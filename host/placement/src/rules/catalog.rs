@@ -40,11 +40,11 @@ pub(crate) fn plan(planner: &mut Planner<'_>, is_stable: bool) {
             reason,
         });
     } else if catalog.wanted.is_some() {
-        planner.wait(Wait::CatalogChange);
+        planner.record_wait(Wait::CatalogChange);
     } else if let Some(node) = voters.nodes.iter().find(|node| {
         voters.facts(**node).is_draining() || (voters.facts(**node).is_dead() && !planner.drains_only)
     }) {
-        planner.wait(Wait::NoCatalogVoter { replacing: model.id(*node) });
+        planner.record_wait(Wait::NoCatalogVoter { replacing: model.id(*node) });
     }
 }
 
@@ -88,7 +88,7 @@ impl<'a> Voters<'a> {
     }
 
     /// Returns whether the node was requested as a voter but has not been promoted yet.
-    fn is_newcomer(&self, node: usize) -> bool {
+    fn is_pending_voter(&self, node: usize) -> bool {
         !self.model.facts.catalog.voters.contains(&self.model.id(node))
     }
 
@@ -122,7 +122,7 @@ impl<'a> Voters<'a> {
     }
 
     /// Returns the best node to add to `voters`.
-    fn newcomer(&self, voters: &[usize], accepts_cold: bool) -> Option<usize> {
+    fn best_candidate(&self, voters: &[usize], accepts_cold: bool) -> Option<usize> {
         let others =
             (0..self.model.nodes.len()).filter(|node| !voters.contains(node) && !self.nodes.contains(node));
         let eligible = others.filter(|node| {
@@ -133,7 +133,7 @@ impl<'a> Voters<'a> {
 
     fn replace(&self, voter: usize, accepts_cold: bool) -> Option<Vec<usize>> {
         let mut nodes = self.without(voter);
-        nodes.push(self.newcomer(&nodes, accepts_cold)?);
+        nodes.push(self.best_candidate(&nodes, accepts_cold)?);
         Some(nodes)
     }
 
@@ -142,10 +142,10 @@ impl<'a> Voters<'a> {
     fn repair(&self) -> Option<Change> {
         let catalog = &self.model.facts.catalog;
         let dead = *self.nodes.iter().find(|node| {
-            self.facts(**node).is_dead() && (catalog.wanted.is_none() || self.is_newcomer(**node))
+            self.facts(**node).is_dead() && (catalog.wanted.is_none() || self.is_pending_voter(**node))
         })?;
         let current = || catalog.voters.iter().filter_map(|id| self.model.index(*id)).collect();
-        let nodes = self.replace(dead, false).or_else(|| self.is_newcomer(dead).then(current))?;
+        let nodes = self.replace(dead, false).or_else(|| self.is_pending_voter(dead).then(current))?;
         let live = self.nodes.iter().filter(|node| self.facts(**node).is_live()).count();
         let reason =
             format!("node {} is dead; {live} of {} voters are live", self.model.id(dead), self.nodes.len());
@@ -157,7 +157,7 @@ impl<'a> Voters<'a> {
         let voter = *self
             .nodes
             .iter()
-            .find(|node| self.facts(**node).is_draining() && (!is_changing || self.is_newcomer(**node)))?;
+            .find(|node| self.facts(**node).is_draining() && (!is_changing || self.is_pending_voter(**node)))?;
         let nodes = self.after_drain(voter)?;
         let reason = format!(
             "node {} is draining; the catalog continues with {}",
@@ -190,10 +190,10 @@ impl<'a> Voters<'a> {
         VOTER_COUNTS.into_iter().filter(|count| *count > self.nodes.len()).find_map(|count| {
             let mut nodes = self.nodes.clone();
             while nodes.len() < count {
-                nodes.push(self.newcomer(&nodes, false)?);
+                nodes.push(self.best_candidate(&nodes, false)?);
             }
             let widest = self.topology.levels.first();
-            let labelled = nodes.iter().filter(|node| !self.topology.is_unlabelled(**node));
+            let labelled = nodes.iter().filter(|node| !self.topology.is_unlabeled(**node));
             let zones: BTreeSet<_> = labelled.filter_map(|node| Some(widest?.domains[*node])).collect();
             // Five voters of which three share a zone are less safe than three voters in three zones.
             if zones.len() >= SAFE_DOMAINS_MIN && !self.survives_any_zone(&nodes) {
@@ -207,12 +207,12 @@ impl<'a> Voters<'a> {
         })
     }
 
-    fn together(&self, node: usize, voters: &[usize]) -> usize {
-        voters.iter().filter(|voter| self.topology.are_together(node, **voter)).count()
+    fn voters_in_zone(&self, node: usize, voters: &[usize]) -> usize {
+        voters.iter().filter(|voter| self.topology.share_domain(node, **voter)).count()
     }
 
     fn survives_any_zone(&self, voters: &[usize]) -> bool {
-        voters.iter().all(|node| self.together(*node, voters) * 2 < voters.len())
+        voters.iter().all(|node| self.voters_in_zone(*node, voters) * 2 < voters.len())
     }
 
     fn spread(&self) -> Option<Change> {
@@ -220,7 +220,7 @@ impl<'a> Voters<'a> {
             .nodes
             .iter()
             .copied()
-            .filter(|node| self.facts(*node).accepts_replicas() && self.together(*node, &self.nodes) > 1);
+            .filter(|node| self.facts(*node).accepts_replicas() && self.voters_in_zone(*node, &self.nodes) > 1);
         let swaps = crowded.filter_map(|voter| {
             let nodes = self.replace(voter, false)?;
             let (before, after) = (self.crowding(voter, &self.nodes), self.crowding(*nodes.last()?, &nodes));

@@ -3,7 +3,7 @@
 use crate::{
     GroupPhase, NodeIntent, Wait,
     facts::DISK_BYTES_PER_STATE_BYTE,
-    model::{Measure, Model, Node, Seat, only_in},
+    model::{Measure, Model, Node, Assignment, only_in},
     plan::Planner,
     reasons::{bytes_text, count_text},
     topology::Crowding,
@@ -43,37 +43,37 @@ pub(crate) fn repair(planner: &mut Planner<'_>) {
         {
             continue;
         }
-        let dead = || model.seats(index).iter().filter(|seat| model.nodes[seat.node].facts.is_dead());
+        let dead = || model.assignments(index).iter().filter(|assignment| model.nodes[assignment.node].facts.is_dead());
         // A change cannot complete while it waits for a dead node to catch up, so such new members are
         // replaced first.
-        let is_blocking = |seat: &Seat| {
+        let is_blocking = |assignment: &Assignment| {
             group.facts.change.is_some()
-                && seat.role.votes()
-                && group.facts.members.iter().all(|member| member.node != model.id(seat.node))
+                && assignment.role.votes()
+                && group.facts.members.iter().all(|member| member.node != model.id(assignment.node))
         };
         let is_blocked = dead().any(is_blocking);
-        for seat in dead().filter(|seat| !is_blocked || is_blocking(seat)) {
-            queue.push((urgency(model, index, *seat), index, *seat));
+        for assignment in dead().filter(|assignment| !is_blocked || is_blocking(assignment)) {
+            queue.push((urgency(model, index, *assignment), index, *assignment));
         }
     }
     queue.sort_by_key(|(urgency, ..)| *urgency);
     let (mut stranded, mut waiting) = (0, 0);
-    for (_, group, seat) in queue {
+    for (_, group, assignment) in queue {
         if planner.model.groups[group].is_decided || awaits_leader(planner, group) {
             continue;
         }
-        let Some(tier) = planner.targets.anywhere(&planner.model, planner.model.replica(group, seat)) else {
+        let Some(tier) = planner.targets.best_unbounded(&planner.model, planner.model.replica(group, assignment)) else {
             stranded += 1;
             continue;
         };
         planner.try_move(&tier, PlacementRule::Repair, |model| {
             let (live, all) =
-                (model.voters_where(group, |node, _| node.is_live()), model.voters_where(group, |_, _| true));
-            format!("node {} is dead; {live} of {all} voters are live", model.id(seat.node))
+                (model.count_voters(group, |node, _| node.is_live()), model.count_voters(group, |_, _| true));
+            format!("node {} is dead; {live} of {all} voters are live", model.id(assignment.node))
         });
         waiting += usize::from(!planner.model.groups[group].is_decided);
     }
-    note_stranded(planner, PlacementRule::Repair, stranded);
+    record_stranded(planner, PlacementRule::Repair, stranded);
     preempt(planner, waiting);
 }
 
@@ -109,12 +109,12 @@ fn preempt(planner: &mut Planner<'_>, mut waiting: usize) {
 }
 
 /// Returns the sort key for repairs. A lower key is more urgent.
-pub(crate) fn urgency(model: &Model<'_>, group: usize, seat: Seat) -> impl Ord + Copy + use<> {
-    let quorum = model.voters_where(group, |_, _| true) / 2 + 1;
-    let spare_voters = model.voters_where(group, |node, _| node.is_live()).saturating_sub(quorum);
-    let copies = model.voters_where(group, |node, role| node.is_live() && role == MemberRole::Voter);
+pub(crate) fn urgency(model: &Model<'_>, group: usize, assignment: Assignment) -> impl Ord + Copy + use<> {
+    let quorum = model.count_voters(group, |_, _| true) / 2 + 1;
+    let spare_voters = model.count_voters(group, |node, _| node.is_live()).saturating_sub(quorum);
+    let copies = model.count_voters(group, |node, role| node.is_live() && role == MemberRole::Voter);
     let is_deleted = model.groups[group].facts.phase == GroupPhase::Deleted;
-    (is_deleted, !seat.role.votes(), spare_voters, copies, seat.role.is_witness())
+    (is_deleted, !assignment.role.votes(), spare_voters, copies, assignment.role.is_witness())
 }
 
 /// Empties the nodes whose drain an operator requested.
@@ -130,7 +130,7 @@ pub(crate) fn drain(planner: &mut Planner<'_>) {
         groups.sort_by_key(|group| planner.model.groups[*group].facts.phase == GroupPhase::Deleted);
         for group in groups {
             let model = &planner.model;
-            let Some(seat) = model.seat_on(group, node) else { continue };
+            let Some(assignment) = model.assignment_on(group, node) else { continue };
             // A change in flight finishes first, unless it is an operator's and may be stuck on this node.
             let change = model.groups[group].facts.change.as_ref();
             let is_busy =
@@ -142,19 +142,19 @@ pub(crate) fn drain(planner: &mut Planner<'_>) {
                 continue;
             }
             let model = &planner.model;
-            match planner.targets.anywhere(model, model.replica(group, seat)) {
+            match planner.targets.best_unbounded(model, model.replica(group, assignment)) {
                 None => stranded += 1,
-                Some(_) if model.nodes[node].moves_out >= at_once => planner.wait(Wait::MoveSlots),
+                Some(_) if model.nodes[node].moves_out >= at_once => planner.record_wait(Wait::MoveSlots),
                 Some(tier) => planner.try_move(&tier, PlacementRule::Drain, |model| {
-                    let left = count_text(model.nodes[node].held[Measure::Count], "replica");
+                    let left = count_text(model.nodes[node].usage[Measure::Count], "replica");
                     format!("node {} is draining and has {left} left", model.id(node))
                 }),
             }
         }
     }
-    note_stranded(planner, PlacementRule::Drain, stranded);
+    record_stranded(planner, PlacementRule::Drain, stranded);
     if planner.plan.counts.without_quorum > 0 {
-        planner.wait(Wait::NoQuorum { groups: planner.plan.counts.without_quorum });
+        planner.record_wait(Wait::NoQuorum { groups: planner.plan.counts.without_quorum });
     }
 }
 
@@ -191,10 +191,10 @@ fn relieve_disk(planner: &mut Planner<'_>, node: usize, percent: u64) {
     let model = &planner.model;
     let mut queue = Vec::new();
     for group in model.nodes[node].groups.iter().copied().filter(|group| model.groups[*group].is_movable) {
-        let Some(seat) = model.seat_on(group, node) else { continue };
-        let replica = model.replica(group, seat);
+        let Some(assignment) = model.assignment_on(group, node) else { continue };
+        let replica = model.replica(group, assignment);
         if replica.weight[Measure::Bytes] > 0
-            && let Some(tier) = planner.targets.within(model, replica, Crowding::MAX)
+            && let Some(tier) = planner.targets.best_within(model, replica, Crowding::MAX)
         {
             queue.push((tier.crowding > model.crowding(&replica, node), tier));
         }
@@ -202,7 +202,7 @@ fn relieve_disk(planner: &mut Planner<'_>, node: usize, percent: u64) {
     queue.sort_by_key(|(is_worse, tier)| (*is_worse, Reverse(tier.replica.weight[Measure::Bytes])));
     for (_, tier) in queue {
         // Earlier moves may have used up the targets' disk space.
-        let Some(tier) = planner.targets.within(&planner.model, tier.replica, tier.crowding) else {
+        let Some(tier) = planner.targets.best_within(&planner.model, tier.replica, tier.crowding) else {
             continue;
         };
         planner.try_move(&tier, PlacementRule::Disk, |model| {
@@ -225,13 +225,13 @@ fn relieve_disk(planner: &mut Planner<'_>, node: usize, percent: u64) {
 fn awaits_leader(planner: &mut Planner<'_>, group: usize) -> bool {
     let is_leaderless = planner.model.groups[group].leader.is_none();
     if is_leaderless {
-        planner.wait(Wait::Election);
+        planner.record_wait(Wait::Election);
     }
     is_leaderless
 }
 
-fn note_stranded(planner: &mut Planner<'_>, rule: PlacementRule, replicas: u64) {
+fn record_stranded(planner: &mut Planner<'_>, rule: PlacementRule, replicas: u64) {
     if replicas > 0 {
-        planner.wait(Wait::NoTarget { rule, replicas });
+        planner.record_wait(Wait::NoTarget { rule, replicas });
     }
 }

@@ -120,9 +120,9 @@ impl LeaderGraph {
 
     fn search(&self, origin: usize, visited: &mut [bool]) -> Option<Transfer> {
         let leaders = |node: usize| self.nodes[node].leaders;
-        let enough =
+        let leaders_min =
             leaders(origin).saturating_sub(Measure::Count.margin(leaders(origin), self.tolerance_percent));
-        let order = |one: &Transfer| (leaders(one.edge.to), Reverse(leaders(one.from)), one.edge.query_load);
+        let order = |candidate: &Transfer| (leaders(candidate.edge.to), Reverse(leaders(candidate.from)), candidate.edge.query_load);
         visited[origin] = true;
         let mut layer = vec![origin];
         let mut best: Option<Transfer> = None;
@@ -133,7 +133,7 @@ impl LeaderGraph {
                         continue;
                     }
                     let transfer = Transfer { origin, from, edge: *edge };
-                    if leaders(edge.to) >= enough {
+                    if leaders(edge.to) >= leaders_min {
                         visited[edge.to] = true;
                         layer.push(edge.to);
                     } else if best.is_none_or(|best| order(&transfer) < order(&best)) {

@@ -2,8 +2,8 @@
 
 use super::leader_graph::{Edge, LeaderGraph, Transfer, Vertex};
 use crate::{
-    ClusterFacts, GroupPhase, HandOver, LeaderHold, NodeFacts, Rebalance, Wait,
-    model::{Model, Seat},
+    ClusterFacts, GroupPhase, PlannedTransfer, LeaderHold, NodeFacts, Rebalance, Wait,
+    model::{Model, Assignment},
     plan::Planner,
     reasons::load_text,
 };
@@ -20,21 +20,21 @@ fn successors<'m>(
     model: &'m Model<'_>,
     group: usize,
     leader: usize,
-    is_able: impl Fn(&NodeFacts) -> bool + Copy + 'm,
+    can_take_over: impl Fn(&NodeFacts) -> bool + Copy + 'm,
 ) -> impl Iterator<Item = usize> + 'm {
     let facts = model.groups[group].facts;
-    let is_eligible = move |seat: &&Seat| {
+    let is_eligible = move |seat: &&Assignment| {
         let node = &model.nodes[seat.node].facts;
         seat.role == MemberRole::Voter
             && seat.node != leader
-            && is_able(node)
+            && can_take_over(node)
             && !facts.outranked.contains(&node.id)
             && !facts.lagging.contains(&node.id)
     };
-    let eligible = model.seats(group).iter().filter(is_eligible).map(|seat| seat.node);
-    let is_met =
+    let eligible = model.assignments(group).iter().filter(is_eligible).map(|seat| seat.node);
+    let can_meet_preference =
         model.is_preferred(group, leader) || eligible.clone().any(|node| model.is_preferred(group, node));
-    eligible.filter(move |node| !is_met || model.is_preferred(group, *node))
+    eligible.filter(move |node| !can_meet_preference || model.is_preferred(group, *node))
 }
 
 /// Returns the group's leader, if the driver may replace it now. An outranked leader is excluded, because it
@@ -64,7 +64,7 @@ fn transfer(
     reason: String,
 ) -> bool {
     if planner.transfers_left == 0 {
-        planner.wait(Wait::TransferRate);
+        planner.record_wait(Wait::TransferRate);
         return false;
     }
     planner.transfers_left -= 1;
@@ -86,7 +86,7 @@ pub(crate) fn preferred_successor(model: &Model<'_>, group: usize, leader: usize
     preferred.min_by_key(|node| (model.nodes[*node].leaders, *node))
 }
 
-pub(crate) fn prefer(planner: &mut Planner<'_>) {
+pub(crate) fn apply_preferences(planner: &mut Planner<'_>) {
     for group in 0..planner.model.groups.len() {
         let model = &planner.model;
         if model.groups[group].leader.is_some_and(|leader| !model.is_preferred(group, leader))
@@ -136,9 +136,9 @@ fn graph(model: &Model<'_>) -> LeaderGraph {
         }
     }
     let total_load = nodes.iter().map(|node| node.query_load).fold(0, u64::saturating_add);
-    let sharing =
+    let eligible_nodes =
         model.nodes.iter().filter(|node| receives_leaders(&node.facts) && !node.groups.is_empty()).count();
-    LeaderGraph::new(nodes, total_load / sharing.max(1) as u64, model.facts.settings.tolerance_percent)
+    LeaderGraph::new(nodes, total_load / eligible_nodes.max(1) as u64, model.facts.settings.tolerance_percent)
 }
 
 fn load_reason(model: &Model<'_>, Transfer { from, edge, .. }: Transfer) -> String {
@@ -150,12 +150,12 @@ fn load_reason(model: &Model<'_>, Transfer { from, edge, .. }: Transfer) -> Stri
 
 fn count_reason(model: &Model<'_>, Transfer { origin, from, edge }: Transfer) -> String {
     let (high, low) = (model.nodes[origin].leaders, model.nodes[edge.to].leaders);
-    let figures =
+    let summary =
         format!("node {} leads {high} groups and node {} leads {low}", model.id(origin), model.id(edge.to));
     if origin == from {
-        figures
+        summary
     } else {
-        format!("{figures}; a chain of transfers connects them through node {}", model.id(from))
+        format!("{summary}; a chain of transfers connects them through node {}", model.id(from))
     }
 }
 
@@ -170,9 +170,9 @@ pub fn rebalance_leaders(
     transfers_max: usize,
 ) -> Rebalance {
     let model = Model::new(facts);
-    let is_able = |node: &NodeFacts| node.is_live() && node.can_lead && !node.is_draining();
+    let can_take_over = |node: &NodeFacts| node.is_live() && node.can_lead && !node.is_draining();
     let mut nodes = vec![Vertex::default(); model.nodes.len()];
-    let mut takes_part = vec![false; nodes.len()];
+    let mut participates = vec![false; nodes.len()];
     for (index, group) in model.groups.iter().enumerate() {
         let Some(leader) =
             group.leader.filter(|_| group.facts.phase == GroupPhase::Active && selected(group.facts.id))
@@ -180,22 +180,22 @@ pub fn rebalance_leaders(
             continue;
         };
         nodes[leader].leaders += 1;
-        takes_part[leader] = true;
-        for to in successors(&model, index, leader, is_able).filter(|_| group.facts.change.is_none()) {
+        participates[leader] = true;
+        for to in successors(&model, index, leader, can_take_over).filter(|_| group.facts.change.is_none()) {
             nodes[leader].edges.push(Edge { group: index, to, query_load: 0 });
-            takes_part[to] = true;
+            participates[to] = true;
         }
     }
     let leaders =
-        (0..nodes.len()).filter(|node| takes_part[*node]).map(|node| (model.id(node), nodes[node].leaders));
-    let mut rebalance = Rebalance { leaders: leaders.collect(), hand_overs: Vec::new() };
+        (0..nodes.len()).filter(|node| participates[*node]).map(|node| (model.id(node), nodes[node].leaders));
+    let mut rebalance = Rebalance { leaders: leaders.collect(), transfers: Vec::new() };
     let mut graph = LeaderGraph::new(nodes, 0, 0);
-    while rebalance.hand_overs.len() < transfers_max
+    while rebalance.transfers.len() < transfers_max
         && let Some(next) = graph.next_by_count()
     {
         graph.apply(next);
         let group = model.groups[next.edge.group].facts.id;
-        rebalance.hand_overs.push(HandOver { group, from: model.id(next.from), to: model.id(next.edge.to) });
+        rebalance.transfers.push(PlannedTransfer { group, from: model.id(next.from), to: model.id(next.edge.to) });
     }
     rebalance
 }

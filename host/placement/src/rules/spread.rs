@@ -3,9 +3,9 @@
 
 use crate::{
     GroupPhase,
-    model::{Filter, Measure, Model, Seat},
+    model::{Filter, Measure, Model, Assignment},
     plan::Planner,
-    targets::{Targets, Tier},
+    targets::{Targets, TargetTier},
     topology::Crowding,
 };
 use quorate_types::{MemberRole, PlacementRule};
@@ -20,7 +20,7 @@ pub(crate) fn badly_spread(planner: &mut Planner<'_>) -> Vec<usize> {
         if !group.is_movable && (facts.phase != GroupPhase::Active || facts.placement.is_pinned) {
             continue;
         }
-        let tier = improvement(model, &mut planner.targets, index);
+        let tier = best_improvement(model, &mut planner.targets, index);
         let is_improving = !group.is_movable
             && facts.change.as_ref().is_some_and(|change| change.rule == Some(PlacementRule::Spread));
         planner.plan.counts.badly_spread += u64::from(tier.is_some() || is_improving);
@@ -30,18 +30,18 @@ pub(crate) fn badly_spread(planner: &mut Planner<'_>) -> Vec<usize> {
     found.into_iter().map(|(_, group)| group).collect()
 }
 
-fn gain(model: &Model<'_>, tier: &Tier) -> Crowding {
-    model.crowding(&tier.replica, tier.replica.seat.node) - tier.crowding
+fn gain(model: &Model<'_>, tier: &TargetTier) -> Crowding {
+    model.crowding(&tier.replica, tier.replica.assignment.node) - tier.crowding
 }
 
 /// Counts the voters that are known to be in the same top-level failure domain as `assignment`, including
 /// itself.
-pub(crate) fn voters_around(model: &Model<'_>, group: usize, seat: Seat) -> usize {
+pub(crate) fn voters_in_domain(model: &Model<'_>, group: usize, assignment: Assignment) -> usize {
     let topology = model.pools.topology(model.groups[group].pool);
     model
-        .seats(group)
+        .assignments(group)
         .iter()
-        .filter(|other| other.role.votes() && topology.are_together(seat.node, other.node))
+        .filter(|other| other.role.votes() && topology.share_domain(assignment.node, other.node))
         .count()
 }
 
@@ -49,23 +49,23 @@ pub(crate) fn voters_around(model: &Model<'_>, group: usize, seat: Seat) -> usiz
 ///
 /// A missing label alone triggers no move. Otherwise, labeling the nodes one by one would draw every group to
 /// the first few.
-pub(crate) fn improvement(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Tier> {
-    let crowded = model.seats(group).iter().filter(|seat| {
-        voters_around(model, group, **seat) > 1 && model.nodes[seat.node].facts.accepts_replicas()
+pub(crate) fn best_improvement(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<TargetTier> {
+    let crowded = model.assignments(group).iter().filter(|assignment| {
+        voters_in_domain(model, group, **assignment) > 1 && model.nodes[assignment.node].facts.accepts_replicas()
     });
-    let tiers = crowded.filter_map(|seat| {
-        let replica = model.replica(group, *seat);
-        targets.within(model, replica, model.crowding(&replica, seat.node).checked_sub(1)?)
+    let tiers = crowded.filter_map(|assignment| {
+        let replica = model.replica(group, *assignment);
+        targets.best_within(model, replica, model.crowding(&replica, assignment.node).checked_sub(1)?)
     });
-    tiers.max_by_key(|tier| merit(model, tier))
+    tiers.max_by_key(|tier| move_score(model, tier))
 }
 
 /// Ranks a group's possible moves; higher is better.
-fn merit(model: &Model<'_>, tier: &Tier) -> impl Ord + use<> {
-    let (group, node) = (tier.replica.group, tier.replica.seat.node);
+fn move_score(model: &Model<'_>, tier: &TargetTier) -> impl Ord + use<> {
+    let (group, node) = (tier.replica.group, tier.replica.assignment.node);
     let is_needed = model.decides_preference(&tier.replica) && model.is_preferred(group, node);
     let is_leader = model.groups[group].leader == Some(node);
-    (gain(model, tier), !is_needed, model.nodes[node].held[Measure::Count], !is_leader, node)
+    (gain(model, tier), !is_needed, model.nodes[node].usage[Measure::Count], !is_leader, node)
 }
 
 pub(crate) fn improve(planner: &mut Planner<'_>, badly_spread: &[usize]) {
@@ -74,19 +74,19 @@ pub(crate) fn improve(planner: &mut Planner<'_>, badly_spread: &[usize]) {
             break;
         }
         if planner.model.groups[group].is_movable
-            && let Some(tier) = improvement(&planner.model, &mut planner.targets, group)
+            && let Some(tier) = best_improvement(&planner.model, &mut planner.targets, group)
         {
             planner.try_move(&tier, PlacementRule::Spread, |model| spread_reason(model, &tier));
         }
     }
 }
 
-fn spread_reason(model: &Model<'_>, tier: &Tier) -> String {
-    let (group, node) = (tier.replica.group, tier.replica.seat.node);
+fn spread_reason(model: &Model<'_>, tier: &TargetTier) -> String {
+    let (group, node) = (tier.replica.group, tier.replica.assignment.node);
     let topology = model.pools.topology(tier.replica.pool);
     let key = topology.differing_key(model.crowding(&tier.replica, node), tier.crowding).unwrap_or_default();
-    let voters: Vec<_> = model.seats(group).iter().filter(|seat| seat.role.votes()).collect();
-    let labels = voters.iter().map(|seat| model.nodes[seat.node].facts.label(key).unwrap_or("(none)"));
+    let voters: Vec<_> = model.assignments(group).iter().filter(|assignment| assignment.role.votes()).collect();
+    let labels = voters.iter().map(|assignment| model.nodes[assignment.node].facts.label(key).unwrap_or("(none)"));
     format!(
         "the {} voters have the {key} labels {}; replacing the one on node {} spreads them better",
         voters.len(),
@@ -99,30 +99,30 @@ fn spread_reason(model: &Model<'_>, tier: &Tier) -> String {
 pub(crate) fn lacks_preferred_voter(model: &Model<'_>, group: usize) -> bool {
     model.groups[group].pool.lead != Filter::ANY
         && !model
-            .seats(group)
+            .assignments(group)
             .iter()
-            .any(|seat| seat.role == MemberRole::Voter && model.is_preferred(group, seat.node))
+            .any(|assignment| assignment.role == MemberRole::Voter && model.is_preferred(group, assignment.node))
 }
 
 /// Returns the move that gives the group a voter on a preferred node without worsening its spread.
-pub(crate) fn preferred_move(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Tier> {
+pub(crate) fn preferred_move(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<TargetTier> {
     // Explicit priorities outrank the preference.
     if !lacks_preferred_voter(model, group) || !model.groups[group].facts.outranked.is_empty() {
         return None;
     }
     let voters = model
-        .seats(group)
+        .assignments(group)
         .iter()
-        .filter(|seat| seat.role == MemberRole::Voter && model.nodes[seat.node].facts.accepts_replicas());
-    let tiers = voters.filter_map(|seat| {
-        let mut replica = model.replica(group, *seat);
+        .filter(|assignment| assignment.role == MemberRole::Voter && model.nodes[assignment.node].facts.accepts_replicas());
+    let tiers = voters.filter_map(|assignment| {
+        let mut replica = model.replica(group, *assignment);
         replica.pool = model.groups[group].pool;
-        targets.within(model, replica, model.crowding(&replica, seat.node))
+        targets.best_within(model, replica, model.crowding(&replica, assignment.node))
     });
-    tiers.max_by_key(|tier| merit(model, tier))
+    tiers.max_by_key(|tier| move_score(model, tier))
 }
 
-pub(crate) fn reach_preferred_nodes(planner: &mut Planner<'_>) {
+pub(crate) fn move_to_preferred_nodes(planner: &mut Planner<'_>) {
     for group in 0..planner.model.groups.len() {
         if planner.is_saturated() {
             break;

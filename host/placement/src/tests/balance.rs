@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn new_nodes_get_their_share_in_nearly_the_fewest_moves() {
+fn new_nodes_are_filled_with_near_minimal_moves() {
     let cases =
         [("---", "-"), ("------", "-"), ("----", "----"), ("abcabc", "abc"), ("abcab", "c"), ("abc", "d")];
     for (seed, (zones, joining)) in (0..).zip(cases) {
@@ -18,9 +18,9 @@ fn new_nodes_get_their_share_in_nearly_the_fewest_moves() {
             (cluster.moves, cluster.transfers) = (0, 0);
             cluster.join(joining);
             cluster.settle();
-            assert_near_mean(&cluster.figures(|node| node.replicas));
-            assert_near_mean(&cluster.figures(|node| node.bytes));
-            assert_near_mean(&cluster.figures(|node| node.leaders));
+            assert_near_mean(&cluster.stats(|node| node.replicas));
+            assert_near_mean(&cluster.stats(|node| node.bytes));
+            assert_near_mean(&cluster.stats(|node| node.leaders));
             // The new nodes need at least 90% of the mean.
             let fewest = 0.9 * (240 * joining.len()) as f64 / cluster.facts.nodes.len() as f64;
             let Cluster { moves, transfers, .. } = cluster;
@@ -31,15 +31,15 @@ fn new_nodes_get_their_share_in_nearly_the_fewest_moves() {
 }
 
 #[test]
-fn zones_of_unequal_size_are_balanced_within_themselves() {
+fn unequal_zones_are_balanced_internally() {
     let mut cluster = Cluster::new("abbccc");
     cluster.add_many(120, &[1, 2, 4], |_| ());
     cluster.settle();
-    let replicas = cluster.figures(|node| node.replicas);
+    let replicas = cluster.stats(|node| node.replicas);
     assert_eq!(replicas[0], 120);
     assert_near_mean(&replicas[1..3]);
     assert_near_mean(&replicas[3..]);
-    assert_near_mean(&cluster.figures(|node| node.leaders));
+    assert_near_mean(&cluster.stats(|node| node.leaders));
     assert!(cluster.moves <= 60 + 80, "{}", cluster.moves);
 }
 
@@ -51,8 +51,8 @@ fn large_or_busy_replicas_are_exchanged_for_others() {
         cluster.add_many(4, &[1], edit);
         cluster.add_many(4, &[2], |_| ());
         cluster.settle();
-        assert_near_mean(&cluster.figures(|node| node.bytes + node.command_load));
-        assert_eq!((cluster.figures(|node| node.replicas), cluster.moves), (vec![4, 4], 4));
+        assert_near_mean(&cluster.stats(|node| node.bytes + node.command_load));
+        assert_eq!((cluster.stats(|node| node.replicas), cluster.moves), (vec![4, 4], 4));
     }
 }
 
@@ -77,7 +77,7 @@ fn balancing_waits_for_cooldowns() {
 }
 
 #[test]
-fn decisions_cease_under_noisy_load() {
+fn balancing_converges_under_noisy_load() {
     for seed in 0..10 {
         let (mut cluster, mut random) = (Cluster::new("abcabc"), Random(seed));
         cluster.create(90);

@@ -12,7 +12,7 @@ fn settled(zones: &str, voters: &[u64], edit: impl Fn(&mut Cluster)) -> Vec<u64>
 }
 
 #[test]
-fn the_number_of_voters_follows_the_cluster() {
+fn voter_count_follows_cluster_size() {
     for (nodes, voters) in [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (9, 5)] {
         assert_eq!(settled(&"-".repeat(nodes), &[1], |_| ()).len(), voters);
     }
@@ -38,7 +38,7 @@ fn a_dead_voter_is_replaced_but_never_dropped() {
 }
 
 #[test]
-fn a_drain_shrinks_the_catalog_to_three_voters_at_the_least() {
+fn drain_keeps_at_least_three_catalog_voters() {
     let drain = |cluster: &mut Cluster| cluster.node(2).intent = DRAIN;
     assert_eq!(settled("ababc", &[1, 2, 3, 4, 5], drain), [1, 4, 5]);
     assert_eq!(settled("------", &[1, 2, 3, 4, 5], drain), [1, 3, 4, 5, 6]);
@@ -46,7 +46,7 @@ fn a_drain_shrinks_the_catalog_to_three_voters_at_the_least() {
 }
 
 #[test]
-fn a_change_is_awaited_unless_its_newcomer_is_dead() {
+fn voter_change_is_awaited_unless_new_voter_is_dead() {
     let mut cluster = Cluster::new("---");
     cluster.facts.catalog =
         CatalogFacts { voters: ids(&[1]), wanted: Some(ids(&[1, 2, 3])), ..CatalogFacts::default() };

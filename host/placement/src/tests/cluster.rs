@@ -12,7 +12,7 @@ pub(super) struct Cluster {
     pub(super) transfers: u64,
 }
 
-fn at(id: u64) -> usize {
+fn node_index(id: u64) -> usize {
     usize::try_from(id - 1).unwrap()
 }
 
@@ -35,11 +35,11 @@ impl Cluster {
     }
 
     pub(super) fn node(&mut self, id: u64) -> &mut NodeFacts {
-        &mut self.facts.nodes[at(id)]
+        &mut self.facts.nodes[node_index(id)]
     }
 
     pub(super) fn group(&mut self, id: u64) -> &mut GroupFacts {
-        &mut self.facts.groups[at(id)]
+        &mut self.facts.groups[node_index(id)]
     }
 
     /// Adds a group whose first voter is its leader.
@@ -62,10 +62,10 @@ impl Cluster {
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate> {
-        let candidate = |(node, figures): (&NodeFacts, NodeFigures)| Candidate {
+        let candidate = |(node, stats): (&NodeFacts, NodeStats)| Candidate {
             node: node.clone(),
-            replicas: usize::try_from(figures.replicas).unwrap(),
-            first_choices: usize::try_from(figures.leaders).unwrap(),
+            replicas: usize::try_from(stats.replicas).unwrap(),
+            first_choices: usize::try_from(stats.leaders).unwrap(),
         };
         self.facts.nodes.iter().zip(self.plan().nodes).map(candidate).collect()
     }
@@ -76,8 +76,8 @@ impl Cluster {
         for _ in 0..count {
             let nodes = place(&candidates, &[], creation::wanted(3, &placement)).unwrap();
             let nodes: Vec<u64> = nodes.iter().map(|node| node.0).collect();
-            nodes.iter().for_each(|node| candidates[at(*node)].replicas += 1);
-            candidates[at(nodes[0])].first_choices += 1;
+            nodes.iter().for_each(|node| candidates[node_index(*node)].replicas += 1);
+            candidates[node_index(nodes[0])].first_choices += 1;
             self.add(&nodes);
         }
     }
@@ -95,8 +95,8 @@ impl Cluster {
         moves.collect()
     }
 
-    pub(super) fn figures(&self, figure: fn(&NodeFigures) -> u64) -> Vec<u64> {
-        self.plan().nodes.iter().map(figure).collect()
+    pub(super) fn stats(&self, stat: fn(&NodeStats) -> u64) -> Vec<u64> {
+        self.plan().nodes.iter().map(stat).collect()
     }
 
     /// Counts the pairs of voters that may share a zone. Voters on dead or draining nodes do not count.
@@ -104,7 +104,7 @@ impl Cluster {
         let voters = members
             .iter()
             .filter(|member| member.role.votes())
-            .map(|member| &self.facts.nodes[at(member.node.0)]);
+            .map(|member| &self.facts.nodes[node_index(member.node.0)]);
         let zones: Vec<_> = voters
             .filter(|node| !node.is_dead() && !node.is_draining())
             .map(|node| node.label("zone"))
@@ -149,8 +149,8 @@ impl Cluster {
             PlacementAction::CancelMove => self.group(decision.group.0).change = None,
             PlacementAction::Move { from, to } => self.start_move(decision, from, to),
             PlacementAction::TransferLeader { from, to } => {
-                let (source, target) = (&self.facts.nodes[at(from.0)], &self.facts.nodes[at(to.0)]);
-                let group = &mut self.facts.groups[at(decision.group.0)];
+                let (source, target) = (&self.facts.nodes[node_index(from.0)], &self.facts.nodes[node_index(to.0)]);
+                let group = &mut self.facts.groups[node_index(decision.group.0)];
                 assert!(
                     group.leader == Some(from) && group.change.is_none() && !group.outranked.contains(&to)
                 );
@@ -173,7 +173,7 @@ impl Cluster {
 
     fn start_move(&mut self, decision: &PlacementDecision, from: NodeId, to: NodeId) {
         let (group, target, rule) =
-            (&self.facts.groups[at(decision.group.0)], &self.facts.nodes[at(to.0)], decision.rule);
+            (&self.facts.groups[node_index(decision.group.0)], &self.facts.nodes[node_index(to.0)], decision.rule);
         assert!(group.change.is_none() && group.changes == decision.changes, "{decision:?}");
         assert!(
             target.accepts_replicas() && group.members.iter().all(|member| member.node != to),
@@ -188,7 +188,7 @@ impl Cluster {
         );
         if rule > PlacementRule::Drain {
             assert!(!group.placement.is_pinned && group.phase == GroupPhase::Active, "{decision:?}");
-            assert!(self.facts.nodes[at(from.0)].accepts_replicas(), "{decision:?}");
+            assert!(self.facts.nodes[node_index(from.0)].accepts_replicas(), "{decision:?}");
         }
         if rule > PlacementRule::Disk && group.placement.spread.is_none() {
             assert!(self.zone_pairs(&wanted) <= self.zone_pairs(&group.members), "{decision:?}");
@@ -207,10 +207,10 @@ impl Cluster {
             let Some(change) = group.change.take_if(|_| is_done()) else { continue };
             let (old, new) = group.members.iter().zip(&change.wanted).find(|(old, new)| old != new).unwrap();
             let bytes = if old.role.is_witness() { 0 } else { 3 * group.bytes };
-            if let Some(disk) = &mut nodes[at(old.node.0)].disk {
+            if let Some(disk) = &mut nodes[node_index(old.node.0)].disk {
                 disk.used_bytes = disk.used_bytes.saturating_sub(bytes);
             }
-            if let Some(disk) = &mut nodes[at(new.node.0)].disk {
+            if let Some(disk) = &mut nodes[node_index(new.node.0)].disk {
                 disk.used_bytes += bytes;
                 assert!(
                     disk.used_bytes * 100
@@ -221,7 +221,7 @@ impl Cluster {
                 let voters = change
                     .wanted
                     .iter()
-                    .filter(|member| member.role == MemberRole::Voter && nodes[at(member.node.0)].is_live());
+                    .filter(|member| member.role == MemberRole::Voter && nodes[node_index(member.node.0)].is_live());
                 group.leader = voters.min_by_key(|member| *member == new).map(|member| member.node);
             }
             group.members = change.wanted;
@@ -233,7 +233,7 @@ impl Cluster {
     /// order, and there are no cooldowns to aid convergence.
     #[track_caller]
     pub(super) fn settle(&mut self) {
-        let is_live = |node: NodeId| self.facts.nodes[at(node.0)].is_live();
+        let is_live = |node: NodeId| self.facts.nodes[node_index(node.0)].is_live();
         for group in self.facts.groups.iter_mut().filter(|group| !group.leader.is_some_and(is_live)) {
             let voters = group.members.iter().filter(|member| member.role == MemberRole::Voter);
             group.leader = voters.map(|member| member.node).find(|node| is_live(*node));

@@ -60,7 +60,7 @@ fn random_cluster(seed: u64) -> Cluster {
 
 /// Asserts that no repair, drain or better spread remains, by trying every move of a member to a node that
 /// could certainly take it.
-fn assert_nothing_is_left(cluster: &Cluster, seed: u64) {
+fn assert_no_move_remains(cluster: &Cluster, seed: u64) {
     let nodes = &cluster.facts.nodes;
     let node = |id: NodeId| nodes.iter().find(|node| node.id == id).unwrap();
     for group in &cluster.facts.groups {
@@ -77,10 +77,10 @@ fn assert_nothing_is_left(cluster: &Cluster, seed: u64) {
             && !group.placement.is_pinned
             && group.placement.spread.is_none()
             && voters.iter().all(|node| node.accepts_replicas() && node.label("zone").is_some());
-        let able = nodes.iter().filter(|node| {
+        let eligible = nodes.iter().filter(|node| {
             node.accepts_replicas() && node.disk.is_none() && node.engine_fingerprint.is_empty()
         });
-        for target in able.filter(|node| group.members.iter().all(|member| member.node != node.id)) {
+        for target in eligible.filter(|node| group.members.iter().all(|member| member.node != node.id)) {
             for (index, member) in group.members.iter().enumerate() {
                 assert!(
                     !node(member.node).is_dead() && !node(member.node).is_draining(),
@@ -98,7 +98,7 @@ fn assert_nothing_is_left(cluster: &Cluster, seed: u64) {
 }
 
 #[test]
-fn decisions_cease_with_everything_repaired_drained_and_spread() {
+fn planner_converges_to_repaired_drained_and_spread_cluster() {
     for seed in 0..SEEDS {
         let settled = std::panic::catch_unwind(|| {
             let mut cluster = random_cluster(seed);
@@ -106,13 +106,13 @@ fn decisions_cease_with_everything_repaired_drained_and_spread() {
             cluster
         });
         let cluster = settled.unwrap_or_else(|_| panic!("seed {seed}"));
-        assert_nothing_is_left(&cluster, seed);
+        assert_no_move_remains(&cluster, seed);
         assert!(!cluster.plan().waits.contains(&Wait::MoveSlots), "seed {seed}");
     }
 }
 
 #[test]
-fn the_order_of_the_facts_does_not_matter() {
+fn input_order_does_not_matter() {
     for seed in 0..SEEDS {
         let mut cluster = random_cluster(seed);
         cluster.step();
@@ -133,7 +133,7 @@ fn the_order_of_the_facts_does_not_matter() {
 }
 
 #[test]
-fn extreme_figures_do_not_overflow() {
+fn extreme_values_do_not_overflow() {
     assert_eq!(Cluster::default().plan(), Plan::default());
     let mut cluster = Cluster::new("-----");
     cluster.add_many(9, &[1, 2, 3], |group| {

@@ -2,8 +2,8 @@
 
 use super::*;
 
-pub(super) fn wanted(replicas: usize, placement: &GroupPlacement) -> Wanted<'_> {
-    Wanted { replicas, engine_fingerprint: "", placement, bytes: 0, disk_fill_percent: 80 }
+pub(super) fn wanted(replicas: usize, placement: &GroupPlacement) -> Requirements<'_> {
+    Requirements { replicas, engine_fingerprint: "", placement, bytes: 0, disk_fill_percent: 80 }
 }
 
 fn three(cluster: &Cluster) -> Vec<NodeId> {
@@ -11,9 +11,9 @@ fn three(cluster: &Cluster) -> Vec<NodeId> {
 }
 
 #[test]
-fn the_emptiest_nodes_are_chosen_whatever_their_order() {
+fn emptiest_nodes_are_chosen_regardless_of_order() {
     let mut candidates = Cluster::new("-----").candidates();
-    candidates.iter_mut().zip([5, 1, 9, 0, 5]).for_each(|(one, replicas)| one.replicas = replicas);
+    candidates.iter_mut().zip([5, 1, 9, 0, 5]).for_each(|(candidate, replicas)| candidate.replicas = replicas);
     for _ in 0..candidates.len() {
         candidates.rotate_left(1);
         assert_eq!(place(&candidates, &[], wanted(3, &GroupPlacement::default())), Ok(ids(&[4, 2, 1])));
@@ -30,10 +30,10 @@ fn new_groups_need_no_further_move() {
 }
 
 #[test]
-fn nodes_take_turns_at_leading() {
+fn initial_leaders_rotate_over_nodes() {
     let mut cluster = Cluster::new("---");
     cluster.create(9);
-    assert_eq!(cluster.figures(|node| node.leaders), [3, 3, 3]);
+    assert_eq!(cluster.stats(|node| node.leaders), [3, 3, 3]);
 }
 
 #[test]
@@ -73,11 +73,11 @@ fn a_witness_goes_to_another_zone_on_any_engine() {
     };
     assert_eq!(witnesses(0), Ok(ids(&[])));
     assert_eq!(witnesses(2), Ok(ids(&[4, 3])));
-    assert_eq!(witnesses(3).unwrap_err().fitting(), 2);
+    assert_eq!(witnesses(3).unwrap_err().eligible_count(), 2);
 }
 
 #[test]
-fn an_error_says_why_nodes_are_not_eligible() {
+fn error_explains_why_nodes_are_ineligible() {
     let mut cluster = Cluster::new("------");
     cluster.node(1).health = NodeHealth::Silent;
     cluster.node(2).intent = NodeIntent::Closed;
@@ -85,7 +85,7 @@ fn an_error_says_why_nodes_are_not_eligible() {
     assert_eq!(three(&cluster), ids(&[4, 5, 6]));
     let error =
         |count| place(&cluster.candidates(), &[], wanted(count, &GroupPlacement::default())).unwrap_err();
-    assert_eq!(error(0), PlacementError::NoneWanted);
+    assert_eq!(error(0), PlacementError::ZeroReplicas);
     assert_eq!(
         error(4).to_string(),
         "not enough nodes for 4 replicas: 3 of 6 nodes are eligible: node 1 cannot be reached; node 2 is \
@@ -94,13 +94,13 @@ fn an_error_says_why_nodes_are_not_eligible() {
 }
 
 #[test]
-fn the_most_common_engine_of_the_open_nodes_prevails() {
-    assert_eq!(prevailing_engine(&[]), None);
+fn most_common_engine_of_open_nodes_is_chosen() {
+    assert_eq!(most_common_engine(&[]), None);
     let mut cluster = Cluster::new("---");
     cluster.node(1).engine_fingerprint = "old".into();
-    assert_eq!(prevailing_engine(&cluster.candidates()), Some(""));
+    assert_eq!(most_common_engine(&cluster.candidates()), Some(""));
     cluster.node(3).health = NodeHealth::Silent;
-    assert_eq!(prevailing_engine(&cluster.candidates()), Some("old"), "the lowest ID breaks the tie");
+    assert_eq!(most_common_engine(&cluster.candidates()), Some("old"), "the lowest ID breaks the tie");
 }
 
 #[test]

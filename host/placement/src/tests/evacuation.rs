@@ -36,12 +36,12 @@ fn a_replacement_node_gets_each_replica_in_one_move() {
     cluster.node(1).health = NodeHealth::Dead;
     cluster.join("a");
     cluster.settle();
-    assert_near_mean(&cluster.figures(|node| node.replicas)[1..]);
+    assert_near_mean(&cluster.stats(|node| node.replicas)[1..]);
     assert!(cluster.moves <= 110, "{}", cluster.moves);
 }
 
 #[test]
-fn a_group_without_quorum_takes_no_slot() {
+fn group_without_quorum_uses_no_move_slot() {
     let mut cluster = Cluster::new("----");
     cluster.add(&[3, 1, 2]);
     (1..=2).for_each(|node| cluster.node(node).health = NodeHealth::Dead);
@@ -79,7 +79,7 @@ fn a_member_on_an_unregistered_node_is_replaced() {
 }
 
 #[test]
-fn only_data_needs_the_engine_and_room() {
+fn only_data_replicas_need_engine_and_disk_space() {
     let mut cluster = Cluster::new("-----");
     cluster.add_many(2, &[1, 2, 3], |group| {
         (group.bytes, group.engine_fingerprint) = (4 * GIB, Some(String::new()));
@@ -93,7 +93,7 @@ fn only_data_needs_the_engine_and_room() {
 }
 
 #[test]
-fn moves_in_flight_use_up_room() {
+fn moves_in_flight_reserve_disk_space() {
     let mut cluster = Cluster::new("----");
     cluster.add_many(2, &[1, 2, 3], |group| group.bytes = 2 * GIB);
     cluster.node(3).health = NodeHealth::Dead;
@@ -103,7 +103,7 @@ fn moves_in_flight_use_up_room() {
 }
 
 #[test]
-fn a_move_that_cannot_finish_is_cancelled_and_its_target_is_chosen_last() {
+fn stuck_move_is_canceled_and_its_target_chosen_last() {
     let mut cluster = Cluster::new("-----");
     cluster.add(&[1, 2, 3]);
     cluster.node(3).health = NodeHealth::Dead;
@@ -123,7 +123,7 @@ fn a_move_that_cannot_finish_is_cancelled_and_its_target_is_chosen_last() {
 }
 
 #[test]
-fn a_drain_keeps_to_its_own_bound_and_can_run_alone() {
+fn drain_respects_its_limit_and_runs_in_drains_only_mode() {
     let mut cluster = Cluster::new("--------");
     cluster.add_many(10, &[2, 3, 4], |_| ());
     cluster.add_many(10, &[1, 2, 3], |group| group.placement.is_pinned = true);
@@ -136,11 +136,11 @@ fn a_drain_keeps_to_its_own_bound_and_can_run_alone() {
         [PlacementRule::Drain; 3]
     );
     cluster.settle();
-    assert_eq!(cluster.figures(|node| node.replicas)[0], 0);
+    assert_eq!(cluster.stats(|node| node.replicas)[0], 0);
 }
 
 #[test]
-fn the_whole_drain_lists_every_replica() {
+fn drain_preview_lists_every_replica() {
     let mut cluster = Cluster::new("abcaa");
     cluster.add_many(20, &[1, 2, 3], |_| ());
     cluster.add(&[1, 2, 3, 4, 5]);
@@ -159,7 +159,7 @@ fn the_whole_drain_lists_every_replica() {
 }
 
 #[test]
-fn a_full_disk_gives_up_no_more_than_it_must() {
+fn full_disk_evicts_no_more_than_necessary() {
     let mut cluster = Cluster::new("--");
     cluster.node(2).is_settled = false;
     [GIB, 2 * GIB, GIB].into_iter().for_each(|bytes| cluster.add(&[1]).bytes = bytes);
@@ -173,7 +173,7 @@ fn a_full_disk_gives_up_no_more_than_it_must() {
 }
 
 #[test]
-fn a_dead_newcomer_is_replaced_before_a_dead_member() {
+fn dead_joining_member_is_replaced_before_dead_existing_member() {
     let mut cluster = Cluster::new("-----");
     let group = cluster.add(&[1, 2, 3, 4]);
     let wanted = group.members.clone();

@@ -10,7 +10,7 @@ fn verdicts(explanation: &Explanation) -> Vec<&'static str> {
 }
 
 #[test]
-fn every_node_that_a_repair_passes_over_has_a_reason() {
+fn repair_explains_every_skipped_node() {
     let mut cluster = Cluster::new("abccccca-cc");
     cluster.add(&[1, 2, 3]).engine_fingerprint = Some(String::new());
     cluster.node(3).health = NodeHealth::Dead;
@@ -54,7 +54,7 @@ fn a_well_placed_group_has_no_problems() {
 }
 
 #[test]
-fn a_delayed_move_names_what_it_waits_for() {
+fn delayed_move_reports_its_wait() {
     let mut cluster = Cluster::new("aabc");
     cluster.add(&[1, 2, 3]);
     cluster.node(4).is_settled = false;
@@ -83,7 +83,7 @@ fn spread_and_priorities_outrank_the_leader_preference() {
 }
 
 #[test]
-fn the_catalog_is_explained_too() {
+fn catalog_placement_is_explained() {
     let mut cluster = Cluster::new("----");
     cluster.facts.catalog.voters = ids(&[1, 2, 3]);
     cluster.node(3).health = NodeHealth::Dead;

@@ -16,11 +16,11 @@ fn staircase() -> Cluster {
 }
 
 fn rebalance(cluster: &mut Cluster, max: usize) -> usize {
-    let hand_overs = rebalance_leaders(&cluster.facts, |_| true, max).hand_overs;
-    for HandOver { group, from, to } in &hand_overs {
+    let planned = rebalance_leaders(&cluster.facts, |_| true, max).transfers;
+    for PlannedTransfer { group, from, to } in &planned {
         assert_eq!(cluster.group(group.0).leader.replace(*to), Some(*from));
     }
-    hand_overs.len()
+    planned.len()
 }
 
 #[test]
@@ -29,14 +29,14 @@ fn chains_even_out_leaders_one_transfer_at_a_time() {
     cluster.facts.settings.transfers_per_second_max = 1;
     assert_eq!(cluster.plan().waits, [Wait::TransferRate]);
     cluster.settle();
-    assert_eq!((cluster.figures(|node| node.leaders), cluster.transfers), (vec![3; 5], 10));
+    assert_eq!((cluster.stats(|node| node.leaders), cluster.transfers), (vec![3; 5], 10));
 }
 
 #[test]
-fn a_requested_rebalance_follows_chains_and_keeps_to_its_bound() {
+fn requested_rebalance_follows_chains_within_transfer_limit() {
     let mut cluster = staircase();
     assert_eq!([0, 3, 100, 100].map(|max| rebalance(&mut cluster, max)), [0, 3, 7, 0]);
-    assert_eq!(cluster.figures(|node| node.leaders), [3; 5]);
+    assert_eq!(cluster.stats(|node| node.leaders), [3; 5]);
 }
 
 #[test]
@@ -44,8 +44,8 @@ fn a_requested_rebalance_counts_only_the_selected_groups() {
     let mut cluster = Cluster::new("---");
     cluster.add_many(2, &[1, 2], pin);
     cluster.add_many(9, &[2, 3], pin);
-    let Rebalance { hand_overs, leaders } = rebalance_leaders(&cluster.facts, |group| group.0 <= 2, 9);
-    assert_eq!(hand_overs, [HandOver { group: GroupId(1), from: NodeId(1), to: NodeId(2) }]);
+    let Rebalance { transfers: planned, leaders } = rebalance_leaders(&cluster.facts, |group| group.0 <= 2, 9);
+    assert_eq!(planned, [PlannedTransfer { group: GroupId(1), from: NodeId(1), to: NodeId(2) }]);
     assert_eq!(leaders, [(NodeId(1), 2), (NodeId(2), 0)]);
 }
 
@@ -80,5 +80,5 @@ fn query_load_is_evened_out_and_counts_are_restored() {
     cluster.add_many(3, &[2, 1, 3], |group| group.query_load = 100);
     cluster.add_many(3, &[3, 1, 2], |group| group.query_load = 100);
     cluster.settle();
-    assert_eq!((cluster.figures(|node| node.query_load), cluster.transfers), (vec![300_200; 3], 4));
+    assert_eq!((cluster.stats(|node| node.query_load), cluster.transfers), (vec![300_200; 3], 4));
 }

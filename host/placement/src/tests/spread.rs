@@ -19,14 +19,14 @@ fn voters_spread_over_zones_and_then_racks() {
 }
 
 #[test]
-fn the_two_copies_of_a_group_with_a_witness_go_to_different_zones() {
+fn data_replicas_of_witness_group_use_different_zones() {
     let mut cluster = Cluster::new("aabb");
     cluster.add(&[1, 2, 3]).members[2].role = MemberRole::Witness;
     assert_eq!(cluster.next_moves(), [(1, 2, 4)]);
 }
 
 #[test]
-fn spread_leaves_alone_what_it_should() {
+fn spread_skips_exempt_groups() {
     let mut base = Cluster::new("aabcc");
     base.add(&[1, 2, 3]);
     assert_eq!(base.next_moves(), [(1, 2, 4)]);
@@ -50,7 +50,7 @@ fn spread_leaves_alone_what_it_should() {
 }
 
 #[test]
-fn labelling_nodes_one_by_one_moves_nothing() {
+fn labeling_nodes_one_by_one_moves_nothing() {
     let mut cluster = Cluster::new("------");
     cluster.create(20);
     for (node, zone) in (1..).zip("abcabc".chars()) {
@@ -60,7 +60,7 @@ fn labelling_nodes_one_by_one_moves_nothing() {
 }
 
 #[test]
-fn an_unlabelled_node_takes_no_voter_from_a_well_spread_group() {
+fn unlabeled_node_takes_no_voter_from_well_spread_group() {
     let mut cluster = Cluster::new("abc-");
     cluster.create(30);
     let plan = cluster.plan();
@@ -76,5 +76,5 @@ fn a_leader_preference_moves_one_replica_and_balancing_keeps_it() {
     cluster.add_many(30, &[1, 2, 3], |group| group.placement = lead("zone=d"));
     assert_eq!(cluster.plan().counts.misplaced_leaders, 30);
     cluster.settle();
-    assert_eq!((cluster.moves, cluster.figures(|node| node.leaders)), (30, vec![0, 0, 0, 30]));
+    assert_eq!((cluster.moves, cluster.stats(|node| node.leaders)), (30, vec![0, 0, 0, 30]));
 }

@@ -2,7 +2,7 @@
 
 use super::reservations::{Reservation, Reservations};
 use crate::{Deadline, RequestError, clock, cluster::Cluster};
-use quorate_placement::{Candidate, Wanted, place, place_witnesses, prevailing_engine};
+use quorate_placement::{Candidate, Requirements, place, place_witnesses, most_common_engine};
 use quorate_types::{GroupPlacement, NodeId};
 use std::{sync::Arc, time::Duration};
 
@@ -52,7 +52,7 @@ impl NodeSelector {
             };
             let known = self.cluster.known_nodes().len();
             if wanted > known || !wait_deadline.wait_for_next_poll().await {
-                return Err((error.fitting(), error.to_string()));
+                return Err((error.eligible_count(), error.to_string()));
             }
         }
     }
@@ -82,7 +82,7 @@ impl NodeSelector {
             let known = self.cluster.known_nodes().len();
             if data.len() + wanted > known || !wait_deadline.wait_for_next_poll().await {
                 let why = format!("among the nodes without a data replica of the group, {error}");
-                return Err(RequestError::NotEnoughNodes { wanted, available: error.fitting(), why });
+                return Err(RequestError::NotEnoughNodes { wanted, available: error.eligible_count(), why });
             }
         }
     }
@@ -92,10 +92,10 @@ impl NodeSelector {
         candidates: &'a [Candidate],
         replicas: usize,
         placement: &'a GroupPlacement,
-    ) -> Wanted<'a> {
-        Wanted {
+    ) -> Requirements<'a> {
+        Requirements {
             replicas,
-            engine_fingerprint: prevailing_engine(candidates).unwrap_or_default(),
+            engine_fingerprint: most_common_engine(candidates).unwrap_or_default(),
             placement,
             bytes: 0,
             disk_fill_percent: self.cluster.catalog_state().placement_settings().disk_fill_percent,

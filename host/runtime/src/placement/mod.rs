@@ -12,7 +12,7 @@ pub use quorate_node::placement::{
     DriverWait, GroupExplanation, Inspection, MoveInFlight, NodeOverview, Overview, RebalancePlan,
 };
 pub use quorate_placement::{
-    DrainMove, DrainStep, Explanation, GroupCounts, GroupFacts, HandOver, NodeFacts, NodeFigures, NodeHealth,
+    DrainMove, DrainStep, Explanation, GroupCounts, GroupFacts, PlannedTransfer, NodeFacts, NodeStats, NodeHealth,
     NodeIntent, NodeVerdict, Obstacle, Problem, Rebalance,
 };
 pub(crate) use reports::SurveyResponder;

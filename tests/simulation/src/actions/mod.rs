@@ -41,7 +41,7 @@ use crate::{
 use quorate_catalog::{Change, NewGroup, Phase, PluginToPublish};
 use quorate_consensus::{Input, Request};
 use quorate_node::placement::creation_facts;
-use quorate_placement::{Wanted, place, place_witnesses};
+use quorate_placement::{Requirements, place, place_witnesses};
 use quorate_types::{
     CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, Level, MachineKind, NodeId, ReplicaId,
 };
@@ -398,7 +398,7 @@ impl Simulation {
             35..45 => (3, 1),
             _ => (3, 0),
         };
-        let wanted = Wanted {
+        let wanted = Requirements {
             replicas,
             engine_fingerprint: ENGINE,
             placement: &GroupPlacement::default(),
@@ -406,7 +406,7 @@ impl Simulation {
             disk_fill_percent: catalog.placement_settings().disk_fill_percent,
         };
         let Ok(nodes) = place(&facts, &[], wanted) else { return };
-        let Ok(witnesses) = place_witnesses(&facts, &nodes, Wanted { replicas: witnesses, ..wanted }) else {
+        let Ok(witnesses) = place_witnesses(&facts, &nodes, Requirements { replicas: witnesses, ..wanted }) else {
             return;
         };
         self.groups_named += 1;

@@ -61,7 +61,7 @@ fn manual_transfer_cooldown_survives_driver_change() {
     cluster.run(299);
     assert_eq!(cluster.leaders_on(1), 3);
     let inspection = cluster.inspect();
-    let requested = |tenant| inspection.rebalance(Some(tenant), 64).rebalance.hand_overs.len();
+    let requested = |tenant| inspection.rebalance(Some(tenant), 64).rebalance.transfers.len();
     assert_eq!((requested("acme"), requested("other")), (2, 0));
     cluster.run(3);
     assert_eq!(cluster.leaders_on(1), 1);

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, GIB};
 use crate::placement::{DriverWait, creation_facts};
 use quorate_catalog::PlacementChange;
-use quorate_placement::{Wanted, place};
+use quorate_placement::{Requirements, place};
 use quorate_types::{GroupPlacement, NodeId, PlacementAction, PlacementMode, PlacementRule};
 
 /// Returns the target node of the only move in flight.
@@ -110,7 +110,7 @@ fn any_node_avoids_full_disks_for_a_new_group() {
         let candidates = creation_facts(&cluster.catalog, &(1..=4).map(NodeId).collect(), full);
         let placement = &GroupPlacement::default();
         let wanted =
-            Wanted { replicas: 3, engine_fingerprint: "engine", placement, bytes: 0, disk_fill_percent: 80 };
+            Requirements { replicas: 3, engine_fingerprint: "engine", placement, bytes: 0, disk_fill_percent: 80 };
         place(&candidates, &[], wanted).unwrap().contains(&NodeId(4))
     };
     assert!(chooses_node_4(&[]) && !chooses_node_4(&full));
