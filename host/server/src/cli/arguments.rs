@@ -60,16 +60,16 @@ impl Arguments {
     ///
     /// # Errors
     /// Fails if the command line is invalid, or requests help or the version.
-    pub(crate) fn of(line: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
+    pub(crate) fn parse_line(line: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let matches = Self::command().try_get_matches_from(line).map_err(|mut error| {
-            let told = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
-            let (option, usage) = (told(ContextKind::InvalidArg), told(ContextKind::Usage));
-            let of_server = ServerArguments::augment_args(clap::Command::new("quorate"));
-            let names_it = |argument: &clap::Arg| {
+            let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+            let (option, usage) = (context(ContextKind::InvalidArg), context(ContextKind::Usage));
+            let server_options = ServerArguments::augment_args(clap::Command::new("quorate"));
+            let matches_option = |argument: &clap::Arg| {
                 argument.get_long().is_some_and(|long| option == format!("--{long}"))
                     || argument.get_short().is_some_and(|short| option == format!("-{short}"))
             };
-            if usage.contains("<COMMAND>") && of_server.get_arguments().any(names_it) {
+            if usage.contains("<COMMAND>") && server_options.get_arguments().any(matches_option) {
                 let tip =
                     format!("'{option}' must follow the command, as in 'quorate node list {option} ...'");
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));

@@ -47,12 +47,12 @@ pub(super) async fn run(command: AuditCommand, output: Output) -> Result<(), Fai
     if arguments.follow {
         return follow::follow(&client, &arguments, output).await;
     }
-    output.print(&look(&client, &arguments).await?.0)
+    output.print(&fetch_records(&client, &arguments).await?.0)
 }
 
 /// Fetches the recent changes and denied requests. Also returns the last change, from which a watch can
 /// resume.
-async fn look(
+async fn fetch_records(
     client: &Client,
     arguments: &AuditListArguments,
 ) -> Result<(AuditList, Option<AuditRecord>), Failure> {
@@ -63,7 +63,7 @@ async fn look(
     for (node, refusals) in refusals(client, arguments).await? {
         match refusals {
             Ok(refusals) => {
-                records.extend(refusals.into_iter().map(|refusal| AuditRow::refused(refusal, node)));
+                records.extend(refusals.into_iter().map(|refusal| AuditRow::from_refusal(refusal, node)));
             }
             Err(error) => unanswered.push(UnansweredNode { node, error }),
         }
@@ -80,11 +80,11 @@ async fn refusals(
     arguments: &AuditListArguments,
 ) -> Result<Vec<(u64, Result<Vec<Refusal>, Failure>)>, Failure> {
     let nodes = client.list_nodes().await?.nodes;
-    let asked = nodes.iter().map(|node| async move {
+    let requests = nodes.iter().map(|node| async move {
         let (tenant, count) = (arguments.tenant.as_deref(), Some(arguments.count));
         (node.id, server::answer(node, client.refusals_at(&node.address, tenant, count)).await)
     });
-    Ok(join_all(asked).await)
+    Ok(join_all(requests).await)
 }
 
 /// One audit record: a catalog change, or a request that a node performed or denied.
@@ -107,7 +107,7 @@ struct AuditRow {
     node: Option<u64>,
 }
 
-fn some(text: String) -> Option<String> {
+fn non_empty(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
@@ -118,8 +118,8 @@ impl From<AuditRecord> for AuditRow {
             index: Some(record.index),
             actor: record.actor,
             token: Some(record.token).filter(|token| *token > 0),
-            from: some(record.from),
-            tenant: some(record.tenant),
+            from: non_empty(record.from),
+            tenant: non_empty(record.tenant),
             change: record.change,
             outcome: DONE.to_owned(),
             count: 1,
@@ -132,23 +132,23 @@ impl AuditRow {
     /// Returns the table cells: time, actor, source address, action and outcome.
     fn cells(&self) -> [String; 5] {
         let from = self.from.as_deref().unwrap_or("-");
-        let who = if self.actor.is_empty() { "-" } else { &self.actor };
+        let actor = if self.actor.is_empty() { "-" } else { &self.actor };
         let outcome = match self.count {
             0 | 1 => self.outcome.clone(),
             count => format!("{} ({count} times)", self.outcome),
         };
-        [time(self.time_ms), who.to_owned(), from.to_owned(), self.change.clone(), outcome]
+        [time(self.time_ms), actor.to_owned(), from.to_owned(), self.change.clone(), outcome]
     }
 
-    fn refused(refusal: Refusal, node: u64) -> Self {
+    fn from_refusal(refusal: Refusal, node: u64) -> Self {
         let Refusal { time_ms, count, actor, token, from, tenant, method, on, reason } = refusal;
         Self {
             time_ms,
             index: None,
             actor,
             token: Some(token).filter(|token| *token > 0),
-            from: some(from),
-            tenant: some(tenant),
+            from: non_empty(from),
+            tenant: non_empty(tenant),
             change: if on.is_empty() { method } else { format!("{method} on {on}") },
             outcome: if reason.is_empty() { DONE.to_owned() } else { reason },
             count,

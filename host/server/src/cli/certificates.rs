@@ -26,10 +26,10 @@ use std::{
 };
 
 /// The file name of the CA certificate.
-const AUTHORITIES: &str = "authorities.pem";
-const AUTHORITY_KEY: &str = "authority.key";
+const CA_CERTIFICATE_FILE: &str = "authorities.pem";
+const CA_KEY_FILE: &str = "authority.key";
 const FILE_BYTES_MAX: usize = 1024 * 1024;
-const EXTEND_CA: &str = "to extend the CA, remove authorities.pem and run this command with --renew";
+const EXTEND_CA_HINT: &str = "to extend the CA, remove authorities.pem and run this command with --renew";
 /// The longest validity period, which keeps dates representable. In practice, the CA's expiry is the limit.
 const VALIDITY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 
@@ -80,19 +80,19 @@ pub(super) fn run(command: CertificatesCommand, output: Output) -> Result<(), Fa
     output.print(&create(&arguments)?)
 }
 
-fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesMade, Failure> {
-    let NodeConfig { cluster, node, address, initial_nodes: founders, .. } = Config::load(&arguments.config)?.node;
-    let folder = &arguments.folder;
-    fs::create_dir_all(folder).map_err(|error| unwritten(folder, &error))?;
-    let mut made = Vec::new();
-    let authority = authority(folder, &cluster, &mut made)?;
+fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport, Failure> {
+    let NodeConfig { cluster, node, address, initial_nodes, .. } = Config::load(&arguments.config)?.node;
+    let directory = &arguments.folder;
+    fs::create_dir_all(directory).map_err(|error| write_failure(directory, &error))?;
+    let mut written = Vec::new();
+    let authority = authority(directory, &cluster, &mut written)?;
     let now = SystemTime::now();
-    let trusted = read(&folder.join(AUTHORITIES))?;
-    let left = remaining_validity(&authority, &trusted, &node_name(&cluster, node), now)?;
+    let trusted = read(&directory.join(CA_CERTIFICATE_FILE))?;
+    let remaining = remaining_validity(&authority, &trusted, &node_name(&cluster, node), now)?;
     let (mut warnings, mut expiries, mut issued) = (Vec::new(), Vec::new(), Vec::new());
-    let nodes: BTreeMap<NodeId, String> = founders.into_iter().chain([(node, address)]).collect();
+    let nodes: BTreeMap<NodeId, String> = initial_nodes.into_iter().chain([(node, address)]).collect();
     for (node, address) in nodes {
-        let [certificate, key] = ["pem", "key"].map(|kind| folder.join(format!("node-{node}.{kind}")));
+        let [certificate, key] = ["pem", "key"].map(|kind| directory.join(format!("node-{node}.{kind}")));
         let name = node_name(&cluster, node);
         let verify = |pem: &[u8]| verify_node_certificate(pem, &trusted, &name, now);
         let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
@@ -121,20 +121,20 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesMade, F
         names.extend(previous_names.into_iter().filter(|name| !is_node_name(name)));
         let mut seen = BTreeSet::new();
         names.retain(|name| seen.insert(name.clone()));
-        let valid = arguments.valid.min(left.saturating_sub(now.elapsed().unwrap_or_default()));
-        let certified = authority.certify(names, valid).map_err(unmade)?;
-        expiries.push(verify(certified.certificate.as_bytes()).map_err(unmade)?);
+        let valid = arguments.valid.min(remaining.saturating_sub(now.elapsed().unwrap_or_default()));
+        let certified = authority.certify(names, valid).map_err(tls_failure)?;
+        expiries.push(verify(certified.certificate.as_bytes()).map_err(tls_failure)?);
         issued.push((certified, certificate, key));
     }
-    if !issued.is_empty() && left < arguments.valid {
-        warnings.push(format!("the certificates expire with their CA, earlier than requested; {EXTEND_CA}"));
+    if !issued.is_empty() && remaining < arguments.valid {
+        warnings.push(format!("the certificates expire with their CA, earlier than requested; {EXTEND_CA_HINT}"));
     }
     for (certified, certificate, key) in issued {
         write(&certified, &certificate, &key)?;
-        made.extend([certificate, key]);
+        written.extend([certificate, key]);
     }
     let expiry = expiries.into_iter().min().and_then(|expiry| expiry.duration_since(UNIX_EPOCH).ok());
-    Ok(CertificatesMade { files: made, expires_ms: expiry.map(|expiry| expiry.as_secs() * 1_000), warnings })
+    Ok(CertificatesReport { files: written, expires_ms: expiry.map(|expiry| expiry.as_secs() * 1_000), warnings })
 }
 
 /// Returns the time until the CA expires. A trial certificate determines which of the trusted CAs is the
@@ -145,9 +145,9 @@ fn remaining_validity(
     name: &str,
     now: SystemTime,
 ) -> Result<Duration, Failure> {
-    let trial = authority.certify(vec![name.to_owned()], VALIDITY_MAX).map_err(unmade)?;
+    let trial = authority.certify(vec![name.to_owned()], VALIDITY_MAX).map_err(tls_failure)?;
     let expiry = verify_node_certificate(trial.certificate.as_bytes(), trusted, name, now).map_err(|error| {
-        let message = format!("certificates signed with {AUTHORITY_KEY} would not chain to {AUTHORITIES}");
+        let message = format!("certificates signed with {CA_KEY_FILE} would not chain to {CA_CERTIFICATE_FILE}");
         Failure::new(reason::INVALID_ARGUMENT, message).cause(error.to_string()).cure(
             "this command signs only with a CA that it created for this cluster; issue the certificates with your \
              own CA's tools, or give an empty --folder",
@@ -155,8 +155,8 @@ fn remaining_validity(
     })?;
     expiry.duration_since(now).map_err(|_| {
         let message =
-            format!("the CA in {AUTHORITIES} expired at {}", humantime::format_rfc3339_seconds(expiry));
-        Failure::new(reason::INVALID_ARGUMENT, message).cure(EXTEND_CA)
+            format!("the CA in {CA_CERTIFICATE_FILE} expired at {}", humantime::format_rfc3339_seconds(expiry));
+        Failure::new(reason::INVALID_ARGUMENT, message).cure(EXTEND_CA_HINT)
     })
 }
 
@@ -165,21 +165,21 @@ fn read(path: &Path) -> Result<Bytes, Failure> {
 }
 
 /// Loads the CA from `directory`, or creates it if there is none. Adds each file that it writes to `written`.
-fn authority(folder: &Path, cluster: &str, made: &mut Vec<PathBuf>) -> Result<Authority, Failure> {
-    let [certificate, key] = [AUTHORITIES, AUTHORITY_KEY].map(|file| folder.join(file));
+fn authority(directory: &Path, cluster: &str, written: &mut Vec<PathBuf>) -> Result<Authority, Failure> {
+    let [certificate, key] = [CA_CERTIFICATE_FILE, CA_KEY_FILE].map(|file| directory.join(file));
     match fs::read_to_string(&key) {
         Ok(text) => {
-            let (authority, certified) = Authority::with_key(cluster, &text).map_err(unmade)?;
+            let (authority, certified) = Authority::with_key(cluster, &text).map_err(tls_failure)?;
             if !certificate.exists() {
                 write_file(&certificate, &certified.certificate, 0o644)?;
-                made.push(certificate);
+                written.push(certificate);
             }
             Ok(authority)
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound && !certificate.exists() => {
-            let (authority, certified) = Authority::create(cluster).map_err(unmade)?;
+            let (authority, certified) = Authority::create(cluster).map_err(tls_failure)?;
             write(&certified, &certificate, &key)?;
-            made.extend([certificate, key]);
+            written.extend([certificate, key]);
             Ok(authority)
         }
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -203,31 +203,31 @@ fn write(certified: &Certified, certificate: &Path, key: &Path) -> Result<(), Fa
 
 /// Replaces a file atomically, because a node may read it at any time.
 fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
-    let beside = path.with_extension("new");
+    let temporary = path.with_extension("new");
     let written = (|| {
-        let _ = fs::remove_file(&beside);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&beside)?;
+        let _ = fs::remove_file(&temporary);
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
-        fs::rename(&beside, path)
+        fs::rename(&temporary, path)
     })();
-    written.map_err(|error| unwritten(path, &error))
+    written.map_err(|error| write_failure(path, &error))
 }
 
-fn unwritten(path: &Path, error: &io::Error) -> Failure {
+fn write_failure(path: &Path, error: &io::Error) -> Failure {
     Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", path.display()))
         .cure("specify a writable directory")
 }
 
 #[allow(clippy::needless_pass_by_value)] // Takes the error by value so that it can be passed to `map_err`.
-fn unmade(error: TlsError) -> Failure {
+fn tls_failure(error: TlsError) -> Failure {
     Failure::new(reason::INVALID_ARGUMENT, error.to_string())
         .cure("check the names, and that the directory contains this cluster's CA")
 }
 
 /// The output of `quorate certificates create`.
 #[derive(Debug, Serialize)]
-struct CertificatesMade {
+struct CertificatesReport {
     /// The files that were written.
     files: Vec<PathBuf>,
     /// The earliest expiry of the usable node certificates and their CA, in milliseconds since the Unix epoch.
@@ -236,7 +236,7 @@ struct CertificatesMade {
     warnings: Vec<String>,
 }
 
-impl Report for CertificatesMade {
+impl Report for CertificatesReport {
     fn human(&self) -> String {
         let heading =
             if self.files.is_empty() { "all certificates exist; --renew reissues them" } else { "written:" };
@@ -258,51 +258,51 @@ mod tests {
     use std::{net::IpAddr, os::unix::fs::PermissionsExt};
 
     #[test]
-    fn nodes_start_with_what_is_made_for_them_and_nothing_is_made_twice() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let config = folder.path().join("quorate.toml");
+    fn generated_certificates_load_and_are_reissued_only_on_renew() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let config = directory.path().join("quorate.toml");
         let nodes = "nodes = [{ id = 1, address = \"127.0.0.1:1\" }, { id = 2, address = \"[::1]:1\" }]";
         let text = format!("cluster = \"blue\"\nnode = 1\nfolder = \"data\"\n{nodes}");
         fs::write(&config, text).expect("the configuration is written");
         let mut arguments = CertificatesCreateArguments {
             config,
-            folder: folder.path().join("certificates"),
+            folder: directory.path().join("certificates"),
             names: vec!["quorate.example".to_owned()],
             valid: Duration::from_secs(3600),
             renew: false,
         };
         assert_eq!(create(&arguments).expect("the certificates are created").files.len(), 6);
-        let made = arguments.folder.clone();
+        let output_dir = arguments.folder.clone();
         let load = |node: u64| {
             let settings = TlsSettings {
                 cluster: "blue".to_owned(),
-                certificate: made.join(format!("node-{node}.pem")),
-                key: made.join(format!("node-{node}.key")),
-                authorities: made.join(AUTHORITIES),
+                certificate: output_dir.join(format!("node-{node}.pem")),
+                key: output_dir.join(format!("node-{node}.key")),
+                authorities: output_dir.join(CA_CERTIFICATE_FILE),
                 plain: Plain::default(),
                 public: None,
             };
             Certificates::load(settings, NodeId(node)).expect("the certificate is trusted")
         };
-        let (one, _) = (load(1), load(2));
-        assert_eq!(one.reload(), Ok(false));
+        let (first, _) = (load(1), load(2));
+        assert_eq!(first.reload(), Ok(false));
         assert!(create(&arguments).expect("nothing to do").files.is_empty());
         arguments.renew = true;
         arguments.names.clear();
         assert_eq!(create(&arguments).expect("the certificates are renewed").files.len(), 4);
         for (node, address) in [(1, "127.0.0.1"), (2, "::1")] {
-            let names = certified_names(&read(&made.join(format!("node-{node}.pem"))).expect("it exists"));
-            let [own, at, other] = &names[..] else { panic!("{names:?}") };
-            assert_eq!((own, other.as_str()), (&node_name("blue", NodeId(node)), "quorate.example"));
-            assert_eq!(at.parse::<IpAddr>().ok(), address.parse().ok());
+            let names = certified_names(&read(&output_dir.join(format!("node-{node}.pem"))).expect("it exists"));
+            let [identity, host, extra] = &names[..] else { panic!("{names:?}") };
+            assert_eq!((identity, extra.as_str()), (&node_name("blue", NodeId(node)), "quorate.example"));
+            assert_eq!(host.parse::<IpAddr>().ok(), address.parse().ok());
         }
-        let mode = fs::metadata(made.join("node-1.key")).expect("the key exists").permissions().mode();
+        let mode = fs::metadata(output_dir.join("node-1.key")).expect("the key exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(one.reload(), Ok(true), "the renewed certificate from the same CA is loaded");
+        assert_eq!(first.reload(), Ok(true), "the renewed certificate from the same CA is loaded");
         // Removing the CA certificate recreates it from the same key, and the node certificates stay valid.
-        fs::remove_file(made.join(AUTHORITIES)).expect("the CA certificate exists");
+        fs::remove_file(output_dir.join(CA_CERTIFICATE_FILE)).expect("the CA certificate exists");
         arguments.renew = false;
-        assert_eq!(create(&arguments).expect("the CA certificate is recreated").files, [made.join(AUTHORITIES)]);
-        assert_eq!(one.reload(), Ok(true));
+        assert_eq!(create(&arguments).expect("the CA certificate is recreated").files, [output_dir.join(CA_CERTIFICATE_FILE)]);
+        assert_eq!(first.reload(), Ok(true));
     }
 }

@@ -34,7 +34,7 @@ pub(super) async fn run(command: UpgradeCommand, output: Output) -> Result<Exit,
         finalize(&client, arguments.server.timeout).await?;
     }
     output.print(&version(&client).await?)?;
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
 /// A node's binary and data directory, as the node reports them.
@@ -52,7 +52,7 @@ struct NodeVersion {
     error: Option<Failure>,
 }
 
-async fn ask(client: &Client, node: Node) -> NodeVersion {
+async fn fetch_version(client: &Client, node: Node) -> NodeVersion {
     let status = server::answer(&node, client.node_status_at(&node.address)).await;
     let unknown = NodeVersion { node: node.id, address: node.address, ..NodeVersion::default() };
     match status {
@@ -70,9 +70,9 @@ async fn ask(client: &Client, node: Node) -> NodeVersion {
     }
 }
 
-async fn ask_all(client: &Client) -> Result<Vec<NodeVersion>, Failure> {
+async fn fetch_versions(client: &Client) -> Result<Vec<NodeVersion>, Failure> {
     let nodes = client.list_nodes().await?.nodes;
-    Ok(join_all(nodes.into_iter().map(|node| ask(client, node))).await)
+    Ok(join_all(nodes.into_iter().map(|node| fetch_version(client, node))).await)
 }
 
 /// Returns the address of a node with the newest release, because only such a node knows which nodes are
@@ -80,19 +80,19 @@ async fn ask_all(client: &Client) -> Result<Vec<NodeVersion>, Failure> {
 ///
 /// # Errors
 /// Returns the first node's error if no node has answered.
-fn newest(nodes: &[NodeVersion]) -> Result<Option<&str>, Failure> {
+fn newest_node(nodes: &[NodeVersion]) -> Result<Option<&str>, Failure> {
     if nodes.iter().all(|node| node.release.is_none())
         && let Some(error) = nodes.iter().find_map(|node| node.error.clone())
     {
         return Err(error);
     }
-    let newest = nodes.iter().filter(|node| node.level.is_some()).max_by_key(|node| node.level);
-    Ok(newest.map(|node| node.address.as_str()))
+    let newest_node = nodes.iter().filter(|node| node.level.is_some()).max_by_key(|node| node.level);
+    Ok(newest_node.map(|node| node.address.as_str()))
 }
 
 async fn version(client: &Client) -> Result<VersionReport, Failure> {
-    let nodes = ask_all(client).await?;
-    let cluster = match newest(&nodes)? {
+    let nodes = fetch_versions(client).await?;
+    let cluster = match newest_node(&nodes)? {
         Some(address) => Some(client.cluster_version_at(address).await?),
         None => None,
     };
@@ -114,8 +114,8 @@ async fn version(client: &Client) -> Result<VersionReport, Failure> {
 
 /// Finalizes the upgrade, and waits until every node's data directory refuses the previous release.
 async fn finalize(client: &Client, timeout: Duration) -> Result<(), Failure> {
-    let nodes = ask_all(client).await?;
-    let Some(address) = newest(&nodes)? else {
+    let nodes = fetch_versions(client).await?;
+    let Some(address) = newest_node(&nodes)? else {
         let (kind, nodes) = (errors::FINALIZATION_BLOCKED, list(nodes.iter()));
         let message = format!(
             "the upgrade cannot be finalized: these nodes run an older release or are unreachable: {nodes}"
@@ -125,7 +125,7 @@ async fn finalize(client: &Client, timeout: Duration) -> Result<(), Failure> {
     let format = client.finalize_cluster_at(address).await?.data_format;
     let end = Instant::now() + timeout;
     loop {
-        let nodes = ask_all(client).await?;
+        let nodes = fetch_versions(client).await?;
         let pending = list(nodes.iter().filter(|node| node.data_format < Some(format)));
         if pending.is_empty() {
             return Ok(());

@@ -57,12 +57,12 @@ pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exi
         note("");
     }
     output.print(&report)?;
-    Ok(if report.held { Exit::Done } else { Exit::Failed })
+    Ok(if report.held { Exit::Success } else { Exit::Failed })
 }
 
-fn read_plugins(folder: &Path) -> Result<Plugins, Failure> {
+fn read_plugins(directory: &Path) -> Result<Plugins, Failure> {
     let read = |name: &str| -> Result<Bytes, Failure> {
-        lines::read_whole(&folder.join(name), COMPONENT_BYTES_MAX).map_err(|failure| {
+        lines::read_whole(&directory.join(name), COMPONENT_BYTES_MAX).map_err(|failure| {
             failure.cure("specify a directory that contains both plugins, or omit --plugins")
         })
     };
@@ -72,12 +72,12 @@ fn read_plugins(folder: &Path) -> Result<Plugins, Failure> {
 fn read_packages(path: &Path) -> Result<Packages, Failure> {
     let bytes = lines::read_whole(path, INPUT_BYTES_MAX)?;
     let text = str::from_utf8(&bytes).map_err(|error| error.to_string());
-    text.and_then(packages).map_err(|why| {
+    text.and_then(packages).map_err(|cause| {
         Failure::new(
             reason::FILE_FAILED,
             format!("{} is not a Cargo.lock file with packages", path.display()),
         )
-        .cause(why)
+        .cause(cause)
         .cure("pass a Cargo.lock file to --input, or omit the option")
         .exit(Exit::Usage)
     })
@@ -85,15 +85,15 @@ fn read_packages(path: &Path) -> Result<Packages, Failure> {
 
 impl From<DemoFailure> for Failure {
     fn from(failure: DemoFailure) -> Self {
-        let DemoFailure { error, directory: folder } = failure;
+        let DemoFailure { error, directory } = failure;
         let failure = Self::from(error);
-        let Some(folder) = folder else { return failure };
-        let logs = format!("node data and logs are in {}", folder.display());
-        let cure = match &failure.cure {
-            Some(cure) => format!("{cure}; {logs}"),
+        let Some(directory) = directory else { return failure };
+        let logs = format!("node data and logs are in {}", directory.display());
+        let remedy = match &failure.cure {
+            Some(remedy) => format!("{remedy}; {logs}"),
             None => logs,
         };
-        failure.cure(cure)
+        failure.cure(remedy)
     }
 }
 
@@ -102,7 +102,7 @@ impl From<DemoError> for Failure {
         let message = error.to_string();
         match error {
             DemoError::Client(error) => Self::from(*error),
-            DemoError::Cluster(error) => of_cluster(error),
+            DemoError::Cluster(error) => cluster_failure(error),
             DemoError::Unexpected { .. } => Self::new(reason::INTERNAL, message)
                 .cure("check that --plugins points to the plugins of this release, or omit the option"),
             DemoError::Interrupted(_) => {
@@ -113,7 +113,7 @@ impl From<DemoError> for Failure {
     }
 }
 
-fn of_cluster(error: ClusterError) -> Failure {
+fn cluster_failure(error: ClusterError) -> Failure {
     let message = error.to_string();
     match error {
         ClusterError::Directory(_) | ClusterError::Write { .. } => Failure::new(reason::FILE_FAILED, message)
@@ -124,11 +124,11 @@ fn of_cluster(error: ClusterError) -> Failure {
         ClusterError::Start { .. } => Failure::new(reason::INTERNAL, message)
             .cure("check that the quorate executable was not moved or deleted during the demo"),
         ClusterError::Exited { log, .. } => Failure::new(reason::INTERNAL, message).cause(log),
-        ClusterError::TimedOut(TimedOut { condition: what, timeout: patience, last_error: last }) => Failure::new(
+        ClusterError::TimedOut(TimedOut { condition, timeout, last_error }) => Failure::new(
             reason::DEADLINE_EXCEEDED,
-            format!("timed out after {patience:?} waiting until {what}"),
+            format!("timed out after {timeout:?} waiting until {condition}"),
         )
-        .cause(last)
+        .cause(last_error)
         .cure("retry when the machine is less busy; if the error persists, check the node logs"),
     }
 }
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_none_ends_with_the_exit_code_of_wrong_use() {
+    fn invalid_input_file_exits_with_usage_code() {
         let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
         let failure = read_packages(&manifest).expect_err("a manifest is not a lock file");
         assert_eq!((failure.reason.as_str(), failure.exit), (reason::FILE_FAILED, Exit::Usage));

@@ -28,9 +28,9 @@ use std::{
 use tokio::time::{Instant, sleep};
 
 /// The minimum interval between two polls of a drain.
-const POLL_PAUSE_MIN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// The poll interval per remaining move, because the driver plans all remaining moves for each poll.
-const POLL_PAUSE_PER_MOVE: Duration = Duration::from_millis(1);
+const POLL_INTERVAL_PER_MOVE: Duration = Duration::from_millis(1);
 const NO_TARGET_REMEDY: &str = "add, start or activate another node; if disks are too full, free space or raise the \
     limits with `quorate placement set --disk-fill-percent N --disk-evict-percent M`; a started drain then continues \
     automatically";
@@ -97,14 +97,14 @@ pub(super) async fn drain(arguments: &NodeDrainArguments, output: Output) -> Res
 /// them.
 fn failure(report: &DrainReport, has_driver: bool) -> Option<Failure> {
     let (group, first) = report.failure()?;
-    let (node, left, all) = (report.node, report.left(), report.moves.len());
-    let cure = match &first.cure {
-        Some(cure) if has_driver => cure.as_str(),
+    let (node, left, total) = (report.node, report.left(), report.moves.len());
+    let remedy = match &first.cure {
+        Some(remedy) if has_driver => remedy.as_str(),
         None if has_driver && first.reason == reason::NOT_ENOUGH_NODES => NO_TARGET_REMEDY,
         _ => "fix the errors that the output shows, then drain the node again",
     };
-    let message = format!("failed to move {left} of {all} replicas off node {node}");
-    Some(Failure::new(first.reason.clone(), message).cause(format!("{group}: {}", first.message)).cure(cure))
+    let message = format!("failed to move {left} of {total} replicas off node {node}");
+    Some(Failure::new(first.reason.clone(), message).cause(format!("{group}: {}", first.message)).cure(remedy))
 }
 
 /// Ends a node's drain, and opens it to new replicas.
@@ -135,12 +135,12 @@ impl Drain<'_> {
             let remaining = u32::try_from(plan.moves.len()).unwrap_or(u32::MAX);
             let now = start.elapsed();
             for group in progress.observe(now, plan) {
-                self.show(&format!("{group} has left node {node}; {remaining} to go"));
+                self.show_progress(&format!("{group} has left node {node}; {remaining} to go"));
             }
             if !progress.is_waiting(now) {
                 break;
             }
-            sleep(POLL_PAUSE_MIN.max(POLL_PAUSE_PER_MOVE * remaining)).await;
+            sleep(POLL_INTERVAL_MIN.max(POLL_INTERVAL_PER_MOVE * remaining)).await;
         }
         progress.correct_targets(&before, &placed_groups(&self.client).await?);
         Ok(progress.reports())
@@ -175,11 +175,11 @@ impl Drain<'_> {
             self.client.change_members(request).await?
         };
         group::done(&self.client, name, &changing, wait, self.shows_progress).await?;
-        self.show(&format!("{name} has left node {node}"));
+        self.show_progress(&format!("{name} has left node {node}"));
         Ok(())
     }
 
-    fn show(&self, progress: &str) {
+    fn show_progress(&self, progress: &str) {
         if self.shows_progress {
             note(progress);
         }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
     /// The command succeeded.
-    Done,
+    Success,
     /// The command failed. Nothing was changed, unless the error message says otherwise.
     Failed,
     /// The command line or the configuration file is invalid.
@@ -48,14 +48,14 @@ impl Exit {
     /// Replaces `Success` with `Failed`, and returns any other status unchanged.
     #[must_use]
     pub(crate) fn or_failed(self) -> Self {
-        if self == Self::Done { Self::Failed } else { self }
+        if self == Self::Success { Self::Failed } else { self }
     }
 
     /// Returns the numeric exit code.
     #[must_use]
     pub(crate) fn code(self) -> u8 {
         match self {
-            Self::Done => 0,
+            Self::Success => 0,
             Self::Failed => 1,
             Self::Usage => 2,
             Self::Rejected => 3,

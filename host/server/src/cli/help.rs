@@ -5,13 +5,13 @@ use super::{exit::Exit, failure::Failure, output::write};
 use quorate_proto::reason;
 use std::ffi::OsString;
 
-const PAGE: &str = include_str!("../../../../docs/reference/errors.md");
+const ERRORS_PAGE: &str = include_str!("../../../../docs/reference/errors.md");
 /// The prefix of each error's section in the page.
 const HEADING: &str = "\n## ";
 
 /// Handles `quorate help errors [CODE]`, or returns `None` for any other command line. This runs before clap,
 /// whose built-in `help` knows only subcommands.
-pub(super) fn asked(arguments: impl Iterator<Item = OsString>) -> Option<Result<(), Failure>> {
+pub(super) fn handle_help_errors(arguments: impl Iterator<Item = OsString>) -> Option<Result<(), Failure>> {
     let arguments: Vec<_> = arguments.skip(1).take(3).collect();
     let [help, errors, code @ ..] = arguments.as_slice() else { return None };
     if help != "help" || errors != "errors" {
@@ -26,9 +26,9 @@ pub(super) fn asked(arguments: impl Iterator<Item = OsString>) -> Option<Result<
 /// # Errors
 /// Fails if the code is unknown.
 fn errors(code: Option<&str>) -> Result<&'static str, Failure> {
-    let Some(code) = code else { return Ok(PAGE) };
+    let Some(code) = code else { return Ok(ERRORS_PAGE) };
     let wanted = code.to_ascii_uppercase();
-    let mut sections = PAGE.split(HEADING).skip(1);
+    let mut sections = ERRORS_PAGE.split(HEADING).skip(1);
     sections.find(|section| section.lines().next() == Some(&wanted)).ok_or_else(|| {
         Failure::new(reason::INVALID_ARGUMENT, format!("unknown error code {code:?}"))
             .cure("list all codes with `quorate help errors`")
@@ -45,10 +45,10 @@ mod tests {
     const TABLE_HEAD: &str = "| Command | Description |\n| --- | --- |\n";
 
     #[test]
-    fn only_questions_about_errors_are_answered() {
-        let asked = |line: &str| asked(line.split(' ').map(OsString::from)).is_some();
-        assert!(asked("quorate help errors NO_QUORUM") && asked("quorate help errors"));
-        assert!(!asked("quorate help group") && !asked("quorate errors") && !asked("quorate"));
+    fn only_help_errors_is_handled() {
+        let is_handled = |line: &str| handle_help_errors(line.split(' ').map(OsString::from)).is_some();
+        assert!(is_handled("quorate help errors NO_QUORUM") && is_handled("quorate help errors"));
+        assert!(!is_handled("quorate help group") && !is_handled("quorate errors") && !is_handled("quorate"));
     }
 
     #[test]
@@ -62,13 +62,13 @@ mod tests {
 
     /// Appends a table row for each leaf command under `command`.
     fn rows(name: &str, command: &clap::Command, rows: &mut String) {
-        let own =
+        let subcommands =
             command.get_subcommands().filter(|command| command.get_name() != "help").collect::<Vec<_>>();
-        if own.is_empty() {
+        if subcommands.is_empty() {
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
             rows.push_str(&format!("| `{name}` | {about} |\n"));
         }
-        for command in own {
+        for command in subcommands {
             self::rows(&format!("{name} {}", command.get_name()), command, rows);
         }
     }

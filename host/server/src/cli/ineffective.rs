@@ -72,7 +72,7 @@ mod tests {
     use crate::cli::{arguments::Arguments, limits};
 
     fn warnings(line: &str) -> Result<Vec<String>, clap::Error> {
-        Ok(Arguments::of(format!("quorate {line}").split(' ').map(Into::into))?.warnings)
+        Ok(Arguments::parse_line(format!("quorate {line}").split(' ').map(Into::into))?.warnings)
     }
 
     #[test]

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_is_set_by_name_and_all_others_are_left_alone() {
+    fn only_named_limits_are_set() {
         let limits =
             ["command_bytes_max=65_536", "events_per_command_max=0"].map(|text| parse(text).expect(text));
         let message = to_message(&limits);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_limit_is_refused() {
+    fn invalid_limit_is_refused() {
         assert!(parse("comand_bytes_max=1").expect_err("misspelt").contains("command_bytes_max"));
         assert!(parse("command_bytes_max").is_err());
         assert!(parse("command_bytes_max=-1").is_err());

@@ -5,7 +5,7 @@ use super::{
     lines,
     output::{Output, note},
     plugin_lines::PluginLines,
-    report::{BuiltReport, CheckReport, TrialSummary},
+    report::{BuildReport, CheckReport, TrialSummary},
     stop::stop_on_signals,
 };
 use clap::Args;
@@ -57,7 +57,7 @@ pub(crate) const COMPONENT_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// and those that run alongside to expose nondeterminism.
 const TRIAL_INSTANCES: u32 = 16;
 /// The maximum size of the user's cache of compiled code. A Python plugin takes 60 MiB.
-pub(super) const COMPILED_BYTES_MAX: u64 = 512 << 20;
+pub(super) const CODE_CACHE_BYTES_MAX: u64 = 512 << 20;
 /// How long an interrupted compiler may take to exit before its files are removed.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(1);
 
@@ -83,27 +83,27 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
         let _ = tempfile::env::override_temp_dir(scratch.path());
     }
     let spinner = spinner();
-    let (folder, progress) = (arguments.folder.clone(), spinner.clone());
+    let (directory, progress) = (arguments.folder.clone(), spinner.clone());
     let mut building = spawn_blocking(move || {
-        build_plugin(&folder, &out, &mut |step: Progress<'_>| {
+        build_plugin(&directory, &out, &mut |step: Progress<'_>| {
             if matches!(step, Progress::Waiting | Progress::BuildingSysroot | Progress::Installing(_)) {
                 tracing::info!(target: BUILD_LOG_TARGET, "{step}");
             }
             progress.set_message(step.to_string());
         })
     });
-    let ended = match interrupted.run_until_cancelled(&mut building).await {
+    let result = match interrupted.run_until_cancelled(&mut building).await {
         None => timeout(INTERRUPT_GRACE, building).await.ok(),
-        ended => ended,
+        result => result,
     };
     spinner.finish_and_clear();
-    let built = match ended {
+    let built = match result {
         Some(Ok(Ok(built))) => built,
         Some(Ok(Err(error))) if !interrupted.is_cancelled() => return Err(error.into()),
         Some(Err(panic)) => return Err(Failure::new(reason::INTERNAL, panic.to_string())),
         _ => return Err(Failure::new(reason::INTERRUPTED, "the build was interrupted").cure("run it again")),
     };
-    output.print(&BuiltReport {
+    output.print(&BuildReport {
         package: built.package,
         file: built.component,
         size_bytes: built.component_bytes,
@@ -115,12 +115,12 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
 /// Returns the default output file: the name of the plugin's directory with `.wasm` appended, in the current
 /// directory.
 fn default_out(arguments: &PluginBuildArguments) -> Result<PathBuf, Failure> {
-    let folder = arguments.folder.canonicalize().map_err(|error| {
+    let directory = arguments.folder.canonicalize().map_err(|error| {
         let message = format!("failed to read directory {}: {error}", arguments.folder.display());
         Failure::new(reason::FILE_FAILED, message)
             .cure("specify the directory that contains the plugin's Cargo.toml or quorate.toml")
     })?;
-    match folder.file_name() {
+    match directory.file_name() {
         // Append the extension instead of replacing one, so that the directory `kv.v2` does not yield
         // `kv.wasm`.
         Some(name) => Ok(PathBuf::from([name, OsStr::new(".wasm")].into_iter().collect::<OsString>())),
@@ -151,7 +151,7 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
         note(&text);
     }
     let ValidatedPlugin { checked, determinism } =
-        examined.map_err(|refused| Failure::from(ApiError::from(refused)))?;
+        examined.map_err(|error| Failure::from(ApiError::from(error)))?;
     let execution = checked.newest_execution;
     if execution < ExecutionVersion::LATEST && !output.is_json() {
         note(&format!(
@@ -176,8 +176,8 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
             first_trap: determinism.first_trap,
             migration: determinism.migration.map(|migration| match migration {
                 Ok(()) => "from the plugin's own state gave the same result in every run".to_owned(),
-                Err(why) => {
-                    format!("from the plugin's own state was refused in every run: {why}")
+                Err(cause) => {
+                    format!("from the plugin's own state was refused in every run: {cause}")
                 }
             }),
         },
@@ -187,8 +187,8 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
 }
 
 /// Returns the directory in which the user's Quorate commands share compiled plugin code.
-pub(super) fn compiled_folder() -> Option<PathBuf> {
-    quorate_toolchain::cache_folder().map(|folder| folder.join("compiled"))
+pub(super) fn compiled_directory() -> Option<PathBuf> {
+    quorate_toolchain::cache_folder().map(|directory| directory.join("compiled"))
 }
 
 /// Creates an engine with a small instance pool, for running one plugin in a few replicas.
@@ -196,10 +196,10 @@ pub(super) fn trial_engine() -> Result<Engine, Failure> {
     let config = EngineConfig { instances_max: TRIAL_INSTANCES, ..EngineConfig::default() };
     // Cache compiled code, because a Python plugin takes seconds to compile and is tested and checked
     // repeatedly.
-    let code_cache = compiled_folder().map(|folder| CodeCacheConfig {
-        directory: folder,
+    let code_cache = compiled_directory().map(|directory| CodeCacheConfig {
+        directory,
         owner: None,
-        bytes_max: COMPILED_BYTES_MAX,
+        bytes_max: CODE_CACHE_BYTES_MAX,
     });
     Engine::new(&EngineConfig { code_cache, ..config.clone() })
         // Continue without the cache if its directory is unusable, for example because another user owns it.
@@ -231,12 +231,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_is_named_after_the_whole_name_of_the_folder() {
+    fn default_output_keeps_full_directory_name() {
         let parent = tempfile::tempdir().expect("a temporary directory");
         for (name, file) in [("kv", "kv.wasm"), ("my.plugin", "my.plugin.wasm")] {
-            let folder = parent.path().join(name);
-            std::fs::create_dir(&folder).expect("the directory is created");
-            let arguments = PluginBuildArguments { folder, out: None };
+            let directory = parent.path().join(name);
+            std::fs::create_dir(&directory).expect("the directory is created");
+            let arguments = PluginBuildArguments { folder: directory, out: None };
             assert_eq!(default_out(&arguments).expect("the directory exists"), PathBuf::from(file));
         }
     }

@@ -6,7 +6,7 @@ use super::{
     exit::Exit,
     failure::Failure,
     log_queue::{LogLine, LogQueue},
-    masking::Masked,
+    masking::MaskingWriter,
 };
 use quorate_proto::reason;
 use std::{
@@ -23,11 +23,11 @@ use tracing_subscriber::{EnvFilter, fmt::writer::BoxMakeWriter};
 /// The queue of a node's log lines. Other commands write directly to standard error.
 static QUEUE: LogQueue = LogQueue::new();
 /// How long a node that exits waits for its log to be read.
-const READER_PATIENCE: Duration = Duration::from_secs(2);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The kind of process that logs, which determines buffering and format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LogOf {
+pub(crate) enum LogMode {
     /// A node, which keeps running even if its log cannot be written.
     Node,
     /// The node of `quorate dev PLUGIN_DIR`, which uses a compact format.
@@ -41,7 +41,7 @@ pub(crate) enum LogOf {
 /// # Errors
 /// Fails if the filter is invalid.
 pub(crate) fn start(
-    of: LogOf,
+    mode: LogMode,
     filter: Option<&str>,
     default: &str,
     format: LogFormat,
@@ -52,15 +52,15 @@ pub(crate) fn start(
             .cure("specify a level, such as info, or levels per module, such as warn,quorate_server=debug")
             .exit(Exit::Usage)
     })?;
-    let writer = match of {
-        LogOf::Node | LogOf::PluginDevelopment => {
-            write_queue().map_err(|error| {
+    let writer = match mode {
+        LogMode::Node | LogMode::PluginDevelopment => {
+            spawn_writer().map_err(|error| {
                 Failure::new(reason::INTERNAL, format!("failed to start a thread: {error}"))
             })?;
             panic::set_hook(Box::new(log_panic));
-            BoxMakeWriter::new(|| Masked(LogLine(&QUEUE)))
+            BoxMakeWriter::new(|| MaskingWriter(LogLine(&QUEUE)))
         }
-        LogOf::Command => BoxMakeWriter::new(|| Masked(io::stderr())),
+        LogMode::Command => BoxMakeWriter::new(|| MaskingWriter(io::stderr())),
     };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -71,7 +71,7 @@ pub(crate) fn start(
         .with_ansi(io::stderr().is_terminal());
     // A second initialization, which only a test can cause, has no effect.
     let _ = match format {
-        LogFormat::Human if of == LogOf::PluginDevelopment => builder.event_format(CompactFormat).try_init(),
+        LogFormat::Human if mode == LogMode::PluginDevelopment => builder.event_format(CompactFormat).try_init(),
         LogFormat::Human => builder.try_init(),
         LogFormat::Json => builder.json().try_init(),
     };
@@ -79,22 +79,22 @@ pub(crate) fn start(
 }
 
 /// Appends a final message, if any, to a node's log, and flushes the log.
-pub(crate) fn end(last_words: Option<&str>) {
-    if let Some(text) = last_words {
+pub(crate) fn finish(final_message: Option<&str>) {
+    if let Some(text) = final_message {
         QUEUE.push(format!("{text}\n").as_bytes());
     }
-    QUEUE.flush(READER_PATIENCE);
+    QUEUE.flush(FLUSH_TIMEOUT);
 }
 
 /// Starts the thread that writes the queued lines.
-fn write_queue() -> io::Result<()> {
+fn spawn_writer() -> io::Result<()> {
     // Use a duplicate descriptor, because a thread that holds the standard library's lock on standard error
     // may block forever.
-    let mut errors = File::from(io::stderr().as_fd().try_clone_to_owned()?);
-    let tell = |lines| tracing::warn!(lines, "log lines dropped: the log reader is too slow");
+    let mut stderr = File::from(io::stderr().as_fd().try_clone_to_owned()?);
+    let report_dropped = |lines| tracing::warn!(lines, "log lines dropped: the log reader is too slow");
     let write = move || {
         loop {
-            QUEUE.write_next(&mut errors, tell);
+            QUEUE.write_next(&mut stderr, report_dropped);
         }
     };
     thread::Builder::new().name("log".to_owned()).spawn(write).map(drop)

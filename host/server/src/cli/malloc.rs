@@ -25,18 +25,18 @@ const TUNABLES_VARIABLE: &str = "GLIBC_TUNABLES";
 
 /// Returns the settings that the environment does not override.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn missing(
+fn unset_settings(
     variable: impl Fn(&str) -> Option<OsString>,
 ) -> impl Iterator<Item = (&'static str, libc::c_int, libc::c_int)> {
-    let all_chosen = variable(TUNABLES_VARIABLE).is_some();
-    SETTINGS.into_iter().filter(move |(name, ..)| !all_chosen && variable(name).is_none())
+    let has_tunables = variable(TUNABLES_VARIABLE).is_some();
+    SETTINGS.into_iter().filter(move |(name, ..)| !has_tunables && variable(name).is_none())
 }
 
 /// Limits the memory that glibc's allocator retains, except where the environment overrides a setting. Must
 /// be called before other threads start. With another C library, this does nothing.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub(super) fn bound() {
-    for (_, setting, value) in missing(|name| env::var_os(name)) {
+pub(super) fn configure() {
+    for (_, setting, value) in unset_settings(|name| env::var_os(name)) {
         // SAFETY: `mallopt` takes two integers, and only affects future allocations. A refused setting keeps
         // its old value, which is harmless: the node only uses more memory.
         #[allow(unsafe_code)]
@@ -45,22 +45,22 @@ pub(super) fn bound() {
 }
 
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-pub(super) fn bound() {}
+pub(super) fn configure() {}
 
 #[cfg(all(test, target_os = "linux", target_env = "gnu"))]
 mod tests {
     use super::*;
 
     #[test]
-    fn what_was_chosen_stays() {
-        let names_missing = |set: &[&str]| {
-            let missing = missing(|name| set.contains(&name).then(|| OsString::from("1")));
-            missing.map(|(name, ..)| name).collect::<Vec<_>>()
+    fn environment_overrides_are_respected() {
+        let unset_names = |set: &[&str]| {
+            let unset = unset_settings(|name| set.contains(&name).then(|| OsString::from("1")));
+            unset.map(|(name, ..)| name).collect::<Vec<_>>()
         };
         let all = SETTINGS.map(|(name, ..)| name);
-        assert_eq!(names_missing(&["PATH"]), all);
-        assert_eq!(names_missing(&all[..1]), all[1..]);
-        assert_eq!(names_missing(&all), [""; 0]);
-        assert_eq!(names_missing(&[TUNABLES_VARIABLE]), [""; 0]);
+        assert_eq!(unset_names(&["PATH"]), all);
+        assert_eq!(unset_names(&all[..1]), all[1..]);
+        assert_eq!(unset_names(&all), [""; 0]);
+        assert_eq!(unset_names(&[TUNABLES_VARIABLE]), [""; 0]);
     }
 }

@@ -4,9 +4,9 @@ use quorate_types::mask_tokens;
 use std::io::{self, Write};
 
 /// A log writer that masks tokens. Each write must be a whole record, as `tracing_subscriber` guarantees.
-pub(super) struct Masked<W>(pub(super) W);
+pub(super) struct MaskingWriter<W>(pub(super) W);
 
-impl<W: Write> Write for Masked<W> {
+impl<W: Write> Write for MaskingWriter<W> {
     fn write(&mut self, record: &[u8]) -> io::Result<usize> {
         self.0.write_all(mask_tokens(&String::from_utf8_lossy(record)).as_bytes())?;
         Ok(record.len())
@@ -18,8 +18,8 @@ impl<W: Write> Write for Masked<W> {
 }
 
 /// Masks tokens in a usage error, which quotes the invalid argument.
-pub(super) fn masked(error: clap::Error) -> clap::Error {
+pub(super) fn mask_usage_error(error: clap::Error) -> clap::Error {
     let text = error.to_string();
-    let masked = mask_tokens(&text);
-    if masked == text { error } else { clap::Error::raw(error.kind(), masked.trim_start_matches("error: ")) }
+    let mask_usage_error = mask_tokens(&text);
+    if mask_usage_error == text { error } else { clap::Error::raw(error.kind(), mask_usage_error.trim_start_matches("error: ")) }
 }

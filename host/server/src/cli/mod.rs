@@ -1,7 +1,7 @@
 //! The `quorate` command line: parses the arguments, sets up logging and the async runtime, and dispatches to
 //! a subcommand.
 
-mod anew;
+mod restart;
 mod arguments;
 mod audit;
 mod backup;
@@ -63,22 +63,22 @@ use arguments::{Arguments, Command, OutputFormat};
 use clap::CommandFactory;
 use exit::Exit;
 use failure::Failure;
-use logging::LogOf;
+use logging::LogMode;
 use output::Output;
 use quorate_proto::reason;
 use std::{env, process::ExitCode, time::Duration};
 
 /// The default log filter of `quorate serve` and `quorate backup run`. Interactive commands log less, to keep
 /// the terminal readable.
-const LOG_OF_NODES: &str = "info";
+const NODE_LOG_FILTER: &str = "info";
 /// The default log filter of `quorate dev`: the plugin's output, and otherwise only warnings.
-const LOG_OF_DEV: &str = "warn,plugin=trace";
-const LOG_OF_COMMANDS: &str = "warn";
+const DEV_LOG_FILTER: &str = "warn,plugin=trace";
+const COMMAND_LOG_FILTER: &str = "warn";
 /// How long a stopped node waits for its tasks to release their resources.
-const NODE_END_TIMEOUT: Duration = Duration::from_secs(10);
+const NODE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The shutdown timeout during plugin development, where Ctrl-C often arrives during a compilation that
 /// cannot be canceled.
-const DEVELOPMENT_END_TIMEOUT: Duration = Duration::from_secs(1);
+const DEVELOPMENT_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the clap definition of the command line.
 #[must_use]
@@ -89,9 +89,9 @@ pub fn command() -> clap::Command {
 /// Parses the command line, runs the command, and returns the exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    if let Some(answered) = help::asked(env::args_os()) {
-        return match answered {
-            Ok(()) => Exit::Done.into(),
+    if let Some(help_result) = help::handle_help_errors(env::args_os()) {
+        return match help_result {
+            Ok(()) => Exit::Success.into(),
             Err(failure) => {
                 Output::new(OutputFormat::Human).print_failure(&failure);
                 failure.exit.into()
@@ -99,25 +99,25 @@ pub fn main() -> ExitCode {
         };
     }
     // Exits the process after printing the help, the version or a usage error.
-    let arguments = Arguments::of(env::args_os()).unwrap_or_else(|error| masking::masked(error).exit());
+    let arguments = Arguments::parse_line(env::args_os()).unwrap_or_else(|error| masking::mask_usage_error(error).exit());
     let output = Output::new(arguments.output);
     for warning in &arguments.warnings {
         output::note(&format!("warning: {warning}"));
     }
     if matches!(arguments.command, Command::Serve(_) | Command::Dev(_) | Command::Replay(_)) {
-        malloc::bound();
+        malloc::configure();
     }
     if matches!(arguments.command, Command::Serve(_) | Command::Dev(_)) {
-        anew::restore_process_name();
-        let log_of = match &arguments.command {
-            Command::Dev(dev) if dev.plugin.directory.is_some() => LogOf::PluginDevelopment,
-            _ => LogOf::Node,
+        restart::restore_process_name();
+        let log_mode = match &arguments.command {
+            Command::Dev(dev) if dev.plugin.directory.is_some() => LogMode::PluginDevelopment,
+            _ => LogMode::Node,
         };
-        let ended = run(arguments, output, log_of);
-        logging::end(ended.as_ref().err().map(|failure| output.failure(failure)).as_deref());
-        return ended.map_or_else(|failure| failure.exit.into(), ExitCode::from);
+        let result = run(arguments, output, log_mode);
+        logging::finish(result.as_ref().err().map(|failure| output.format_failure(failure)).as_deref());
+        return result.map_or_else(|failure| failure.exit.into(), ExitCode::from);
     }
-    match run(arguments, output, LogOf::Command) {
+    match run(arguments, output, LogMode::Command) {
         Ok(exit) => exit.into(),
         Err(failure) => {
             output.print_failure(&failure);
@@ -126,22 +126,22 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Failure> {
+fn run(arguments: Arguments, output: Output, log_mode: LogMode) -> Result<Exit, Failure> {
     let log = match arguments.command {
-        Command::Serve(_) => LOG_OF_NODES,
-        Command::Backup(ref command) if matches!(**command, backup::BackupCommand::Run(_)) => LOG_OF_NODES,
-        Command::Dev(_) if log_of == LogOf::PluginDevelopment => dev::LOG_FILTER,
-        Command::Dev(_) => LOG_OF_DEV,
-        _ => LOG_OF_COMMANDS,
+        Command::Serve(_) => NODE_LOG_FILTER,
+        Command::Backup(ref command) if matches!(**command, backup::BackupCommand::Run(_)) => NODE_LOG_FILTER,
+        Command::Dev(_) if log_mode == LogMode::PluginDevelopment => dev::LOG_FILTER,
+        Command::Dev(_) => DEV_LOG_FILTER,
+        _ => COMMAND_LOG_FILTER,
     };
-    logging::start(log_of, arguments.log.as_deref(), log, arguments.log_format)?;
+    logging::start(log_mode, arguments.log.as_deref(), log, arguments.log_format)?;
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    let patience = match arguments.command {
+    let shutdown_timeout = match arguments.command {
         Command::Serve(_) | Command::Dev(_) => {
             quorate_runtime::configure_tokio_workers(&mut builder);
             // Wait for the tasks, because a database that is still open when the process exits could be left
             // partly written.
-            if log_of == LogOf::PluginDevelopment { DEVELOPMENT_END_TIMEOUT } else { NODE_END_TIMEOUT }
+            if log_mode == LogMode::PluginDevelopment { DEVELOPMENT_SHUTDOWN_TIMEOUT } else { NODE_SHUTDOWN_TIMEOUT }
         }
         // Do not wait: a thread that is blocked on standard input would keep the process alive forever.
         _ => Duration::ZERO,
@@ -150,9 +150,9 @@ fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Fail
         .enable_all()
         .build()
         .map_err(|error| Failure::new(reason::INTERNAL, format!("failed to start threads: {error}")))?;
-    let done = runtime.block_on(dispatch(arguments.command, output));
-    runtime.shutdown_timeout(patience);
-    done
+    let result = runtime.block_on(dispatch(arguments.command, output));
+    runtime.shutdown_timeout(shutdown_timeout);
+    result
 }
 
 async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
@@ -180,7 +180,7 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Completions(arguments) => completions::run(&arguments, output)?,
         Command::ManPages(arguments) => man_pages::run(&arguments, output)?,
     }
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
 #[cfg(test)]

@@ -69,14 +69,14 @@ pub(crate) struct NodeStatusArguments {
 
 pub(super) async fn run(command: NodeCommand, output: Output) -> Result<Exit, Failure> {
     match command {
-        NodeCommand::List(arguments) => list(&arguments, output).await.map(|()| Exit::Done),
+        NodeCommand::List(arguments) => list(&arguments, output).await.map(|()| Exit::Success),
         NodeCommand::Status(arguments) => status(&arguments, output).await,
-        NodeCommand::Wait(arguments) => node_wait::run(&arguments, output).await.map(|()| Exit::Done),
-        NodeCommand::Reload(arguments) => reload(&arguments, output).await.map(|()| Exit::Done),
-        NodeCommand::Label(arguments) => node_label::run(&arguments, output).await.map(|()| Exit::Done),
-        NodeCommand::Drain(arguments) => drain::drain(&arguments, output).await.map(|()| Exit::Done),
-        NodeCommand::Activate(arguments) => drain::activate(&arguments, output).await.map(|()| Exit::Done),
-        NodeCommand::Remove(arguments) => remove(&arguments, output).await.map(|()| Exit::Done),
+        NodeCommand::Wait(arguments) => node_wait::run(&arguments, output).await.map(|()| Exit::Success),
+        NodeCommand::Reload(arguments) => reload(&arguments, output).await.map(|()| Exit::Success),
+        NodeCommand::Label(arguments) => node_label::run(&arguments, output).await.map(|()| Exit::Success),
+        NodeCommand::Drain(arguments) => drain::drain(&arguments, output).await.map(|()| Exit::Success),
+        NodeCommand::Activate(arguments) => drain::activate(&arguments, output).await.map(|()| Exit::Success),
+        NodeCommand::Remove(arguments) => remove(&arguments, output).await.map(|()| Exit::Success),
     }
 }
 
@@ -107,7 +107,7 @@ async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit,
                 .cure("list the nodes with `quorate node list`"));
         }
     }
-    let asked = nodes.into_iter().map(|node| {
+    let requests = nodes.into_iter().map(|node| {
         let client = &client;
         async move {
             match server::answer(&node, client.node_status_at(&node.address)).await {
@@ -116,7 +116,7 @@ async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit,
             }
         }
     });
-    let list = NodeStatusList { nodes: join_all(asked).await, placement: placement.map(Into::into) };
+    let list = NodeStatusList { nodes: join_all(requests).await, placement: placement.map(Into::into) };
     output.print(&list)?;
     Ok(list.exit())
 }

@@ -51,7 +51,7 @@ impl Output {
     ///
     /// # Errors
     /// Fails if standard output cannot be written.
-    pub(crate) fn deliver(self, report: &impl Report) -> Result<bool, Failure> {
+    pub(crate) fn print_if_open(self, report: &impl Report) -> Result<bool, Failure> {
         write_if_open(&[self.text(report).as_bytes(), b"\n"])
     }
 
@@ -79,21 +79,21 @@ impl Output {
     }
 
     /// Formats a failure, with any authentication tokens masked.
-    pub(crate) fn failure(self, failure: &Failure) -> String {
+    pub(crate) fn format_failure(self, failure: &Failure) -> String {
         #[derive(Serialize)]
-        struct Wrapped<'a> {
+        struct ErrorEnvelope<'a> {
             error: &'a Failure,
         }
         let text = match self.format {
             OutputFormat::Human => failure.to_string(),
-            OutputFormat::Json => json(&Wrapped { error: failure }),
+            OutputFormat::Json => json(&ErrorEnvelope { error: failure }),
         };
         mask_tokens(&text).into_owned()
     }
 
     /// Prints a failure to standard error.
     pub(crate) fn print_failure(self, failure: &Failure) {
-        note(&self.failure(failure));
+        note(&self.format_failure(failure));
     }
 }
 
@@ -118,7 +118,7 @@ fn write_if_open(parts: &[&[u8]]) -> Result<bool, Failure> {
 }
 
 /// Completes when the reader closes standard output, as in `| head`, so that a streaming command can exit.
-pub(crate) async fn reader_gone() {
+pub(crate) async fn stdout_closed() {
     let stdout = io::stdout().as_fd().try_clone_to_owned();
     match stdout.and_then(|stdout| Sender::from_file_unchecked(File::from(stdout))) {
         // The only error that a pipe reports is that its read end was closed.
@@ -156,8 +156,8 @@ pub(crate) fn table_text(table: &Table) -> String {
 
 /// Formats a number followed by the singular or plural noun, such as `3 groups`.
 #[must_use]
-pub(crate) fn count(number: u64, one: &str, several: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { several })
+pub(crate) fn count(number: u64, singular: &str, plural: &str) -> String {
+    format!("{number} {}", if number == 1 { singular } else { plural })
 }
 
 /// Formats a size in binary units, such as `1.5 MiB`.
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_given_in_fitting_units() {
+    fn sizes_use_largest_suitable_unit() {
         for (bytes, text) in [
             (0, "0 B"),
             (1023, "1023 B"),

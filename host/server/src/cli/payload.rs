@@ -58,13 +58,13 @@ mod tests {
     }
 
     #[test]
-    fn text_is_shown_as_it_is_and_everything_else_escaped() {
+    fn display_escapes_control_characters_and_invalid_utf8() {
         assert_eq!(payload("größe\t1\n".as_bytes()).to_string(), "größe\t1\n");
         assert_eq!(payload(b"a\x1b[2J\r\xff\x00").to_string(), "a\\u{1b}[2J\\r\\xff\\u{0}");
     }
 
     #[test]
-    fn json_has_a_string_for_text_and_hex_for_the_rest() {
+    fn json_uses_string_for_utf8_and_hex_otherwise() {
         assert_eq!(serde_json::to_string(&payload(b"a\"b")).expect("a payload is serializable"), r#""a\"b""#);
         assert_eq!(serde_json::to_string(&payload(b"\xff\x01")).expect("a payload is serializable"), r#"{"hex":"ff01"}"#);
     }

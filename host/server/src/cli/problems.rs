@@ -53,7 +53,7 @@ pub(super) async fn run(arguments: &ClusterArguments, output: Output) -> Result<
             .map(|page| (page.problems, page.next_page_token, page.coverage))
     })
     .await?;
-    let exit = if problems.iter().any(|problem| problem.critical) { Exit::Failed } else { Exit::Done };
+    let exit = if problems.iter().any(|problem| problem.critical) { Exit::Failed } else { Exit::Success };
     output.print(&ProblemList { problems: problems.into_iter().map(ProblemRow::from).collect() })?;
     Ok(exit)
 }

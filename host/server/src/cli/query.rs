@@ -86,7 +86,7 @@ pub(super) async fn run(arguments: QueryArguments, output: Output) -> Result<Exi
         Some(key) => group.for_key(key),
         None => group,
     };
-    let answer = Answer::of_query(group.query(request, consistency).await?);
+    let answer = Answer::from_query(group.query(request, consistency).await?);
     output.print_answer(&answer, arguments.raw)?;
     Ok(answer.exit())
 }

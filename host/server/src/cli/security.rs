@@ -16,7 +16,7 @@ use serde::Serialize;
 use std::{collections::BTreeSet, time::Duration};
 
 /// The interval at which the nodes are polled while the command waits.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `quorate cluster`
 #[derive(Debug, Subcommand)]
@@ -65,12 +65,12 @@ pub(super) async fn run(command: ClusterCommand, output: Output) -> Result<Exit,
     match command {
         ClusterCommand::Security(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
-            let report = look(&client).await?;
+            let report = fetch_report(&client).await?;
             output.print(&report)?;
-            Ok(if report.nodes.iter().all(|node| node.error.is_none()) { Exit::Done } else { Exit::Failed })
+            Ok(if report.nodes.iter().all(|node| node.error.is_none()) { Exit::Success } else { Exit::Failed })
         }
         ClusterCommand::DeleteRetention(arguments) => {
-            super::group::deletion::retention(&arguments, output).await.map(|()| Exit::Done)
+            super::group::deletion::retention(&arguments, output).await.map(|()| Exit::Success)
         }
         ClusterCommand::Problems(arguments) => super::problems::run(&arguments, output).await,
         ClusterCommand::Upgrade(command) => super::cluster_upgrade::run(command, output).await,
@@ -78,7 +78,7 @@ pub(super) async fn run(command: ClusterCommand, output: Output) -> Result<Exit,
         ClusterCommand::Open(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
             client.set_security(SecurityStep::Open).await?;
-            output.print(&settled(&client, SecurityStep::Open).await?).map(|()| Exit::Done)
+            output.print(&wait_for_step(&client, SecurityStep::Open).await?).map(|()| Exit::Success)
         }
     }
 }
@@ -86,39 +86,39 @@ pub(super) async fn run(command: ClusterCommand, output: Output) -> Result<Exit,
 async fn secure(arguments: &ClusterSecureArguments, output: Output) -> Result<Exit, Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     if client.caller().await?.is_none() {
-        return Err(nobody());
+        return Err(token_missing());
     }
-    let mut told = BTreeSet::new();
-    let mut report = look(&client).await?;
-    if report.nodes.iter().any(|node| node.step == Some(name(SecurityStep::Open))) {
+    let mut printed = BTreeSet::new();
+    let mut report = fetch_report(&client).await?;
+    if report.nodes.iter().any(|node| node.step == Some(step_name(SecurityStep::Open))) {
         client.set_security(SecurityStep::Listed).await?;
-        report = settled(&client, SecurityStep::Listed).await?;
+        report = wait_for_step(&client, SecurityStep::Listed).await?;
     }
     loop {
         let awaited = report.nodes.iter().filter(|node| !arguments.without.contains(&node.id));
-        let waits: Vec<Wait> = awaited.flat_map(|node| node.waits_for(arguments.quiet)).collect();
-        report.waits_for = waits.iter().map(|wait| wait.why.clone()).collect();
+        let blockers: Vec<Blocker> = awaited.flat_map(|node| node.waits_for(arguments.quiet)).collect();
+        report.waits_for = blockers.iter().map(|blocker| blocker.message.clone()).collect();
         if report.waits_for.is_empty() {
             client.set_security_without(SecurityStep::Required, &arguments.without).await?;
-            let report = settled(&client, SecurityStep::Required).await?;
-            return output.print(&report).map(|()| Exit::Done);
+            let report = wait_for_step(&client, SecurityStep::Required).await?;
+            return output.print(&report).map(|()| Exit::Success);
         }
         if arguments.no_wait {
             return output.print(&report).map(|()| Exit::Failed);
         }
         if !output.is_json() {
             // Print each blocker only once, because clients call repeatedly and the wait may last for days.
-            let new = waits.into_iter().filter(|wait| told.insert(wait.on.clone()));
-            new.for_each(|wait| note(&format!("waiting: {}", wait.why)));
+            let new = blockers.into_iter().filter(|blocker| printed.insert(blocker.key.clone()));
+            new.for_each(|blocker| note(&format!("waiting: {}", blocker.message)));
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
-        report = look(&client).await?;
+        tokio::time::sleep(POLL_INTERVAL).await;
+        report = fetch_report(&client).await?;
     }
 }
 
 /// Returns the error for running `cluster secure` without a token. The command would wait forever for its own
 /// unauthenticated calls to stop, and the caller could not undo the change.
-fn nobody() -> Failure {
+fn token_missing() -> Failure {
     Failure::new(reason::TOKEN_MISSING, "enabling authentication requires an admin token")
         .cause("without a token, you would be locked out")
         .cure(
@@ -128,29 +128,29 @@ fn nobody() -> Failure {
 }
 
 /// Waits until every responding node has reached `step` and persisted it.
-async fn settled(client: &Client, step: SecurityStep) -> Result<SecurityReport, Failure> {
+async fn wait_for_step(client: &Client, step: SecurityStep) -> Result<SecurityReport, Failure> {
     loop {
-        let report = look(client).await?;
-        let has_taken =
-            |node: &NodeSecurity| node.error.is_some() || node.is_kept && node.step == Some(name(step));
-        if report.nodes.iter().all(has_taken) {
+        let report = fetch_report(client).await?;
+        let has_reached =
+            |node: &NodeSecurity| node.error.is_some() || node.is_kept && node.step == Some(step_name(step));
+        if report.nodes.iter().all(has_reached) {
             return Ok(report);
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Fetches the authentication status of every node.
-async fn look(client: &Client) -> Result<SecurityReport, Failure> {
+async fn fetch_report(client: &Client) -> Result<SecurityReport, Failure> {
     let nodes = client.list_nodes().await?.nodes;
-    let asked = nodes.iter().map(|node| async move {
+    let requests = nodes.iter().map(|node| async move {
         let answer = server::answer(node, client.security_at(&node.address)).await;
         NodeSecurity::new(node.id, answer)
     });
-    Ok(SecurityReport { nodes: join_all(asked).await, waits_for: Vec::new() })
+    Ok(SecurityReport { nodes: join_all(requests).await, waits_for: Vec::new() })
 }
 
-fn name(step: SecurityStep) -> &'static str {
+fn step_name(step: SecurityStep) -> &'static str {
     match step {
         SecurityStep::Unspecified => "unknown",
         SecurityStep::Open => "open",
@@ -160,11 +160,11 @@ fn name(step: SecurityStep) -> &'static str {
 }
 
 /// A condition that must clear before tokens can be required.
-struct Wait {
+struct Blocker {
     /// Identifies the client or node that is waited for. Stable across polls, so that each blocker is printed
     /// once.
-    on: String,
-    why: String,
+    key: String,
+    message: String,
 }
 
 /// A client that called without a token.
@@ -199,7 +199,7 @@ impl NodeSecurity {
             Ok(answer) => (Some(answer), None),
             Err(error) => (None, Some(error)),
         };
-        let step = answer.as_ref().map(|answer| name(answer.step()));
+        let step = answer.as_ref().map(|answer| step_name(answer.step()));
         let nodes_prove = answer.as_ref().map(|answer| answer.nodes_prove);
         let answer = answer.unwrap_or_default();
         let clients = answer.clients.into_iter().map(|client| ClientRow {
@@ -221,36 +221,36 @@ impl NodeSecurity {
     }
 
     /// Returns the conditions on this node that must clear before tokens can be required.
-    fn waits_for(&self, quiet: Duration) -> Vec<Wait> {
+    fn waits_for(&self, quiet: Duration) -> Vec<Blocker> {
         let id = self.id;
         if let Some(error) = &self.error {
-            let why = format!("failed to get unauthenticated clients from node {id}: {}", error.message);
-            return vec![Wait { on: format!("response of node {id}"), why }];
+            let message = format!("failed to get unauthenticated clients from node {id}: {}", error.message);
+            return vec![Blocker { key: format!("response of node {id}"), message }];
         }
-        if self.step == Some(name(SecurityStep::Required)) {
+        if self.step == Some(step_name(SecurityStep::Required)) {
             return Vec::new();
         }
         let quiet_ms = u64::try_from(quiet.as_millis()).unwrap_or(u64::MAX);
-        let is_long_ago = |at_ms: u64| self.time_ms.saturating_sub(at_ms) >= quiet_ms;
-        let called = self.clients.iter().filter(|client| !is_long_ago(client.last_ms));
-        let mut waits: Vec<Wait> = called
+        let is_before_quiet_period = |at_ms: u64| self.time_ms.saturating_sub(at_ms) >= quiet_ms;
+        let recent_clients = self.clients.iter().filter(|client| !is_before_quiet_period(client.last_ms));
+        let mut blockers: Vec<Blocker> = recent_clients
             .map(|client| {
                 let ClientRow { address, method, last_ms, .. } = client;
-                let at = time(*last_ms);
-                let why = format!("{address} called {method} at node {id} without a token at {at}");
-                Wait { on: format!("{address} at node {id}"), why }
+                let last_call = time(*last_ms);
+                let message = format!("{address} called {method} at node {id} without a token at {last_call}");
+                Blocker { key: format!("{address} at node {id}"), message }
             })
             .collect();
-        if waits.is_empty() && !self.listed_since_ms.is_some_and(is_long_ago) {
+        if blockers.is_empty() && !self.listed_since_ms.is_some_and(is_before_quiet_period) {
             let since = self.listed_since_ms.map_or_else(|| "just now".to_owned(), time);
             let quiet = humantime::format_duration(quiet);
-            let why = format!(
+            let message = format!(
                 "node {id} has listed clients without a token since {since}; the quiet period \
                      of {quiet} has not elapsed"
             );
-            waits.push(Wait { on: format!("time at node {id}"), why });
+            blockers.push(Blocker { key: format!("time at node {id}"), message });
         }
-        waits
+        blockers
     }
 }
 
@@ -319,13 +319,13 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_refused_before_all_have_been_silent_for_long_enough() {
-        let waits = |node: &NodeSecurity| node.waits_for(Duration::from_secs(10)).len();
-        assert_eq!(waits(&node(&[], 90_000)), 0);
-        assert_eq!(waits(&node(&[], 90_001)), 1, "the node has not recorded clients for long enough");
-        assert_eq!(waits(&node(&[], 0)), 1, "the node does not record clients");
-        assert_eq!(waits(&node(&[95_000, 50_000, 99_000], 1)), 2);
+    fn tokens_are_required_only_after_quiet_period() {
+        let blockers = |node: &NodeSecurity| node.waits_for(Duration::from_secs(10)).len();
+        assert_eq!(blockers(&node(&[], 90_000)), 0);
+        assert_eq!(blockers(&node(&[], 90_001)), 1, "the node has not recorded clients for long enough");
+        assert_eq!(blockers(&node(&[], 0)), 1, "the node does not record clients");
+        assert_eq!(blockers(&node(&[95_000, 50_000, 99_000], 1)), 2);
         let silent = NodeSecurity::new(1, Err(Failure::new("UNREACHABLE", "nobody is there")));
-        assert_eq!(waits(&silent), 1);
+        assert_eq!(blockers(&silent), 1);
     }
 }

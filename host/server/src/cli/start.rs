@@ -1,11 +1,11 @@
 //! `quorate serve`, and the lifecycle of a node, which `quorate dev` shares.
 
 use super::{
-    anew::begin_anew,
+    restart::restart_process,
     exit::Exit,
     failure::Failure,
     logging,
-    stop::{stop_on_signals, stop_with},
+    stop::{stop_on_signals, stop_on_eof},
     systemd,
 };
 use crate::config::{Config, ConfigError, ConfigSource};
@@ -56,7 +56,7 @@ fn serve_help() -> String {
 }
 
 /// The delay before retrying a start that failed because the disk was full.
-const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
+const FULL_DISK_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Runs `quorate serve`.
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
@@ -72,10 +72,10 @@ pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
     run(config, listener, Some(source), stop, |_| {}).await
 }
 
-pub(super) fn stop_token(stops_with_input: bool) -> Result<CancellationToken, Failure> {
+pub(super) fn stop_token(stop_on_stdin_eof: bool) -> Result<CancellationToken, Failure> {
     let stop = stop_on_signals()?;
-    if stops_with_input {
-        stop_with(io::stdin(), stop.clone())?;
+    if stop_on_stdin_eof {
+        stop_on_eof(io::stdin(), stop.clone())?;
     }
     Ok(stop)
 }
@@ -87,37 +87,37 @@ fn host(address: &str) -> &str {
 
 /// Returns whether `listen` has a host name that resolved to a loopback address, probably by accident. For
 /// example, Debian maps the machine's own name to 127.0.1.1.
-fn is_hidden(listen: &str, bound: IpAddr) -> bool {
+fn is_accidental_loopback(listen: &str, bound: IpAddr) -> bool {
     let host = host(listen);
     bound.is_loopback() && host.parse::<IpAddr>().is_err() && host != "localhost"
 }
 
 /// Returns whether `address` is a loopback address on every machine. A host name that resolves to loopback
 /// only on this machine does not count.
-fn is_everybodys_own(address: &str) -> bool {
+fn is_explicit_loopback(address: &str) -> bool {
     let host = host(address);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 /// Returns a warning for each setting that prevents other machines from reaching the node, given the address
 /// it is bound to.
-fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
+fn reachability_warnings(config: &Config, bound: IpAddr) -> Vec<String> {
     let (listen, address) = (&config.listen, &config.node.address);
-    let mut obstacles = Vec::new();
-    if is_hidden(listen, bound) {
-        obstacles.push(format!(
+    let mut warnings = Vec::new();
+    if is_accidental_loopback(listen, bound) {
+        warnings.push(format!(
             "{listen} resolves to {bound}, which is reachable only from this machine; set `listen` to \
              the machine's network address, or correct the host name in /etc/hosts"
         ));
     }
-    let has_nodes_elsewhere = config.node.initial_nodes.iter().any(|(_, other)| !is_everybodys_own(other));
-    if is_everybodys_own(address) && has_nodes_elsewhere {
-        obstacles.push(format!(
+    let has_remote_nodes = config.node.initial_nodes.iter().any(|(_, other)| !is_explicit_loopback(other));
+    if is_explicit_loopback(address) && has_remote_nodes {
+        warnings.push(format!(
             "the advertised address {address} is not reachable from other machines; set `advertise`, or \
              this node's address in [[nodes]], to the machine's network address"
         ));
     }
-    obstacles
+    warnings
 }
 
 /// Runs a node until `stop` is cancelled. A configuration reload reads `source`. Calls `ready` once the node
@@ -131,15 +131,15 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     config.node.release = crate::release::RELEASE;
     if let Ok(bound) = listener.local_addr() {
-        for obstacle in obstacles(&config, bound.ip()) {
-            tracing::warn!("{obstacle}");
+        for warning in reachability_warnings(&config, bound.ip()) {
+            tracing::warn!("{warning}");
         }
     }
     let starting = systemd::Starting::begin();
     let node = match RunningNode::start(config.node.clone()).await {
         Err(StartError::Storage(error)) if error.is_disk_full() => {
             drop(listener);
-            return begin_once_there_is_room(&error, &stop).await;
+            return retry_after_full_disk(&error, &stop).await;
         }
         started => started?,
     };
@@ -161,59 +161,59 @@ pub(super) async fn run(
     );
     starting.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
     let handle = node.handle();
-    let announcing = async {
+    let notify_ready = async {
         if handle.nodes.readiness(&handle.config).any(future::ready).await {
             ready(&config);
         }
         drop(handle);
         future::pending::<()>().await;
     };
-    let ending = stop.child_token();
-    tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));
-    tokio::spawn(end_if_renumbered(node.renumbered(), ending.clone()));
+    let shutdown = stop.child_token();
+    tokio::spawn(shut_down_when_disk_has_space(node.handle(), shutdown.clone()));
+    tokio::spawn(shut_down_on_new_node_id(node.renumbered(), shutdown.clone()));
     tokio::select! {
         biased;
-        () = server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()) => {}
-        () = announcing => {}
+        () = server.serve(listener, shutdown.clone(), config.node.shutdown_timeout, node.shut_down()) => {}
+        () = notify_ready => {}
     }
     tracing::info!("node stopped");
-    if ending.is_cancelled() && !stop.is_cancelled() {
-        return Err(started_again());
+    if shutdown.is_cancelled() && !stop.is_cancelled() {
+        return Err(restart());
     }
     Ok(())
 }
 
 /// Restarts the process after a delay, so that the node recovers without intervention once disk space is
 /// freed.
-async fn begin_once_there_is_room(error: &StorageError, stop: &CancellationToken) -> Result<(), Failure> {
-    tracing::error!("{error}: free up space on that disk; retrying every {FULL_DISK_PAUSE:?}");
-    match stop.run_until_cancelled(tokio::time::sleep(FULL_DISK_PAUSE)).await {
-        Some(()) => Err(started_again()),
+async fn retry_after_full_disk(error: &StorageError, stop: &CancellationToken) -> Result<(), Failure> {
+    tracing::error!("{error}: free up space on that disk; retrying every {FULL_DISK_RETRY_DELAY:?}");
+    match stop.run_until_cancelled(tokio::time::sleep(FULL_DISK_RETRY_DELAY)).await {
+        Some(()) => Err(restart()),
         None => Ok(()),
     }
 }
 
 /// Replaces this process with a new instance of the node. Returns only if that fails.
-fn started_again() -> Failure {
-    logging::end(None);
-    let error = begin_anew();
+fn restart() -> Failure {
+    logging::finish(None);
+    let error = restart_process();
     Failure::new(reason::INTERNAL, format!("failed to restart the node: {error}"))
         .cure("start the node again")
 }
 
 /// Shuts down a node that became unavailable because its disk was full, once there is free space again, so
 /// that it restarts.
-async fn end_if_there_is_room_again(node: NodeHandle, ending: CancellationToken) {
-    if ending.run_until_cancelled(node.nodes.wait_for_free_space()).await.is_some() {
+async fn shut_down_when_disk_has_space(node: NodeHandle, shutdown: CancellationToken) {
+    if shutdown.run_until_cancelled(node.nodes.wait_for_free_space()).await.is_some() {
         tracing::info!("disk space is available again; restarting the node");
-        ending.cancel();
+        shutdown.cancel();
     }
 }
 
 /// Shuts down a node whose data directory got a new node ID, so that it restarts under that ID.
-async fn end_if_renumbered(renumbered: impl Future<Output = ()>, ending: CancellationToken) {
-    if ending.run_until_cancelled(renumbered).await.is_some() {
-        ending.cancel();
+async fn shut_down_on_new_node_id(renumbered: impl Future<Output = ()>, shutdown: CancellationToken) {
+    if shutdown.run_until_cancelled(renumbered).await.is_some() {
+        shutdown.cancel();
     }
 }
 
@@ -235,7 +235,7 @@ impl From<StartError> for Failure {
     fn from(error: StartError) -> Self {
         match error {
             StartError::Storage(error) => {
-                let failure = Self::new(folder_reason(&error), error.to_string());
+                let failure = Self::new(directory_reason(&error), error.to_string());
                 error.remedy().into_iter().fold(failure, Self::cure)
             }
             StartError::Config { .. } | StartError::Address(_) => {
@@ -268,7 +268,7 @@ fn engine_failure(error: &EngineError) -> Failure {
     }
 }
 
-fn folder_reason(error: &StorageError) -> &'static str {
+fn directory_reason(error: &StorageError) -> &'static str {
     match error {
         StorageError::InUse { .. } => reason::FOLDER_IN_USE,
         StorageError::NodeMismatch { .. } | StorageError::ClusterMismatch { .. } => reason::FOLDER_OF_OTHER_NODE,
@@ -284,45 +284,45 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn a_name_that_hides_a_node_is_told_from_an_address_that_is_meant() {
+    fn only_host_name_resolving_to_loopback_is_accidental() {
         let bound = |ip: &str| ip.parse::<IpAddr>().expect("an address");
-        assert!(is_hidden("node-1:7300", bound("127.0.1.1")));
-        assert!(!is_hidden("node-1:7300", bound("10.0.0.7")));
-        for meant in ["127.0.0.1:7300", "localhost:7300", "[::1]:7300"] {
-            assert!(!is_hidden(meant, bound("127.0.0.1")), "{meant}");
+        assert!(is_accidental_loopback("node-1:7300", bound("127.0.1.1")));
+        assert!(!is_accidental_loopback("node-1:7300", bound("10.0.0.7")));
+        for explicit in ["127.0.0.1:7300", "localhost:7300", "[::1]:7300"] {
+            assert!(!is_accidental_loopback(explicit, bound("127.0.0.1")), "{explicit}");
         }
     }
 
     #[test]
-    fn what_keeps_other_machines_away_is_named_with_its_cure() {
-        let told = |own: &str, other: &str, more: &str, bound: &str| {
+    fn unreachable_address_warnings_include_remedy() {
+        let warnings_for = |own: &str, other: &str, extra_config: &str, bound: &str| {
             let text = format!(
-                "cluster = \"c\"\nnode = 1\nfolder = \"data\"\n{more}\n\
+                "cluster = \"c\"\nnode = 1\nfolder = \"data\"\n{extra_config}\n\
                  nodes = [{{ id = 1, address = {own:?} }}, {{ id = 2, address = {other:?} }}]"
             );
             let config = Config::parse(&text, Path::new("node.toml")).expect("a valid configuration");
-            obstacles(&config, bound.parse().expect("an address"))
+            reachability_warnings(&config, bound.parse().expect("an address"))
         };
-        let hidden = told("one:7300", "two:7300", "", "127.0.1.1");
-        assert_eq!(hidden.len(), 1, "{hidden:?}");
+        let warnings = warnings_for("one:7300", "two:7300", "", "127.0.1.1");
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
         assert!(
-            hidden[0].starts_with("one:7300 resolves to 127.0.1.1, ") && hidden[0].contains("/etc/hosts")
+            warnings[0].starts_with("one:7300 resolves to 127.0.1.1, ") && warnings[0].contains("/etc/hosts")
         );
         // Other machines may resolve the name to a different address.
-        assert_eq!(told("one:7300", "two:7300", "listen = \"0.0.0.0:7300\"", "0.0.0.0"), [""; 0]);
+        assert_eq!(warnings_for("one:7300", "two:7300", "listen = \"0.0.0.0:7300\"", "0.0.0.0"), [""; 0]);
 
         let advertise = "listen = \"0.0.0.0:7300\"\nadvertise = \"127.0.0.1:7300\"";
-        let hidden = told("one:7300", "two:7300", advertise, "0.0.0.0");
-        assert_eq!(hidden.len(), 1, "{hidden:?}");
+        let warnings = warnings_for("one:7300", "two:7300", advertise, "0.0.0.0");
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
         assert!(
-            hidden[0].contains("address 127.0.0.1:7300 is") && hidden[0].contains("`advertise`"),
-            "{hidden:?}"
+            warnings[0].contains("address 127.0.0.1:7300 is") && warnings[0].contains("`advertise`"),
+            "{warnings:?}"
         );
-        assert_eq!(told("127.0.0.1:7300", "localhost:7301", "", "127.0.0.1"), [""; 0], "all nodes are local");
+        assert_eq!(warnings_for("127.0.0.1:7300", "localhost:7301", "", "127.0.0.1"), [""; 0], "all nodes are local");
     }
 
     #[test]
-    fn a_file_that_is_wrong_ends_with_the_exit_code_of_wrong_use() {
+    fn invalid_config_exits_with_usage_error() {
         let error = Config::parse("cluster = 1", Path::new("node.toml")).expect_err("the cluster name is not a string");
         let failure = Failure::from(error);
         assert_eq!((failure.reason.as_str(), failure.exit), (reason::CONFIG_INVALID, Exit::Usage));
@@ -330,14 +330,14 @@ mod tests {
     }
 
     #[test]
-    fn what_the_system_refuses_comes_with_a_cure() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let link = folder.path().join("data");
+    fn operating_system_errors_include_remedy() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let link = directory.path().join("data");
         std::os::unix::fs::symlink("/nowhere/at/all", &link).expect("a link");
         let identity = quorate_storage::NodeIdentity { cluster: "c".to_owned(), node: NodeId(1) };
         let error = quorate_storage::DataDirectory::open(&link, identity).expect_err("the link is dangling");
         let failure = Failure::from(StartError::Storage(error));
-        assert!(failure.cure.as_ref().is_some_and(|cure| cure.contains("symbolic link")), "{failure:?}");
+        assert!(failure.cure.as_ref().is_some_and(|remedy| remedy.contains("symbolic link")), "{failure:?}");
 
         let refused = || io::Error::from(io::ErrorKind::PermissionDenied);
         let code = EngineError::CodeCache { path: "data/compiled".into(), source: refused() };
@@ -345,22 +345,22 @@ mod tests {
             [(StartError::Engine(code), "caches compiled code"), (StartError::Thread(refused()), "ulimit -u")]
         {
             let failure = Failure::from(error);
-            assert!(failure.cure.as_ref().is_some_and(|cure| cure.contains(part)), "{failure:?}");
+            assert!(failure.cure.as_ref().is_some_and(|remedy| remedy.contains(part)), "{failure:?}");
         }
     }
 
     #[test]
-    fn a_folder_of_another_node_has_a_reason_of_its_own() {
+    fn data_directory_errors_have_distinct_reasons() {
         let error = StorageError::NodeMismatch {
             path: "data".into(),
             cluster: "c".to_owned(),
             found: NodeId(1),
             expected: NodeId(2),
         };
-        assert_eq!(folder_reason(&error), reason::FOLDER_OF_OTHER_NODE);
+        assert_eq!(directory_reason(&error), reason::FOLDER_OF_OTHER_NODE);
         let error = StorageError::UnsupportedFormat { path: "data".into(), found: 2, supported: 1 };
-        assert_eq!(folder_reason(&error), reason::FOLDER_OF_OTHER_VERSION);
+        assert_eq!(directory_reason(&error), reason::FOLDER_OF_OTHER_VERSION);
         let error = StorageError::InUse { path: "data".into(), holder_pid: None };
-        assert_eq!(folder_reason(&error), reason::FOLDER_IN_USE);
+        assert_eq!(directory_reason(&error), reason::FOLDER_IN_USE);
     }
 }

@@ -19,16 +19,16 @@ pub(super) fn stop_on_signals() -> Result<CancellationToken, Failure> {
 
 /// Like [`stop_on_signals`], but ignores the signals that follow the first within `debounce`.
 pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<CancellationToken, Failure> {
-    let hear = |kind| {
+    let listen = |kind| {
         let failed =
             |error| Failure::new(reason::INTERNAL, format!("failed to install signal handlers: {error}"));
         signal(kind).map_err(failed)
     };
-    let mut terminate = hear(SignalKind::terminate())?;
-    let mut interrupt = hear(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
+    let mut interrupt = listen(SignalKind::interrupt())?;
     // Under `nohup`, SIGHUP must stay ignored, so that the node outlives the terminal session.
-    let hangs_up = !is_ignored(SignalKind::hangup());
-    let mut hang_up = hangs_up.then(|| hear(SignalKind::hangup())).transpose()?;
+    let handles_hangup = !is_ignored(SignalKind::hangup());
+    let mut hangup = handles_hangup.then(|| listen(SignalKind::hangup())).transpose()?;
     let stop = CancellationToken::new();
     let cancelled = stop.clone();
     tokio::spawn(async move {
@@ -37,7 +37,7 @@ pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<Cancellati
             let name = tokio::select! {
                 _ = terminate.recv() => "SIGTERM",
                 _ = interrupt.recv() => "SIGINT",
-                () = heard(hang_up.as_mut()) => "SIGHUP",
+                () = recv_optional(hangup.as_mut()) => "SIGHUP",
             };
             if first.is_some_and(|first| first.elapsed() < debounce) {
                 continue;
@@ -46,7 +46,7 @@ pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<Cancellati
             // closes the standard input may also send a signal.
             if first.replace(Instant::now()).is_some() {
                 tracing::warn!("stopped immediately by a second {name}");
-                logging::end(None);
+                logging::finish(None);
                 std::process::exit(i32::from(Exit::Failed.code()));
             }
             tracing::info!("received {name}, stopping; send it again to stop immediately");
@@ -56,7 +56,7 @@ pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<Cancellati
     Ok(stop)
 }
 
-async fn heard(signal: Option<&mut Signal>) {
+async fn recv_optional(signal: Option<&mut Signal>) {
     match signal {
         Some(signal) => drop(signal.recv().await),
         None => future::pending().await,
@@ -73,7 +73,7 @@ fn is_ignored(signal: SignalKind) -> bool {
 }
 
 /// Cancels `stop` when `input` reaches end of file. The input itself is discarded.
-pub(super) fn stop_with(
+pub(super) fn stop_on_eof(
     mut input: impl Read + Send + 'static,
     stop: CancellationToken,
 ) -> Result<(), Failure> {
@@ -96,19 +96,19 @@ mod tests {
     use std::io::Write;
 
     #[tokio::test]
-    async fn the_end_of_the_input_stops_and_nothing_before_it() {
-        let (input, mut other_end) = io::pipe().expect("a pipe");
+    async fn stops_only_at_end_of_input() {
+        let (input, mut writer) = io::pipe().expect("a pipe");
         let stop = CancellationToken::new();
-        stop_with(input, stop.clone()).expect("a thread");
-        other_end.write_all(b"no end yet").expect("written");
+        stop_on_eof(input, stop.clone()).expect("a thread");
+        writer.write_all(b"no end yet").expect("written");
         assert!(!stop.is_cancelled());
-        drop(other_end);
+        drop(writer);
         stop.cancelled().await;
     }
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn a_signal_that_is_ignored_is_told_from_others() {
+    fn detects_ignored_signals() {
         // The standard library ignores SIGPIPE at program start.
         assert!(is_ignored(SignalKind::pipe()));
         assert!(!is_ignored(SignalKind::terminate()));

@@ -70,7 +70,7 @@ pub(crate) struct SubmitInput {
 
 /// The minimum and maximum timeout of a single-command session. Within these bounds, the timeout is twice the
 /// command's deadline.
-const SESSION_TIMEOUTS: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(3_600)];
+const SESSION_TIMEOUT_BOUNDS: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(3_600)];
 
 pub(super) async fn run(arguments: SubmitArguments, output: Output) -> Result<Exit, Failure> {
     let in_flight = usize::try_from(arguments.in_flight).unwrap_or(usize::MAX);
@@ -102,7 +102,7 @@ pub(super) async fn run(arguments: SubmitArguments, output: Output) -> Result<Ex
     } else {
         client.submit(&group, command).await?
     };
-    let answer = Answer::of_command(submitted);
+    let answer = Answer::from_command(submitted);
     output.print_answer(&answer, arguments.raw)?;
     Ok(answer.exit())
 }
@@ -113,7 +113,7 @@ pub(super) async fn submit_once(
     group: &str,
     command: Bytes,
 ) -> Result<Submitted, ClientError> {
-    let [shortest, longest] = SESSION_TIMEOUTS;
+    let [shortest, longest] = SESSION_TIMEOUT_BOUNDS;
     let timeout = client.config().deadline.saturating_mul(2).clamp(shortest, longest);
     let session = client.open_session(group, timeout).await?;
     let submitted = session.submit(command).await;

@@ -7,7 +7,7 @@ use super::{
     exit::Exit,
     failure::Failure,
     lines::{LINE_BYTES_MAX, Line, LineSource},
-    output::{Output, Report, count, note, reader_gone},
+    output::{Output, Report, count, note, stdout_closed},
     report::{Answer, AnswerKind, Summary},
     routing_key::LineKeys,
 };
@@ -69,7 +69,7 @@ pub(super) async fn run(
     let lines = Lines { keys, ..Lines::new(client, group, source, replies, output) };
     let mut told = lines.run(tokio::signal::ctrl_c()).await?;
     told.bar.finish_and_clear();
-    told.summary.took(started.elapsed());
+    told.summary.set_elapsed(started.elapsed());
     output.print(&told.summary)?;
     match told.stopped_by {
         // The summary determines the exit status, because it may contain a more severe outcome.
@@ -118,7 +118,7 @@ impl<'a> Lines<'a> {
     /// Submits the lines until the input ends, a failure stops it, or `interrupted` completes.
     async fn run(mut self, interrupted: impl Future) -> Result<Told, Failure> {
         let mut interrupted = pin!(interrupted);
-        let mut gone = pin!(reader_gone());
+        let mut gone = pin!(stdout_closed());
         loop {
             if self.ended && self.sent.is_empty() && !self.stopped {
                 // The next line must follow the commands that the pipeline returned.
@@ -184,7 +184,7 @@ impl<'a> Lines<'a> {
         match line.command {
             Some(command) => {
                 if let Err(failure) = self.keys.of(&command) {
-                    return self.told.tell(&Answer::of_failure(failure).at_line(line.number));
+                    return self.told.tell(&Answer::from_failure(failure).at_line(line.number));
                 }
                 self.next = Some((line.number, command));
                 Ok(())
@@ -197,7 +197,7 @@ impl<'a> Lines<'a> {
                          accepts"
                     ),
                 );
-                self.told.tell(&Answer::of_failure(failure).at_line(line.number))
+                self.told.tell(&Answer::from_failure(failure).at_line(line.number))
             }
         }
     }
@@ -217,7 +217,7 @@ impl<'a> Lines<'a> {
     fn answered(&mut self, result: Result<Submitted, ClientError>) -> Result<(), Failure> {
         let Some(sent) = self.sent.pop_front() else { return Ok(()) };
         let answer = match result {
-            Ok(submitted) => Answer::of_command(submitted),
+            Ok(submitted) => Answer::from_command(submitted),
             Err(error) if error.reason == reason::BEHIND_FAILURE => {
                 self.ended = true;
                 self.again.insert(sent.line, sent.command);
@@ -244,7 +244,7 @@ impl<'a> Lines<'a> {
                     );
                     self.stop(Failure { message, cure: Some(cure), ..failure.clone() });
                 }
-                Answer::of_failure(failure)
+                Answer::from_failure(failure)
             }
         };
         let read = self.source.bytes_read.load(Ordering::Relaxed);

@@ -87,18 +87,18 @@ pub(super) async fn run(command: TenantCommand, output: Output) -> Result<Exit, 
         TenantCommand::Create(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
             let tenant = client.create_tenant(arguments.name.as_str()).await?;
-            return output.print(&TenantReport::from(tenant)).map(|()| Exit::Done);
+            return output.print(&TenantReport::from(tenant)).map(|()| Exit::Success);
         }
         TenantCommand::List(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
             let tenants = client.list_tenants(None).await?.into_iter().map(TenantReport::from).collect();
-            return output.print(&TenantList { tenants }).map(|()| Exit::Done);
+            return output.print(&TenantList { tenants }).map(|()| Exit::Success);
         }
         TenantCommand::Describe(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
             return output
-                .print(&TenantReport::from(found(&client, &arguments.name).await?))
-                .map(|()| Exit::Done);
+                .print(&TenantReport::from(find_tenant(&client, &arguments.name).await?))
+                .map(|()| Exit::Success);
         }
         TenantCommand::Delete(arguments) => return delete(&arguments, output).await,
         TenantCommand::Quota(arguments) => return quota::run(&arguments, output).await,
@@ -114,14 +114,14 @@ pub(super) async fn run(command: TenantCommand, output: Output) -> Result<Exit, 
         }
     };
     let client = server::client(&server, ClientConfig::default())?;
-    output.print(&TenantReport::from(client.change_tenant(request).await?)).map(|()| Exit::Done)
+    output.print(&TenantReport::from(client.change_tenant(request).await?)).map(|()| Exit::Success)
 }
 
 fn count(count: u64) -> String {
     count.to_string()
 }
 
-async fn found(client: &Client, name: &TenantName) -> Result<Tenant, Failure> {
+async fn find_tenant(client: &Client, name: &TenantName) -> Result<Tenant, Failure> {
     let tenant = client.list_tenants(Some(name.as_str())).await?.into_iter().next();
     tenant.ok_or_else(|| {
         Failure::new(reason::TENANT_NOT_FOUND, format!("tenant {name} not found"))
@@ -132,7 +132,7 @@ async fn found(client: &Client, name: &TenantName) -> Result<Tenant, Failure> {
 async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exit, Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = &arguments.name;
-    found(&client, name).await?;
+    find_tenant(&client, name).await?;
     let groups = client.list_all_groups(Some(name.as_str())).await?.into_iter().map(|group| group.name);
     let plugins = client.list_plugins(Some(name.as_str())).await?.into_iter().map(|plugin| plugin.reference);
     let tokens = client.list_tokens(Some(name.as_str())).await?.into_iter().map(|token| token.id);
@@ -149,27 +149,27 @@ async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exi
     // Try to delete the tenant first. If the caller lacks permission, or other tenants run its plugins, the
     // command then fails before any group is deleted.
     match client.delete_tenant(name.as_str()).await {
-        Err(refused) if is_needed_by_one_of(&refused, &report.groups) => {
+        Err(refused) if is_blocked_only_by(&refused, &report.groups) => {
             for group in &report.groups {
-                unless_gone(client.delete_group(group).await, reason::GROUP_NOT_FOUND)?;
+                ignore_not_found(client.delete_group(group).await, reason::GROUP_NOT_FOUND)?;
             }
-            unless_gone(client.delete_tenant(name.as_str()).await, reason::TENANT_NOT_FOUND)?;
+            ignore_not_found(client.delete_tenant(name.as_str()).await, reason::TENANT_NOT_FOUND)?;
         }
         deleted => deleted?,
     }
-    output.print(&report).map(|()| Exit::Done)
+    output.print(&report).map(|()| Exit::Success)
 }
 
 /// Returns whether only the tenant's own `groups` block its deletion.
-fn is_needed_by_one_of(refused: &ClientError, groups: &[String]) -> bool {
-    let by = refused.metadata.get(reason::metadata::GROUP);
-    refused.reason == reason::TENANT_IN_USE && by.is_none_or(|by| groups.contains(by))
+fn is_blocked_only_by(refused: &ClientError, groups: &[String]) -> bool {
+    let blocking_group = refused.metadata.get(reason::metadata::GROUP);
+    refused.reason == reason::TENANT_IN_USE && blocking_group.is_none_or(|blocking_group| groups.contains(blocking_group))
 }
 
 /// Treats a not-found error as success, because another admin may have deleted the resource concurrently.
-fn unless_gone<T>(deleted: Result<T, ClientError>, gone: &str) -> Result<(), ClientError> {
+fn ignore_not_found<T>(deleted: Result<T, ClientError>, not_found_reason: &str) -> Result<(), ClientError> {
     match deleted {
-        Err(error) if error.reason != gone => Err(error),
+        Err(error) if error.reason != not_found_reason => Err(error),
         _ => Ok(()),
     }
 }
@@ -245,16 +245,16 @@ impl From<Tenant> for TenantReport {
 
 impl TenantReport {
     fn groups(&self) -> String {
-        Self::used(Some(self.groups), self.groups_max, count)
+        Self::usage(Some(self.groups), self.groups_max, count)
     }
 
     fn plugins(&self) -> String {
-        Self::used(Some(self.plugin_bytes), self.plugin_bytes_max, size)
+        Self::usage(Some(self.plugin_bytes), self.plugin_bytes_max, size)
     }
 
     /// Describes a usage and its quota, formatting each number with `format_value`.
-    fn used(used: Option<u64>, max: Option<u64>, tell: fn(u64) -> String) -> String {
-        match (used.map(tell), max.map(tell)) {
+    fn usage(used: Option<u64>, max: Option<u64>, format_value: fn(u64) -> String) -> String {
+        match (used.map(format_value), max.map(format_value)) {
             (Some(used), Some(max)) => format!("{used} of {max}"),
             (Some(used), None) => used,
             (None, Some(max)) => format!("at most {max}"),
@@ -278,12 +278,12 @@ impl Report for TenantReport {
             self.state(),
             self.groups(),
             self.plugins(),
-            Self::used(self.stored_bytes, self.stored_bytes_max, size),
-            Self::used(self.commands_per_second, self.commands_per_second_max, count),
-            Self::used(self.fuel_per_second, self.fuel_per_second_max, count),
-            Self::used(self.watches, self.watches_max, count),
-            Self::used(self.connections, self.connections_max, count),
-            Self::used(self.plugin_memory_bytes, self.plugin_memory_bytes_max, size),
+            Self::usage(self.stored_bytes, self.stored_bytes_max, size),
+            Self::usage(self.commands_per_second, self.commands_per_second_max, count),
+            Self::usage(self.fuel_per_second, self.fuel_per_second_max, count),
+            Self::usage(self.watches, self.watches_max, count),
+            Self::usage(self.connections, self.connections_max, count),
+            Self::usage(self.plugin_memory_bytes, self.plugin_memory_bytes_max, size),
         );
         text.extend(self.weight.map(|weight| format!("\nweight:   {weight}")));
         text.extend(self.limits_max.iter().map(|(name, max)| format!("\n{name}: at most {max}")));
@@ -330,9 +330,9 @@ impl Report for TenantDeleted {
             return format!("deleted tenant {name} and all its resources");
         }
         let tokens: Vec<String> = tokens.iter().map(ToString::to_string).collect();
-        let list = |what: &str, names: &[String]| match names {
+        let list = |label: &str, names: &[String]| match names {
             [] => String::new(),
-            names => format!("\n{what}: {}", names.join(", ")),
+            names => format!("\n{label}: {}", names.join(", ")),
         };
         format!(
             "nothing was deleted; --yes permanently deletes tenant {name}{}{}{}",

@@ -3,7 +3,7 @@
 use super::{
     arguments::ServerArguments,
     failure::Failure,
-    output::{Output, count, note, reader_gone},
+    output::{Output, count, note, stdout_closed},
     report::EventReport,
     server,
 };
@@ -161,26 +161,26 @@ async fn print(
     output: Output,
 ) -> Result<(), Failure> {
     let duration = arguments.duration;
-    let mut over = pin!(async move {
+    let mut expired = pin!(async move {
         match duration {
             Some(duration) => sleep(duration).await,
             None => pending().await,
         }
     });
-    let mut left = arguments.count;
-    let mut gone = pin!(reader_gone());
-    while left != Some(0) {
+    let mut remaining = arguments.count;
+    let mut output_closed = pin!(stdout_closed());
+    while remaining != Some(0) {
         let item = tokio::select! {
             item = acknowledger.next(&mut events) => item,
-            () = &mut gone => break,
-            () = &mut over => return left.map_or(Ok(()), |left| Err(missing(left))),
+            () = &mut output_closed => break,
+            () = &mut expired => return remaining.map_or(Ok(()), |remaining| Err(missing_events_failure(remaining))),
         };
-        let is_delivered = match item.map_err(|error| interrupted(error, events.cursor()))? {
+        let is_delivered = match item.map_err(|error| watch_failure(error, events.cursor()))? {
             Some(WatchItem::Event(event)) => {
-                left = left.map(|left| left - 1);
-                output.deliver(&EventReport::from(event))?
+                remaining = remaining.map(|remaining| remaining - 1);
+                output.print_if_open(&EventReport::from(event))?
             }
-            Some(WatchItem::Gap(count)) => output.deliver(&EventReport::Missed { count })?,
+            Some(WatchItem::Gap(count)) => output.print_if_open(&EventReport::Missed { count })?,
             Some(_) => true,
             None => break,
         };
@@ -194,7 +194,7 @@ async fn print(
 
 /// Converts the error that ended a watch. For a transient error, the remedy includes the cursor to resume
 /// from.
-fn interrupted(error: ClientError, cursor: &str) -> Failure {
+fn watch_failure(error: ClientError, cursor: &str) -> Failure {
     match (error.is_transient(), cursor) {
         (false, _) => error.into(),
         (true, "") => Failure::from(error).cure("restart the watch, and query the state too, because events in between are missed"),
@@ -205,7 +205,7 @@ fn interrupted(error: ClientError, cursor: &str) -> Failure {
 }
 
 /// Returns the failure for a `--for` duration that expired with `events` still to be received.
-fn missing(events: u64) -> Failure {
+fn missing_events_failure(events: u64) -> Failure {
     let events = count(events, "event has", "events have");
     Failure::new(reason::DEADLINE_EXCEEDED, format!("{events} not arrived within the --for duration"))
         .cure("increase --for, or check that the group's plugin emits events with these topics")

@@ -1,9 +1,9 @@
 //! Implements `quorate audit list --follow`.
 
-use super::{AuditListArguments, AuditRow, look};
+use super::{AuditListArguments, AuditRow, fetch_records};
 use crate::cli::{
     failure::Failure,
-    output::{Output, note, reader_gone},
+    output::{Output, note, stdout_closed},
     server,
 };
 use futures::{
@@ -15,7 +15,7 @@ use quorate_client::{AuditRecord, AuditWatch, Audited, Client, ClientError, Node
 use std::{pin::pin, time::Duration};
 
 /// The delay before reconnecting to a node whose watch has ended.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Prints the existing audit records and then each new record, until standard output is closed.
 pub(super) async fn follow(
@@ -29,33 +29,33 @@ pub(super) async fn follow(
         server::answer(node, client.watch_audit_at(&node.address, tenant, None)).await.ok()
     });
     let watches = join_all(watches).await;
-    let (list, known) = look(client, arguments).await?;
+    let (list, last_change) = fetch_records(client, arguments).await?;
     list.records.iter().try_for_each(|row| output.print(row))?;
-    list.unanswered.iter().for_each(|silent| note(&silent.to_string()));
+    list.unanswered.iter().for_each(|unanswered| note(&unanswered.to_string()));
 
-    let mut seen = known.as_ref().map(place);
-    let followed = nodes.into_iter().zip(watches).map(|(node, watch)| {
-        let (client, tenant, known) = (client.clone(), arguments.tenant.clone(), known.clone());
-        Followed { client, node, tenant, watch, known }
+    let mut seen = last_change.as_ref().map(position);
+    let node_watch = nodes.into_iter().zip(watches).map(|(node, watch)| {
+        let (client, tenant, last_change) = (client.clone(), arguments.tenant.clone(), last_change.clone());
+        NodeWatch { client, node, tenant, watch, last_change }
     });
-    let mut told = select_all(followed.map(|followed| stream::unfold(followed, Followed::tell).boxed()));
-    let mut gone = pin!(reader_gone());
+    let mut incoming = select_all(node_watch.map(|node_watch| stream::unfold(node_watch, NodeWatch::unfold_next).boxed()));
+    let mut closed = pin!(stdout_closed());
     loop {
-        let told = tokio::select! {
-            told = told.next() => told,
-            () = &mut gone => return Ok(()),
+        let incoming = tokio::select! {
+            incoming = incoming.next() => incoming,
+            () = &mut closed => return Ok(()),
         };
-        let Some(told) = told else { return Ok(()) };
-        let (node, audited) = told?;
+        let Some(incoming) = incoming else { return Ok(()) };
+        let (node, audited) = incoming?;
         match audited {
             // Every node reports every change, so skip duplicates.
-            Audited::Changed(record) if Some(place(&record)) > seen => {
-                seen = Some(place(&record));
+            Audited::Changed(record) if Some(position(&record)) > seen => {
+                seen = Some(position(&record));
                 output.print(&AuditRow::from(record))?;
             }
             Audited::Changed(_) => {}
             Audited::Refused(refusal) => {
-                let row = AuditRow::refused(refusal, node);
+                let row = AuditRow::from_refusal(refusal, node);
                 if !list.records.contains(&row) {
                     output.print(&row)?;
                 }
@@ -71,35 +71,35 @@ pub(super) async fn follow(
 }
 
 /// Returns the position of a change in the catalog's log.
-fn place(record: &AuditRecord) -> (u64, u32) {
+fn position(record: &AuditRecord) -> (u64, u32) {
     (record.index, record.ordinal)
 }
 
 /// An audit watch on one node, which reconnects whenever the node ends it.
-struct Followed {
+struct NodeWatch {
     client: Client,
     node: Node,
     tenant: Option<String>,
     watch: Option<AuditWatch>,
     /// The last change received, after which a new watch resumes.
-    known: Option<AuditRecord>,
+    last_change: Option<AuditRecord>,
 }
 
-impl Followed {
-    async fn tell(mut self) -> Option<(Result<(u64, Audited), Failure>, Self)> {
-        let told = self.next().await;
-        Some((told, self))
+impl NodeWatch {
+    async fn unfold_next(mut self) -> Option<(Result<(u64, Audited), Failure>, Self)> {
+        let event = self.next_event().await;
+        Some((event, self))
     }
 
     /// Returns the node's ID and its next audit event.
-    async fn next(&mut self) -> Result<(u64, Audited), Failure> {
+    async fn next_event(&mut self) -> Result<(u64, Audited), Failure> {
         loop {
-            let told = match &mut self.watch {
+            let result = match &mut self.watch {
                 Some(watch) => watch.next().await,
                 None => {
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RECONNECT_DELAY).await;
                     let (address, tenant) = (&self.node.address, self.tenant.as_deref());
-                    match self.client.watch_audit_at(address, tenant, self.known.as_ref()).await {
+                    match self.client.watch_audit_at(address, tenant, self.last_change.as_ref()).await {
                         Ok(watch) => {
                             self.watch = Some(watch);
                             continue;
@@ -108,14 +108,14 @@ impl Followed {
                     }
                 }
             };
-            match told {
+            match result {
                 Ok(audited) => {
                     if let Audited::Changed(record) = &audited {
-                        self.known = Some(record.clone());
+                        self.last_change = Some(record.clone());
                     }
                     return Ok((self.node.id, audited));
                 }
-                Err(error) if is_refused(&error) => return Err(error.into()),
+                Err(error) if is_auth_error(&error) => return Err(error.into()),
                 Err(_) => self.watch = None,
             }
         }
@@ -123,6 +123,6 @@ impl Followed {
 }
 
 /// Returns whether the error is an authentication or authorization failure, which a retry cannot fix.
-fn is_refused(error: &ClientError) -> bool {
+fn is_auth_error(error: &ClientError) -> bool {
     [reason::TOKEN_INVALID, reason::TOKEN_MISSING, reason::PERMISSION_DENIED].contains(&error.reason.as_str())
 }

@@ -39,11 +39,11 @@ pub(super) async fn run(arguments: &ListArguments, output: Output) -> Result<(),
     let catalogs = inventory
         .catalogs
         .iter()
-        .filter(|((_, of), _)| scope.includes(of) && !matches!(of, Scope::Group(_)))
-        .map(|((cluster, of), times)| CatalogReport {
-            scope: of.clone(),
+        .filter(|((_, catalog_scope), _)| scope.includes(catalog_scope) && !matches!(catalog_scope, Scope::Group(_)))
+        .map(|((cluster, catalog_scope), times)| CatalogReport {
+            scope: catalog_scope.clone(),
             cluster: cluster.to_string(),
-            tenant: of.tenant(),
+            tenant: catalog_scope.tenant(),
             times_ms: times.clone(),
         });
     output.print(&Listing {
@@ -152,14 +152,14 @@ impl From<&History> for GroupReport {
 }
 
 impl From<RunRecord> for RunReport {
-    fn from(RunRecord { cluster, scope, keep_ms, updated_ms, archived_until_ms, .. }: RunRecord) -> Self {
+    fn from(RunRecord { cluster, scope, keep_ms: retention_ms, updated_ms, archived_until_ms, .. }: RunRecord) -> Self {
         let group = if let Scope::Group(name) = &scope { Some(name.clone()) } else { None };
         Self {
             cluster: cluster.to_string(),
             tenant: scope.tenant(),
             group,
             scope,
-            keep_ms,
+            keep_ms: retention_ms,
             updated_ms,
             archived_until_ms,
         }

@@ -68,14 +68,14 @@ pub(super) async fn run(command: BackupCommand, output: Output) -> Result<Exit, 
         BackupCommand::Forget(arguments) => status::forget(&arguments, output).await?,
         BackupCommand::Key(command) => key::run(command, output)?,
     }
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
 impl From<BackupError> for Failure {
     fn from(error: BackupError) -> Self {
         let exit = if error.reason == reason::OUTCOME_UNKNOWN { Exit::Unknown } else { Exit::Failed };
-        let [cause, cure] =
+        let [cause, remedy] =
             [error.cause, error.remedy].map(|text| Some(text).filter(|text| !text.is_empty()));
-        Self { reason: error.reason, message: error.message, cause, cure, exit }
+        Self { reason: error.reason, message: error.message, cause, cure: remedy, exit }
     }
 }

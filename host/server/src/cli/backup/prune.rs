@@ -49,8 +49,8 @@ pub(super) async fn run(arguments: &PruneArguments, output: Output) -> Result<()
     let scope = arguments.scope.required()?;
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let archive = arguments.archive.open(false)?;
-    let keep_ms = u64::try_from(arguments.keep.as_millis()).unwrap_or(u64::MAX);
-    let retention = Retention { keep_ms, overrides_service: true, is_immediate: arguments.immediate };
+    let retention_ms = u64::try_from(arguments.keep.as_millis()).unwrap_or(u64::MAX);
+    let retention = Retention { keep_ms: retention_ms, overrides_service: true, is_immediate: arguments.immediate };
     let Pruned { objects, warnings } = capture::prune(&client, &archive, &scope, retention).await?;
     if !output.is_json() {
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));

@@ -83,11 +83,11 @@ pub(super) fn duration(text: &str, range: &RangeInclusive<Duration>) -> Result<D
 }
 
 pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), Failure> {
-    let &RunArguments { every, keep, continuous: is_continuous, poll_interval, .. } = arguments;
+    let &RunArguments { every, keep: retention_period, continuous: is_continuous, poll_interval, .. } = arguments;
     // A backup can only start at a poll.
     let poll_interval = poll_interval.min(every);
     let options =
-        RunOptions { scope: arguments.scope.required()?, every, keep, is_continuous, poll_interval };
+        RunOptions { scope: arguments.scope.required()?, every, keep: retention_period, is_continuous, poll_interval };
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let archive = arguments.archive.open_for_writing()?;
     let listener = match arguments.metrics_listen {

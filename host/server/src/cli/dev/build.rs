@@ -1,7 +1,7 @@
 //! Runs `quorate plugin build` in its own process group, so that a build can be stopped with all its compilers.
 
 use crate::cli::{
-    anew::executable,
+    restart::executable,
     failure::Failure,
     lines::read_whole,
     local_plugin::{BUILD_LOG_TARGET, COMPONENT_BYTES_MAX},
@@ -20,7 +20,7 @@ use tokio::{
 
 /// A successful build.
 #[derive(Deserialize)]
-pub(super) struct Built {
+pub(super) struct BuildOutput {
     /// The name in the plugin's manifest.
     pub(super) package: String,
     #[serde(skip)]
@@ -40,7 +40,7 @@ impl Drop for ProcessGroup {
 
 /// Builds the plugin, and passes slow steps such as installations to `progress`. Dropping the future stops the build
 /// and removes its temporary files.
-pub(super) async fn build(directory: &Path, progress: impl Fn(&str)) -> Result<Built, Failure> {
+pub(super) async fn build(directory: &Path, progress: impl Fn(&str)) -> Result<BuildOutput, Failure> {
     let failed =
         |error: io::Error| Failure::new(reason::FILE_FAILED, format!("failed to run the build: {error}"));
     let scratch = TempDir::with_prefix("quorate-dev-").map_err(failed)?;
@@ -81,5 +81,5 @@ pub(super) async fn build(directory: &Path, progress: impl Fn(&str)) -> Result<B
         return Err(failure.unwrap_or_else(crashed));
     }
     let built = fs::read(report).and_then(|report| Ok(serde_json::from_slice(&report)?)).map_err(failed)?;
-    Ok(Built { component: read_whole(&component, COMPONENT_BYTES_MAX)?, ..built })
+    Ok(BuildOutput { component: read_whole(&component, COMPONENT_BYTES_MAX)?, ..built })
 }

@@ -11,7 +11,7 @@ pub(super) use log_format::{CompactFormat, LOG_FILTER};
 
 use super::{
     failure::Failure,
-    local_plugin::compiled_folder,
+    local_plugin::compiled_directory,
     nacos,
     output::{Output, Report},
     start::{self, stop_token},
@@ -78,7 +78,7 @@ const DEV_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Runs `quorate dev` until it is stopped.
 pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), Failure> {
     let gateway = arguments.nacos.then(nacos::find).transpose()?;
-    let mut serving = None;
+    let mut gateway_process = None;
     let node = NodeId(1);
     let stop = stop_token(arguments.stop_with_input)?;
     let listener = bind(&arguments.listen).await?;
@@ -86,25 +86,25 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
         (Some((host, _)), Ok(bound)) => format!("{host}:{}", bound.port()),
         _ => arguments.listen,
     };
-    let founders = vec![(node, reached_at(&listen))];
-    let mut config = NodeConfig::new("dev", node, arguments.folder.clone(), founders);
+    let initial_nodes = vec![(node, advertised_address(&listen))];
+    let mut config = NodeConfig::new("dev", node, arguments.folder.clone(), initial_nodes);
     config.shutdown_timeout = DEV_SHUTDOWN_TIMEOUT;
     config.finalizes_upgrades = true;
     config.http_origins = arguments.origins;
     // Share the compilation cache with `plugin test`, to avoid compiling a plugin twice.
-    config.compiled_directory = compiled_folder();
+    config.compiled_directory = compiled_directory();
     let watching = arguments.plugin.directory.as_ref().map(|directory| directory.display().to_string());
     let session = Session::new(arguments.plugin, &config.address, output)?;
     config.develops_plugin = session.is_some();
     let mut tasks = JoinSet::new();
     let config = Config { node: config, listen };
-    let ended = start::run(config, listener, None, stop.clone(), |config| {
+    let result = start::run(config, listener, None, stop.clone(), |config| {
         let address = config.node.address.clone();
-        serving = gateway.map(|program| nacos::start(&program, &address));
-        if let Some(Err(error)) = &serving {
+        gateway_process = gateway.map(|program| nacos::start(&program, &address));
+        if let Some(Err(error)) = &gateway_process {
             tracing::warn!("failed to start the Nacos gateway: {error}");
         }
-        let nacos = matches!(serving, Some(Ok(_))).then_some(nacos::ADDRESS);
+        let nacos = matches!(gateway_process, Some(Ok(_))).then_some(nacos::ADDRESS);
         let report = DevReport { address, folder: arguments.folder, nacos, watching };
         // The node keeps running even if the report cannot be printed.
         if let Err(failure) = output.print(&report) {
@@ -116,14 +116,14 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
     })
     .await;
     tasks.shutdown().await;
-    ended
+    result
 }
 
 /// Returns the address at which local clients reach a node that listens on `listen`. A wildcard address
 /// becomes the loopback address.
-fn reached_at(listen: &str) -> String {
-    let own = [("0.0.0.0:", "127.0.0.1:"), ("[::]:", "[::1]:")];
-    let found = own.iter().find_map(|(all, own)| Some(format!("{own}{}", listen.strip_prefix(all)?)));
+fn advertised_address(listen: &str) -> String {
+    let loopback = [("0.0.0.0:", "127.0.0.1:"), ("[::]:", "[::1]:")];
+    let found = loopback.iter().find_map(|(wildcard, loopback)| Some(format!("{loopback}{}", listen.strip_prefix(wildcard)?)));
     found.unwrap_or_else(|| listen.to_owned())
 }
 
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dev_says_what_to_do_next() {
+    fn dev_report_suggests_next_steps() {
         let mut report = DevReport {
             address: "127.0.0.1:7300".to_owned(),
             folder: "data".into(),
@@ -208,9 +208,9 @@ mod tests {
     }
 
     #[test]
-    fn no_client_is_sent_to_an_address_that_stands_for_all() {
-        assert_eq!(reached_at("0.0.0.0:7300"), "127.0.0.1:7300");
-        assert_eq!(reached_at("[::]:7300"), "[::1]:7300");
-        assert_eq!(reached_at("10.0.0.7:7300"), "10.0.0.7:7300");
+    fn wildcard_address_is_advertised_as_loopback() {
+        assert_eq!(advertised_address("0.0.0.0:7300"), "127.0.0.1:7300");
+        assert_eq!(advertised_address("[::]:7300"), "[::1]:7300");
+        assert_eq!(advertised_address("10.0.0.7:7300"), "10.0.0.7:7300");
     }
 }

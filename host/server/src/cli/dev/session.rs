@@ -2,13 +2,13 @@
 
 use super::{
     PluginArguments,
-    build::{Built, build},
+    build::{BuildOutput, build},
     event::{Action, Deployed, Elapsed, Event},
     target::{RESET_REMEDY, Target},
     watcher::Watcher,
 };
 use crate::cli::{
-    anew::has_restarted,
+    restart::has_restarted,
     failure::Failure,
     output::Output,
     typed::{ClientFile, describe},
@@ -101,7 +101,7 @@ impl Session {
 
     /// Builds the plugin. A build that overlaps a save is outdated, and is repeated once. The second result
     /// is always used, so that a constantly changing file cannot prevent all deployments.
-    async fn build(&mut self) -> Result<Built, Failure> {
+    async fn build(&mut self) -> Result<BuildOutput, Failure> {
         let output = self.output;
         let progress = |step: &str| Event::Progress { message: step.to_owned() }.print(output);
         let built = build(&self.directory, progress).await;
@@ -127,7 +127,7 @@ impl Session {
 
     async fn deploy(&mut self, detected: Instant) -> Result<Deployed, Failure> {
         let mut elapsed_ms = Elapsed::default();
-        let Built { package, component } = timed(&mut elapsed_ms.build, self.build()).await?;
+        let BuildOutput { package, component } = timed(&mut elapsed_ms.build, self.build()).await?;
         let target = self.target(&package).await?;
         let (action, plugin) = match target.find().await? {
             Some(group)

@@ -18,7 +18,7 @@ use tokio::{task::block_in_place, time::sleep};
 /// interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval is at least this multiple of a scan's duration, which bounds the CPU usage for large trees.
-const PAUSE_PER_SCAN: u32 = 10;
+const INTERVAL_PER_SCAN_TIME: u32 = 10;
 /// How long continuous changes may postpone a build.
 const DEBOUNCE_MAX: Duration = Duration::from_secs(2);
 
@@ -30,7 +30,7 @@ const IGNORED_SUFFIXES: [&str; 11] =
 
 /// The metadata that changes when a file is written or replaced, even if its modification time is restored.
 #[derive(PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     inode: u64,
     bytes: u64,
     times: [i64; 4],
@@ -41,8 +41,8 @@ pub(super) struct Watcher {
     roots: BTreeSet<PathBuf>,
     /// Files that this process writes, which would otherwise cause endless rebuilds.
     outputs: Vec<PathBuf>,
-    seen: BTreeMap<PathBuf, Stamp>,
-    pause: Duration,
+    seen: BTreeMap<PathBuf, FileStamp>,
+    interval: Duration,
 }
 
 impl Watcher {
@@ -53,7 +53,7 @@ impl Watcher {
             roots: source_paths(directory)?,
             outputs: [generated, &["/dev/stdout".into(), "/dev/stderr".into()]].concat(),
             seen: BTreeMap::new(),
-            pause: POLL_INTERVAL,
+            interval: POLL_INTERVAL,
         };
         watcher.seen = watcher.scan();
         Ok(watcher)
@@ -62,7 +62,7 @@ impl Watcher {
     /// Waits for a change and the end of its burst. Returns the time at which the change was detected.
     pub(super) async fn next_change(&mut self) -> Instant {
         while !self.has_changed() {
-            sleep(self.pause).await;
+            sleep(self.interval).await;
         }
         let detected = Instant::now();
         loop {
@@ -82,11 +82,11 @@ impl Watcher {
     pub(super) fn has_changed(&mut self) -> bool {
         let started = Instant::now();
         let has_changed = self.scan() != self.seen;
-        self.pause = (started.elapsed() * PAUSE_PER_SCAN).clamp(POLL_INTERVAL, DEBOUNCE_MAX);
+        self.interval = (started.elapsed() * INTERVAL_PER_SCAN_TIME).clamp(POLL_INTERVAL, DEBOUNCE_MAX);
         has_changed
     }
 
-    fn scan(&self) -> BTreeMap<PathBuf, Stamp> {
+    fn scan(&self) -> BTreeMap<PathBuf, FileStamp> {
         block_in_place(|| {
             let identity = |metadata: &Metadata| (metadata.dev(), metadata.ino());
             let outputs = self.outputs.iter().flat_map(fs::metadata);
@@ -97,7 +97,7 @@ impl Watcher {
                 let Ok(found) = fs::metadata(&path) else { continue };
                 if found.is_file() && !skipped.contains(&identity(&found)) {
                     let times = [found.mtime(), found.mtime_nsec(), found.ctime(), found.ctime_nsec()];
-                    files.insert(path, Stamp { inode: found.ino(), bytes: found.len(), times });
+                    files.insert(path, FileStamp { inode: found.ino(), bytes: found.len(), times });
                 } else if found.is_dir() && skipped.insert(identity(&found)) && !is_generated(&path) {
                     let entries = fs::read_dir(path).into_iter().flatten().flatten();
                     let sources = entries.filter(|entry| !is_ignored(&entry.file_name().to_string_lossy()));

@@ -17,10 +17,10 @@ use std::{
 pub(super) struct Progress {
     /// The moves, by group ID.
     moves: BTreeMap<u64, Move>,
-    wait: Duration,
+    timeout: Duration,
     /// The last time that a move finished or first started. The timeout of queued moves counts from here, so
     /// a long queue does not time out.
-    advanced: Duration,
+    last_progress: Duration,
     /// The reason why the driver starts no further move, if the drain was canceled or placement is paused.
     halt: Option<Failure>,
 }
@@ -35,10 +35,10 @@ struct Move {
 impl Progress {
     /// Creates the tracker from the plan fetched before the drain was requested, which includes moves that
     /// finish before the first poll.
-    pub(super) fn new(plan: DrainPlan, wait: Duration) -> Self {
+    pub(super) fn new(plan: DrainPlan, timeout: Duration) -> Self {
         let moves =
             plan.moves.into_iter().map(|planned| (planned.group_id, Move { planned, ..Move::default() }));
-        Self { moves: moves.collect(), wait, advanced: Duration::ZERO, halt: None }
+        Self { moves: moves.collect(), timeout, last_progress: Duration::ZERO, halt: None }
     }
 
     /// Records the current plan, and returns the groups that have left the node since the previous plan.
@@ -46,32 +46,32 @@ impl Progress {
         self.halt = halt(&plan);
         let remaining: BTreeSet<u64> = plan.moves.iter().map(|planned| planned.group_id).collect();
         for planned in plan.moves {
-            let known = self.moves.entry(planned.group_id).or_default();
-            if planned.state() == DrainState::InFlight && known.started.is_none() {
-                known.started = Some(now);
-                self.advanced = now;
+            let tracked = self.moves.entry(planned.group_id).or_default();
+            if planned.state() == DrainState::InFlight && tracked.started.is_none() {
+                tracked.started = Some(now);
+                self.last_progress = now;
             }
-            known.planned = planned;
+            tracked.planned = planned;
         }
         let mut finished = Vec::new();
-        for (id, known) in &mut self.moves {
+        for (id, tracked) in &mut self.moves {
             let is_done = !remaining.contains(id);
-            if is_done && !known.is_done {
-                finished.push(known.planned.group.clone());
-                self.advanced = now;
+            if is_done && !tracked.is_done {
+                finished.push(tracked.planned.group.clone());
+                self.last_progress = now;
             }
-            known.is_done = is_done;
+            tracked.is_done = is_done;
         }
         finished
     }
 
     /// Whether any move can still finish in time.
     pub(super) fn is_waiting(&self, now: Duration) -> bool {
-        let is_recent = |since| now.saturating_sub(since) < self.wait;
-        self.moves.values().filter(|known| !known.is_done).any(|known| match known.planned.state() {
+        let is_recent = |since| now.saturating_sub(since) < self.timeout;
+        self.moves.values().filter(|tracked| !tracked.is_done).any(|tracked| match tracked.planned.state() {
             DrainState::NoTarget => false,
-            DrainState::InFlight => known.started.is_some_and(is_recent),
-            _ => self.halt.is_none() && is_recent(self.advanced),
+            DrainState::InFlight => tracked.started.is_some_and(is_recent),
+            _ => self.halt.is_none() && is_recent(self.last_progress),
         })
     }
 
@@ -84,10 +84,10 @@ impl Progress {
             .collect();
         // A sharded group has the ID of its first range, but no members.
         for group in after.iter().filter(|group| !group.members.is_empty()) {
-            let Some(known) = self.moves.get_mut(&group.id).filter(|known| known.is_done) else { continue };
+            let Some(tracked) = self.moves.get_mut(&group.id).filter(|tracked| tracked.is_done) else { continue };
             let mut nodes = group.members.iter().map(|member| member.node);
-            if !nodes.clone().any(|node| node == known.planned.to_node) {
-                known.planned.to_node =
+            if !nodes.clone().any(|node| node == tracked.planned.to_node) {
+                tracked.planned.to_node =
                     nodes.find(|node| !before.contains(&(group.id, *node))).unwrap_or_default();
             }
         }
@@ -96,18 +96,18 @@ impl Progress {
     /// Returns the outcome of each move, ordered by group ID with the catalog last.
     pub(super) fn reports(&self) -> Vec<MoveReport> {
         let mut moves: Vec<&Move> = self.moves.values().collect();
-        moves.sort_by_key(|known| GroupId(known.planned.group_id) == GroupId::CATALOG);
-        let report = |known: &Move| {
-            let predicted = MoveReport::from(&known.planned);
+        moves.sort_by_key(|tracked| GroupId(tracked.planned.group_id) == GroupId::CATALOG);
+        let report = |tracked: &Move| {
+            let predicted = MoveReport::from(&tracked.planned);
             let error =
-                (!known.is_done).then(|| predicted.error.unwrap_or_else(|| self.unfinished(&known.planned)));
+                (!tracked.is_done).then(|| predicted.error.unwrap_or_else(|| self.unfinished_error(&tracked.planned)));
             MoveReport { error, ..predicted }
         };
         moves.into_iter().map(report).collect()
     }
 
-    fn unfinished(&self, planned: &DrainMove) -> Failure {
-        let (name, wait) = (&planned.group, format_duration(self.wait));
+    fn unfinished_error(&self, planned: &DrainMove) -> Failure {
+        let (name, wait) = (&planned.group, format_duration(self.timeout));
         let (message, command) = match (planned.state(), &self.halt) {
             (DrainState::InFlight, _) => {
                 (format!("the members of {name} are still changing after {wait}"), "group members list")
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_applies_to_each_group_and_not_to_the_queue() {
+    fn timeout_applies_per_group_not_to_queue() {
         let mut progress = Progress::new(plan(&[(1, Planned), (2, Planned), (3, Planned)]), WAIT);
         assert!(waits(&mut progress, 9, plan(&[(2, Planned), (3, Planned)])));
         assert!(waits(&mut progress, 18, plan(&[(3, Planned)])));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_is_awaited_but_a_target_is_not() {
+    fn drain_waits_for_quorum_but_not_for_missing_target() {
         let mut progress = Progress::new(plan(&[]), WAIT);
         assert!(waits(&mut progress, 0, plan(&[(1, NoQuorum), (0, NoTarget)])));
         assert!(!waits(&mut progress, 1, plan(&[(0, NoTarget)])));

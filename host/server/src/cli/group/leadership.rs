@@ -65,12 +65,12 @@ impl Report for TransferReport {
 async fn transfer(arguments: &TransferArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = arguments.name.to_string();
-    let moved = client.transfer_group(&name, arguments.to).await?;
+    let response = client.transfer_group(&name, arguments.to).await?;
     output.print(&TransferReport {
         name,
-        from_node: moved.from_node,
-        leader_node: moved.leader_node,
-        term: moved.term,
+        from_node: response.from_node,
+        leader_node: response.leader_node,
+        term: response.term,
     })
 }
 
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leadership_that_stays_is_told_as_such() {
+    fn report_distinguishes_unchanged_leader_from_transfer() {
         let report =
             |leader_node| TransferReport { name: "acme/a".to_owned(), from_node: 1, leader_node, term: 4 };
         assert_eq!(report(1).human(), "acme/a is already led by node 1");

@@ -40,7 +40,7 @@ pub(crate) struct PauseReport {
 
 impl Report for PauseReport {
     fn human(&self) -> String {
-        let takes = if self.paused { "is paused and refuses commands and queries" } else { "is resumed" };
-        format!("{} {takes}", self.name)
+        let status = if self.paused { "is paused and refuses commands and queries" } else { "is resumed" };
+        format!("{} {status}", self.name)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     SDK_COPY,
-    template::{Files, below},
+    template::{Files, embedded_files},
 };
 use toml::{Table, Value};
 
@@ -15,7 +15,7 @@ pub(super) fn files(is_typed: bool) -> Files {
     let crates: &[&str] = if is_typed { &["rust", "rust-typed", "values"] } else { &["rust"] };
     let mut files = Files::new();
     for directory in crates {
-        let own = below(directory);
+        let own = embedded_files(directory);
         let manifest = own.iter().find(|(path, text)| path == "Cargo.toml" && text.contains("\n[workspace]"));
         let workspace = parse(manifest.map_or(WORKSPACE, |(_, text)| text));
         // The typed SDK's documentation includes its template's source.

@@ -51,7 +51,7 @@ pub(super) fn files(arguments: &PluginNewArguments, sdk_path: &str) -> Files {
     let filled = template.into_iter().map(|(path, text)| {
         (destination(&path).to_owned(), text.replace(NAME, name).replace(SDK, &sdk_path))
     });
-    let sdk = below(lang.directory()).into_iter().filter(|(path, _)| path.starts_with("quorate/"));
+    let sdk = embedded_files(lang.directory()).into_iter().filter(|(path, _)| path.starts_with("quorate/"));
     filled.chain(sdk).collect()
 }
 
@@ -62,11 +62,11 @@ pub(super) fn is_typed_dependency(name: &str) -> bool {
 }
 
 fn typed(language: Language) -> Files {
-    let own = match language {
-        Language::Rust => below("rust-typed/template"),
-        _ => below(&format!("{}/template/typed", language.directory())),
+    let language_files = match language {
+        Language::Rust => embedded_files("rust-typed/template"),
+        _ => embedded_files(&format!("{}/template/typed", language.directory())),
     };
-    [own, below("template/typed")].concat()
+    [language_files, embedded_files("template/typed")].concat()
 }
 
 fn raw(language: Language, kind: Kind) -> Files {
@@ -75,17 +75,17 @@ fn raw(language: Language, kind: Kind) -> Files {
         Kind::Memory => ("memory", "5"),
     };
     // The files at the top of a directory are common to both kinds.
-    let of_kind = |directory: &str| {
-        let common = below(directory).into_iter().filter(|(path, _)| !path.contains('/'));
-        common.chain(below(&format!("{directory}/{kind_name}"))).collect::<Files>()
+    let files_for_kind = |directory: &str| {
+        let common = embedded_files(directory).into_iter().filter(|(path, _)| !path.contains('/'));
+        common.chain(embedded_files(&format!("{directory}/{kind_name}"))).collect::<Files>()
     };
-    let mut files = of_kind(&format!("{}/template", language.directory()));
+    let mut files = files_for_kind(&format!("{}/template", language.directory()));
     if language == Language::Rust {
         files.retain(|(path, _)| kind == Kind::Store || path != "cargo-config.toml");
         files.push(("Cargo.lock".into(), LOCK.replace("name = \"greeter\"", "name = \"NAME\"")));
     } else {
-        files.extend(of_kind("template"));
-        files.push(("quorate.toml".into(), description(language, kind_name)));
+        files.extend(files_for_kind("template"));
+        files.push(("quorate.toml".into(), plugin_manifest(language, kind_name)));
         files.push((".gitignore".into(), "*.wasm\n".into()));
     }
     if let Some((_, readme)) = files.iter_mut().find(|(path, _)| path == "README.md") {
@@ -95,7 +95,7 @@ fn raw(language: Language, kind: Kind) -> Files {
 }
 
 /// Generates the quorate.toml of a raw plugin.
-fn description(language: Language, kind: &str) -> String {
+fn plugin_manifest(language: Language, kind: &str) -> String {
     let name = if language == Language::Js { "javascript" } else { language.directory() };
     let mut text = format!("[plugin]\nname = \"{NAME}\"\nlanguage = \"{name}\"\n");
     if matches!(language, Language::Js | Language::Python) {
@@ -105,7 +105,7 @@ fn description(language: Language, kind: &str) -> String {
 }
 
 /// Returns the embedded files in a directory and its subdirectories, with paths relative to that directory.
-pub(super) fn below(directory: &str) -> Files {
+pub(super) fn embedded_files(directory: &str) -> Files {
     let prefix = format!("{directory}/");
     EMBEDDED
         .iter()

@@ -7,7 +7,7 @@ use crate::cli::{
     },
     exit::Exit,
     failure::Failure,
-    local_plugin::{COMPILED_BYTES_MAX, compiled_folder},
+    local_plugin::{CODE_CACHE_BYTES_MAX, compiled_directory},
 };
 use clap::{ArgGroup, Args};
 use quorate_backup::{
@@ -81,10 +81,10 @@ impl ScratchArguments {
     /// Returns the replay options. Compiled code is cached in the same directory as for
     /// `quorate plugin check`.
     pub(crate) fn options(&self) -> ReplayOptions {
-        let cache = |folder| CodeCacheConfig { directory: folder, owner: None, bytes_max: COMPILED_BYTES_MAX };
+        let cache = |directory| CodeCacheConfig { directory, owner: None, bytes_max: CODE_CACHE_BYTES_MAX };
         ReplayOptions {
             scratch: self.scratch.clone(),
-            code_cache: compiled_folder().map(cache),
+            code_cache: compiled_directory().map(cache),
             engine: None,
         }
     }

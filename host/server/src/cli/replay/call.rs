@@ -65,7 +65,7 @@ impl From<&ConsumerCommand> for Subject {
 }
 
 impl Heading {
-    pub(super) fn of_call(entry: &ReplayedEntry, ordinal: u32, input: &CallInput) -> Self {
+    pub(super) fn from_call(entry: &ReplayedEntry, ordinal: u32, input: &CallInput) -> Self {
         let subject = match input {
             CallInput::Command(Command::Consumer(command)) => command.into(),
             CallInput::Command(command) => match command.bytes() {
@@ -91,7 +91,7 @@ impl Heading {
         }
     }
 
-    pub(super) fn of_entry(entry: &ReplayedEntry, description: String) -> Self {
+    pub(super) fn from_entry(entry: &ReplayedEntry, description: String) -> Self {
         Self {
             index: entry.entry.index,
             ordinal: None,

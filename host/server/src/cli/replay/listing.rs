@@ -16,7 +16,7 @@ const STEP_HELP: &str =
     "Enter: next command; `query REQUEST`: query the state; `c`: continue to the end; `q`: quit";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Pace {
+enum StepAction {
     Step,
     Continue,
     Quit,
@@ -24,24 +24,24 @@ enum Pace {
 
 pub(super) fn run(context: &ReplayContext, span: Span, step: bool, output: Output) -> Result<(), Failure> {
     let mut replay = context.open(span)?;
-    let (mut pace, mut commands) = (if step { Pace::Step } else { Pace::Continue }, 0);
+    let (mut action, mut commands) = (if step { StepAction::Step } else { StepAction::Continue }, 0);
     if step && !output.is_json() {
         note(STEP_HELP);
     }
-    while pace != Pace::Quit
+    while action != StepAction::Quit
         && let Some(entry) = replay.step()?
     {
         if let Some(line) = Line::operation(&entry) {
             output.print(&line)?;
         }
         let mut calls = entry.listed_calls().peekable();
-        while pace != Pace::Quit
+        while action != StepAction::Quit
             && let Some(call) = calls.next()
         {
             output.print(&Line::call(&entry, call))?;
             commands += 1;
-            if pace == Pace::Step {
-                pace = pause(context, &mut replay, calls.peek().is_some(), output)?;
+            if action == StepAction::Step {
+                action = pause(context, &mut replay, calls.peek().is_some(), output)?;
             }
         }
     }
@@ -54,19 +54,19 @@ fn pause(
     replay: &mut Replay<'_>,
     is_inside_entry: bool,
     output: Output,
-) -> Result<Pace, Failure> {
+) -> Result<StepAction, Failure> {
     loop {
         // Read on a separate thread, so that a signal can interrupt the wait.
         let line = context.wait(spawn_blocking(read_line))?.map_err(io::Error::from).flatten();
         let line = line.map_err(|error| {
             Failure::new(reason::FILE_FAILED, format!("failed to read standard input: {error}"))
         })?;
-        let Some(line) = line else { return Ok(Pace::Quit) };
+        let Some(line) = line else { return Ok(StepAction::Quit) };
         let line = line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
         match line.split_once(' ').unwrap_or((line, "")) {
-            ("" | "n" | "next", "") => return Ok(Pace::Step),
-            ("c" | "continue", "") => return Ok(Pace::Continue),
-            ("q" | "quit", "") => return Ok(Pace::Quit),
+            ("" | "n" | "next", "") => return Ok(StepAction::Step),
+            ("c" | "continue", "") => return Ok(StepAction::Continue),
+            ("q" | "quit", "") => return Ok(StepAction::Quit),
             ("query", request) => {
                 if is_inside_entry {
                     note(&format!(

@@ -13,7 +13,7 @@ use super::{
     failure::Failure,
     lines,
     local_plugin::COMPONENT_BYTES_MAX,
-    output::{Output, reader_gone},
+    output::{Output, stdout_closed},
     stop::stop_on_signals,
 };
 use bytes::Bytes;
@@ -30,7 +30,7 @@ enum Mode {
 }
 
 impl Mode {
-    fn of(arguments: &ReplayArguments) -> Result<Self, Failure> {
+    fn from_arguments(arguments: &ReplayArguments) -> Result<Self, Failure> {
         Ok(if let Some(request) = &arguments.query {
             Self::Query(request.clone().into())
         } else if let Some(request) = &arguments.bisect {
@@ -44,7 +44,7 @@ impl Mode {
 }
 
 pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<Exit, Failure> {
-    let mode = Mode::of(arguments)?;
+    let mode = Mode::from_arguments(arguments)?;
     let archive = arguments.source.open()?;
     let (history, span) = arguments.resolve(&archive).await?;
     // Success would claim that there are no differences, although nothing was examined.
@@ -55,7 +55,7 @@ pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<E
             .cause("only `quorate backup run --continuous` archives every entry")
             .cure("choose a range that `quorate backup list` shows, or read the state with --query"));
     }
-    let exit_if_unread = if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Done };
+    let exit_if_unread = if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Success };
     let (options, progress, interrupted) =
         (arguments.scratch.options(), progress(output), stop_on_signals()?);
     let work = move |context: &ReplayContext| execute(context, mode, span, output);
@@ -63,13 +63,13 @@ pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<E
         biased;
         result = replay::run(&archive, &history, &options, &progress, work) => result,
         () = interrupted.cancelled() => Err(Failure::new(reason::INTERRUPTED, "the replay was interrupted")),
-        () = reader_gone() => Ok(exit_if_unread),
+        () = stdout_closed() => Ok(exit_if_unread),
     }
 }
 
 fn execute(context: &ReplayContext, mode: Mode, span: Span, output: Output) -> Result<Exit, Failure> {
     match mode {
-        Mode::List { step } => listing::run(context, span, step, output).map(|()| Exit::Done),
+        Mode::List { step } => listing::run(context, span, step, output).map(|()| Exit::Success),
         Mode::Query(request) => {
             let answer = QueryReport::new(span.last, &context.query_at(span.last, &request)?);
             output.print(&answer)?;
@@ -81,7 +81,7 @@ fn execute(context: &ReplayContext, mode: Mode, span: Span, output: Output) -> R
                     output.print(&Line::difference(entry, &difference))
                 })?;
             output.print(&Line::summary(span, Totals::Compared { commands, differences }))?;
-            Ok(if differences == 0 { Exit::Done } else { Exit::Failed })
+            Ok(if differences == 0 { Exit::Success } else { Exit::Failed })
         }
         Mode::Bisect(request, search) => {
             let Bisection { initial, changes } = context.bisect(span, &request, search, |change| {
@@ -89,7 +89,7 @@ fn execute(context: &ReplayContext, mode: Mode, span: Span, output: Output) -> R
             })?;
             let (initial, every) = (OutcomeReport::from(&initial), search == Search::Every);
             output.print(&Line::summary(span, Totals::Searched { initial, changes, every }))?;
-            Ok(Exit::Done)
+            Ok(Exit::Success)
         }
     }
 }

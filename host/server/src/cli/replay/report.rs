@@ -71,7 +71,7 @@ pub(super) enum Totals {
 impl Line {
     pub(super) fn call(entry: &ReplayedEntry, call: &ReplayedCall) -> Self {
         Self::Call {
-            heading: Heading::of_call(entry, call.ordinal, &call.input),
+            heading: Heading::from_call(entry, call.ordinal, &call.input),
             effects: (&call.call).into(),
         }
     }
@@ -79,7 +79,7 @@ impl Line {
     /// Describes an entry that affects the plugin without being a command.
     pub(super) fn operation(entry: &ReplayedEntry) -> Option<Self> {
         Some(Self::Operation {
-            heading: Heading::of_entry(entry, describe(entry)?),
+            heading: Heading::from_entry(entry, describe(entry)?),
             failure: entry.failure(),
             logs: entry.logs.iter().map(LogReport::from).collect(),
         })
@@ -87,7 +87,7 @@ impl Line {
 
     pub(super) fn difference(entry: &ReplayedEntry, difference: &Difference) -> Self {
         Self::Difference {
-            heading: Heading::of_call(entry, difference.ordinal, &difference.input),
+            heading: Heading::from_call(entry, difference.ordinal, &difference.input),
             recorded: difference.recorded.as_ref().map(Effects::from),
             candidate: difference.candidate.as_ref().map(Effects::from),
         }
@@ -95,10 +95,10 @@ impl Line {
 
     pub(super) fn change(Change { entry, answer }: &Change<'_>, is_range: bool) -> Self {
         let heading = match &answer.cause {
-            Some(call) => Heading::of_call(entry, call.ordinal, &call.input),
+            Some(call) => Heading::from_call(entry, call.ordinal, &call.input),
             None => {
                 let passive = || "no command: the answer depends on the time or the index".to_owned();
-                Heading::of_entry(entry, describe(entry).unwrap_or_else(passive))
+                Heading::from_entry(entry, describe(entry).unwrap_or_else(passive))
             }
         };
         let cause = answer.cause.as_ref().map(|call| call.ordinal);
@@ -245,7 +245,7 @@ impl QueryReport {
 
     pub(super) fn exit(&self) -> Exit {
         match self.outcome {
-            OutcomeReport::Reply { .. } | OutcomeReport::Applied => Exit::Done,
+            OutcomeReport::Reply { .. } | OutcomeReport::Applied => Exit::Success,
             OutcomeReport::Rejection { .. } => Exit::Rejected,
             OutcomeReport::Trapped { .. } => Exit::Trapped,
             OutcomeReport::Skipped { .. } => Exit::Failed,

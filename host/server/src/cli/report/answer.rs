@@ -77,7 +77,7 @@ pub(super) fn trap_name(kind: TrapKind) -> &'static str {
 impl Answer {
     /// Creates the answer for an applied command.
     #[must_use]
-    pub(crate) fn of_command(submitted: Submitted) -> Self {
+    pub(crate) fn from_command(submitted: Submitted) -> Self {
         let position = submitted.position;
         Self {
             line: None,
@@ -92,7 +92,7 @@ impl Answer {
 
     /// Creates the answer for a query.
     #[must_use]
-    pub(crate) fn of_query(queried: Queried) -> Self {
+    pub(crate) fn from_query(queried: Queried) -> Self {
         Self {
             line: None,
             kind: queried.outcome.into(),
@@ -106,7 +106,7 @@ impl Answer {
 
     /// Creates the answer for a command that failed or has an unknown outcome.
     #[must_use]
-    pub(crate) fn of_failure(error: Failure) -> Self {
+    pub(crate) fn from_failure(error: Failure) -> Self {
         let kind = if error.reason == reason::OUTCOME_UNKNOWN {
             AnswerKind::Unknown { error }
         } else {
@@ -126,7 +126,7 @@ impl Answer {
     #[must_use]
     pub(crate) fn exit(&self) -> Exit {
         match &self.kind {
-            AnswerKind::Reply { .. } => Exit::Done,
+            AnswerKind::Reply { .. } => Exit::Success,
             AnswerKind::Rejection { .. } => Exit::Rejected,
             AnswerKind::Trapped { .. } => Exit::Trapped,
             AnswerKind::Failed { .. } => Exit::Failed,

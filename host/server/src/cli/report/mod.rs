@@ -1,7 +1,7 @@
 //! The output types of the commands. Each defines its JSON fields and its human-readable text.
 
 mod answer;
-mod built;
+mod local_plugin;
 mod demo;
 mod drain;
 mod event;
@@ -19,8 +19,8 @@ mod upgrade;
 mod verification;
 
 pub(crate) use answer::{Answer, AnswerKind};
-pub(crate) use built::{
-    BuiltReport, CheckReport, ExampleReport, NewPluginReport, StepLines, TestReport, TrialSummary,
+pub(crate) use local_plugin::{
+    BuildReport, CheckReport, ExampleReport, NewPluginReport, StepLines, TestReport, TrialSummary,
 };
 pub(crate) use drain::{ActivateReport, DrainReport, MoveReport};
 pub(crate) use event::EventReport;

@@ -85,7 +85,7 @@ impl From<v1::ListNodesResponse> for NodeList {
             engine: node.engine,
             version: None,
             wasmtime: None,
-            failure: node.failure.map(failure_of),
+            failure: node.failure.map(convert_failure),
             alarms: node.alarms,
         });
         Self {
@@ -97,21 +97,21 @@ impl From<v1::ListNodesResponse> for NodeList {
     }
 }
 
-fn failure_of(failure: v1::Failure) -> Failure {
+fn convert_failure(failure: v1::Failure) -> Failure {
     let v1::Failure { message, reason, mut metadata, .. } = failure;
     let cause = metadata.remove(metadata::CAUSE);
-    let cure = metadata.remove(metadata::CURE);
-    Failure { cause, cure, ..Failure::new(reason, message) }
+    let remedy = metadata.remove(metadata::CURE);
+    Failure { cause, cure: remedy, ..Failure::new(reason, message) }
 }
 
 /// Formats the message that a node is unavailable, with the cause and the remedy.
-fn no_part(id: u64, failure: &Failure) -> String {
-    let Failure { reason, message, cure, .. } = failure;
-    let cure = cure.as_deref().map_or_else(String::new, |cure| format!("\n  cure: {cure}"));
+fn unavailable_text(id: u64, failure: &Failure) -> String {
+    let Failure { reason, message, cure: remedy, .. } = failure;
+    let remedy = remedy.as_deref().map_or_else(String::new, |remedy| format!("\n  cure: {remedy}"));
     // Many messages already start with such a prefix, so strip it to avoid repeating it.
     let prefixes = [format!("node {id} is unavailable: "), format!("node {id} takes no part: ")];
-    let why = prefixes.iter().find_map(|prefix| message.strip_prefix(prefix.as_str())).unwrap_or(message);
-    format!("node {id} is unavailable ({reason}): {why}{cure}")
+    let cause = prefixes.iter().find_map(|prefix| message.strip_prefix(prefix.as_str())).unwrap_or(message);
+    format!("node {id} is unavailable ({reason}): {cause}{remedy}")
 }
 
 /// Formats a node's alarms, one per line.
@@ -157,7 +157,7 @@ impl Report for NodeList {
             let _ = write!(text, "\nnode {id} is unreachable; the last contact was at {}", time(time_ms));
         }
         for (id, failure) in self.nodes.iter().filter_map(|node| Some((node.id, node.failure.as_ref()?))) {
-            let _ = write!(text, "\n{}", no_part(id, failure));
+            let _ = write!(text, "\n{}", unavailable_text(id, failure));
         }
         text.extend(self.nodes.iter().map(|node| alarm_lines(node.id, &node.alarms)));
         if self.nodes.iter().any(|node| !node.reachable)
@@ -219,7 +219,7 @@ impl From<v1::NodeStatusResponse> for NodeReport {
             cluster: status.cluster,
             version: status.version,
             registered: status.registered,
-            failure: status.failure.map(failure_of),
+            failure: status.failure.map(convert_failure),
             alarms: status.alarms,
             certificate_ends_ms: Some(status.certificate_ends_ms).filter(|end_ms| *end_ms > 0),
             uptime_ms: status.uptime_ms,
@@ -242,8 +242,8 @@ impl NodeStatusList {
     /// Returns the exit status, which is a failure if any node did not answer or is unavailable.
     #[must_use]
     pub(crate) fn exit(&self) -> Exit {
-        let works = |node: &NodeReport| matches!(node, NodeReport::Answered { failure: None, .. });
-        if self.nodes.iter().all(works) { Exit::Done } else { Exit::Failed }
+        let is_available = |node: &NodeReport| matches!(node, NodeReport::Answered { failure: None, .. });
+        if self.nodes.iter().all(is_available) { Exit::Success } else { Exit::Failed }
     }
 }
 
@@ -272,7 +272,7 @@ fn node_text(node: &NodeReport) -> String {
             // Truncate the uptime to whole seconds.
             let uptime = humantime::format_duration(Duration::from_secs(uptime_ms / 1000));
             let registered = match failure {
-                Some(failure) => format!("\n{}", no_part(*id, failure)),
+                Some(failure) => format!("\n{}", unavailable_text(*id, failure)),
                 None if *registered => String::new(),
                 None => ", not in the catalog yet".to_owned(),
             };

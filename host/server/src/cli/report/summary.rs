@@ -36,7 +36,7 @@ impl Summary {
         } += 1;
     }
 
-    pub(crate) fn took(&mut self, elapsed: Duration) {
+    pub(crate) fn set_elapsed(&mut self, elapsed: Duration) {
         self.elapsed_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
     }
 
@@ -52,7 +52,7 @@ impl Summary {
         } else if self.rejections > 0 {
             Exit::Rejected
         } else {
-            Exit::Done
+            Exit::Success
         }
     }
 }

@@ -124,7 +124,7 @@ fn replica(node: u64) -> v1::ReplicaStatus {
 
 fn answer(outcome: Outcome) -> Answer {
     let position = v1::Position { index: 4, ordinal: 1, time_ms: 9 };
-    Answer::of_command(Submitted { position, outcome, fuel: 12, repeated: false })
+    Answer::from_command(Submitted { position, outcome, fuel: 12, repeated: false })
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn nodes_are_shown_also_when_one_does_not_answer() {
         alarms: vec!["its clock is wrong".to_owned()],
         ..v1::NodeStatusResponse::default()
     };
-    assert_eq!(NodeStatusList { nodes: vec![status.clone().into()], placement: None }.exit(), Exit::Done);
+    assert_eq!(NodeStatusList { nodes: vec![status.clone().into()], placement: None }.exit(), Exit::Success);
     let error = Failure::new(reason::UNREACHABLE, "nobody listens");
     let silent = NodeReport::Silent { id: 2, address: "two:1".to_owned(), error };
     let list = NodeStatusList { nodes: vec![status.into(), silent], placement: None };
@@ -292,7 +292,7 @@ fn the_node_list_has_the_last_contact_with_an_unreachable_node() {
 #[test]
 fn an_answer_says_which_kind_it_is_and_how_the_process_ends() {
     let reply = answer(Outcome::Reply(Bytes::from_static(b"42")));
-    assert_eq!((reply.human().as_str(), reply.exit()), ("42", Exit::Done));
+    assert_eq!((reply.human().as_str(), reply.exit()), ("42", Exit::Success));
     assert_eq!(
         json_of(&reply),
         json!({"outcome": "reply", "reply": "42", "index": 4, "ordinal": 1, "time_ms": 9, "fuel": 12})
@@ -309,7 +309,7 @@ fn an_answer_says_which_kind_it_is_and_how_the_process_ends() {
     );
     assert_eq!(json_of(&trapped)["trap"], "out_of_fuel");
 
-    let unknown = Answer::of_failure(Failure::new(reason::OUTCOME_UNKNOWN, "lost")).at_line(3);
+    let unknown = Answer::from_failure(Failure::new(reason::OUTCOME_UNKNOWN, "lost")).at_line(3);
     assert_eq!(
         (unknown.human().as_str(), unknown.exit()),
         ("3: unknown (OUTCOME_UNKNOWN): lost", Exit::Unknown)
@@ -319,14 +319,14 @@ fn an_answer_says_which_kind_it_is_and_how_the_process_ends() {
         json!({"line": 3, "outcome": "unknown", "error": {"reason": "OUTCOME_UNKNOWN", "message": "lost"}})
     );
 
-    let failed = Answer::of_failure(Failure::new(reason::NO_QUORUM, "none"));
+    let failed = Answer::from_failure(Failure::new(reason::NO_QUORUM, "none"));
     assert_eq!((failed.exit(), json_of(&failed)["outcome"].clone()), (Exit::Failed, json!("failed")));
 }
 
 #[test]
 fn an_answered_query_has_no_place_in_an_entry() {
     let outcome = Outcome::Reply(Bytes::from_static(b"\xff"));
-    let answer = Answer::of_query(Queried { applied: 8, outcome, fuel: 2 });
+    let answer = Answer::from_query(Queried { applied: 8, outcome, fuel: 2 });
     assert_eq!(json_of(&answer), json!({"outcome": "reply", "reply": {"hex": "ff"}, "index": 8, "fuel": 2}));
 }
 
@@ -335,11 +335,11 @@ fn the_gravest_outcome_of_many_commands_counts() {
     let reply = || answer(Outcome::Reply(Bytes::new()));
     let rejection = || answer(Outcome::Rejection(Bytes::new()));
     let trapped = || answer(Outcome::Trapped { kind: TrapKind::Instruction, message: String::new() });
-    let failed = || Answer::of_failure(Failure::new(reason::NO_QUORUM, ""));
-    let unknown = || Answer::of_failure(Failure::new(reason::OUTCOME_UNKNOWN, ""));
+    let failed = || Answer::from_failure(Failure::new(reason::NO_QUORUM, ""));
+    let unknown = || Answer::from_failure(Failure::new(reason::OUTCOME_UNKNOWN, ""));
     let mut summary = Summary::default();
     for (answer, exit) in [
-        (reply(), Exit::Done),
+        (reply(), Exit::Success),
         (rejection(), Exit::Rejected),
         (trapped(), Exit::Trapped),
         (failed(), Exit::Failed),
@@ -349,7 +349,7 @@ fn the_gravest_outcome_of_many_commands_counts() {
         summary.count(&answer);
         assert_eq!(summary.exit(), exit);
     }
-    summary.took(Duration::from_millis(1500));
+    summary.set_elapsed(Duration::from_millis(1500));
     assert_eq!(
         summary.human(),
         "6 commands: 2 replies, 1 rejection, 1 trapped, 1 failure, 1 unknown (1.500 s, 4/s)"

@@ -1,6 +1,6 @@
 //! Implements `quorate tenant quota`, which sets and removes a tenant's quotas.
 
-use super::{TenantReport, found};
+use super::{TenantReport, find_tenant};
 use crate::cli::{
     arguments::ServerArguments,
     exit::Exit,
@@ -64,7 +64,7 @@ pub(crate) struct TenantQuotaArguments {
 }
 
 /// The quotas that are set, keyed by the names that errors and metrics use.
-type Values = BTreeMap<String, u64>;
+type QuotaValues = BTreeMap<String, u64>;
 
 const WEIGHT: &str = "weight";
 
@@ -81,15 +81,15 @@ fn fields(quotas: &mut Quotas) -> [(&'static str, &mut Option<u64>); 8] {
     ]
 }
 
-fn to_values(mut quotas: Quotas) -> Values {
+fn to_values(mut quotas: Quotas) -> QuotaValues {
     let set = fields(&mut quotas).into_iter().filter_map(|(name, max)| Some((name.to_owned(), (*max)?)));
-    let mut values: Values = set.collect();
+    let mut values: QuotaValues = set.collect();
     values.extend(quotas.weight.map(|weight| (WEIGHT.to_owned(), weight.into())));
     values.extend(quotas.limits_max.into_iter().map(|limit| (limit.name, limit.max)));
     values
 }
 
-fn to_quotas(mut values: Values) -> Quotas {
+fn to_quotas(mut values: QuotaValues) -> Quotas {
     let mut quotas = Quotas::default();
     for (name, max) in fields(&mut quotas) {
         *max = values.remove(name);
@@ -113,8 +113,8 @@ fn parse_name(text: &str) -> Result<String, String> {
 impl TenantQuotaArguments {
     /// Returns the quotas to set. Fails if the arguments neither set nor remove any, or contradict each
     /// other.
-    fn named(&self) -> Result<Values, Failure> {
-        let named = to_values(Quotas {
+    fn requested_quotas(&self) -> Result<QuotaValues, Failure> {
+        let requested = to_values(Quotas {
             groups_max: self.groups,
             plugin_bytes_max: self.plugin_bytes,
             stored_bytes_max: self.stored_bytes,
@@ -127,36 +127,36 @@ impl TenantQuotaArguments {
             limits_max: self.limits.iter().cloned().map(|(name, max)| LimitMax { name, max }).collect(),
         });
         let usage = |message: String| Failure::new(reason::INVALID_ARGUMENT, message).exit(Exit::Usage);
-        if named.is_empty() && self.remove.is_empty() {
+        if requested.is_empty() && self.remove.is_empty() {
             let name = &self.name;
             return Err(usage(format!("no quota is named for tenant {name}")).cure(format!(
                 "show the quotas with `quorate tenant describe {name}`, or remove all with `--weight 100` alone"
             )));
         }
-        if let Some(both) = self.remove.iter().find(|name| named.contains_key(*name)) {
-            return Err(usage(format!("the quota {both} is both set and removed"))
+        if let Some(conflicting) = self.remove.iter().find(|name| requested.contains_key(*name)) {
+            return Err(usage(format!("the quota {conflicting} is both set and removed"))
                 .cure("omit one of the two options"));
         }
-        Ok(named)
+        Ok(requested)
     }
 }
 
 pub(super) async fn run(arguments: &TenantQuotaArguments, output: Output) -> Result<Exit, Failure> {
-    let named = arguments.named()?;
+    let requested = arguments.requested_quotas()?;
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let before = to_values(found(&client, &arguments.name).await?.quotas.unwrap_or_default());
+    let before = to_values(find_tenant(&client, &arguments.name).await?.quotas.unwrap_or_default());
     let keeps_others = arguments.update || !arguments.remove.is_empty();
-    let unnamed = before.into_iter().filter(|(name, _)| !named.contains_key(name));
-    let (mut after, removed_quotas): (Values, Values) =
+    let unnamed = before.into_iter().filter(|(name, _)| !requested.contains_key(name));
+    let (mut after, removed_quotas): (QuotaValues, QuotaValues) =
         unnamed.partition(|(name, _)| keeps_others && !arguments.remove.contains(name));
-    after.extend(named);
+    after.extend(requested);
     let request = ChangeTenantRequest {
         name: arguments.name.to_string(),
         quotas: Some(to_quotas(after)),
         ..Default::default()
     };
     let tenant = client.change_tenant(request).await?.into();
-    output.print(&QuotaReport { tenant, removed_quotas, keeps_others }).map(|()| Exit::Done)
+    output.print(&QuotaReport { tenant, removed_quotas, keeps_others }).map(|()| Exit::Success)
 }
 
 #[derive(Debug, Serialize)]
@@ -164,7 +164,7 @@ struct QuotaReport {
     #[serde(flatten)]
     tenant: TenantReport,
     /// The removed quotas, with their previous values.
-    removed_quotas: Values,
+    removed_quotas: QuotaValues,
     #[serde(skip)]
     keeps_others: bool,
 }

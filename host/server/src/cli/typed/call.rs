@@ -69,15 +69,15 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let group = arguments.group.to_string();
     // The query's own consistency level applies, so that a local read needs no quorum.
-    let described = describe::query(&client, &group, consistency).await?;
-    let description = describe::parse(&group, &described)?;
+    let description_json = describe::query(&client, &group, consistency).await?;
+    let description = describe::parse(&group, &description_json)?;
     let Some(name) = &arguments.method else {
         let text = if output.is_json() {
-            json::compact(&described).map_err(|error| describe::invalid(&group, error.to_string()))?
+            json::compact(&description_json).map_err(|error| describe::invalid(&group, error.to_string()))?
         } else {
             description.listing()
         };
-        return output::write(&[text.as_bytes(), b"\n"]).map(|()| Exit::Done);
+        return output::write(&[text.as_bytes(), b"\n"]).map(|()| Exit::Success);
     };
     let method = request::find_method(&description, name)
         .map_err(|problem| usage(problem).cure(format!("list the methods with `quorate call {group}`")))?;
@@ -96,24 +96,24 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
     };
     let key = match (request::routing_key(&description, &request), &arguments.key) {
         (Some(_), Some(_)) => return Err(inapplicable("--key").cause("the plugin declares its routing keys")),
-        (derived, given) => derived.or_else(|| given.clone()),
+        (derived, explicit) => derived.or_else(|| explicit.clone()),
     };
     let handle = key.clone().map_or_else(|| client.group(&group), |key| client.group(&group).for_key(key));
     let answer = match (method.kind, &arguments.idempotency_key) {
         (MethodKind::Query, Some(_)) => return Err(inapplicable("--idempotency-key")),
-        (MethodKind::Query, None) => Answer::of_query(handle.query(request, consistency).await?),
+        (MethodKind::Query, None) => Answer::from_query(handle.query(request, consistency).await?),
         _ if arguments.consistency.is_some() => return Err(inapplicable("--consistency")),
         (_, Some(key)) => {
-            Answer::of_command(quorate_client::typed::submit_with_key(&handle, key.as_str(), &text).await?)
+            Answer::from_command(quorate_client::typed::submit_with_key(&handle, key.as_str(), &text).await?)
         }
         (_, None) if key.is_some() => {
             let submitted = handle.submit(request).await?;
             client.close().await;
-            Answer::of_command(submitted)
+            Answer::from_command(submitted)
         }
-        (_, None) => Answer::of_command(submit::submit_once(&client, &group, request).await?),
+        (_, None) => Answer::from_command(submit::submit_once(&client, &group, request).await?),
     };
-    match if output.is_json() { embedded(&answer) } else { Some(readable(&answer)) } {
+    match if output.is_json() { embedded_json(&answer) } else { Some(readable_answer(&answer)) } {
         Some(text) => output::write(&[text.as_bytes(), b"\n"])?,
         None => output.print(&answer)?,
     }
@@ -129,18 +129,18 @@ fn read_object(argument: &str) -> Result<String, Failure> {
 
 /// Returns the same JSON output as `submit`, but with the plugin's reply or rejection embedded as a value
 /// instead of a string. Returns `None` if the payload is absent or not JSON.
-fn embedded(answer: &Answer) -> Option<String> {
+fn embedded_json(answer: &Answer) -> Option<String> {
     let (key, payload) = match &answer.kind {
         AnswerKind::Reply { reply } => ("reply", reply),
         AnswerKind::Rejection { rejection } => ("rejection", rejection),
         _ => return None,
     };
-    let mut others = serde_json::to_value(answer).ok()?;
-    others.as_object_mut()?.remove(key);
-    Some(format!("{},\"{key}\":{}}}", others.to_string().strip_suffix('}')?, json::compact(&payload.0).ok()?))
+    let mut envelope = serde_json::to_value(answer).ok()?;
+    envelope.as_object_mut()?.remove(key);
+    Some(format!("{},\"{key}\":{}}}", envelope.to_string().strip_suffix('}')?, json::compact(&payload.0).ok()?))
 }
 
-fn readable(answer: &Answer) -> String {
+fn readable_answer(answer: &Answer) -> String {
     let text = match &answer.kind {
         AnswerKind::Reply { reply } => json::compact(&reply.0).ok().map(|reply| json::indent(&reply)),
         AnswerKind::Rejection { rejection } => readable_rejection(&rejection.0),

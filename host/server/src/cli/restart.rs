@@ -11,7 +11,7 @@ const RESTARTED_VARIABLE: &str = "QUORATE_RESTARTED";
 /// Restarts this process with the same ID, arguments and executable. Returns only if that fails.
 ///
 /// A binary that was installed meanwhile is not used, because the operator decides when a node is upgraded.
-pub(super) fn begin_anew() -> io::Error {
+pub(super) fn restart_process() -> io::Error {
     let mut arguments = env::args_os();
     let name = arguments.next();
     let name = name.as_deref().unwrap_or(OsStr::new("quorate"));

@@ -24,20 +24,20 @@ pub(crate) struct NewPluginReport {
 
 impl Report for NewPluginReport {
     fn human(&self) -> String {
-        let (name, folder, source) = (&self.name, self.folder.display(), self.source.display());
-        let created = format!("created {folder}, using the SDK in {}", self.sdk.display());
+        let (name, directory, source) = (&self.name, self.folder.display(), self.source.display());
+        let created = format!("created {directory}, using the SDK in {}", self.sdk.display());
         if self.typed {
             return format!(
-                "{created}\nrun it, and reload it whenever you save {source}:\n  quorate dev ./{folder}\n\
+                "{created}\nrun it, and reload it whenever you save {source}:\n  quorate dev ./{directory}\n\
                  then call it from another terminal:\n  quorate call dev/{name} add name=tea amount=2"
             );
         }
         let next = if self.tested_by_script {
             format!(
-                "build it with `quorate plugin build {folder}`, and test it with `quorate plugin test {name}.wasm {folder}/tests.toml`"
+                "build it with `quorate plugin build {directory}`, and test it with `quorate plugin test {name}.wasm {directory}/tests.toml`"
             )
         } else {
-            format!("test it with `cargo test` there, and build it with `quorate plugin build {folder}`")
+            format!("test it with `cargo test` there, and build it with `quorate plugin build {directory}`")
         };
         format!(
             "{created}\nstart by editing {source}; {next}\nthis plugin handles raw bytes; for typed methods and \
@@ -85,7 +85,7 @@ impl Report for TestReport {
 
 /// The output of `quorate plugin build`.
 #[derive(Debug, Serialize)]
-pub(crate) struct BuiltReport {
+pub(crate) struct BuildReport {
     /// The name of the source package.
     pub(crate) package: String,
     /// The path of the built component.
@@ -104,7 +104,7 @@ fn shell_word(path: &Path) -> String {
     if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
-impl Report for BuiltReport {
+impl Report for BuildReport {
     fn human(&self) -> String {
         format!(
             "built {} ({}, sha256 {})\nupload it with `quorate plugin upload TENANT/{}@VERSION {}`",
@@ -188,7 +188,7 @@ impl TrialSummary {
         let trap = first_trap.as_ref().map_or(String::new(), |trap| format!("; first trap: {trap}"));
         let hint =
             if *derived { "; supply commands that the plugin accepts with --commands FILE" } else { "" };
-        let migration = migration.as_ref().map_or(String::new(), |what| format!("\na migration {what}"));
+        let migration = migration.as_ref().map_or(String::new(), |result| format!("\na migration {result}"));
         format!(
             "{commands} commands gave the same results under different conditions: {replied} replied, \
              {rejected} rejected, {trapped} trapped{trap}{hint}{migration}"
