@@ -148,7 +148,7 @@ fn remaining_validity(
     let trial = authority.certify(vec![name.to_owned()], VALIDITY_MAX).map_err(tls_failure)?;
     let expiry = verify_node_certificate(trial.certificate.as_bytes(), trusted, name, now).map_err(|error| {
         let message = format!("certificates signed with {CA_KEY_FILE} would not chain to {CA_CERTIFICATE_FILE}");
-        Failure::new(reason::INVALID_ARGUMENT, message).cause(error.to_string()).cure(
+        Failure::new(reason::INVALID_ARGUMENT, message).cause(error.to_string()).remedy(
             "this command signs only with a CA that it created for this cluster; issue the certificates with your \
              own CA's tools, or give an empty --folder",
         )
@@ -156,7 +156,7 @@ fn remaining_validity(
     expiry.duration_since(now).map_err(|_| {
         let message =
             format!("the CA in {CA_CERTIFICATE_FILE} expired at {}", humantime::format_rfc3339_seconds(expiry));
-        Failure::new(reason::INVALID_ARGUMENT, message).cure(EXTEND_CA_HINT)
+        Failure::new(reason::INVALID_ARGUMENT, message).remedy(EXTEND_CA_HINT)
     })
 }
 
@@ -184,12 +184,12 @@ fn authority(directory: &Path, cluster: &str, written: &mut Vec<PathBuf>) -> Res
         }
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             let message = format!("failed to read {}: not valid UTF-8", key.display());
-            Err(Failure::new(reason::FILE_FAILED, message).cure("save it as UTF-8"))
+            Err(Failure::new(reason::FILE_FAILED, message).remedy("save it as UTF-8"))
         }
         Err(error) => {
             let message = format!("failed to read {}: {error}", key.display());
             Err(Failure::new(reason::FILE_FAILED, message)
-                .cure("restore the CA's private key, or specify another directory to create a new CA"))
+                .remedy("restore the CA's private key, or specify another directory to create a new CA"))
         }
     }
 }
@@ -216,13 +216,13 @@ fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
 
 fn write_failure(path: &Path, error: &io::Error) -> Failure {
     Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", path.display()))
-        .cure("specify a writable directory")
+        .remedy("specify a writable directory")
 }
 
 #[allow(clippy::needless_pass_by_value)] // Takes the error by value so that it can be passed to `map_err`.
 fn tls_failure(error: TlsError) -> Failure {
     Failure::new(reason::INVALID_ARGUMENT, error.to_string())
-        .cure("check the names, and that the directory contains this cluster's CA")
+        .remedy("check the names, and that the directory contains this cluster's CA")
 }
 
 /// The output of `quorate certificates create`.

@@ -120,7 +120,7 @@ async fn finalize(client: &Client, timeout: Duration) -> Result<(), Failure> {
         let message = format!(
             "the upgrade cannot be finalized: these nodes run an older release or are unreachable: {nodes}"
         );
-        return Err(Failure::new(kind.reason, message).cause(kind.cause).cure(kind.remedy));
+        return Err(Failure::new(kind.reason, message).cause(kind.cause).remedy(kind.remedy));
     };
     let format = client.finalize_cluster_at(address).await?.data_format;
     let end = Instant::now() + timeout;
@@ -135,7 +135,7 @@ async fn finalize(client: &Client, timeout: Duration) -> Result<(), Failure> {
                 "the upgrade is finalized, but node {pending} has not confirmed it within {timeout:?}"
             );
             return Err(Failure::new(errors::DEADLINE_EXCEEDED.reason, message)
-                .cure("start that node with the new release, and check with `quorate cluster version`"));
+                .remedy("start that node with the new release, and check with `quorate cluster version`"));
         }
         sleep(POLL_INTERVAL).await;
     }

@@ -102,7 +102,7 @@ async fn skip(group: &GroupHandle, name: &str) -> Result<Change, Failure> {
     let Some(consumer) = listed.consumers.iter().find(|consumer| consumer.name == name) else {
         let kind = errors::CONSUMER_NOT_FOUND;
         let message = format!("group {} has no consumer {name}", group.name());
-        return Err(Failure::new(kind.reason, message).cause(kind.cause).cure(kind.remedy));
+        return Err(Failure::new(kind.reason, message).cause(kind.cause).remedy(kind.remedy));
     };
     group.acknowledge(name, &listed.newest_cursor).await?;
     Ok(Change::Skip { skipped_events: consumer.pending_events, cursor: listed.newest_cursor })

@@ -41,7 +41,7 @@ const INPUT_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exit, Failure> {
     let binary = env::current_exe().map_err(|error| {
         Failure::new(reason::INTERNAL, format!("failed to locate the quorate executable: {error}"))
-            .cure("check that the executable was not moved or deleted")
+            .remedy("check that the executable was not moved or deleted")
     })?;
     let demo = Demo {
         binary,
@@ -63,7 +63,7 @@ pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exi
 fn read_plugins(directory: &Path) -> Result<Plugins, Failure> {
     let read = |name: &str| -> Result<Bytes, Failure> {
         lines::read_whole(&directory.join(name), COMPONENT_BYTES_MAX).map_err(|failure| {
-            failure.cure("specify a directory that contains both plugins, or omit --plugins")
+            failure.remedy("specify a directory that contains both plugins, or omit --plugins")
         })
     };
     Ok(Plugins { counter: read("counter.wasm")?, kv: read("kv.wasm")? })
@@ -78,7 +78,7 @@ fn read_packages(path: &Path) -> Result<Packages, Failure> {
             format!("{} is not a Cargo.lock file with packages", path.display()),
         )
         .cause(cause)
-        .cure("pass a Cargo.lock file to --input, or omit the option")
+        .remedy("pass a Cargo.lock file to --input, or omit the option")
         .exit(Exit::Usage)
     })
 }
@@ -93,7 +93,7 @@ impl From<DemoFailure> for Failure {
             Some(remedy) => format!("{remedy}; {logs}"),
             None => logs,
         };
-        failure.cure(remedy)
+        failure.remedy(remedy)
     }
 }
 
@@ -104,9 +104,9 @@ impl From<DemoError> for Failure {
             DemoError::Client(error) => Self::from(*error),
             DemoError::Cluster(error) => cluster_failure(error),
             DemoError::Unexpected { .. } => Self::new(reason::INTERNAL, message)
-                .cure("check that --plugins points to the plugins of this release, or omit the option"),
+                .remedy("check that --plugins points to the plugins of this release, or omit the option"),
             DemoError::Interrupted(_) => {
-                Self::new(reason::INTERRUPTED, message).cure("run the command again")
+                Self::new(reason::INTERRUPTED, message).remedy("run the command again")
             }
             DemoError::Signals(_) => Self::new(reason::INTERNAL, message),
         }
@@ -117,19 +117,19 @@ fn cluster_failure(error: ClusterError) -> Failure {
     let message = error.to_string();
     match error {
         ClusterError::Directory(_) | ClusterError::Write { .. } => Failure::new(reason::FILE_FAILED, message)
-            .cure("free disk space, or set TMPDIR to another directory"),
+            .remedy("free disk space, or set TMPDIR to another directory"),
         ClusterError::Certificates(_) => Failure::new(reason::INTERNAL, message),
         ClusterError::Ports(_) => Failure::new(reason::ADDRESS_UNAVAILABLE, message)
-            .cure("check that the loopback interface is up and has free ports"),
+            .remedy("check that the loopback interface is up and has free ports"),
         ClusterError::Start { .. } => Failure::new(reason::INTERNAL, message)
-            .cure("check that the quorate executable was not moved or deleted during the demo"),
+            .remedy("check that the quorate executable was not moved or deleted during the demo"),
         ClusterError::Exited { log, .. } => Failure::new(reason::INTERNAL, message).cause(log),
         ClusterError::TimedOut(TimedOut { condition, timeout, last_error }) => Failure::new(
             reason::DEADLINE_EXCEEDED,
             format!("timed out after {timeout:?} waiting until {condition}"),
         )
         .cause(last_error)
-        .cure("retry when the machine is less busy; if the error persists, check the node logs"),
+        .remedy("retry when the machine is less busy; if the error persists, check the node logs"),
     }
 }
 

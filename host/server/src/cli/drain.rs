@@ -96,15 +96,15 @@ pub(super) async fn drain(arguments: &NodeDrainArguments, output: Output) -> Res
 /// Returns an error that summarizes the replicas left on the node, with the cause and remedy for the first of
 /// them.
 fn failure(report: &DrainReport, has_driver: bool) -> Option<Failure> {
-    let (group, first) = report.failure()?;
-    let (node, left, total) = (report.node, report.left(), report.moves.len());
+    let (group, first) = report.first_failure()?;
+    let (node, left, total) = (report.node, report.remaining(), report.moves.len());
     let remedy = match &first.cure {
         Some(remedy) if has_driver => remedy.as_str(),
         None if has_driver && first.reason == reason::NOT_ENOUGH_NODES => NO_TARGET_REMEDY,
         _ => "fix the errors that the output shows, then drain the node again",
     };
     let message = format!("failed to move {left} of {total} replicas off node {node}");
-    Some(Failure::new(first.reason.clone(), message).cause(format!("{group}: {}", first.message)).cure(remedy))
+    Some(Failure::new(first.reason.clone(), message).cause(format!("{group}: {}", first.message)).remedy(remedy))
 }
 
 /// Ends a node's drain, and opens it to new replicas.
@@ -130,7 +130,7 @@ impl Drain<'_> {
         let mut progress = Progress::new(plan, wait);
         loop {
             let plan = self.client.plan_drain(node).await.map_err(|error| {
-                Failure::from(error).cure("the drain continues; run this command again to follow it")
+                Failure::from(error).remedy("the drain continues; run this command again to follow it")
             })?;
             let remaining = u32::try_from(plan.moves.len()).unwrap_or(u32::MAX);
             let now = start.elapsed();
@@ -174,7 +174,7 @@ impl Drain<'_> {
             added.push(planned.to_node);
             self.client.change_members(request).await?
         };
-        group::done(&self.client, name, &changing, wait, self.shows_progress).await?;
+        group::wait_for_members(&self.client, name, &changing, wait, self.shows_progress).await?;
         self.show_progress(&format!("{name} has left node {node}"));
         Ok(())
     }

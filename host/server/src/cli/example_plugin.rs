@@ -37,7 +37,7 @@ pub(super) fn run(arguments: PluginExampleArguments, output: Output) -> Result<(
     let file = arguments.out.unwrap_or_else(|| format!("{name}.wasm").into());
     fs::write(&file, &component).map_err(|error| {
         Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", file.display()))
-            .cure("check the directory and its permissions, or specify another file with --out")
+            .remedy("check the directory and its permissions, or specify another file with --out")
     })?;
     output.print(&ExampleReport { name, file, size_bytes: component.len() as u64 })
 }

@@ -36,8 +36,8 @@ impl Failure {
 
     /// Sets the suggested remedy.
     #[must_use]
-    pub(crate) fn cure(mut self, cure: impl Into<String>) -> Self {
-        self.cure = Some(cure.into());
+    pub(crate) fn remedy(mut self, remedy: impl Into<String>) -> Self {
+        self.cure = Some(remedy.into());
         self
     }
 
@@ -60,8 +60,8 @@ impl fmt::Display for Failure {
         if let Some(cause) = &self.cause {
             write!(formatter, "\n  why:  {}", indented(cause))?;
         }
-        if let Some(cure) = &self.cure {
-            write!(formatter, "\n  cure: {}", indented(cure))?;
+        if let Some(remedy) = &self.cure {
+            write!(formatter, "\n  cure: {}", indented(remedy))?;
         }
         write!(formatter, "\n  code: {}", self.reason)
     }
@@ -72,9 +72,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_says_what_happened_why_and_what_to_do() {
+    fn failure_displays_message_cause_and_remedy() {
         let failure =
-            Failure::new("NO_QUORUM", "nothing came").cause("two nodes\nare down").cure("start them");
+            Failure::new("NO_QUORUM", "nothing came").cause("two nodes\nare down").remedy("start them");
         assert_eq!(
             failure.to_string(),
             "error: nothing came\n  why:  two nodes\n        are down\n  cure: start them\n  code: NO_QUORUM"
@@ -83,8 +83,8 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_in_json_has_stable_fields() {
-        let failure = Failure::new("NO_QUORUM", "nothing came").cure("start them").exit(Exit::Unknown);
+    fn failure_json_has_stable_fields() {
+        let failure = Failure::new("NO_QUORUM", "nothing came").remedy("start them").exit(Exit::Unknown);
         let json = serde_json::to_string(&failure).expect("a failure is serializable");
         assert_eq!(json, r#"{"reason":"NO_QUORUM","message":"nothing came","cure":"start them"}"#);
     }

@@ -18,7 +18,7 @@ mod snapshots;
 mod traps;
 mod versions;
 
-pub(super) use members::done;
+pub(super) use members::wait_for_members;
 
 use super::{
     arguments::ServerArguments,
@@ -212,23 +212,23 @@ async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failu
     } else {
         Vec::new()
     };
-    name_leaders(&client, &mut groups, &nodes, tenant).await;
+    resolve_leaders(&client, &mut groups, &nodes, tenant).await;
     let open = nodes.iter().filter(|node| node.reachable && node.r#use() != NodeUse::Draining);
     let open_nodes = open.map(|node| node.id).collect();
     output.print(&GroupList { groups: groups.into_iter().map(GroupRow::from).collect(), open_nodes })
 }
 
 /// Fills in the leaders that the listing node does not know because it holds no replica of those groups.
-async fn name_leaders(client: &Client, groups: &mut [Group], nodes: &[Node], tenant: Option<&str>) {
+async fn resolve_leaders(client: &Client, groups: &mut [Group], nodes: &[Node], tenant: Option<&str>) {
     let leaderless = groups.iter().filter(|group| group.leader_node == 0);
-    let holders: HashSet<u64> =
+    let member_nodes: HashSet<u64> =
         leaderless.flat_map(|group| &group.members).map(|member| member.node).collect();
-    let asked = nodes.iter().filter(|node| holders.contains(&node.id)).map(|node| async move {
+    let requests = nodes.iter().filter(|node| member_nodes.contains(&node.id)).map(|node| async move {
         let listed = server::answer(node, client.list_groups_at(&node.address, tenant)).await;
         let led = listed.unwrap_or_default().into_iter().filter(|group| group.leader_node == node.id);
         led.map(|group| (group.id, node.id)).collect::<Vec<_>>()
     });
-    let leaders: HashMap<u64, u64> = join_all(asked).await.into_iter().flatten().collect();
+    let leaders: HashMap<u64, u64> = join_all(requests).await.into_iter().flatten().collect();
     for group in groups.iter_mut().filter(|group| group.leader_node == 0) {
         group.leader_node = leaders.get(&group.id).copied().unwrap_or_default();
     }
@@ -236,8 +236,8 @@ async fn name_leaders(client: &Client, groups: &mut [Group], nodes: &[Node], ten
 
 async fn describe(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let Gathered { group, upgrades, replicas, silent_nodes } =
-        gather(&client, &arguments.name.to_string()).await?;
+    let GroupDetails { group, upgrades, replicas, silent_nodes } =
+        fetch_details(&client, &arguments.name.to_string()).await?;
     output.print(&GroupReport {
         membership: MembersReport::new(&group, &replicas),
         group: group.into(),
@@ -248,7 +248,7 @@ async fn describe(arguments: &GroupNameArguments, output: Output) -> Result<(), 
 }
 
 /// A group's description from one node, combined with each replica's status from its own node.
-pub(super) struct Gathered {
+pub(super) struct GroupDetails {
     pub(super) group: Group,
     pub(super) upgrades: Vec<Upgrade>,
     pub(super) replicas: Vec<ReplicaStatus>,
@@ -257,34 +257,34 @@ pub(super) struct Gathered {
 }
 
 /// Describes a group, and fetches the status of its replicas from every node that holds one.
-pub(super) async fn gather(client: &Client, name: &str) -> Result<Gathered, Failure> {
+pub(super) async fn fetch_details(client: &Client, name: &str) -> Result<GroupDetails, Failure> {
     let described = client.describe_group(name).await?;
     let mut group = described
         .group
         .ok_or_else(|| Failure::new(reason::INTERNAL, "the node's response does not include the group"))?;
     let mut replicas: Vec<_> = described.replica.into_iter().collect();
     let joining = group.change.iter().flat_map(|change| &change.wanted);
-    let placed: BTreeSet<u64> = group.members.iter().chain(joining).map(|member| member.node).collect();
+    let member_nodes: BTreeSet<u64> = group.members.iter().chain(joining).map(|member| member.node).collect();
     let known: HashSet<u64> = replicas.iter().map(|replica| replica.node).collect();
     let nodes = client.list_nodes().await?.nodes;
     let nodes: HashMap<u64, Node> = nodes.into_iter().map(|node| (node.id, node)).collect();
-    let asked = placed.iter().filter(|node| !known.contains(node)).map(|node| {
+    let requests = member_nodes.iter().filter(|node| !known.contains(node)).map(|node| {
         let node = nodes.get(node);
         async move {
             let node = node?;
             let answer = server::answer(node, client.describe_group_at(&node.address, name)).await.ok()?;
-            let leads = answer.group.is_some_and(|group| group.leader_node == node.id);
-            Some((answer.replica?, leads))
+            let is_leader = answer.group.is_some_and(|group| group.leader_node == node.id);
+            Some((answer.replica?, is_leader))
         }
     });
-    for (replica, leads) in join_all(asked).await.into_iter().flatten() {
-        if leads && group.leader_node == 0 {
+    for (replica, is_leader) in join_all(requests).await.into_iter().flatten() {
+        if is_leader && group.leader_node == 0 {
             group.leader_node = replica.node;
         }
         replicas.push(replica);
     }
     replicas.sort_by_key(|replica| replica.node);
-    let heard: HashSet<u64> = replicas.iter().map(|replica| replica.node).collect();
-    let silent_nodes = placed.into_iter().filter(|node| !heard.contains(node)).collect();
-    Ok(Gathered { group, upgrades: described.upgrades, replicas, silent_nodes })
+    let responded: HashSet<u64> = replicas.iter().map(|replica| replica.node).collect();
+    let silent_nodes = member_nodes.into_iter().filter(|node| !responded.contains(node)).collect();
+    Ok(GroupDetails { group, upgrades: described.upgrades, replicas, silent_nodes })
 }

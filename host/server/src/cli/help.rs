@@ -31,7 +31,7 @@ fn errors(code: Option<&str>) -> Result<&'static str, Failure> {
     let mut sections = ERRORS_PAGE.split(HEADING).skip(1);
     sections.find(|section| section.lines().next() == Some(&wanted)).ok_or_else(|| {
         Failure::new(reason::INVALID_ARGUMENT, format!("unknown error code {code:?}"))
-            .cure("list all codes with `quorate help errors`")
+            .remedy("list all codes with `quorate help errors`")
             .exit(Exit::Usage)
     })
 }

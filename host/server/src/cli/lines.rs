@@ -21,7 +21,7 @@ pub mod fuzz;
 /// The maximum length of a line. No node accepts a larger message.
 pub(crate) const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// The maximum number of lines that are read ahead of the sender.
-const WAITING_LINES_MAX: usize = 256;
+const READ_AHEAD_LINES_MAX: usize = 256;
 /// The length of the prefix that is examined to detect a file's encoding.
 const SAMPLE_BYTES: usize = 4_096;
 
@@ -34,39 +34,39 @@ pub(crate) struct Line {
     pub(crate) command: Option<Bytes>,
 }
 
-const MARK: &[u8] = BYTE_ORDER_MARK.as_bytes();
+const BOM_BYTES: &[u8] = BYTE_ORDER_MARK.as_bytes();
 
 /// Reads the commands of a file, one per line. Blank lines are skipped. A trailing carriage return and a
 /// leading byte-order mark, which concatenated files have on later lines too, are not part of a command.
-struct Lines<R> {
+struct LineReader<R> {
     reader: R,
     number: u64,
     bytes_max: usize,
     has_warned: bool,
 }
 
-impl<R: BufRead> Lines<R> {
+impl<R: BufRead> LineReader<R> {
     fn new(reader: R, bytes_max: usize) -> Self {
         Self { reader, number: 0, bytes_max, has_warned: false }
     }
 
     fn next(&mut self) -> io::Result<Option<Line>> {
         if self.number == 0 && is_utf_16(self.reader.fill_buf()?) {
-            return Err(invalid("the input is UTF-16; save it as UTF-8"));
+            return Err(invalid_data("the input is UTF-16; save it as UTF-8"));
         }
         loop {
             let mut line = Vec::new();
-            let ends = 2 + MARK.len();
-            let limit = u64::try_from(self.bytes_max.saturating_add(ends)).unwrap_or(u64::MAX);
+            let overhead = 2 + BOM_BYTES.len();
+            let limit = u64::try_from(self.bytes_max.saturating_add(overhead)).unwrap_or(u64::MAX);
             if self.reader.by_ref().take(limit).read_until(b'\n', &mut line)? == 0 {
                 return Ok(None);
             }
             self.number += 1;
             if self.number == 1 && has_only_carriage_returns(&line) {
-                return Err(invalid("its lines end with CR only; save it with LF or CRLF line endings"));
+                return Err(invalid_data("its lines end with CR only; save it with LF or CRLF line endings"));
             }
-            if line.starts_with(MARK) {
-                line.drain(..MARK.len());
+            if line.starts_with(BOM_BYTES) {
+                line.drain(..BOM_BYTES.len());
             }
             if line.last() == Some(&b'\n') {
                 line.pop();
@@ -103,8 +103,8 @@ impl<R: BufRead> Lines<R> {
     }
 }
 
-fn invalid(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why)
+fn invalid_data(cause: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, cause)
 }
 
 /// Whether a file starts like UTF-16 text. Commands may be binary, so NUL bytes alone prove nothing.
@@ -139,12 +139,12 @@ pub(crate) struct LineSource {
     pub(crate) bytes_total: Option<u64>,
 }
 
-struct Counted<R> {
+struct CountingReader<R> {
     reader: R,
     bytes_read: Arc<AtomicU64>,
 }
 
-impl<R: Read> Read for Counted<R> {
+impl<R: Read> Read for CountingReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.reader.read(buffer)?;
         self.bytes_read.fetch_add(u64::try_from(count).unwrap_or(0), Ordering::Relaxed);
@@ -159,7 +159,7 @@ impl<R: Read> Read for Counted<R> {
 pub(crate) fn open(path: &Path) -> Result<LineSource, Failure> {
     let failed = {
         let path = path.to_owned();
-        move |error: &io::Error| unreadable(&path, error)
+        move |error: &io::Error| read_failure(&path, error)
     };
     let (reader, bytes_total): (Box<dyn Read + Send>, Option<u64>) = if is_stdin(path) {
         (Box::new(claim_stdin()?), None)
@@ -174,18 +174,18 @@ pub(crate) fn open(path: &Path) -> Result<LineSource, Failure> {
         (Box::new(file), size)
     };
     let bytes_read = Arc::new(AtomicU64::new(0));
-    let counted = Counted { reader, bytes_read: bytes_read.clone() };
-    let (sender, lines) = mpsc::channel(WAITING_LINES_MAX);
+    let counted = CountingReader { reader, bytes_read: bytes_read.clone() };
+    let (sender, lines) = mpsc::channel(READ_AHEAD_LINES_MAX);
     std::thread::spawn(move || {
-        let mut reader = Lines::new(BufReader::with_capacity(256 * 1024, counted), LINE_BYTES_MAX);
+        let mut reader = LineReader::new(BufReader::with_capacity(256 * 1024, counted), LINE_BYTES_MAX);
         loop {
             let line = match reader.next() {
                 Ok(Some(line)) => Ok(line),
                 Ok(None) => return,
                 Err(error) => Err(failed(&error)),
             };
-            let last = line.is_err();
-            if sender.blocking_send(line).is_err() || last {
+            let is_last = line.is_err();
+            if sender.blocking_send(line).is_err() || is_last {
                 return;
             }
         }
@@ -205,14 +205,14 @@ fn claim_stdin() -> Result<io::Stdin, Failure> {
     static CLAIMED: AtomicBool = AtomicBool::new(false);
     if CLAIMED.swap(true, Ordering::Relaxed) {
         return Err(Failure::new(reason::INVALID_ARGUMENT, "two arguments read standard input")
-            .cure("use `-` for only one of them, and a file for the other")
+            .remedy("use `-` for only one of them, and a file for the other")
             .exit(Exit::Usage));
     }
     Ok(io::stdin())
 }
 
 /// Returns the name of an input for use in messages.
-fn name(path: &Path) -> String {
+fn input_name(path: &Path) -> String {
     if is_stdin(path) { "standard input".to_owned() } else { path.display().to_string() }
 }
 
@@ -221,7 +221,7 @@ fn name(path: &Path) -> String {
 /// # Errors
 /// Fails if the input cannot be read, or is larger than `bytes_max`.
 pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure> {
-    let name = name(path);
+    let name = input_name(path);
     let mut bytes = Vec::new();
     let limit = u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1);
     let read = if is_stdin(path) {
@@ -229,7 +229,7 @@ pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure
     } else {
         File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes))
     };
-    read.map_err(|error| unreadable(path, &error))?;
+    read.map_err(|error| read_failure(path, &error))?;
     if bytes.len() > bytes_max {
         return Err(Failure::new(
             reason::FILE_FAILED,
@@ -245,14 +245,14 @@ pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure
 /// Fails like [`read_whole`], and also if the input is not UTF-8.
 pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<String, Failure> {
     let bytes = read_whole(path, bytes_max)?;
-    let bytes = bytes.strip_prefix(MARK).unwrap_or(&bytes);
-    let why = match str::from_utf8(bytes) {
+    let bytes = bytes.strip_prefix(BOM_BYTES).unwrap_or(&bytes);
+    let cause = match str::from_utf8(bytes) {
         _ if is_utf_16(bytes) => "the input is UTF-16".to_owned(),
         Ok(text) => return Ok(text.to_owned()),
         Err(error) => error.to_string(),
     };
-    Err(Failure::new(reason::INVALID_ARGUMENT, format!("failed to read {}: {why}", name(path)))
-        .cure("save it as UTF-8"))
+    Err(Failure::new(reason::INVALID_ARGUMENT, format!("failed to read {}: {cause}", input_name(path)))
+        .remedy("save it as UTF-8"))
 }
 
 /// Reads the commands of a file, or of standard input for `-`, one per line.
@@ -261,21 +261,21 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<String, Failure
 /// Fails if the input cannot be read or is too large.
 pub(crate) fn read_commands(path: &Path) -> Result<Vec<Bytes>, Failure> {
     let bytes = read_whole(path, LINE_BYTES_MAX)?;
-    let mut lines = Lines::new(bytes.as_ref(), LINE_BYTES_MAX);
+    let mut lines = LineReader::new(bytes.as_ref(), LINE_BYTES_MAX);
     let mut commands = Vec::new();
-    while let Some(line) = lines.next().map_err(|error| unreadable(path, &error))? {
+    while let Some(line) = lines.next().map_err(|error| read_failure(path, &error))? {
         commands.extend(line.command);
     }
     Ok(commands)
 }
 
-fn unreadable(path: &Path, error: &io::Error) -> Failure {
-    let name = name(path);
-    let cure = match error.kind() {
+fn read_failure(path: &Path, error: &io::Error) -> Failure {
+    let name = input_name(path);
+    let remedy = match error.kind() {
         io::ErrorKind::InvalidData => "put one command on each line",
         _ => "check the path and its permissions",
     };
-    Failure::new(reason::FILE_FAILED, format!("failed to read {name}: {error}")).cure(cure)
+    Failure::new(reason::FILE_FAILED, format!("failed to read {name}: {error}")).remedy(remedy)
 }
 
 #[cfg(test)]
@@ -285,7 +285,7 @@ mod tests {
 
     fn lines(text: &[u8], bytes_max: usize) -> Vec<(u64, Option<String>)> {
         // A two-byte buffer makes lines span several reads.
-        let mut lines = Lines::new(BufReader::with_capacity(2, text), bytes_max);
+        let mut lines = LineReader::new(BufReader::with_capacity(2, text), bytes_max);
         let mut all = Vec::new();
         while let Some(line) = lines.next().expect("reading from memory succeeds") {
             let text = line.command.map(|bytes| String::from_utf8(bytes.to_vec()).expect("text"));
@@ -294,43 +294,43 @@ mod tests {
         all
     }
 
-    fn some(number: u64, text: &str) -> (u64, Option<String>) {
+    fn command_at(number: u64, text: &str) -> (u64, Option<String>) {
         (number, Some(text.to_owned()))
     }
 
     #[test]
     fn each_line_is_a_command_without_its_newline() {
-        assert_eq!(lines(b"a b\nc\n", 100), [some(1, "a b"), some(2, "c")]);
-        assert_eq!(lines(b"a\nno newline", 100), [some(1, "a"), some(2, "no newline")]);
+        assert_eq!(lines(b"a b\nc\n", 100), [command_at(1, "a b"), command_at(2, "c")]);
+        assert_eq!(lines(b"a\nno newline", 100), [command_at(1, "a"), command_at(2, "no newline")]);
         assert_eq!(lines(b"", 100), []);
     }
 
     #[test]
-    fn empty_lines_are_passed_over_and_still_counted() {
-        assert_eq!(lines(b"\na\n\r\n\nb\r\n", 100), [some(2, "a"), some(5, "b")]);
-        assert_eq!(lines(b" \na\rb\n", 100), [some(2, "a\rb")]);
-        assert_eq!(lines(b" a \n \t\r\n", 100), [some(1, " a ")]);
+    fn blank_lines_are_skipped_but_counted() {
+        assert_eq!(lines(b"\na\n\r\n\nb\r\n", 100), [command_at(2, "a"), command_at(5, "b")]);
+        assert_eq!(lines(b" \na\rb\n", 100), [command_at(2, "a\rb")]);
+        assert_eq!(lines(b" a \n \t\r\n", 100), [command_at(1, " a ")]);
     }
 
     #[test]
-    fn files_as_people_save_them_give_what_clean_ones_do() {
-        let clean = [some(1, "put a 1"), some(2, "put b 2")];
+    fn line_endings_and_byte_order_marks_are_ignored() {
+        let clean = [command_at(1, "put a 1"), command_at(2, "put b 2")];
         for text in ["put a 1\nput b 2", "put a 1\r\nput b 2\r\n", "\u{feff}put a 1\nput b 2\r"] {
             assert_eq!(lines(text.as_bytes(), 100), clean, "{text:?}");
         }
-        assert_eq!(lines("\u{feff}\r\na".as_bytes(), 100), [some(2, "a")]);
-        assert_eq!(lines("\u{feff}1234\r\n12345".as_bytes(), 4), [some(1, "1234"), (2, None)]);
+        assert_eq!(lines("\u{feff}\r\na".as_bytes(), 100), [command_at(2, "a")]);
+        assert_eq!(lines("\u{feff}1234\r\n12345".as_bytes(), 4), [command_at(1, "1234"), (2, None)]);
         let wide: Vec<u8> = "\u{feff}put a 1\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let error = Lines::new(wide.as_slice(), 100).next().expect_err("UTF-16 is refused");
+        let error = LineReader::new(wide.as_slice(), 100).next().expect_err("UTF-16 is refused");
         assert!(error.to_string().contains("save it as UTF-8"), "{error}");
-        let mut bytes = Lines::new(&b"\xff\xfe1\n"[..], 100);
+        let mut bytes = LineReader::new(&b"\xff\xfe1\n"[..], 100);
         let line = bytes.next().expect("binary data is accepted").expect("a line");
         assert_eq!(line.command.as_deref(), Some(&b"\xff\xfe1"[..]));
     }
 
     #[test]
     fn misencoded_files_are_refused_before_the_first_command() {
-        let first = |bytes: &[u8]| Lines::new(bytes, 100).next().map_err(|error| error.to_string());
+        let first = |bytes: &[u8]| LineReader::new(bytes, 100).next().map_err(|error| error.to_string());
         for text in ["put a 1\r\nput b 2", "\nput a 1", "a\n", "put 订单订单订单订单订单\n", "订单 add 1\n"]
         {
             for order in [u16::to_le_bytes, u16::to_be_bytes] {
@@ -343,18 +343,18 @@ mod tests {
             let line = first(&[binary, b"\n"].concat()).expect("not text").expect("a line");
             assert_eq!(line.command.as_deref(), Some(binary));
         }
-        assert_eq!(lines("\u{feff}a\n\u{feff}b\n".as_bytes(), 100), [some(1, "a"), some(2, "b")]);
+        assert_eq!(lines("\u{feff}a\n\u{feff}b\n".as_bytes(), 100), [command_at(1, "a"), command_at(2, "b")]);
     }
 
     #[test]
-    fn a_line_that_is_too_long_is_told_and_those_behind_it_go_on() {
-        assert_eq!(lines(b"1234\n12345\n123\n", 4), [some(1, "1234"), (2, None), some(3, "123")]);
-        assert_eq!(lines(b"1234567890\r\nx", 4), [(1, None), some(2, "x")]);
-        assert_eq!(lines(b"1234\r\n12345", 4), [some(1, "1234"), (2, None)]);
+    fn overlong_line_is_reported_and_reading_continues() {
+        assert_eq!(lines(b"1234\n12345\n123\n", 4), [command_at(1, "1234"), (2, None), command_at(3, "123")]);
+        assert_eq!(lines(b"1234567890\r\nx", 4), [(1, None), command_at(2, "x")]);
+        assert_eq!(lines(b"1234\r\n12345", 4), [command_at(1, "1234"), (2, None)]);
     }
 
     #[tokio::test]
-    async fn a_file_is_read_to_its_end_and_its_bytes_are_counted() {
+    async fn file_is_read_completely_and_bytes_are_counted() {
         let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
         file.write_all(b"a\n\nb\n").expect("the file is written");
         let mut source = open(file.path()).expect("the file exists");
@@ -368,15 +368,15 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_is_named() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        for path in [folder.path().join("missing"), folder.path().to_owned()] {
+    fn read_error_names_the_file() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        for path in [directory.path().join("missing"), directory.path().to_owned()] {
             let failure = open(&path).err().expect("the path is not a readable file");
             assert_eq!(failure.reason, reason::FILE_FAILED);
             assert!(failure.message.contains(&*path.to_string_lossy()), "{}", failure.message);
             assert_eq!(read_whole(&path, 10).expect_err("the path is not a readable file").reason, reason::FILE_FAILED);
         }
-        let file = folder.path().join("file");
+        let file = directory.path().join("file");
         std::fs::write(&file, b"12345").expect("the file is written");
         assert_eq!(read_whole(&file, 5).expect("the file is within the limit"), "12345");
         assert!(read_whole(&file, 4).is_err());

@@ -101,7 +101,7 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
         Some(Ok(Ok(built))) => built,
         Some(Ok(Err(error))) if !interrupted.is_cancelled() => return Err(error.into()),
         Some(Err(panic)) => return Err(Failure::new(reason::INTERNAL, panic.to_string())),
-        _ => return Err(Failure::new(reason::INTERRUPTED, "the build was interrupted").cure("run it again")),
+        _ => return Err(Failure::new(reason::INTERRUPTED, "the build was interrupted").remedy("run it again")),
     };
     output.print(&BuildReport {
         package: built.package,
@@ -118,14 +118,14 @@ fn default_out(arguments: &PluginBuildArguments) -> Result<PathBuf, Failure> {
     let directory = arguments.folder.canonicalize().map_err(|error| {
         let message = format!("failed to read directory {}: {error}", arguments.folder.display());
         Failure::new(reason::FILE_FAILED, message)
-            .cure("specify the directory that contains the plugin's Cargo.toml or quorate.toml")
+            .remedy("specify the directory that contains the plugin's Cargo.toml or quorate.toml")
     })?;
     match directory.file_name() {
         // Append the extension instead of replacing one, so that the directory `kv.v2` does not yield
         // `kv.wasm`.
         Some(name) => Ok(PathBuf::from([name, OsStr::new(".wasm")].into_iter().collect::<OsString>())),
         None => Err(Failure::new(reason::FILE_FAILED, "the root directory cannot be a plugin directory")
-            .cure("specify the plugin's source directory")),
+            .remedy("specify the plugin's source directory")),
     }
 }
 
@@ -147,7 +147,7 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
         validate_and_log(&engine, &bytes, ExecutionVersion::LATEST, &commands, &mut |lines| logs.add(lines));
     spinner.finish_and_clear();
     // Show the plugin's log even if the check fails, because authors debug failures by printing.
-    if let Some(text) = logs.below("the plugin logged").filter(|_| !output.is_json()) {
+    if let Some(text) = logs.render("the plugin logged").filter(|_| !output.is_json()) {
         note(&text);
     }
     let ValidatedPlugin { checked, determinism } =
@@ -222,7 +222,7 @@ impl From<BuildError> for Failure {
 
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Self {
-        Self::new(error.reason(), error.to_string()).cure(error.remedy())
+        Self::new(error.reason(), error.to_string()).remedy(error.remedy())
     }
 }
 

@@ -14,29 +14,29 @@ use tokio::task::spawn_blocking;
 
 /// Sends an encoded request, and decodes the response or the node's error.
 pub(super) async fn call<Response: Message + Default>(
-    folder: &Path,
+    directory: &Path,
     request: Vec<u8>,
 ) -> Result<Response, Failure> {
-    let socket = folder.join(LOCAL_SOCKET);
-    let asked = {
+    let socket = directory.join(LOCAL_SOCKET);
+    let task = {
         let socket = socket.clone();
         spawn_blocking(move || exchange(&socket, &request))
     };
-    let answer = asked.await.unwrap_or_else(|error| Err(error.into())).map_err(|error| {
+    let answer = task.await.unwrap_or_else(|error| Err(error.into())).map_err(|error| {
         let message = format!("failed to contact the node at {}: {error}", socket.display());
         Failure::new(reason::FILE_FAILED, message)
-            .cure("specify the data directory of a running node, and run this command as the node's user")
+            .remedy("specify the data directory of a running node, and run this command as the node's user")
     })?;
-    let nonsense =
+    let unrecognized =
         || Failure::new(reason::INTERNAL, "the node sent a response that this version does not recognize");
     match answer.split_first() {
-        Some((0, response)) => Response::decode(response).map_err(|_| nonsense()),
+        Some((0, response)) => Response::decode(response).map_err(|_| unrecognized()),
         Some((1, failure)) => {
-            let failure = v1::Failure::decode(failure).map_err(|_| nonsense())?;
-            let cure = failure.metadata.get(reason::metadata::CURE).cloned().unwrap_or_default();
-            Err(Failure::new(failure.reason, failure.message).cure(cure))
+            let failure = v1::Failure::decode(failure).map_err(|_| unrecognized())?;
+            let remedy = failure.metadata.get(reason::metadata::CURE).cloned().unwrap_or_default();
+            Err(Failure::new(failure.reason, failure.message).remedy(remedy))
         }
-        _ => Err(nonsense()),
+        _ => Err(unrecognized()),
     }
 }
 

@@ -10,17 +10,17 @@ use std::{
 };
 
 /// The maximum number of queued bytes. Lines that do not fit are dropped.
-const WAITING_BYTES_MAX: usize = 1 << 20;
+const QUEUED_BYTES_MAX: usize = 1 << 20;
 /// The delay before retrying a write to a non-blocking output that is full.
-const FULL_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// A bounded queue of log lines.
 pub(super) struct LogQueue {
-    waiting: Mutex<Waiting>,
+    state: Mutex<QueueState>,
     changed: Condvar,
 }
 
-struct Waiting {
+struct QueueState {
     lines: Vec<u8>,
     /// The number of lines dropped since the last report.
     dropped: u64,
@@ -29,58 +29,58 @@ struct Waiting {
 
 impl LogQueue {
     pub(super) const fn new() -> Self {
-        let waiting = Waiting { lines: Vec::new(), dropped: 0, is_writing: false };
-        Self { waiting: Mutex::new(waiting), changed: Condvar::new() }
+        let state = QueueState { lines: Vec::new(), dropped: 0, is_writing: false };
+        Self { state: Mutex::new(state), changed: Condvar::new() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Queues a line, or drops it if the queue is full.
     pub(super) fn push(&self, line: &[u8]) {
-        let mut waiting = self.lock();
-        if waiting.lines.len() + line.len() <= WAITING_BYTES_MAX {
-            waiting.lines.extend_from_slice(line);
+        let mut state = self.lock();
+        if state.lines.len() + line.len() <= QUEUED_BYTES_MAX {
+            state.lines.extend_from_slice(line);
         } else {
-            waiting.dropped += 1;
+            state.dropped += 1;
         }
-        drop(waiting);
+        drop(state);
         self.changed.notify_all();
     }
 
     /// Blocks until lines are queued, and writes them. After a successful write, calls `on_dropped` with the
     /// number of lines lost since the last report, if any.
-    pub(super) fn write_next(&self, output: &mut impl Write, tell: impl FnOnce(u64)) {
-        let waiting = self.lock();
-        let waiting = self.changed.wait_while(waiting, |waiting| waiting.lines.is_empty());
-        let mut waiting = waiting.unwrap_or_else(PoisonError::into_inner);
-        let lines = mem::take(&mut waiting.lines);
-        waiting.is_writing = true;
-        drop(waiting);
+    pub(super) fn write_next(&self, output: &mut impl Write, on_dropped: impl FnOnce(u64)) {
+        let state = self.lock();
+        let state = self.changed.wait_while(state, |state| state.lines.is_empty());
+        let mut state = state.unwrap_or_else(PoisonError::into_inner);
+        let lines = mem::take(&mut state.lines);
+        state.is_writing = true;
+        drop(state);
         let written = write_all(output, &lines);
-        let mut waiting = self.lock();
+        let mut state = self.lock();
         let dropped = match written {
-            Ok(()) => mem::take(&mut waiting.dropped),
+            Ok(()) => mem::take(&mut state.dropped),
             // Count the lines as dropped and continue: disk space may be freed, or a reader may reconnect.
             Err(_) => {
                 let lost = lines.iter().filter(|byte| **byte == b'\n').count();
-                waiting.dropped = waiting.dropped.saturating_add(u64::try_from(lost).unwrap_or(u64::MAX));
+                state.dropped = state.dropped.saturating_add(u64::try_from(lost).unwrap_or(u64::MAX));
                 0
             }
         };
-        drop(waiting);
+        drop(state);
         if dropped > 0 {
-            tell(dropped);
+            on_dropped(dropped);
         }
         self.lock().is_writing = false;
         self.changed.notify_all();
     }
 
     /// Waits until all queued lines are written, or until `timeout` expires.
-    pub(super) fn flush(&self, patience: Duration) {
-        let is_busy = |waiting: &mut Waiting| waiting.is_writing || !waiting.lines.is_empty();
-        drop(self.changed.wait_timeout_while(self.lock(), patience, is_busy));
+    pub(super) fn flush(&self, timeout: Duration) {
+        let is_busy = |state: &mut QueueState| state.is_writing || !state.lines.is_empty();
+        drop(self.changed.wait_timeout_while(self.lock(), timeout, is_busy));
     }
 }
 
@@ -90,7 +90,7 @@ fn write_all(output: &mut impl Write, mut bytes: &[u8]) -> io::Result<()> {
             Ok(0) => return Err(ErrorKind::WriteZero.into()),
             Ok(written) => bytes = bytes.get(written..).unwrap_or_default(),
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(FULL_PAUSE),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(RETRY_DELAY),
             Err(error) => return Err(error),
         }
     }
@@ -98,9 +98,9 @@ fn write_all(output: &mut impl Write, mut bytes: &[u8]) -> io::Result<()> {
 }
 
 /// A writer for the log formatter, which queues each write as one line.
-pub(super) struct LogLine(pub(super) &'static LogQueue);
+pub(super) struct QueueWriter(pub(super) &'static LogQueue);
 
-impl Write for LogLine {
+impl Write for QueueWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.0.push(line);
         Ok(line.len())
@@ -119,26 +119,26 @@ mod tests {
         sync::Arc,
     };
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// Spawns the writer thread, and returns the counts of dropped lines that it reports.
-    fn writer(queue: &Arc<LogQueue>, mut output: impl Write + Send + 'static) -> Arc<Mutex<Vec<u64>>> {
-        let told = Arc::<Mutex<Vec<u64>>>::default();
-        let (queue, tell) = (queue.clone(), told.clone());
+    fn spawn_writer(queue: &Arc<LogQueue>, mut output: impl Write + Send + 'static) -> Arc<Mutex<Vec<u64>>> {
+        let reports = Arc::<Mutex<Vec<u64>>>::default();
+        let (queue, shared_reports) = (queue.clone(), reports.clone());
         thread::spawn(move || {
             loop {
-                queue.write_next(&mut output, |lost| tell.lock().expect("no panic").push(lost));
+                queue.write_next(&mut output, |lost| shared_reports.lock().expect("no panic").push(lost));
             }
         });
-        told
+        reports
     }
 
     #[test]
-    fn nobody_who_logs_waits_for_a_reader_who_does_not_read() {
+    fn stalled_reader_does_not_block_logging() {
         const LINES: u64 = 5_000;
         let (reader, pipe) = io::pipe().expect("a pipe");
         let queue = Arc::new(LogQueue::new());
-        let told = writer(&queue, pipe);
+        let reports = spawn_writer(&queue, pipe);
         let line = [&[b'x'; 999][..], b"\n"].concat();
         // Push more than the pipe and the queue can hold. This must finish although the pipe is not read.
         (0..LINES).for_each(|_| queue.push(&line));
@@ -147,24 +147,24 @@ mod tests {
             let lines = BufReader::new(reader).lines().map(|line| line.expect("text"));
             lines.take_while(|line| line != "end").count()
         });
-        queue.flush(PATIENCE);
+        queue.flush(TIMEOUT);
         queue.push(b"end\n");
         let read = u64::try_from(read.join().expect("no panic")).expect("the count fits in u64");
         // Dropped lines are reported after each write, and there may be several writes before the pipe is
         // full.
-        let lost: u64 = told.lock().expect("no panic").iter().sum();
+        let lost: u64 = reports.lock().expect("no panic").iter().sum();
         assert!(lost > 0, "no line was dropped");
         assert_eq!(read + lost, LINES);
     }
 
     #[test]
-    fn a_reader_who_is_gone_is_none_that_one_waits_for() {
+    fn closed_reader_does_not_block_flush() {
         let (reader, pipe) = io::pipe().expect("a pipe");
         drop(reader);
         let queue = Arc::new(LogQueue::new());
-        let told = writer(&queue, pipe);
+        let reports = spawn_writer(&queue, pipe);
         queue.push(b"one\ntwo\n");
-        queue.flush(PATIENCE);
-        assert_eq!((queue.lock().dropped, told.lock().expect("no panic").len()), (2, 0));
+        queue.flush(TIMEOUT);
+        assert_eq!((queue.lock().dropped, reports.lock().expect("no panic").len()), (2, 0));
     }
 }

@@ -5,7 +5,7 @@ use super::{
     dev::CompactFormat,
     exit::Exit,
     failure::Failure,
-    log_queue::{LogLine, LogQueue},
+    log_queue::{QueueWriter, LogQueue},
     masking::MaskingWriter,
 };
 use quorate_proto::reason;
@@ -49,7 +49,7 @@ pub(crate) fn start(
     let text = filter.unwrap_or(default);
     let filter = EnvFilter::try_new(text).map_err(|error| {
         Failure::new(reason::INVALID_ARGUMENT, format!("invalid --log filter {text:?}: {error}"))
-            .cure("specify a level, such as info, or levels per module, such as warn,quorate_server=debug")
+            .remedy("specify a level, such as info, or levels per module, such as warn,quorate_server=debug")
             .exit(Exit::Usage)
     })?;
     let writer = match mode {
@@ -58,7 +58,7 @@ pub(crate) fn start(
                 Failure::new(reason::INTERNAL, format!("failed to start a thread: {error}"))
             })?;
             panic::set_hook(Box::new(log_panic));
-            BoxMakeWriter::new(|| MaskingWriter(LogLine(&QUEUE)))
+            BoxMakeWriter::new(|| MaskingWriter(QueueWriter(&QUEUE)))
         }
         LogMode::Command => BoxMakeWriter::new(|| MaskingWriter(io::stderr())),
     };

@@ -36,7 +36,7 @@ impl Report for ManPages {
 pub(super) fn run(arguments: &ManPagesArguments, output: Output) -> Result<(), Failure> {
     let files = write_all(&arguments.directory).map_err(|error| {
         let message = format!("cannot write man pages to {}: {error}", arguments.directory.display());
-        Failure::new(reason::FILE_FAILED, message).cure("specify a writable directory")
+        Failure::new(reason::FILE_FAILED, message).remedy("specify a writable directory")
     })?;
     output.print(&ManPages { files })
 }

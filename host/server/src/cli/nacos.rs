@@ -14,13 +14,13 @@ const PROGRAM: &str = "quorate-nacos";
 
 /// Locates the gateway's executable, which is installed in the same directory as `quorate`.
 pub(super) fn find() -> Result<PathBuf, Failure> {
-    let program = env::current_exe().ok().and_then(|own| Some(own.parent()?.join(PROGRAM)));
+    let program = env::current_exe().ok().and_then(|executable| Some(executable.parent()?.join(PROGRAM)));
     program.filter(|program| program.exists()).ok_or_else(|| {
         Failure::new(
             reason::FILE_FAILED,
             format!("{PROGRAM} was not found in the directory of the quorate executable"),
         )
-        .cure(format!("copy {PROGRAM} into that directory from your Quorate build or installation"))
+        .remedy(format!("copy {PROGRAM} into that directory from your Quorate build or installation"))
     })
 }
 

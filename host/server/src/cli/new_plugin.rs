@@ -81,7 +81,7 @@ const SDK_COPY: &str = "quorate";
 const SDK_PACKAGE: &str = "name = \"quorate-guest\"";
 
 /// Names that a Rust plugin cannot have: keywords, and crates that it is built with.
-const NAMES_TAKEN: [&str; 54] = [
+const RESERVED_NAMES: [&str; 54] = [
     "abstract",
     "alloc",
     "as",
@@ -148,7 +148,7 @@ enum NewPluginError {
     #[error("{} is not the SDK: it has no Cargo.toml for the package quorate-guest", .0.display())]
     NotSdk(PathBuf),
     #[error("--sdk applies only to Rust plugins; other languages get a copy of their SDK")]
-    SdkOfOther,
+    SdkRequiresRust,
     #[error("the typed SDK was not found in {}", .0.display())]
     NoTypedSdk(PathBuf),
     #[error("there is no typed template for {0}")]
@@ -164,7 +164,7 @@ enum NewPluginError {
 impl From<NewPluginError> for Failure {
     fn from(error: NewPluginError) -> Self {
         let message = error.to_string();
-        let (reason, cure) = match error {
+        let (reason, remedy) = match error {
             NewPluginError::Name(_) => (
                 reason::INVALID_NAME,
                 format!(
@@ -177,7 +177,7 @@ impl From<NewPluginError> for Failure {
             NewPluginError::NotSdk(_) => {
                 (reason::FILE_FAILED, format!("specify the directory {SDK_IN_CLONE} in a clone of Quorate"))
             }
-            NewPluginError::SdkOfOther => (reason::INVALID_ARGUMENT, "omit --sdk".into()),
+            NewPluginError::SdkRequiresRust => (reason::INVALID_ARGUMENT, "omit --sdk".into()),
             NewPluginError::NoTypedSdk(_) => {
                 (reason::FILE_FAILED, "update the clone of Quorate to this release".into())
             }
@@ -195,38 +195,38 @@ impl From<NewPluginError> for Failure {
                 (reason::FILE_FAILED, "check the directory's permissions and free disk space".into())
             }
         };
-        Self::new(reason, message).cure(cure)
+        Self::new(reason, message).remedy(remedy)
     }
 }
 
 /// Runs `quorate plugin new`.
 pub(super) fn run(arguments: &PluginNewArguments, output: Output) -> Result<(), Failure> {
-    let here = env::current_dir().map_err(|source| NewPluginError::Io { path: ".".into(), source })?;
-    let report = begin(arguments, &here)?;
+    let base_dir = env::current_dir().map_err(|source| NewPluginError::Io { path: ".".into(), source })?;
+    let report = create_project(arguments, &base_dir)?;
     output.print(&report)
 }
 
 /// Creates the plugin project in a new subdirectory of `base_dir`.
-fn begin(arguments: &PluginNewArguments, here: &Path) -> Result<NewPluginReport, NewPluginError> {
+fn create_project(arguments: &PluginNewArguments, base_dir: &Path) -> Result<NewPluginReport, NewPluginError> {
     let name = &arguments.name;
     let is_rust = arguments.lang == PluginLanguageArgument::Rust;
     check_name(name, is_rust)?;
     check_options(arguments)?;
-    let (sdk, files) = match if is_rust { sdk_in_clone(arguments, here)? } else { None } {
+    let (sdk, files) = match if is_rust { sdk_in_clone(arguments, base_dir)? } else { None } {
         Some(sdk) => {
             let path = sdk.to_str().ok_or_else(|| NewPluginError::SdkPath(sdk.clone()))?;
             (sdk.clone(), template::files(arguments, path))
         }
         None => (Path::new(name).join(SDK_COPY), files_with_copy(arguments)),
     };
-    let folder = here.join(name);
-    match fs::create_dir(&folder) {
+    let directory = base_dir.join(name);
+    match fs::create_dir(&directory) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            return Err(NewPluginError::Exists(folder));
+            return Err(NewPluginError::Exists(directory));
         }
-        made => made.map_err(failed(&folder))?,
+        created => created.map_err(io_error(&directory))?,
     }
-    fill(&folder, files)?;
+    write_files(&directory, files)?;
     let source = Path::new(name).join(arguments.lang.source());
     Ok(NewPluginReport {
         name: name.clone(),
@@ -249,7 +249,7 @@ fn check_options(arguments: &PluginNewArguments) -> Result<(), NewPluginError> {
             Err(NewPluginError::TypedMemory)
         }
         language if language != PluginLanguageArgument::Rust && arguments.sdk.is_some() => {
-            Err(NewPluginError::SdkOfOther)
+            Err(NewPluginError::SdkRequiresRust)
         }
         _ => Ok(()),
     }
@@ -270,46 +270,46 @@ fn files_with_copy(arguments: &PluginNewArguments) -> template::Files {
 
 /// Returns the directory of the SDK crate that a Rust plugin depends on, or `None` if there is no clone of
 /// Quorate.
-fn sdk_in_clone(arguments: &PluginNewArguments, here: &Path) -> Result<Option<PathBuf>, NewPluginError> {
+fn sdk_in_clone(arguments: &PluginNewArguments, base_dir: &Path) -> Result<Option<PathBuf>, NewPluginError> {
     let raw = match &arguments.sdk {
         // `join` leaves an absolute path unchanged.
-        Some(sdk) => Some(given_sdk(&here.join(sdk))?),
-        None => here.ancestors().map(|folder| folder.join(SDK_IN_CLONE)).find(|folder| is_sdk(folder)),
+        Some(sdk) => Some(resolve_sdk(&base_dir.join(sdk))?),
+        None => base_dir.ancestors().map(|directory| directory.join(SDK_IN_CLONE)).find(|directory| is_sdk(directory)),
     };
     let Some(raw) = raw.as_ref().filter(|_| arguments.typed) else { return Ok(raw) };
     let typed = raw.with_file_name(TYPED_SDK);
     if typed.join("Cargo.toml").is_file() { Ok(Some(typed)) } else { Err(NewPluginError::NoTypedSdk(typed)) }
 }
 
-fn failed(path: &Path) -> impl FnOnce(io::Error) -> NewPluginError {
+fn io_error(path: &Path) -> impl FnOnce(io::Error) -> NewPluginError {
     let path = path.to_owned();
     move |source| NewPluginError::Io { path, source }
 }
 
 /// Writes a plugin's files into its new directory. If a write fails, for example on a full disk, the
 /// directory is removed, because a retry would refuse an existing directory.
-fn fill(folder: &Path, files: template::Files) -> Result<(), NewPluginError> {
+fn write_files(directory: &Path, files: template::Files) -> Result<(), NewPluginError> {
     let written = files.into_iter().try_for_each(|(file, text)| {
-        let path = folder.join(file);
+        let path = directory.join(file);
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).map_err(failed(parent))?;
+            fs::create_dir_all(parent).map_err(io_error(parent))?;
         }
-        fs::write(&path, text).map_err(failed(&path))
+        fs::write(&path, text).map_err(io_error(&path))
     });
     written.inspect_err(|_| {
         // Ignore a failure to clean up: the original error is more useful.
-        let _ = fs::remove_dir_all(folder);
+        let _ = fs::remove_dir_all(directory);
     })
 }
 
 /// Checks that a cluster accepts the name for a plugin and, if `is_package` is set, that Cargo accepts it for
 /// a package.
-fn check_name(name: &str, of_package: bool) -> Result<(), NewPluginError> {
-    let formed = name.len() <= NAME_PART_BYTES_MAX
+fn check_name(name: &str, is_package: bool) -> Result<(), NewPluginError> {
+    let is_well_formed = name.len() <= NAME_PART_BYTES_MAX
         && name.starts_with(|first: char| first.is_ascii_lowercase())
         && !name.ends_with('-')
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-    if formed && !(of_package && NAMES_TAKEN.contains(&name)) {
+    if is_well_formed && !(is_package && RESERVED_NAMES.contains(&name)) {
         Ok(())
     } else {
         Err(NewPluginError::Name(name.to_owned()))
@@ -317,16 +317,16 @@ fn check_name(name: &str, of_package: bool) -> Result<(), NewPluginError> {
 }
 
 /// Returns whether a directory contains the SDK, based on its Cargo.toml.
-fn is_sdk(folder: &Path) -> bool {
-    fs::read_to_string(folder.join("Cargo.toml"))
+fn is_sdk(directory: &Path) -> bool {
+    fs::read_to_string(directory.join("Cargo.toml"))
         .is_ok_and(|manifest| manifest.lines().any(|line| line.trim() == SDK_PACKAGE))
 }
 
 /// Validates the SDK directory given with `--sdk`, and returns its absolute path, because the plugin is built
 /// in another directory.
-fn given_sdk(folder: &Path) -> Result<PathBuf, NewPluginError> {
-    let resolved = folder.canonicalize().map_err(|_| NewPluginError::NotSdk(folder.to_owned()))?;
-    if is_sdk(&resolved) { Ok(resolved) } else { Err(NewPluginError::NotSdk(folder.to_owned())) }
+fn resolve_sdk(directory: &Path) -> Result<PathBuf, NewPluginError> {
+    let resolved = directory.canonicalize().map_err(|_| NewPluginError::NotSdk(directory.to_owned()))?;
+    if is_sdk(&resolved) { Ok(resolved) } else { Err(NewPluginError::NotSdk(directory.to_owned())) }
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(super) async fn run(arguments: &NodeLabelArguments, output: Output) -> Resul
     for Label { key, value } in &arguments.labels {
         if set.insert(key.to_string(), value.to_string()).is_some() {
             return Err(Failure::new(reason::INVALID_ARGUMENT, format!("the label {key} is given twice"))
-                .cure("give one value for each key")
+                .remedy("give one value for each key")
                 .exit(Exit::Usage));
         }
     }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout of one poll, so that a node that is still down is polled again soon.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a new node may take to register, before its ID is reported as unknown.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -64,7 +64,7 @@ enum Progress {
 
 pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result<(), Failure> {
     let NodeWaitArguments { node, server: ServerArguments { timeout, .. } } = *arguments;
-    let client = server::client(&arguments.server, ClientConfig::default())?.with_deadline(ANSWER_TIMEOUT);
+    let client = server::client(&arguments.server, ClientConfig::default())?.with_deadline(POLL_TIMEOUT);
     let (started, mut shown) = (Instant::now(), String::new());
     loop {
         let why = match poll(&client, node).await {
@@ -78,7 +78,7 @@ pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result
             }
             Ok(None) => {
                 let kind = errors::NODE_NOT_FOUND;
-                return Err(Failure::new(kind.reason, format!("node {node} not found")).cure(kind.remedy));
+                return Err(Failure::new(kind.reason, format!("node {node} not found")).remedy(kind.remedy));
             }
             Err(error) if is_permanent(&error) => return Err(error.into()),
             Err(error) => error.message,
@@ -87,7 +87,7 @@ pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result
             let kind = errors::NODE_NOT_READY;
             let message = format!("node {node} has not caught up within {timeout:?}: {why}");
             return Err(
-                Failure::new(kind.reason, message).cure(kind.remedy.replace("NODE", &node.to_string()))
+                Failure::new(kind.reason, message).remedy(kind.remedy.replace("NODE", &node.to_string()))
             );
         }
         if why != shown && !output.is_json() && io::stderr().is_terminal() {
@@ -130,7 +130,7 @@ async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError>
     }
     if status.release.is_empty() {
         // Fallback for a rolled-back node: releases before 0.3.0 cannot check their own progress.
-        if let Some(behind) = status.replicas.iter().find(|replica| !seems_current(replica)) {
+        if let Some(behind) = status.replicas.iter().find(|replica| !is_nearly_current(replica)) {
             return waiting(format!("its replica of {} is catching up", name(behind)));
         }
     } else {
@@ -145,7 +145,7 @@ async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError>
 
 /// Returns whether a replica has a leader or is hibernating, and has applied nearly all entries that it knows
 /// to be committed. Under load, a replica is never exactly current.
-fn seems_current(replica: &ReplicaStatus) -> bool {
+fn is_nearly_current(replica: &ReplicaStatus) -> bool {
     const LAG_ENTRIES_MAX: u64 = 64;
     let is_applied =
         replica.role() == ReplicaRole::Witness || replica.applied + LAG_ENTRIES_MAX >= replica.committed;

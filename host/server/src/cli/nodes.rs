@@ -104,7 +104,7 @@ async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit,
         nodes.retain(|node| node.id == wanted);
         if nodes.is_empty() {
             return Err(Failure::new(reason::NODE_NOT_FOUND, format!("node {wanted} not found"))
-                .cure("list the nodes with `quorate node list`"));
+                .remedy("list the nodes with `quorate node list`"));
         }
     }
     let requests = nodes.into_iter().map(|node| {

@@ -16,13 +16,13 @@ pub(crate) struct PluginLines {
 
 impl PluginLines {
     pub(crate) fn add(&mut self, lines: &[LogLine]) {
-        let room = SHOWN_LINES_MAX.saturating_sub(self.lines.len());
-        self.lines.extend(lines.iter().take(room).map(ToString::to_string));
-        self.left_out += lines.len().saturating_sub(room);
+        let free = SHOWN_LINES_MAX.saturating_sub(self.lines.len());
+        self.lines.extend(lines.iter().take(free).map(ToString::to_string));
+        self.left_out += lines.len().saturating_sub(free);
     }
 
     /// Formats the lines indented under `heading`, or returns `None` if there are no lines.
-    pub(crate) fn below(&self, heading: &str) -> Option<String> {
+    pub(crate) fn render(&self, heading: &str) -> Option<String> {
         let mut text = vec![format!("{heading}:")];
         text.extend(self.lines.iter().cloned());
         if self.left_out > 0 {
@@ -42,16 +42,16 @@ mod tests {
     }
 
     #[test]
-    fn the_first_lines_are_shown_and_the_others_counted() {
+    fn excess_lines_are_counted_but_not_shown() {
         let mut lines = PluginLines::default();
         lines.add(&[]);
-        assert_eq!(lines.below("it said"), None);
+        assert_eq!(lines.render("it said"), None);
         lines.add(&[line(1), line(2)]);
-        assert_eq!(lines.below("it said").as_deref(), Some("it said:\n    info line 1\n    info line 2"));
+        assert_eq!(lines.render("it said").as_deref(), Some("it said:\n    info line 1\n    info line 2"));
         let many: Vec<LogLine> = (3..=SHOWN_LINES_MAX + 5).map(line).collect();
         lines.add(&many);
         lines.add(&[line(0), line(0)]);
-        let text = lines.below("it said").expect("lines were added");
+        let text = lines.render("it said").expect("lines were added");
         let end = format!("\n    info line {SHOWN_LINES_MAX}\n    (7 more lines omitted)");
         assert!(text.ends_with(&end), "{text}");
         assert_eq!(serde_json::to_value(&lines).expect("the lines are serializable")["left_out"], 7);

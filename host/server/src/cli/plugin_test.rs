@@ -44,12 +44,12 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     let script = lines::read_text(&arguments.script, SCRIPT_BYTES_MAX)?;
     let script = Script::parse(&script).map_err(|error| {
         let message = format!("{} is not a valid test script: {error}", arguments.script.display());
-        let cure = match &error {
+        let remedy = match &error {
             ScriptError::Syntax(syntax) => quotes_remedy(&script, syntax),
             ScriptError::Step { .. } | ScriptError::Empty => None,
         };
         Failure::new(reason::INVALID_ARGUMENT, message)
-            .cure(cure.unwrap_or("see docs/plugins/testing.md for the format"))
+            .remedy(remedy.unwrap_or("see docs/plugins/testing.md for the format"))
     })?;
     let spinner = spinner();
     spinner.set_message("compiling and testing");
@@ -71,7 +71,7 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
         lines.add(&log.lines);
         if output.is_json() {
             logs.push(StepLines { case: log.case, step: log.step, lines });
-        } else if let Some(text) = lines.below(&log.heading()) {
+        } else if let Some(text) = lines.render(&log.heading()) {
             spinner.suspend(|| note(&text));
         }
     });
@@ -88,7 +88,7 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     let (Summary { cases, steps, fuel }, slices) = outcome.map_err(|failures| {
         let all: Vec<String> = failures.iter().map(ToString::to_string).collect();
         let message = format!("{} of {} cases failed:\n{}", all.len(), script.cases.len(), all.join("\n"));
-        Failure::new(reason::PLUGIN_TEST_FAILED, message).cure("fix the plugin or the script")
+        Failure::new(reason::PLUGIN_TEST_FAILED, message).remedy("fix the plugin or the script")
     })?;
     output.print(&TestReport { file: arguments.file.clone(), cases, steps, fuel, slices, logs })
 }
@@ -96,11 +96,11 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
 fn require_resharding(subject: &Subject, script: &Script) -> Result<(), Failure> {
     if !subject.plugin.reshards() {
         return Err(Failure::new(reason::PLUGIN_TEST_FAILED, "the plugin does not export `resharding`")
-            .cure("implement `release` and `adopt`, or give a typed method a routing key; see docs/plugins/resharding.md"));
+            .remedy("implement `release` and `adopt`, or give a typed method a routing key; see docs/plugins/resharding.md"));
     }
     if !script.cases.iter().any(|case| case.resharding) {
         return Err(Failure::new(reason::INVALID_ARGUMENT, "every case has `resharding = false`")
-            .cure("add a case without that setting, or omit --resharding"));
+            .remedy("add a case without that setting, or omit --resharding"));
     }
     Ok(())
 }

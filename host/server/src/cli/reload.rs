@@ -40,7 +40,7 @@ pub(crate) struct NodeReloadArguments {
 
 pub(super) async fn reload(arguments: &NodeReloadArguments, output: Output) -> Result<(), Failure> {
     let reloaded = match &arguments.folder {
-        Some(folder) => reload_local(folder, arguments.server.timeout).await,
+        Some(directory) => reload_local(directory, arguments.server.timeout).await,
         None => reload_remote(arguments.node.unwrap_or_default(), &arguments.server).await,
     };
     let response = reloaded.map_err(|failure| match failure.reason.as_str() {
@@ -53,10 +53,10 @@ pub(super) async fn reload(arguments: &NodeReloadArguments, output: Output) -> R
     output.print(&Reloaded { node: response.node, changes: changes.collect() })
 }
 
-async fn reload_local(folder: &Path, limit: Duration) -> Result<ReloadNodeResponse, Failure> {
-    timeout(limit, local_socket::call(folder, LOCAL_RELOAD.to_vec())).await.map_err(|_| {
+async fn reload_local(directory: &Path, limit: Duration) -> Result<ReloadNodeResponse, Failure> {
+    timeout(limit, local_socket::call(directory, LOCAL_RELOAD.to_vec())).await.map_err(|_| {
         Failure::new(reason::OUTCOME_UNKNOWN, format!("the node did not answer within {limit:?}"))
-            .cure("reload again, with a longer --timeout")
+            .remedy("reload again, with a longer --timeout")
             .exit(Exit::Unknown)
     })?
 }
@@ -65,7 +65,7 @@ async fn reload_remote(id: u64, arguments: &ServerArguments) -> Result<ReloadNod
     let client = server::client(arguments, ClientConfig::default())?;
     let nodes = client.list_nodes().await?.nodes;
     let not_found = |message: String| {
-        Failure::new(reason::NODE_NOT_FOUND, message).cure("list the nodes with `quorate node list`")
+        Failure::new(reason::NODE_NOT_FOUND, message).remedy("list the nodes with `quorate node list`")
     };
     let node =
         nodes.iter().find(|node| node.id == id).ok_or_else(|| not_found(format!("node {id} not found")))?;

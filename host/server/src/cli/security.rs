@@ -121,7 +121,7 @@ async fn secure(arguments: &ClusterSecureArguments, output: Output) -> Result<Ex
 fn token_missing() -> Failure {
     Failure::new(reason::TOKEN_MISSING, "enabling authentication requires an admin token")
         .cause("without a token, you would be locked out")
-        .cure(
+        .remedy(
             "create one with `quorate token create root --role admin --out root.token`, and pass it \
              with --token-file",
         )

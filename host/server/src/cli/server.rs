@@ -72,7 +72,7 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
     if !TokenText::is_meant(token) {
         return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{from} does not contain a token"))
             .cause("a token must start with `quorate_`")
-            .cure(
+            .remedy(
                 "use the token printed by `quorate token create`, or the file written by its --out \
                  option",
             )
@@ -98,7 +98,7 @@ pub(super) async fn answer<T>(
         Err(_) => {
             let message = format!("the node at {} did not answer within {patience:?}", node.address);
             Err(Failure::new(reason::UNREACHABLE, message)
-                .cure("check that a node is running at that address"))
+                .remedy("check that a node is running at that address"))
         }
     }
 }
@@ -111,7 +111,7 @@ impl From<ClientError> for Failure {
             failure = failure.cause(error.cause);
         }
         if !error.cure.is_empty() {
-            failure = failure.cure(error.cure);
+            failure = failure.remedy(error.cure);
         }
         failure
     }

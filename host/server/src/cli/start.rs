@@ -198,7 +198,7 @@ fn restart() -> Failure {
     logging::finish(None);
     let error = restart_process();
     Failure::new(reason::INTERNAL, format!("failed to restart the node: {error}"))
-        .cure("start the node again")
+        .remedy("start the node again")
 }
 
 /// Shuts down a node that became unavailable because its disk was full, once there is free space again, so
@@ -220,14 +220,14 @@ async fn shut_down_on_new_node_id(renumbered: impl Future<Output = ()>, shutdown
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
         Self::new(reason::CONFIG_INVALID, error.to_string())
-            .cure(errors::CONFIG_INVALID.remedy)
+            .remedy(errors::CONFIG_INVALID.remedy)
             .exit(Exit::Usage)
     }
 }
 
 impl From<ServeError> for Failure {
     fn from(error: ServeError) -> Self {
-        Self::new(error.kind().reason, error.to_string()).cure(error.kind().remedy)
+        Self::new(error.kind().reason, error.to_string()).remedy(error.kind().remedy)
     }
 }
 
@@ -236,17 +236,17 @@ impl From<StartError> for Failure {
         match error {
             StartError::Storage(error) => {
                 let failure = Self::new(directory_reason(&error), error.to_string());
-                error.remedy().into_iter().fold(failure, Self::cure)
+                error.remedy().into_iter().fold(failure, Self::remedy)
             }
             StartError::Config { .. } | StartError::Address(_) => {
                 Self::new(reason::CONFIG_INVALID, error.to_string()).exit(Exit::Usage)
             }
-            StartError::Catalog { .. } => Self::new(reason::FOLDER_UNUSABLE, error.to_string()).cure(
+            StartError::Catalog { .. } => Self::new(reason::FOLDER_UNUSABLE, error.to_string()).remedy(
                 "restore the data directory to its state when the node stopped; otherwise leave this \
                  node stopped: groups remain available while a majority of their replicas is running",
             ),
             StartError::Engine(error) => engine_failure(&error),
-            StartError::Thread(_) => Self::new(reason::INTERNAL, error.to_string()).cure(
+            StartError::Thread(_) => Self::new(reason::INTERNAL, error.to_string()).remedy(
                 "raise the thread limit: `ulimit -u`, and TasksMax in systemd or the container's pids \
                  limit; if those are sufficient, the machine is out of memory",
             ),
@@ -261,7 +261,7 @@ fn engine_failure(error: &EngineError) -> Failure {
         EngineError::MapLimit { .. } | EngineError::Wasmtime { .. } => {
             Failure::new(reason::CONFIG_INVALID, error.to_string()).exit(Exit::Usage)
         }
-        EngineError::CodeCache { .. } => Failure::new(reason::FOLDER_UNUSABLE, error.to_string()).cure(
+        EngineError::CodeCache { .. } => Failure::new(reason::FOLDER_UNUSABLE, error.to_string()).remedy(
             "give the node's user read and write permission on that directory, and check free disk \
              space; or delete the directory, which only caches compiled code",
         ),

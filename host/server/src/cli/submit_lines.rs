@@ -175,7 +175,7 @@ impl<'a> Lines<'a> {
         };
         let message =
             format!("{why}; all commands sent before line {next} were answered, and nothing else was sent");
-        let failure = Failure::new(reason::INTERRUPTED, message).cure(format!("resume from line {next}"));
+        let failure = Failure::new(reason::INTERRUPTED, message).remedy(format!("resume from line {next}"));
         self.told.stopped_by.get_or_insert(failure);
     }
 

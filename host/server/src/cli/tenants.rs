@@ -125,7 +125,7 @@ async fn find_tenant(client: &Client, name: &TenantName) -> Result<Tenant, Failu
     let tenant = client.list_tenants(Some(name.as_str())).await?.into_iter().next();
     tenant.ok_or_else(|| {
         Failure::new(reason::TENANT_NOT_FOUND, format!("tenant {name} not found"))
-            .cure("list the tenants with `quorate tenant list`, or create it with `quorate tenant create`")
+            .remedy("list the tenants with `quorate tenant list`, or create it with `quorate tenant create`")
     })
 }
 

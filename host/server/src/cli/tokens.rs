@@ -85,7 +85,7 @@ pub(crate) struct TokenCreateArguments {
     #[arg(long)]
     pub(crate) tenant: Option<TenantName>,
     /// Validity period, such as 12h or 90d. [default: until revoked]
-    #[arg(long, value_name = "TIME", value_parser = validity)]
+    #[arg(long, value_name = "TIME", value_parser = parse_validity)]
     pub(crate) valid: Option<Duration>,
     /// Write the token to a new file, readable only by its owner, instead of printing it.
     #[arg(long, value_name = "FILE")]
@@ -143,20 +143,20 @@ pub(crate) struct TokenRecoverArguments {
 
 pub(super) async fn run(command: TokenCommand, output: Output) -> Result<(), Failure> {
     match command {
-        TokenCommand::Create(arguments) => unless(ctrl_c(), create(arguments, output)).await,
+        TokenCommand::Create(arguments) => run_interruptible(ctrl_c(), create(arguments, output)).await,
         TokenCommand::List(arguments) => list(&arguments, output).await,
-        TokenCommand::Describe(arguments) => output.print(&described(&arguments).await?),
+        TokenCommand::Describe(arguments) => output.print(&describe(&arguments).await?),
         TokenCommand::Change(arguments) => change(&arguments, output).await,
         TokenCommand::Revoke(arguments) => revoke(&arguments, output).await,
-        TokenCommand::Recover(arguments) => unless(ctrl_c(), recover(arguments, output)).await,
+        TokenCommand::Recover(arguments) => run_interruptible(ctrl_c(), recover(arguments, output)).await,
     }
 }
 
 /// Runs `creation` until it finishes or is interrupted. An interruption removes the empty token file, like
 /// any other failure.
-async fn unless(
+async fn run_interruptible(
     interrupted: impl Future<Output = io::Result<()>>,
-    made: impl Future<Output = Result<(), Failure>>,
+    creation: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
     tokio::select! {
         // Install the signal handler before the file is created.
@@ -164,15 +164,15 @@ async fn unless(
         Ok(()) = interrupted => {
             Err(Failure::new(reason::OUTCOME_UNKNOWN, "interrupted before the node responded")
                 .cause("the node may have created a token whose secret was never delivered")
-                .cure("look for it with `quorate token list`, and revoke it")
+                .remedy("look for it with `quorate token list`, and revoke it")
                 .exit(Exit::Unknown))
         }
-        made = made => made,
+        creation = creation => creation,
     }
 }
 
 /// Parses a token's validity period. Refuses zero, which a node would interpret as "never expires".
-fn validity(text: &str) -> Result<Duration, String> {
+fn parse_validity(text: &str) -> Result<Duration, String> {
     let valid = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     if valid.as_millis() == 0 { Err("the minimum is 1ms".to_owned()) } else { Ok(valid) }
 }
@@ -189,7 +189,7 @@ async fn create(arguments: TokenCreateArguments, output: Output) -> Result<(), F
         replaces: 0,
     };
     let out = arguments.out.map(TokenFile::create).transpose()?;
-    made(client.create_token(request).await?, out, output)
+    deliver_token(client.create_token(request).await?, out, output)
 }
 
 async fn list(arguments: &TokenListArguments, output: Output) -> Result<(), Failure> {
@@ -198,12 +198,12 @@ async fn list(arguments: &TokenListArguments, output: Output) -> Result<(), Fail
     output.print(&TokenList { tokens: tokens.into_iter().map(TokenReport::from).collect() })
 }
 
-async fn described(arguments: &TokenIdArguments) -> Result<TokenReport, Failure> {
+async fn describe(arguments: &TokenIdArguments) -> Result<TokenReport, Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let mut tokens = client.list_tokens(None).await?.into_iter();
     tokens.find(|token| token.id == arguments.id).map(TokenReport::from).ok_or_else(|| {
         Failure::new(reason::TOKEN_NOT_FOUND, format!("token {} not found", arguments.id))
-            .cure("list the tokens with `quorate token list`")
+            .remedy("list the tokens with `quorate token list`")
     })
 }
 
@@ -227,7 +227,7 @@ async fn recover(arguments: TokenRecoverArguments, output: Output) -> Result<(),
         replaces: arguments.lost.unwrap_or_default(),
         ..CreateTokenRequest::default()
     };
-    made(local_socket::call(&arguments.folder, request.encode_to_vec()).await?, out, output)
+    deliver_token(local_socket::call(&arguments.folder, request.encode_to_vec()).await?, out, output)
 }
 
 /// A new file for a token, readable only by its owner. The file is created before the token, because a token
@@ -245,12 +245,12 @@ impl TokenFile {
             Err(error) => {
                 let message = format!("failed to write {}: {error}", path.display());
                 Err(Failure::new(reason::FILE_FAILED, message)
-                    .cure("specify a new file in a writable directory; no token was created or revoked"))
+                    .remedy("specify a new file in a writable directory; no token was created or revoked"))
             }
         }
     }
 
-    pub(super) fn keep(&mut self, text: &str) -> io::Result<()> {
+    pub(super) fn save(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.file, "{text}")?;
         self.file.sync_all()?;
         self.has_token = true;
@@ -268,22 +268,22 @@ impl Drop for TokenFile {
 }
 
 /// Prints a newly created token, or writes its secret to `out`.
-fn made(answer: CreateTokenResponse, mut out: Option<TokenFile>, output: Output) -> Result<(), Failure> {
-    let token = answer.token.map(TokenReport::from);
+fn deliver_token(response: CreateTokenResponse, mut out: Option<TokenFile>, output: Output) -> Result<(), Failure> {
+    let token = response.token.map(TokenReport::from);
     let token = token
         .ok_or_else(|| Failure::new(reason::INTERNAL, "the node's response does not include a token"))?;
     let text = match &mut out {
-        None => Some(answer.text),
+        None => Some(response.text),
         Some(out) => {
-            out.keep(&answer.text).map_err(|error| {
+            out.save(&response.text).map_err(|error| {
                 let message = format!("failed to write {}: {error}", out.path.display());
-                let cure = format!("revoke token {}, whose secret is lost, and create another", token.id);
-                Failure::new(reason::FILE_FAILED, message).cure(cure)
+                let remedy = format!("revoke token {}, whose secret is lost, and create another", token.id);
+                Failure::new(reason::FILE_FAILED, message).remedy(remedy)
             })?;
             None
         }
     };
-    output.print(&TokenMade { token, text, file: out.map(|out| out.path.clone()) })
+    output.print(&TokenCreated { token, text, file: out.map(|out| out.path.clone()) })
 }
 
 /// A token's metadata, without its secret.
@@ -322,7 +322,7 @@ impl From<Token> for TokenReport {
 }
 
 impl TokenReport {
-    fn place(&self) -> String {
+    fn scope(&self) -> String {
         self.tenant.as_ref().map_or_else(|| "the cluster".to_owned(), |tenant| format!("the tenant {tenant}"))
     }
 
@@ -338,7 +338,7 @@ impl Report for TokenReport {
             self.id,
             self.name,
             self.role,
-            self.place(),
+            self.scope(),
             self.created_by,
             time(self.created_ms),
             self.expires()
@@ -348,7 +348,7 @@ impl Report for TokenReport {
 
 /// The output of `token create` and `token recover`.
 #[derive(Debug, Serialize)]
-struct TokenMade {
+struct TokenCreated {
     #[serde(flatten)]
     token: TokenReport,
     /// The token's secret, or `None` if it was written to a file.
@@ -356,16 +356,16 @@ struct TokenMade {
     file: Option<PathBuf>,
 }
 
-impl Report for TokenMade {
+impl Report for TokenCreated {
     fn human(&self) -> String {
         let TokenReport { id, role, .. } = &self.token;
-        let kept = match (&self.text, &self.file) {
+        let secret_note = match (&self.text, &self.file) {
             (Some(text), _) => format!("It is shown only once:\n{text}"),
             (None, file) => {
                 format!("It was saved to {}", file.as_deref().unwrap_or(Path::new("no file")).display())
             }
         };
-        format!("token {id} has the role {role} in {}. {kept}", self.token.place())
+        format!("token {id} has the role {role} in {}. {secret_note}", self.token.scope())
     }
 }
 
@@ -409,37 +409,37 @@ mod tests {
     use crate::cli::arguments::OutputFormat;
 
     #[tokio::test]
-    async fn a_file_without_a_token_is_removed_when_somebody_interrupts() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let path = folder.path().join("new.token");
+    async fn interruption_removes_empty_token_file() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let path = directory.path().join("new.token");
         let interrupted = async {
             while !path.exists() {
                 tokio::task::yield_now().await;
             }
             io::Result::Ok(())
         };
-        let made = async {
+        let creation = async {
             let _out = TokenFile::create(path.clone())?;
             std::future::pending::<Result<(), Failure>>().await
         };
-        let failure = unless(interrupted, made).await.expect_err("no token");
+        let failure = run_interruptible(interrupted, creation).await.expect_err("no token");
         assert_eq!(failure.exit, Exit::Unknown);
         assert!(!path.exists(), "a leftover file would block the next attempt");
     }
 
     #[tokio::test]
-    async fn a_node_is_asked_for_a_token_once_there_is_a_file_for_it() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let [old, new] = ["old.token", "new.token"].map(|name| folder.path().join(name));
+    async fn token_file_is_created_before_the_request() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let [old, new] = ["old.token", "new.token"].map(|name| directory.path().join(name));
         fs::write(&old, "quorate_1").expect("written");
-        for (out, said) in [(&old, "old.token"), (&new, quorate_api::LOCAL_SOCKET)] {
+        for (out, expected) in [(&old, "old.token"), (&new, quorate_api::LOCAL_SOCKET)] {
             let arguments = TokenRecoverArguments {
-                folder: folder.path().to_owned(),
+                folder: directory.path().to_owned(),
                 lost: None,
                 out: Some(out.clone()),
             };
             let refused = recover(arguments, Output::new(OutputFormat::Json)).await;
-            assert!(refused.expect_err("no node is running").message.contains(said));
+            assert!(refused.expect_err("no node is running").message.contains(expected));
         }
         assert!(old.exists() && !new.exists(), "a file without a token is removed");
     }

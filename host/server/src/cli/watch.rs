@@ -197,8 +197,8 @@ async fn print(
 fn watch_failure(error: ClientError, cursor: &str) -> Failure {
     match (error.is_transient(), cursor) {
         (false, _) => error.into(),
-        (true, "") => Failure::from(error).cure("restart the watch, and query the state too, because events in between are missed"),
-        (true, _) => Failure::from(error).cure(format!(
+        (true, "") => Failure::from(error).remedy("restart the watch, and query the state too, because events in between are missed"),
+        (true, _) => Failure::from(error).remedy(format!(
             "restart the watch with `--after {cursor}` or the same --consumer; a longer --timeout outlasts longer outages"
         )),
     }
@@ -208,5 +208,5 @@ fn watch_failure(error: ClientError, cursor: &str) -> Failure {
 fn missing_events_failure(events: u64) -> Failure {
     let events = count(events, "event has", "events have");
     Failure::new(reason::DEADLINE_EXCEEDED, format!("{events} not arrived within the --for duration"))
-        .cure("increase --for, or check that the group's plugin emits events with these topics")
+        .remedy("increase --for, or check that the group's plugin emits events with these topics")
 }

@@ -51,7 +51,7 @@ pub(super) fn run(command: KeyCommand, output: Output) -> Result<(), Failure> {
     let file = path.display().to_string();
     write_new(&path, &key).map_err(|error| {
         Failure::new(reason::FILE_FAILED, format!("failed to write {file}: {error}"))
-            .cure("specify a new file in a writable directory; an existing key is never overwritten")
+            .remedy("specify a new file in a writable directory; an existing key is never overwritten")
     })?;
     output.print(&KeyReport { file, id: key.id(), tenant: key.tenant().cloned() })
 }

@@ -53,7 +53,7 @@ impl ArchiveArguments {
             (Some(_), None) => Some(Credentials::Instance),
             (Some(_), Some(_)) => {
                 return Err(Failure::new(reason::INVALID_ARGUMENT, "instance credentials have no profiles")
-                    .cure("omit --credentials-profile, or pass a file to --credentials")
+                    .remedy("omit --credentials-profile, or pass a file to --credentials")
                     .exit(Exit::Usage));
             }
         };
@@ -144,7 +144,7 @@ impl ScopeArguments {
     pub(crate) fn required(&self) -> Result<Scope, Failure> {
         self.scope().ok_or_else(|| {
             Failure::new(reason::INVALID_ARGUMENT, "no group, tenant or cluster was selected")
-                .cure("name a group after the archive, or pass --tenant TENANT or --cluster")
+                .remedy("name a group after the archive, or pass --tenant TENANT or --cluster")
                 .exit(Exit::Usage)
         })
     }

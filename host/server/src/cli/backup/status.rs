@@ -27,7 +27,7 @@ pub(super) async fn forget(arguments: &ForgetArguments, output: Output) -> Resul
     let scope = arguments
         .scope
         .required()
-        .map_err(|error| error.cure("name a group, or pass --tenant TENANT or --cluster"))?;
+        .map_err(|error| error.remedy("name a group, or pass --tenant TENANT or --cluster"))?;
     let client = server::client(&arguments.server, ClientConfig::default())?;
     client.monitor().record_backup(RecordBackupRequest { scope: scope.name(), ..Default::default() }).await?;
     show(&arguments.server, output).await

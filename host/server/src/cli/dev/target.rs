@@ -29,7 +29,7 @@ impl Target {
         let name = package.to_ascii_lowercase().replace('_', "-");
         let plugin: GroupName = format!("{tenant}/{}", name.trim_matches('-')).parse().map_err(|error| {
             Failure::new(reason::INVALID_ARGUMENT, format!("cannot publish the plugin {package}: {error}"))
-                .cure("change the name in the plugin's manifest")
+                .remedy("change the name in the plugin's manifest")
         })?;
         Ok(Self { client, group: group.unwrap_or(&plugin).to_string(), prefix: format!("{plugin}@dev-") })
     }
@@ -62,7 +62,7 @@ impl Target {
     pub(super) async fn upgrade(&self, plugin: &str) -> Result<(), Failure> {
         match self.client.upgrade_group(&self.group, plugin).await {
             Err(error) if error.reason == reason::UPGRADE_REFUSED => {
-                return Err(Failure::from(error).cure(format!("undo the change, or {RESET_REMEDY}")));
+                return Err(Failure::from(error).remedy(format!("undo the change, or {RESET_REMEDY}")));
             }
             accepted => accepted?,
         };
@@ -72,7 +72,7 @@ impl Target {
         }
         Err(Failure::new(reason::UPGRADE_FAILED, format!("failed to upgrade {}", self.group))
             .cause(outcome.failure)
-            .cure(format!("fix the migration and save, or {RESET_REMEDY}")))
+            .remedy(format!("fix the migration and save, or {RESET_REMEDY}")))
     }
 
     /// Waits for the outcome of the latest upgrade, which is empty if there was none.

@@ -117,7 +117,7 @@ impl Progress {
         };
         Failure::new(reason::MEMBERS_CHANGING, message)
             .cause("the drain continues in the background")
-            .cure(format!("check progress with `quorate {command} {name}`, or increase --wait"))
+            .remedy(format!("check progress with `quorate {command} {name}`, or increase --wait"))
     }
 }
 
@@ -129,7 +129,7 @@ fn halt(plan: &DrainPlan) -> Option<Failure> {
     } else {
         return None;
     };
-    Some(Failure::new(kind.reason, message).cause(kind.cause).cure(kind.remedy))
+    Some(Failure::new(kind.reason, message).cause(kind.cause).remedy(kind.remedy))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Implements `quorate group members`.
 
-use super::{Gathered, gather};
+use super::{GroupDetails, fetch_details};
 use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
@@ -104,7 +104,7 @@ pub(crate) struct MembersSetArguments {
 }
 
 /// The interval for polling a membership change in progress.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(command: MembersCommand, output: Output) -> Result<(), Failure> {
     let request = |name: &GroupName| ChangeMembersRequest { name: name.to_string(), ..Default::default() };
@@ -139,13 +139,13 @@ pub(super) async fn run(command: MembersCommand, output: Output) -> Result<(), F
 
 async fn list(arguments: &MembersListArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let gathered = gather(&client, &arguments.name.to_string()).await?;
-    if gathered.group.sharding.is_some() {
-        let name = &gathered.group.name;
+    let details = fetch_details(&client, &arguments.name.to_string()).await?;
+    if details.group.sharding.is_some() {
+        let name = &details.group.name;
         let message = format!("group {name} is sharded, and each of its ranges has its own members");
         return Err(super::ranges::failure(quorate_proto::errors::RANGE_REQUIRED, name, message));
     }
-    let mut report = MembersReport::new(&gathered.group, &gathered.replicas);
+    let mut report = MembersReport::new(&details.group, &details.replicas);
     if arguments.alive {
         report.only_alive();
     }
@@ -160,54 +160,54 @@ async fn change(
 ) -> Result<(), Failure> {
     let client = server::client(server, ClientConfig::default())?;
     let name = request.name.clone();
-    let taken = client.change_members(request).await?;
-    if !output.is_json() && taken.placement.as_ref().is_some_and(|placement| placement.pinned) {
+    let accepted = client.change_members(request).await?;
+    if !output.is_json() && accepted.placement.as_ref().is_some_and(|placement| placement.pinned) {
         note(&format!(
             "{name} is pinned: its replicas move only for repair or a drain; undo that with `quorate group \
              placement {name} --unpin`"
         ));
     }
     if wait.no_wait {
-        return output.print(&MembersTaken::new(&taken));
+        return output.print(&MembersTaken::new(&accepted));
     }
-    let tells = !output.is_json() && io::stderr().is_terminal();
-    let report = done(&client, &name, &taken, server.timeout, tells).await?;
+    let shows_progress = !output.is_json() && io::stderr().is_terminal();
+    let report = wait_for_members(&client, &name, &accepted, server.timeout, shows_progress).await?;
     output.print(&report)
 }
 
 /// Waits until the membership change in `accepted` completes. If `shows_progress` is set, prints what the
 /// change is waiting for.
-pub(in crate::cli) async fn done(
+pub(in crate::cli) async fn wait_for_members(
     client: &Client,
     name: &str,
-    taken: &Group,
+    accepted: &Group,
     timeout: Duration,
-    tells: bool,
+    shows_progress: bool,
 ) -> Result<MembersReport, Failure> {
-    let end = Instant::now() + timeout;
-    let mut told = String::new();
+    let deadline = Instant::now() + timeout;
+    let mut last_reported = String::new();
     loop {
-        let Gathered { group, replicas, .. } = gather(client, name).await?;
+        let GroupDetails { group, replicas, .. } = fetch_details(client, name).await?;
         let report = MembersReport::new(&group, &replicas);
         // A later change may have been requested in the meantime, which supersedes this change.
-        if group.changes > taken.changes || (group.changes == taken.changes && group.change.is_none()) {
+        if group.changes > accepted.changes || (group.changes == accepted.changes && group.change.is_none()) {
             return Ok(report);
         }
         let waits_for = report.waits_for().unwrap_or("the nodes to receive the change").to_owned();
-        if Instant::now() >= end {
+        if Instant::now() >= deadline {
             let message = format!(
                 "the members of {name} are still changing after {timeout:?}: waiting for {waits_for}"
             );
             return Err(Failure::new(reason::MEMBERS_CHANGING, message)
                 .cause("the operation continues in the background")
-                .cure(format!(
+                .remedy(format!(
                     "check progress with `quorate group members list {name}`, or increase --timeout"
                 )));
         }
-        if tells && waits_for != told {
+        if shows_progress && waits_for != last_reported {
             note(&format!("{name} is waiting for {waits_for}"));
-            told = waits_for;
+            last_reported = waits_for;
         }
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

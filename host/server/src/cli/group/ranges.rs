@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// The interval for polling a split or merge in progress.
-const POLL_PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RangesCommand {
@@ -129,11 +129,11 @@ fn connect(server: &ServerArguments) -> Result<Client, Failure> {
 
 /// Creates a failure with the cause and remedy from the error table.
 pub(super) fn failure(kind: &ErrorKind, group: &str, message: String) -> Failure {
-    Failure::new(kind.reason, message).cause(kind.cause).cure(kind.remedy.replace("GROUP", group))
+    Failure::new(kind.reason, message).cause(kind.cause).remedy(kind.remedy.replace("GROUP", group))
 }
 
 /// Returns the names of a sharded group's ranges, or the group's own name if it is not sharded.
-pub(super) async fn expand(client: &Client, name: &GroupName) -> Result<Vec<String>, Failure> {
+pub(super) async fn range_names(client: &Client, name: &GroupName) -> Result<Vec<String>, Failure> {
     let name = name.to_string();
     // Ignore errors here. The caller's own request will report them, and that is the request that the audit
     // log should show.
@@ -173,12 +173,12 @@ async fn wait(
     mut latest: v1::Resharding,
     timeout: Duration,
 ) -> Result<v1::FinishedResharding, Failure> {
-    let (number, mut moved_bytes, mut progressed) = (latest.number, 0, Instant::now());
+    let (number, mut moved_bytes, mut last_progress) = (latest.number, 0, Instant::now());
     let is_same = |resharding: &v1::Resharding| resharding.number == number;
-    while progressed.elapsed() < timeout {
-        sleep(POLL_PAUSE).await;
+    while last_progress.elapsed() < timeout {
+        sleep(POLL_INTERVAL).await;
         // Statistics involve other nodes, so they are requested only when progress is in doubt.
-        let listed = client.list_ranges(group, progressed.elapsed() > timeout / 2).await?;
+        let listed = client.list_ranges(group, last_progress.elapsed() > timeout / 2).await?;
         if let Some(finished) =
             listed.finished.into_iter().find(|ended| ended.resharding.as_ref().is_some_and(is_same))
         {
@@ -186,7 +186,7 @@ async fn wait(
         }
         latest = listed.reshardings.into_iter().find(is_same).unwrap_or(latest);
         if latest.moved_bytes > moved_bytes {
-            (moved_bytes, progressed) = (latest.moved_bytes, Instant::now());
+            (moved_bytes, last_progress) = (latest.moved_bytes, Instant::now());
         }
     }
     let message = format!("no progress for {timeout:?}: {}", ReshardingRow::from(latest));

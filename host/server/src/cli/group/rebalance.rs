@@ -50,7 +50,7 @@ pub(super) async fn run(arguments: &RebalanceArguments, output: Output) -> Resul
             }
             client.transfer_group(&name, Some(to_node)).await.err().map(Failure::from)
         };
-        report.add(HandOverReport { name, from_node, to_node, error });
+        report.add(TransferResult { name, from_node, to_node, error });
     }
     output.print(&report)?;
     match report.failed() {
@@ -60,7 +60,7 @@ pub(super) async fn run(arguments: &RebalanceArguments, output: Output) -> Resul
             format!("{failed} of {} leadership transfers failed", report.hand_overs.len()),
         )
         .cause("the output shows the error for each failed transfer; the others succeeded")
-        .cure("fix those errors, then rebalance again")),
+        .remedy("fix those errors, then rebalance again")),
     }
 }
 
@@ -81,9 +81,9 @@ async fn plan(client: &Client, scope: RebalanceScope) -> Result<RebalancePlan, F
 #[derive(Debug, Serialize)]
 pub(crate) struct RebalanceReport {
     /// The leadership transfers, in order of execution.
-    pub(crate) hand_overs: Vec<HandOverReport>,
+    pub(crate) hand_overs: Vec<TransferResult>,
     /// The number of groups that each node leads before and after the transfers.
-    nodes: Vec<LedByNode>,
+    nodes: Vec<NodeLeaderCounts>,
     /// The nodes that did not answer. The groups that they lead are not counted.
     silent_nodes: Vec<u64>,
     /// Whether the transfers were only planned.
@@ -91,7 +91,7 @@ pub(crate) struct RebalanceReport {
 }
 
 #[derive(Debug, Serialize)]
-struct LedByNode {
+struct NodeLeaderCounts {
     node: u64,
     before: u64,
     after: u64,
@@ -99,7 +99,7 @@ struct LedByNode {
 
 /// The result of one leadership transfer.
 #[derive(Debug, Serialize)]
-pub(crate) struct HandOverReport {
+pub(crate) struct TransferResult {
     /// The group's name.
     pub(crate) name: String,
     /// The node of the previous leader.
@@ -114,23 +114,23 @@ pub(crate) struct HandOverReport {
 impl RebalanceReport {
     pub(crate) fn new(nodes: &[LeaderCount], silent_nodes: Vec<u64>, dry_run: bool) -> Self {
         let nodes =
-            nodes.iter().map(|led| LedByNode { node: led.node, before: led.leaders, after: led.leaders });
+            nodes.iter().map(|counts| NodeLeaderCounts { node: counts.node, before: counts.leaders, after: counts.leaders });
         Self { hand_overs: Vec::new(), nodes: nodes.collect(), silent_nodes, dry_run }
     }
 
-    pub(crate) fn add(&mut self, hand_over: HandOverReport) {
-        if hand_over.error.is_none() {
-            for led in &mut self.nodes {
-                led.after -= u64::from(led.node == hand_over.from_node);
-                led.after += u64::from(led.node == hand_over.to_node);
+    pub(crate) fn add(&mut self, transfer: TransferResult) {
+        if transfer.error.is_none() {
+            for counts in &mut self.nodes {
+                counts.after -= u64::from(counts.node == transfer.from_node);
+                counts.after += u64::from(counts.node == transfer.to_node);
             }
         }
-        self.hand_overs.push(hand_over);
+        self.hand_overs.push(transfer);
     }
 
     /// Returns the number of failed transfers.
     pub(crate) fn failed(&self) -> usize {
-        self.hand_overs.iter().filter(|hand_over| hand_over.error.is_some()).count()
+        self.hand_overs.iter().filter(|transfer| transfer.error.is_some()).count()
     }
 }
 
@@ -141,20 +141,20 @@ impl Report for RebalanceReport {
             text.push_str("nothing to transfer\n");
         } else {
             let mut table = table(&["GROUP", "FROM", "TO", "RESULT"]);
-            for hand_over in &self.hand_overs {
-                let result = match &hand_over.error {
+            for transfer in &self.hand_overs {
+                let result = match &transfer.error {
                     Some(error) => error.message.as_str(),
                     None if self.dry_run => "would be transferred",
                     None => "transferred",
                 };
-                let (from, to) = (hand_over.from_node.to_string(), hand_over.to_node.to_string());
-                table.add_row([hand_over.name.as_str(), &from, &to, result]);
+                let (from, to) = (transfer.from_node.to_string(), transfer.to_node.to_string());
+                table.add_row([transfer.name.as_str(), &from, &to, result]);
             }
             let _ = writeln!(text, "{}\n", table_text(&table));
         }
         let mut table = table(&["NODE", "LEADERS BEFORE", "LEADERS AFTER"]);
-        for led in &self.nodes {
-            table.add_row([led.node, led.before, led.after].map(|number| number.to_string()));
+        for counts in &self.nodes {
+            table.add_row([counts.node, counts.before, counts.after].map(|number| number.to_string()));
         }
         text.push_str(&table_text(&table));
         for node in &self.silent_nodes {
@@ -170,12 +170,12 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_rebalance_tells_what_was_handed_over_and_what_was_not() {
+    fn report_lists_successful_and_failed_transfers() {
         let nodes = [(1, 3), (2, 0)].map(|(node, leaders)| LeaderCount { node, leaders });
         let mut report = RebalanceReport::new(&nodes, vec![3], false);
         assert!(report.human().contains("nothing to transfer"));
         for error in [None, Some(Failure::new(reason::TRANSFER_FAILED, "node 2 lags"))] {
-            report.add(HandOverReport { name: "acme/a".to_owned(), from_node: 1, to_node: 2, error });
+            report.add(TransferResult { name: "acme/a".to_owned(), from_node: 1, to_node: 2, error });
         }
         assert_eq!(report.failed(), 1);
         let json = serde_json::to_value(&report).expect("the report is serializable");

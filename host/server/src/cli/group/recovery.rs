@@ -78,9 +78,9 @@ struct FailedRecovery {
 }
 
 impl RecoveriesReport {
-    fn new(ended: Vec<(LostGroup, Recovery)>) -> Self {
+    fn new(results: Vec<(LostGroup, RecoveryResult)>) -> Self {
         let mut report = Self::default();
-        for (group, recovery) in ended {
+        for (group, recovery) in results {
             match recovery {
                 Ok(recovered) => report.recovered.push(recovered),
                 Err(refusals) => {
@@ -101,7 +101,7 @@ impl RecoveriesReport {
         let message = format!("{failed} of {} groups were not recovered", failed + self.recovered.len());
         let failure = Failure::new(reason::RECOVERY_REFUSED, message)
             .cause("the output shows the error for each failed group; the others were recovered")
-            .cure("recover a single group by name to see each survivor's response");
+            .remedy("recover a single group by name to see each survivor's response");
         Some(if is_unknown { failure.exit(Exit::Unknown) } else { failure })
     }
 }
@@ -127,39 +127,39 @@ struct LostGroup {
 
 /// The result of one attempt to recover a group. The error lists the nodes that refused, or the single other
 /// error that ended the attempt.
-type Recovery = Result<RecoveryReport, Vec<(u64, ClientError)>>;
+type RecoveryResult = Result<RecoveryReport, Vec<(u64, ClientError)>>;
 
 /// A surviving node, with the last log index of each of its replicas by group name.
 struct Survivor {
     node: u64,
     address: String,
-    logs_last: HashMap<String, u64>,
+    last_indexes: HashMap<String, u64>,
 }
 
 /// How long refused recoveries are retried. Nodes need time to detect that their peers are gone, and the
 /// leader of a hibernating group does not check its peers until it receives a request.
-const REFUSALS_LAST: Duration = Duration::from_secs(5);
+const REFUSAL_RETRY_PERIOD: Duration = Duration::from_secs(5);
 /// The delay between attempts.
-const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The maximum number of groups that are recovered concurrently.
-const RECOVERIES_AT_ONCE: usize = 16;
+const CONCURRENT_RECOVERIES_MAX: usize = 16;
 
 pub(super) async fn run(arguments: &RecoverArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let patience = REFUSALS_LAST.min(arguments.server.timeout);
+    let retry_period = REFUSAL_RETRY_PERIOD.min(arguments.server.timeout);
     let survivors = &arguments.survivors;
     if let [name] = arguments.names.as_slice() {
         let group = LostGroup { name: name.to_string(), survivors: survivors.clone() };
-        let ended = recover_all(&client, vec![group], survivors, patience).await?;
-        return ended.into_iter().try_for_each(|(_, recovery)| print_one(recovery, output));
+        let results = recover_all(&client, vec![group], survivors, retry_period).await?;
+        return results.into_iter().try_for_each(|(_, recovery)| print_one(recovery, output));
     }
     let groups = lost_groups(&client.list_groups_and_ranges(None, true).await?, &arguments.names, survivors);
-    let report = RecoveriesReport::new(recover_all(&client, groups, survivors, patience).await?);
+    let report = RecoveriesReport::new(recover_all(&client, groups, survivors, retry_period).await?);
     output.print(&report)?;
     report.failure().map_or(Ok(()), Err)
 }
 
-fn print_one(recovery: Recovery, output: Output) -> Result<(), Failure> {
+fn print_one(recovery: RecoveryResult, output: Output) -> Result<(), Failure> {
     let refusals = match recovery {
         Ok(report) => return output.print(&report),
         Err(refusals) => refusals,
@@ -219,38 +219,38 @@ async fn recover_all(
     client: &Client,
     groups: Vec<LostGroup>,
     nodes: &[u64],
-    patience: Duration,
-) -> Result<Vec<(LostGroup, Recovery)>, Failure> {
+    retry_period: Duration,
+) -> Result<Vec<(LostGroup, RecoveryResult)>, Failure> {
     let survivors = &survivors(client, nodes).await?;
-    let (mut left, mut ended) = (groups, Vec::new());
-    let mut end = None;
-    while !left.is_empty() {
-        let attempts = left.into_iter().map(|group| async move {
+    let (mut pending, mut results) = (groups, Vec::new());
+    let mut deadline = None;
+    while !pending.is_empty() {
+        let attempts = pending.into_iter().map(|group| async move {
             let recovery = recover(client, &group, survivors).await;
             (group, recovery)
         });
-        let tried: Vec<_> = stream::iter(attempts).buffered(RECOVERIES_AT_ONCE).collect().await;
-        let is_last = Instant::now() >= *end.get_or_insert_with(|| Instant::now() + patience);
-        let (again, done): (Vec<_>, Vec<_>) = tried.into_iter().partition(|(_, recovery)| {
+        let outcomes: Vec<_> = stream::iter(attempts).buffered(CONCURRENT_RECOVERIES_MAX).collect().await;
+        let is_last = Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + retry_period);
+        let (to_retry, done): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(|(_, recovery)| {
             !is_last && recovery.as_ref().is_err_and(|refusals| is_refused(refusals))
         });
-        ended.extend(done);
-        left = again.into_iter().map(|(group, _)| group).collect();
-        if !left.is_empty() {
-            sleep(ATTEMPT_PAUSE).await;
+        results.extend(done);
+        pending = to_retry.into_iter().map(|(group, _)| group).collect();
+        if !pending.is_empty() {
+            sleep(RETRY_DELAY).await;
         }
     }
-    Ok(ended)
+    Ok(results)
 }
 
 /// Requests the recovery from the survivor with the longest log, and tries the next survivor if it refuses:
 /// across terms, the longest log is not necessarily the most up to date. Choosing the wrong survivor is safe,
 /// because the others do not elect it.
-async fn recover(client: &Client, group: &LostGroup, survivors: &[Survivor]) -> Recovery {
-    let log_last = |survivor: &Survivor| survivor.logs_last.get(&group.name).copied().unwrap_or_default();
+async fn recover(client: &Client, group: &LostGroup, survivors: &[Survivor]) -> RecoveryResult {
+    let last_index = |survivor: &Survivor| survivor.last_indexes.get(&group.name).copied().unwrap_or_default();
     let mut holders: Vec<&Survivor> =
         survivors.iter().filter(|survivor| group.survivors.contains(&survivor.node)).collect();
-    holders.sort_by_key(|survivor| std::cmp::Reverse(log_last(survivor)));
+    holders.sort_by_key(|survivor| std::cmp::Reverse(last_index(survivor)));
     let mut refusals = Vec::new();
     for survivor in holders {
         match client.recover_group_at(&survivor.address, &group.name, &group.survivors).await {
@@ -274,17 +274,17 @@ async fn survivors(client: &Client, nodes: &[u64]) -> Result<Vec<Survivor>, Fail
     for node in nodes {
         let known = known.get(node).ok_or_else(|| {
             Failure::new(reason::NODE_NOT_FOUND, format!("node {node} not found"))
-                .cure("list the nodes with `quorate node list`")
+                .remedy("list the nodes with `quorate node list`")
         })?;
         let status = server::answer(known, client.node_status_at(&known.address)).await?;
-        let logs_last = status.replicas.into_iter().map(|replica| match replica.group {
+        let last_indexes = status.replicas.into_iter().map(|replica| match replica.group {
             0 => (CATALOG.to_owned(), replica.log_last),
             _ => (replica.group_name, replica.log_last),
         });
         survivors.push(Survivor {
             node: *node,
             address: known.address.clone(),
-            logs_last: logs_last.collect(),
+            last_indexes: last_indexes.collect(),
         });
     }
     Ok(survivors)
@@ -305,28 +305,28 @@ mod tests {
     }
 
     #[test]
-    fn all_are_those_that_have_a_survivor_and_no_majority() {
-        let mut sleeps = group("acme/sleeps", &[1, 3, 4]);
-        sleeps.leader_node = 3;
+    fn all_selects_groups_with_survivor_but_no_quorum() {
+        let mut hibernating = group("acme/sleeps", &[1, 3, 4]);
+        hibernating.leader_node = 3;
         let groups = [
             group("acme/gone", &[3, 4, 5]),
             group("acme/half", &[2, 3]),
             group("acme/well", &[1, 2, 3]),
-            sleeps,
+            hibernating,
         ];
         let expected = [lost("acme/half", &[2]), lost("acme/sleeps", &[1])];
         assert_eq!(lost_groups(&groups, &[], &[1, 2]), expected);
     }
 
     #[test]
-    fn a_learner_is_no_part_of_a_majority() {
-        let mut learns = group("acme/learns", &[1, 2, 3]);
-        learns.members[0].set_role(MemberRole::Learner);
-        assert!(!has_majority(&learns, &[1, 2]) && has_majority(&learns, &[2, 3]));
+    fn learner_does_not_count_toward_quorum() {
+        let mut with_learner = group("acme/learns", &[1, 2, 3]);
+        with_learner.members[0].set_role(MemberRole::Learner);
+        assert!(!has_majority(&with_learner, &[1, 2]) && has_majority(&with_learner, &[2, 3]));
     }
 
     #[test]
-    fn groups_that_are_named_go_on_with_the_survivors_that_hold_them() {
+    fn named_groups_use_only_survivors_that_hold_them() {
         let names: [GroupName; 3] =
             ["quorate/catalog", "acme/a", "acme/a"].map(|name| name.parse().expect("a name"));
         let groups = [group("acme/a", &[2, 3, 4]), group("acme/b", &[1, 3, 4])];
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_script_learns_whether_all_were_recovered() {
+    fn command_fails_unless_all_groups_are_recovered() {
         let recovered = || {
             let report = RecoveryReport { name: "acme/a".to_owned(), epoch: 1, nodes: vec![1] };
             (lost("acme/a", &[1]), Ok(report))

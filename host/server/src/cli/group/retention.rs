@@ -107,7 +107,7 @@ pub(super) async fn run(arguments: &KeepEventsArguments, output: Output) -> Resu
     let Some((current_ms, current_bytes)) = current.event_retention_ms.zip(current.event_retention_bytes_max)
     else {
         let message = "the node runs a release that cannot retain events";
-        return Err(Failure::new(reason::NOT_FINALIZED, message).cure(errors::NOT_FINALIZED.remedy));
+        return Err(Failure::new(reason::NOT_FINALIZED, message).remedy(errors::NOT_FINALIZED.remedy));
     };
     let time_ms = if arguments.off {
         Some(0)

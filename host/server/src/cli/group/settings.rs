@@ -148,7 +148,7 @@ pub(super) async fn reconfigure(
     if number == 0 {
         return Ok(None);
     }
-    let end = Instant::now() + client.config().deadline;
+    let deadline = Instant::now() + client.config().deadline;
     loop {
         // The reconfiguration is not listed until the responding node has applied the request.
         let described = client.describe_group(name).await?;
@@ -172,17 +172,17 @@ pub(super) async fn reconfigure(
             } else {
                 kind.remedy.to_owned()
             };
-            return Err(Failure::new(kind.reason, message).cure(remedy));
+            return Err(Failure::new(kind.reason, message).remedy(remedy));
         }
         if outcome.is_some() || (wait.no_wait && found.is_some()) {
             return Ok(found.map(UpgradeRow::from));
         }
-        if Instant::now() >= end {
+        if Instant::now() >= deadline {
             let kind = errors::UPGRADE_UNDER_WAY;
             let message = format!(
                 "the reconfiguration of {name} is still in progress, and continues without this command"
             );
-            return Err(Failure::new(kind.reason, message).cure(kind.remedy.replace("GROUP", name)));
+            return Err(Failure::new(kind.reason, message).remedy(kind.remedy.replace("GROUP", name)));
         }
         sleep(POLL_INTERVAL).await;
     }

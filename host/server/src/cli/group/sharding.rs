@@ -35,7 +35,7 @@ impl ShardingArguments {
             None => {
                 let failure =
                     Failure::new(reason::INVALID_ARGUMENT, "split and merge options need a sharded group");
-                return Err(failure.cure("add --ordered or --hashed RANGES").exit(Exit::Usage));
+                return Err(failure.remedy("add --ordered or --hashed RANGES").exit(Exit::Usage));
             }
         };
         Ok(Some(ShardingOptions {

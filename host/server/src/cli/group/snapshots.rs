@@ -1,6 +1,6 @@
 //! Implements `quorate group snapshot` and `quorate group checkpoints`.
 
-use super::{GroupNameArguments, ranges::expand};
+use super::{GroupNameArguments, ranges::range_names};
 use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
@@ -47,9 +47,9 @@ impl Report for SnapshotReport {
 
 async fn snapshot(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    for name in expand(&client, &arguments.name).await? {
-        let taken = client.snapshot_group(&name).await?;
-        output.print(&SnapshotReport { name, index: taken.index, size_bytes: taken.size_bytes })?;
+    for name in range_names(&client, &arguments.name).await? {
+        let response = client.snapshot_group(&name).await?;
+        output.print(&SnapshotReport { name, index: response.index, size_bytes: response.size_bytes })?;
     }
     Ok(())
 }
@@ -102,10 +102,10 @@ struct CheckpointsReport {
 
 impl Report for CheckpointsReport {
     fn human(&self) -> String {
-        let meanwhile = match self.mode {
+        let behavior = match self.mode {
             CheckpointModeArgument::Inline => "wait",
             CheckpointModeArgument::Background => "continue",
         };
-        format!("commands of {} {meanwhile} while a checkpoint is taken", self.group.name())
+        format!("commands of {} {behavior} while a checkpoint is taken", self.group.name())
     }
 }

@@ -1,7 +1,7 @@
 //! Implements `quorate group poison` and `quorate group unfreeze`, which control how a group handles repeated
 //! traps.
 
-use super::{GroupNameArguments, ranges::expand};
+use super::{GroupNameArguments, ranges::range_names};
 use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
@@ -44,7 +44,7 @@ impl Report for UnfrozenReport {
 async fn unfreeze(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = arguments.name.to_string();
-    for range in expand(&client, &arguments.name).await? {
+    for range in range_names(&client, &arguments.name).await? {
         client.unfreeze_group(&range).await?;
     }
     output.print(&UnfrozenReport { name })
@@ -86,7 +86,7 @@ impl Report for PoisonReport {
 async fn poison(arguments: &PoisonArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let (name, freeze_after_traps) = (arguments.name.to_string(), arguments.freeze_after);
-    for range in expand(&client, &arguments.name).await? {
+    for range in range_names(&client, &arguments.name).await? {
         client.set_poison_policy(&range, freeze_after_traps).await?;
     }
     output.print(&PoisonReport { name, freeze_after_traps })

@@ -1,7 +1,7 @@
 //! Implements `quorate group upgrade`, `rollback` and `history`, which manage the plugin version that a group
 //! runs.
 
-use super::{Gathered, GroupNameArguments, gather, ranges::expand};
+use super::{GroupDetails, GroupNameArguments, fetch_details, ranges::range_names};
 use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
@@ -86,27 +86,27 @@ pub(crate) struct RollbackArguments {
 }
 
 /// The interval for polling an upgrade in progress.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = arguments.name.to_string();
     let Some(plugin) = &arguments.plugin else {
         let group = client.cancel_upgrade(&name).await?;
-        return output.print(&last(&client, &group).await?);
+        return output.print(&latest_upgrade(&client, &group).await?);
     };
-    let tries = &arguments.verify;
-    if tries.verify || tries.verify_only {
-        for range in expand(&client, &arguments.name).await? {
-            verify(&client, &arguments.name, &range, plugin, tries.accept_differences, output).await?;
+    let options = &arguments.verify;
+    if options.verify || options.verify_only {
+        for range in range_names(&client, &arguments.name).await? {
+            verify(&client, &arguments.name, &range, plugin, options.accept_differences, output).await?;
         }
     }
-    if tries.verify_only {
+    if options.verify_only {
         return Ok(());
     }
     let plugin = plugin.to_string();
-    let taken = client.upgrade_group(&name, &plugin).await?;
-    finish(&client, &taken, Some(&plugin), arguments.wait.no_wait, arguments.server.timeout, output).await
+    let accepted = client.upgrade_group(&name, &plugin).await?;
+    wait_for_upgrade(&client, &accepted, Some(&plugin), arguments.wait.no_wait, arguments.server.timeout, output).await
 }
 
 /// Runs a plugin version in a copy of the group and prints the report. Fails if the migration fails or,
@@ -119,39 +119,39 @@ async fn verify(
     accepts_differences: bool,
     output: Output,
 ) -> Result<(), Failure> {
-    let tried = client.verify_upgrade(name, &plugin.to_string()).await?;
+    let verification = client.verify_upgrade(name, &plugin.to_string()).await?;
     let compatibility = compatibility::compare(client, group, plugin).await;
-    let report = VerificationReport::new(name.to_owned(), plugin.to_string(), tried).with(&compatibility);
+    let report = VerificationReport::new(name.to_owned(), plugin.to_string(), verification).with(&compatibility);
     output.print(&report)?;
-    if let Some(why) = report.activation_failure() {
-        let message = format!("{plugin} failed to migrate the state of {name}: {why}");
+    if let Some(cause) = report.activation_failure() {
+        let message = format!("{plugin} failed to migrate the state of {name}: {cause}");
         return Err(Failure::new(reason::UPGRADE_DIFFERS, message)
             .cause("verification ran in a copy of the group, and nothing was changed")
-            .cure("upload a version that can migrate the state, and upgrade to it"));
+            .remedy("upload a version that can migrate the state, and upgrade to it"));
     }
     if accepts_differences {
         return Ok(());
     }
-    let answers = count(report.differing(), "outcome", "outcomes");
+    let outcomes = count(report.differing(), "outcome", "outcomes");
     let message = match compatibility {
         Compatibility::Compared(changes) if !changes.is_empty() => {
             let changes = count(changes.len() as u64, "breaking change", "breaking changes");
             format!("{plugin} has {changes} for {name}")
         }
-        _ if report.differing() > 0 => format!("{answers} of {name} would differ with {plugin}"),
+        _ if report.differing() > 0 => format!("{outcomes} of {name} would differ with {plugin}"),
         Compatibility::Failed(failure) => {
             return Err(Failure::new(
                 reason::UPGRADE_UNVERIFIED,
                 format!("failed to check {plugin} for breaking changes"),
             )
             .cause(failure.message)
-            .cure("fix the cause and retry, or use --accept-differences to proceed without this check"));
+            .remedy("fix the cause and retry, or use --accept-differences to proceed without this check"));
         }
         _ => return Ok(()),
     };
     Err(Failure::new(reason::UPGRADE_DIFFERS, message)
         .cause("verification ran in a copy of the group, and nothing was changed")
-        .cure(
+        .remedy(
             "fix the plugin and upload it as a new version, or use --accept-differences if the \
              differences are intended",
         ))
@@ -159,8 +159,8 @@ async fn verify(
 
 async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let taken = client.rollback_group(&arguments.name.to_string()).await?;
-    finish(&client, &taken, None, arguments.wait.no_wait, arguments.server.timeout, output).await
+    let accepted = client.rollback_group(&arguments.name.to_string()).await?;
+    wait_for_upgrade(&client, &accepted, None, arguments.wait.no_wait, arguments.server.timeout, output).await
 }
 
 async fn history(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
@@ -171,7 +171,7 @@ async fn history(arguments: &GroupNameArguments, output: Output) -> Result<(), F
 }
 
 /// Fetches the report of a group's latest upgrade.
-async fn last(client: &Client, group: &Group) -> Result<UpgradeReport, Failure> {
+async fn latest_upgrade(client: &Client, group: &Group) -> Result<UpgradeReport, Failure> {
     let described = client.describe_group(&group.name).await?;
     let upgrade = described.upgrades.into_iter().find(|upgrade| upgrade.number == group.upgrades_asked);
     Ok(UpgradeReport::new(group, upgrade))
@@ -183,25 +183,25 @@ async fn last(client: &Client, group: &Group) -> Result<UpgradeReport, Failure> 
 /// If the group already runs the `requested` version, the request started no upgrade, so an earlier failure
 /// belongs to another version and is ignored.
 fn outcome(
-    taken: &Group,
+    accepted: &Group,
     group: &Group,
-    last: Option<Upgrade>,
-    asked: Option<&str>,
+    latest: Option<Upgrade>,
+    requested: Option<&str>,
 ) -> Option<UpgradeReport> {
-    if group.upgrades_asked < taken.upgrades_asked {
+    if group.upgrades_asked < accepted.upgrades_asked {
         return None;
     }
     // In a sharded group, requesting the current version starts a rollout to the ranges that run another
     // version.
     let has_rollout =
-        group.sharding.is_some() && last.as_ref().is_some_and(|last| Some(last.to.as_str()) == asked);
-    let is_met = asked == Some(group.plugin.as_str()) && !has_rollout;
-    let report = UpgradeReport::new(group, last);
-    Some(if is_met && report.failure().is_some() { UpgradeReport::new(group, None) } else { report })
+        group.sharding.is_some() && latest.as_ref().is_some_and(|latest| Some(latest.to.as_str()) == requested);
+    let already_runs = requested == Some(group.plugin.as_str()) && !has_rollout;
+    let report = UpgradeReport::new(group, latest);
+    Some(if already_runs && report.failure().is_some() { UpgradeReport::new(group, None) } else { report })
 }
 
 fn obstacle(replicas: &[ReplicaStatus]) -> Option<String> {
-    replicas.iter().map(|replica| &replica.upgrade_waits_for).find(|what| !what.is_empty()).cloned()
+    replicas.iter().map(|replica| &replica.upgrade_waits_for).find(|waits_for| !waits_for.is_empty()).cloned()
 }
 
 /// Returns the first range that blocks the rollout of a sharded group, and the reason.
@@ -210,69 +210,69 @@ async fn rollout_obstacle(client: &Client, name: &str) -> Result<Option<String>,
     for range in &listed.ranges {
         let described = client.describe_group(&range.name).await?;
         if described.upgrades.iter().any(|upgrade| upgrade.outcome.is_none()) {
-            let why = obstacle(&gather(client, &range.name).await?.replicas);
-            return Ok(Some(format!("{} in range {}", why.as_deref().unwrap_or("a leader"), range.name)));
+            let cause = obstacle(&fetch_details(client, &range.name).await?.replicas);
+            return Ok(Some(format!("{} in range {}", cause.as_deref().unwrap_or("a leader"), range.name)));
         }
     }
-    Ok(listed.reshardings.first().map(|one| format!("the split or merge of range {} to end", one.source)))
+    Ok(listed.reshardings.first().map(|resharding| format!("the split or merge of range {} to end", resharding.source)))
 }
 
 /// Waits for the outcome of an upgrade or rollback and prints it. Fails if the upgrade fails or the wait
 /// times out.
-async fn finish(
+async fn wait_for_upgrade(
     client: &Client,
-    taken: &Group,
-    asked: Option<&str>,
+    accepted: &Group,
+    requested: Option<&str>,
     no_wait: bool,
     timeout: Duration,
     output: Output,
 ) -> Result<(), Failure> {
-    let name = &taken.name;
+    let name = &accepted.name;
     if no_wait {
-        return output.print(&last(client, taken).await?);
+        return output.print(&latest_upgrade(client, accepted).await?);
     }
-    let (end, tells) = (Instant::now() + timeout, !output.is_json() && io::stderr().is_terminal());
-    let mut told = String::new();
+    let (deadline, shows_progress) = (Instant::now() + timeout, !output.is_json() && io::stderr().is_terminal());
+    let mut last_reported = String::new();
     loop {
-        let Gathered { group, replicas, upgrades, .. } = gather(client, name).await?;
+        let GroupDetails { group, replicas, upgrades, .. } = fetch_details(client, name).await?;
         let upgrade = upgrades
             .into_iter()
-            .find(|upgrade| upgrade.number == taken.upgrades_asked && upgrade.settings.is_none());
-        let report = outcome(taken, &group, upgrade, asked);
-        if let Some(why) = report.as_ref().and_then(UpgradeReport::failure) {
+            .find(|upgrade| upgrade.number == accepted.upgrades_asked && upgrade.settings.is_none());
+        let report = outcome(accepted, &group, upgrade, requested);
+        if let Some(cause) = report.as_ref().and_then(UpgradeReport::failure) {
             return Err(Failure::new(
                 reason::UPGRADE_FAILED,
-                format!("{name} still runs {}: {why}", group.plugin),
+                format!("{name} still runs {}: {cause}", group.plugin),
             )
             .cause(match group.sharding {
                 Some(_) => "a range failed to switch; `quorate group ranges` shows the version of each",
                 None => "the switch to the new version failed, and nothing was changed",
             })
-            .cure("upload a version that can migrate the state, and upgrade to it"));
+            .remedy("upload a version that can migrate the state, and upgrade to it"));
         }
         if let Some(report) = report.filter(|report| !report.is_under_way()) {
             return output.print(&report);
         }
         let waits_for = match group.sharding {
-            Some(_) if tells || Instant::now() >= end => rollout_obstacle(client, name).await?,
+            Some(_) if shows_progress || Instant::now() >= deadline => rollout_obstacle(client, name).await?,
             _ => obstacle(&replicas),
         };
         let waits_for = waits_for.unwrap_or_else(|| "the nodes to receive the change".to_owned());
-        if Instant::now() >= end {
+        if Instant::now() >= deadline {
             let message =
                 format!("{name} is still being upgraded after {timeout:?}: waiting for {waits_for}");
             return Err(Failure::new(reason::UPGRADE_UNDER_WAY, message)
                 .cause("the operation continues in the background")
-                .cure(format!(
+                .remedy(format!(
                     "check progress with `quorate group history {name}`, increase --timeout, or cancel \
                      with `quorate group upgrade {name} --cancel`"
                 )));
         }
-        if tells && waits_for != told {
+        if shows_progress && waits_for != last_reported {
             note(&format!("waiting for {waits_for}"));
-            told = waits_for;
+            last_reported = waits_for;
         }
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -283,23 +283,23 @@ mod tests {
     use quorate_client::UpgradeOutcome;
 
     #[test]
-    fn a_group_that_runs_what_was_asked_for_has_not_failed() {
+    fn earlier_failure_is_ignored_if_requested_version_already_runs() {
         let group = Group { name: "acme/a".to_owned(), plugin: "acme/kv@1".to_owned(), ..Group::default() };
         let failed = UpgradeOutcome { failure: "it traps".to_owned(), ..UpgradeOutcome::default() };
-        let last = Upgrade { to: "acme/kv@2".to_owned(), outcome: Some(failed), ..Upgrade::default() };
-        let outcome = |asked| outcome(&group, &group, Some(last.clone()), asked).expect("the node has applied the request");
-        let back = outcome(Some("acme/kv@1"));
-        assert_eq!((back.failure(), back.human().as_str()), (None, "acme/a already runs acme/kv@1"));
-        for asked in [Some("acme/kv@2"), None] {
-            assert_eq!(outcome(asked).failure(), Some("it traps"));
+        let latest = Upgrade { to: "acme/kv@2".to_owned(), outcome: Some(failed), ..Upgrade::default() };
+        let outcome = |requested| outcome(&group, &group, Some(latest.clone()), requested).expect("the node has applied the request");
+        let unchanged = outcome(Some("acme/kv@1"));
+        assert_eq!((unchanged.failure(), unchanged.human().as_str()), (None, "acme/a already runs acme/kv@1"));
+        for requested in [Some("acme/kv@2"), None] {
+            assert_eq!(outcome(requested).failure(), Some("it traps"));
         }
-        let sharded = Group { plugin: last.to.clone(), sharding: Some(Default::default()), ..group.clone() };
-        let rollout = super::outcome(&sharded, &sharded, Some(last.clone()), Some(&last.to));
+        let sharded = Group { plugin: latest.to.clone(), sharding: Some(Default::default()), ..group.clone() };
+        let rollout = super::outcome(&sharded, &sharded, Some(latest.clone()), Some(&latest.to));
         assert_eq!(rollout.expect("the node has applied the request").failure(), Some("it traps"));
     }
 
     #[test]
-    fn a_node_that_has_not_heard_of_an_upgrade_does_not_end_it() {
+    fn lagging_node_does_not_end_upgrade_wait() {
         let group = |upgrades_asked| Group { upgrades_asked, ..Group::default() };
         assert!(outcome(&group(2), &group(1), None, Some("acme/kv@2")).is_none());
         assert!(outcome(&group(2), &group(2), None, Some("acme/kv@2")).is_some());

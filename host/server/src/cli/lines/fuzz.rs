@@ -1,6 +1,6 @@
 //! Fuzz target for the command files of `submit --lines`. See `tests/fuzz/README.md`.
 
-use super::{Line, Lines, MARK};
+use super::{Line, LineReader, BOM_BYTES};
 use bytes::Bytes;
 use std::io::{BufReader, ErrorKind};
 
@@ -17,7 +17,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 pub fn run(input: &[u8]) -> bool {
     let [bytes_max, buffer_bytes, ref file @ ..] = *input else { return false };
     let reader = BufReader::with_capacity(usize::from(buffer_bytes) + 1, file);
-    let (mut lines, mut found) = (Lines::new(reader, bytes_max.into()), Vec::new());
+    let (mut lines, mut found) = (LineReader::new(reader, bytes_max.into()), Vec::new());
     loop {
         match lines.next() {
             Ok(Some(line)) => found.push(line),
@@ -38,7 +38,7 @@ pub fn run(input: &[u8]) -> bool {
 fn reference(file: &[u8], bytes_max: usize) -> Vec<Line> {
     let mut lines = Vec::new();
     for (number, line) in (1_u64..).zip(file.split(|byte| *byte == b'\n')) {
-        let line = line.strip_prefix(MARK).unwrap_or(line);
+        let line = line.strip_prefix(BOM_BYTES).unwrap_or(line);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         if line.len() > bytes_max {
             lines.push(Line { number, command: None });

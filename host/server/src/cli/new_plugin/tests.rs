@@ -6,12 +6,12 @@ use tempfile::TempDir;
 
 /// Creates a directory that looks like a clone of Quorate. Its path contains the `NAME` placeholder, which
 /// must not be replaced there.
-fn clone() -> TempDir {
-    let folder = tempfile::Builder::new().prefix(NAME).tempdir().expect("a temporary directory");
-    let sdk = folder.path().join(SDK_IN_CLONE);
+fn fake_clone() -> TempDir {
+    let directory = tempfile::Builder::new().prefix(NAME).tempdir().expect("a temporary directory");
+    let sdk = directory.path().join(SDK_IN_CLONE);
     fs::create_dir_all(&sdk).expect("the directory is created");
     fs::write(sdk.join("Cargo.toml"), format!("[package]\n{SDK_PACKAGE}\n")).expect("the manifest is written");
-    folder
+    directory
 }
 
 fn arguments(name: &str) -> PluginNewArguments {
@@ -24,74 +24,74 @@ fn arguments(name: &str) -> PluginNewArguments {
     }
 }
 
-fn read(folder: &Path, file: &str) -> String {
-    fs::read_to_string(folder.join(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
+fn read(directory: &Path, file: &str) -> String {
+    fs::read_to_string(directory.join(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
 }
 
 #[test]
-fn a_plugin_is_begun_in_a_folder_of_its_name() {
-    let clone = clone();
-    let here = clone.path().join("deep/down");
-    fs::create_dir_all(&here).expect("the directory is created");
-    let report = begin(&arguments("ballot-box"), &here).expect("the plugin is created");
+fn plugin_is_created_in_directory_of_its_name() {
+    let fake_clone = fake_clone();
+    let base_dir = fake_clone.path().join("deep/down");
+    fs::create_dir_all(&base_dir).expect("the directory is created");
+    let report = create_project(&arguments("ballot-box"), &base_dir).expect("the plugin is created");
     assert_eq!((report.name.as_str(), report.folder.as_path()), ("ballot-box", Path::new("ballot-box")));
-    let folder = here.join("ballot-box");
-    let manifest: toml::Table = read(&folder, "Cargo.toml").parse().expect("TOML");
+    let directory = base_dir.join("ballot-box");
+    let manifest: toml::Table = read(&directory, "Cargo.toml").parse().expect("TOML");
     assert_eq!(manifest["package"]["metadata"]["quorate"]["retry_timers"].as_bool(), Some(true));
     assert_eq!(manifest["package"]["name"].as_str(), Some("ballot-box"));
     // An integer overflow must trap in the component, as it does in a test.
     assert_eq!(manifest["profile"]["release"]["overflow-checks"].as_bool(), Some(true));
-    let lock = read(&folder, "Cargo.lock");
+    let lock = read(&directory, "Cargo.lock");
     assert!(lock.contains("name = \"ballot-box\"") && !lock.contains("greeter"), "{lock}");
-    let sdk = clone.path().join(SDK_IN_CLONE);
+    let sdk = fake_clone.path().join(SDK_IN_CLONE);
     assert_eq!(manifest["dependencies"]["quorate-guest"]["path"].as_str(), sdk.to_str());
-    assert!(read(&folder, "src/lib.rs").contains("export_store_machine!"));
-    let readme = read(&folder, "README.md");
+    assert!(read(&directory, "src/lib.rs").contains("export_store_machine!"));
+    let readme = read(&directory, "README.md");
     assert!(readme.contains("me/ballot-box@1 ballot-box.wasm") && !readme.contains(NAME), "{readme}");
     assert!(readme.contains("submit me/first tea") && !readme.contains(EXAMPLE), "{readme}");
-    assert!(read(&folder, ".gitignore").contains("target"));
-    assert!(read(&folder, ".cargo/config.toml").contains("stack-size"));
+    assert!(read(&directory, ".gitignore").contains("target"));
+    assert!(read(&directory, ".cargo/config.toml").contains("stack-size"));
 }
 
 #[test]
-fn nothing_is_left_of_a_plugin_that_cannot_be_written() {
-    let here = TempDir::new().expect("a temporary directory");
-    let folder = here.path().join("ballot-box");
-    fs::create_dir(&folder).expect("the directory is created");
+fn failed_write_removes_plugin_directory() {
+    let base_dir = TempDir::new().expect("a temporary directory");
+    let directory = base_dir.path().join("ballot-box");
+    fs::create_dir(&directory).expect("the directory is created");
     let files = ["src", "src/lib.rs"].map(|file| (file.to_owned(), String::new()));
-    let error = fill(&folder, files.into()).expect_err("`src` is a file, not a directory");
+    let error = write_files(&directory, files.into()).expect_err("`src` is a file, not a directory");
     assert!(matches!(error, NewPluginError::Io { .. }), "{error}");
-    assert!(!folder.exists(), "the directory must be removed so that a retry can create it");
+    assert!(!directory.exists(), "the directory must be removed so that a retry can create it");
 }
 
 #[test]
-fn a_memory_machine_is_begun_when_it_is_asked_for_and_an_sdk_is_taken_that_is_named() {
-    let (clone, here) = (clone(), tempfile::tempdir().expect("a temporary directory"));
-    let sdk = Some(clone.path().join(SDK_IN_CLONE));
-    let asked = PluginNewArguments { kind: PluginKindArgument::Memory, sdk, ..arguments("sum") };
-    begin(&asked, here.path()).expect("the plugin is created");
-    assert!(read(here.path(), "sum/src/lib.rs").contains("export_memory_machine!"));
-    assert!(read(here.path(), "sum/README.md").contains("submit me/first 5"));
+fn kind_and_sdk_options_are_applied() {
+    let (fake_clone, base_dir) = (fake_clone(), tempfile::tempdir().expect("a temporary directory"));
+    let sdk = Some(fake_clone.path().join(SDK_IN_CLONE));
+    let options = PluginNewArguments { kind: PluginKindArgument::Memory, sdk, ..arguments("sum") };
+    create_project(&options, base_dir.path()).expect("the plugin is created");
+    assert!(read(base_dir.path(), "sum/src/lib.rs").contains("export_memory_machine!"));
+    assert!(read(base_dir.path(), "sum/README.md").contains("submit me/first 5"));
 }
 
 #[test]
-fn what_is_there_is_left_alone() {
-    let clone = clone();
-    let folder = clone.path().join("mine");
-    fs::create_dir(&folder).expect("the directory is created");
-    fs::write(folder.join("Cargo.toml"), "precious").expect("the file is written");
-    let error = begin(&arguments("mine"), clone.path()).expect_err("the directory already exists");
+fn existing_directory_is_not_modified() {
+    let fake_clone = fake_clone();
+    let directory = fake_clone.path().join("mine");
+    fs::create_dir(&directory).expect("the directory is created");
+    fs::write(directory.join("Cargo.toml"), "precious").expect("the file is written");
+    let error = create_project(&arguments("mine"), fake_clone.path()).expect_err("the directory already exists");
     assert!(matches!(error, NewPluginError::Exists(_)), "{error}");
-    assert_eq!(read(&folder, "Cargo.toml"), "precious");
+    assert_eq!(read(&directory, "Cargo.toml"), "precious");
     assert_eq!(Failure::from(error).reason, reason::FILE_FAILED);
 }
 
 #[test]
-fn names_that_cargo_or_a_cluster_would_refuse_are_refused() {
+fn invalid_plugin_names_are_refused() {
     let long = "a".repeat(NAME_PART_BYTES_MAX + 1);
     for name in ["", "../up", "a/b", "Ballot", "1st", "-a", "a-", "a_b", "fn", "std", "quorate-guest", &long]
     {
-        let error = begin(&arguments(name), Path::new("/")).expect_err(name);
+        let error = create_project(&arguments(name), Path::new("/")).expect_err(name);
         assert!(matches!(error, NewPluginError::Name(_)), "{name}: {error}");
         assert_eq!(Failure::from(error).reason, reason::INVALID_NAME);
     }
@@ -103,16 +103,16 @@ fn names_that_cargo_or_a_cluster_would_refuse_are_refused() {
 }
 
 #[test]
-fn with_a_wrong_sdk_nothing_is_made() {
-    let here = tempfile::tempdir().expect("a temporary directory");
+fn invalid_sdk_path_creates_nothing() {
+    let base_dir = tempfile::tempdir().expect("a temporary directory");
     let wrong = PluginNewArguments { sdk: Some("here".into()), ..arguments("mine") };
-    let error = begin(&wrong, here.path()).expect_err("the path is not an SDK");
+    let error = create_project(&wrong, base_dir.path()).expect_err("the path is not an SDK");
     assert!(matches!(error, NewPluginError::NotSdk(_)), "{error}");
-    assert!(!here.path().join("mine").exists());
+    assert!(!base_dir.path().join("mine").exists());
 }
 
 #[test]
-fn other_languages_need_no_clone_and_get_a_copy_of_their_sdk() {
+fn non_rust_plugins_get_sdk_copy_without_clone() {
     let sdks = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk");
     for (lang, source, sdk) in [
         (PluginLanguageArgument::C, "machine.c", "c/quorate/quorate.h"),
@@ -121,36 +121,36 @@ fn other_languages_need_no_clone_and_get_a_copy_of_their_sdk() {
         (PluginLanguageArgument::Go, "machine.go", "go/quorate/quorate.go"),
     ] {
         for (kind, example) in [(PluginKindArgument::Store, "tea"), (PluginKindArgument::Memory, "5")] {
-            let here = tempfile::tempdir().expect("a temporary directory");
+            let base_dir = tempfile::tempdir().expect("a temporary directory");
             // `loop` is a Rust keyword, but a valid name in the other languages.
-            let asked = PluginNewArguments { lang, kind, ..arguments("loop") };
-            let report = begin(&asked, here.path()).expect("the plugin is created");
+            let options = PluginNewArguments { lang, kind, ..arguments("loop") };
+            let report = create_project(&options, base_dir.path()).expect("the plugin is created");
             assert_eq!(report.source, Path::new("loop").join(source));
-            let folder = here.path().join("loop");
-            let description: toml::Table = read(&folder, "quorate.toml").parse().expect("TOML");
+            let directory = base_dir.path().join("loop");
+            let description: toml::Table = read(&directory, "quorate.toml").parse().expect("TOML");
             assert_eq!(description["plugin"]["retry_timers"].as_bool(), Some(true));
             assert_eq!(description["plugin"]["name"].as_str(), Some("loop"));
-            assert!(folder.join(source).is_file());
+            assert!(directory.join(source).is_file());
             let (_, copy) = sdk.split_once('/').expect("a language and a path");
-            assert!(read(&folder, copy) == read(&sdks, sdk), "{copy} differs from the SDK's file");
-            let readme = read(&folder, "README.md");
+            assert!(read(&directory, copy) == read(&sdks, sdk), "{copy} differs from the SDK's file");
+            let readme = read(&directory, "README.md");
             assert!(readme.contains(&format!("submit me/first {example}")), "{readme}");
             assert!(!readme.contains(NAME) && !readme.contains("SOURCE"), "{readme}");
-            let script = quorate_script::Script::parse(&read(&folder, "tests.toml")).expect("a script");
+            let script = quorate_script::Script::parse(&read(&directory, "tests.toml")).expect("a script");
             assert!(script.cases.len() > 1);
-            let named = PluginNewArguments { sdk: Some("sdk".into()), ..asked };
-            assert!(matches!(begin(&named, here.path()), Err(NewPluginError::SdkOfOther)));
+            let with_sdk = PluginNewArguments { sdk: Some("sdk".into()), ..options };
+            assert!(matches!(create_project(&with_sdk, base_dir.path()), Err(NewPluginError::SdkRequiresRust)));
         }
     }
 }
 
 #[test]
-fn a_plugin_in_go_may_have_the_name_of_a_package_of_go() {
-    let here = tempfile::tempdir().expect("a temporary directory");
+fn go_plugin_may_share_name_with_go_package() {
+    let base_dir = tempfile::tempdir().expect("a temporary directory");
     for name in ["time", "quorate"] {
-        let asked = PluginNewArguments { lang: PluginLanguageArgument::Go, ..arguments(name) };
-        begin(&asked, here.path()).expect("the plugin is created");
-        let module = read(&here.path().join(name), "go.mod");
+        let options = PluginNewArguments { lang: PluginLanguageArgument::Go, ..arguments(name) };
+        create_project(&options, base_dir.path()).expect("the plugin is created");
+        let module = read(&base_dir.path().join(name), "go.mod");
         assert!(module.lines().any(|line| line == format!("module example/{name}")), "{module}");
     }
 }
@@ -165,18 +165,18 @@ fn typed_templates_are_complete_and_include_only_their_own_tests() {
         (Python, "quorate.toml", "kind = \"typed\""),
         (Go, "go.mod", "example/seats"),
     ] {
-        let here = tempfile::tempdir().expect("a temporary directory");
+        let base_dir = tempfile::tempdir().expect("a temporary directory");
         let sdk = (lang == Rust).then(|| rust.clone());
-        let asked = PluginNewArguments { lang, typed: lang != Ts, sdk, ..arguments("seats") };
-        let report = begin(&asked, here.path()).expect("the plugin is created");
-        assert!(report.typed && here.path().join(&report.source).is_file(), "{report:?}");
-        let folder = here.path().join("seats");
-        assert!(read(&folder, manifest).contains(marker), "{lang:?}");
-        assert!(read(&folder, ".gitignore").contains("*.wasm"), "{lang:?}");
-        assert!(read(&folder, "README.md").contains("quorate dev"), "{lang:?}");
-        quorate_script::Script::parse(&read(&folder, "tests.toml")).expect("a script");
-        assert_eq!(folder.join("quorate/typed").is_dir(), lang != Rust);
-        for (path, text) in template::files(&asked, "") {
+        let options = PluginNewArguments { lang, typed: lang != Ts, sdk, ..arguments("seats") };
+        let report = create_project(&options, base_dir.path()).expect("the plugin is created");
+        assert!(report.typed && base_dir.path().join(&report.source).is_file(), "{report:?}");
+        let directory = base_dir.path().join("seats");
+        assert!(read(&directory, manifest).contains(marker), "{lang:?}");
+        assert!(read(&directory, ".gitignore").contains("*.wasm"), "{lang:?}");
+        assert!(read(&directory, "README.md").contains("quorate dev"), "{lang:?}");
+        quorate_script::Script::parse(&read(&directory, "tests.toml")).expect("a script");
+        assert_eq!(directory.join("quorate/typed").is_dir(), lang != Rust);
+        for (path, text) in template::files(&options, "") {
             let is_stray =
                 if path.starts_with("quorate/") { path.contains("_test.") } else { text.contains(NAME) };
             assert!(!is_stray, "{path}");
@@ -188,19 +188,19 @@ fn typed_templates_are_complete_and_include_only_their_own_tests() {
 fn options_without_a_typed_template_are_refused() {
     use PluginKindArgument::{Memory, Store};
     use PluginLanguageArgument::{C, Go, Js, Rust, Ts};
-    let clone = clone();
-    for (lang, typed, kind, words) in [
+    let fake_clone = fake_clone();
+    for (lang, typed, kind, expected) in [
         (C, true, Store, "no typed template for C"),
         (Js, true, Store, "use --lang ts"),
         (Go, true, Memory, "omit --kind"),
         (Ts, false, Memory, "omit --kind"),
         (Rust, true, Store, "update the clone"),
     ] {
-        let asked = PluginNewArguments { lang, typed, kind, ..arguments("seats") };
-        let failure = Failure::from(begin(&asked, clone.path()).expect_err(words)).to_string();
-        assert!(failure.contains(words), "{failure}");
-        assert!(!clone.path().join("seats").exists());
+        let options = PluginNewArguments { lang, typed, kind, ..arguments("seats") };
+        let failure = Failure::from(create_project(&options, fake_clone.path()).expect_err(expected)).to_string();
+        assert!(failure.contains(expected), "{failure}");
+        assert!(!fake_clone.path().join("seats").exists());
     }
     let dependency = PluginNewArguments { typed: true, ..arguments("serde") };
-    assert!(matches!(begin(&dependency, clone.path()), Err(NewPluginError::Name(_))));
+    assert!(matches!(create_project(&dependency, fake_clone.path()), Err(NewPluginError::Name(_))));
 }

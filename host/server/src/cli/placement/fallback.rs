@@ -32,7 +32,7 @@ pub(in crate::cli) async fn plan_drain(client: &Client, node: u64) -> Result<Dra
     let nodes = client.list_nodes().await?.nodes;
     let drained = nodes.iter().find(|known| known.id == node).ok_or_else(|| {
         Failure::new(reason::NODE_NOT_FOUND, format!("node {node} not found"))
-            .cure("list the nodes with `quorate node list`")
+            .remedy("list the nodes with `quorate node list`")
     })?;
     Ok(DrainPlan {
         moves: drain_moves(&placed_groups(client).await?, &nodes, drained),
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn the_target_runs_the_engine_of_the_group() {
+    fn drain_target_runs_engine_of_group() {
         let nodes = [(1, "new"), (2, "new"), (3, "old")]
             .map(|(id, engine)| Node { engine: engine.to_owned(), ..node(id) });
         for (execution, engine, target) in [(1, "old", 3), (0, "", 2)] {

@@ -53,7 +53,7 @@ pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<E
             format!("the selected range has the state at index {}, but no entries to replay", span.last);
         return Err(Failure::new(reason::BACKUP_POINT_NOT_COVERED, message)
             .cause("only `quorate backup run --continuous` archives every entry")
-            .cure("choose a range that `quorate backup list` shows, or read the state with --query"));
+            .remedy("choose a range that `quorate backup list` shows, or read the state with --query"));
     }
     let exit_if_unread = if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Success };
     let (options, progress, interrupted) =

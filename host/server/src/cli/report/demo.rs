@@ -4,21 +4,21 @@ use crate::cli::output::{Report, size, table, table_text};
 use quorate_demo::{COUNTER, Check, DemoReport, GroupRow};
 
 /// The mark of a check that passed.
-const HELD: &str = "✓";
+const PASSED_MARK: &str = "✓";
 
 /// The mark of a check that failed.
-const BROKEN: &str = "✗";
+const FAILED_MARK: &str = "✗";
 
 /// The footnote that explains the UNKNOWN column.
-const UNKNOWN: &str = "Unknown: commands in flight when the leader was killed. They may or may not have \
+const UNKNOWN_FOOTNOTE: &str = "Unknown: commands in flight when the leader was killed. They may or may not have \
      been applied, and are not retried.";
 
 impl Report for DemoReport {
     fn human(&self) -> String {
         let mut parts =
             vec![groups(&self.groups), leaders(self), checks(&self.checks), verdict(&self.checks)];
-        if let Some(folder) = &self.folder {
-            parts.push(format!("Node data and logs are in {}", folder.display()));
+        if let Some(directory) = &self.folder {
+            parts.push(format!("Node data and logs are in {}", directory.display()));
         }
         parts.join("\n\n")
     }
@@ -42,7 +42,7 @@ fn groups(rows: &[GroupRow]) -> String {
             &row.commands.to_string(),
             &row.rejected.to_string(),
             &row.unknown.to_string(),
-            &row.failover_ms.map_or("-".to_owned(), |pause| time_text(pause.saturating_mul(1000))),
+            &row.failover_ms.map_or("-".to_owned(), |failover_ms| time_text(failover_ms.saturating_mul(1000))),
             &row.commands_per_second.to_string(),
             &time_text(row.latency_p50_us),
             &time_text(row.latency_p99_us),
@@ -50,7 +50,7 @@ fn groups(rows: &[GroupRow]) -> String {
         ]);
     }
     let text = table_text(&table);
-    if rows.iter().all(|row| row.unknown == 0) { text } else { format!("{text}\n {UNKNOWN}") }
+    if rows.iter().all(|row| row.unknown == 0) { text } else { format!("{text}\n {UNKNOWN_FOOTNOTE}") }
 }
 
 fn leaders(report: &DemoReport) -> String {
@@ -58,9 +58,9 @@ fn leaders(report: &DemoReport) -> String {
     for leader in &report.leaders {
         let node = leader.node.map_or("?".to_owned(), |node| node.to_string());
         let killed = leader.group == COUNTER && leader.term == report.killed.term;
-        let fate =
+        let remark =
             if killed { format!("killed after {} commands", report.killed.killed_at) } else { String::new() };
-        table.add_row([leader.group, &leader.term.to_string(), &node, &leader.index.to_string(), &fate]);
+        table.add_row([leader.group, &leader.term.to_string(), &node, &leader.index.to_string(), &remark]);
     }
     table_text(&table)
 }
@@ -68,17 +68,17 @@ fn leaders(report: &DemoReport) -> String {
 fn checks(checks: &[Check]) -> String {
     let mut table = table(&["CHECKS", "FOUND"]);
     for check in checks {
-        let mark = if check.held { HELD } else { BROKEN };
+        let mark = if check.held { PASSED_MARK } else { FAILED_MARK };
         table.add_row([&format!("{mark} {}", check.claim), &check.detail]);
     }
     table_text(&table)
 }
 
 fn verdict(checks: &[Check]) -> String {
-    let all = checks.len();
+    let total = checks.len();
     match checks.iter().filter(|check| !check.held).count() {
-        0 => format!("All {all} checks passed."),
-        broken => format!("{broken} of {all} checks failed."),
+        0 => format!("All {total} checks passed."),
+        failed => format!("{failed} of {total} checks failed."),
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_report_is_a_table_and_the_checks_with_a_mark_each() {
+    fn report_shows_tables_and_marks_each_check() {
         let text = report(3, true).human();
         let expected = "
  GROUP         COMMANDS  REJECTED  UNKNOWN  FAILOVER  PER SECOND  P50     P99      SNAPSHOT
@@ -148,8 +148,8 @@ mod tests {
 All 2 checks passed.";
         assert_eq!(text, expected.trim_start_matches('\n'));
         assert!(!report(0, true).human().contains("Unknown: "));
-        let broken = report(0, false).human();
-        assert!(broken.contains("\n ✗ all are equal  3 of 3\n\n1 of 2 checks failed.\n\n"), "{broken}");
-        assert!(broken.ends_with("Node data and logs are in kept"), "{broken}");
+        let failed = report(0, false).human();
+        assert!(failed.contains("\n ✗ all are equal  3 of 3\n\n1 of 2 checks failed.\n\n"), "{failed}");
+        assert!(failed.ends_with("Node data and logs are in kept"), "{failed}");
     }
 }

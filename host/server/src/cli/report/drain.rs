@@ -51,13 +51,13 @@ impl From<&DrainMove> for MoveReport {
 
 impl DrainReport {
     /// Returns the first group whose replica stays on the node, and the reason.
-    pub(crate) fn failure(&self) -> Option<(&str, &Failure)> {
-        self.moves.iter().find_map(|one| Some((one.group.as_str(), one.error.as_ref()?)))
+    pub(crate) fn first_failure(&self) -> Option<(&str, &Failure)> {
+        self.moves.iter().find_map(|entry| Some((entry.group.as_str(), entry.error.as_ref()?)))
     }
 
     /// Returns the number of replicas that remain on the node, or would remain in a dry run.
-    pub(crate) fn left(&self) -> usize {
-        self.moves.iter().filter(|one| one.error.is_some()).count()
+    pub(crate) fn remaining(&self) -> usize {
+        self.moves.iter().filter(|entry| entry.error.is_some()).count()
     }
 }
 
@@ -66,29 +66,29 @@ impl Report for DrainReport {
         let mut text = String::new();
         if !self.moves.is_empty() {
             let mut table = table(&["GROUP", "ROLE", "TO", "RESULT"]);
-            for one in &self.moves {
-                let result = match &one.error {
+            for entry in &self.moves {
+                let result = match &entry.error {
                     Some(error) => error.message.as_str(),
-                    None if one.to_node.is_none() && self.dry_run => "would be removed",
-                    None if one.to_node.is_none() => "removed",
+                    None if entry.to_node.is_none() && self.dry_run => "would be removed",
+                    None if entry.to_node.is_none() => "removed",
                     None if self.dry_run => "would be moved",
                     None => "moved",
                 };
-                let to = one.to_node.map_or_else(|| "-".to_owned(), |node| node.to_string());
-                table.add_row([one.group.as_str(), one.role, &to, result]);
+                let to = entry.to_node.map_or_else(|| "-".to_owned(), |node| node.to_string());
+                table.add_row([entry.group.as_str(), entry.role, &to, result]);
             }
             let _ = writeln!(text, "{}\n", table_text(&table));
         }
         let node = self.node;
-        let _ = match (self.left(), self.dry_run) {
+        let _ = match (self.remaining(), self.dry_run) {
             (0, true) => write!(text, "node {node} would be empty"),
             (0, false) => write!(
                 text,
                 "node {node} is empty and can be stopped; remove it permanently with `quorate node \
                  remove {node}`, or allow new replicas on it with `quorate node activate {node}`"
             ),
-            (left, true) => write!(text, "node {node} would still hold {left}"),
-            (left, false) => write!(text, "node {node} still holds {left}, and accepts no new replicas"),
+            (remaining, true) => write!(text, "node {node} would still hold {remaining}"),
+            (remaining, false) => write!(text, "node {node} still holds {remaining}, and accepts no new replicas"),
         };
         text
     }

@@ -129,13 +129,13 @@ impl TenantQuotaArguments {
         let usage = |message: String| Failure::new(reason::INVALID_ARGUMENT, message).exit(Exit::Usage);
         if requested.is_empty() && self.remove.is_empty() {
             let name = &self.name;
-            return Err(usage(format!("no quota is named for tenant {name}")).cure(format!(
+            return Err(usage(format!("no quota is named for tenant {name}")).remedy(format!(
                 "show the quotas with `quorate tenant describe {name}`, or remove all with `--weight 100` alone"
             )));
         }
         if let Some(conflicting) = self.remove.iter().find(|name| requested.contains_key(*name)) {
             return Err(usage(format!("the quota {conflicting} is both set and removed"))
-                .cure("omit one of the two options"));
+                .remedy("omit one of the two options"));
         }
         Ok(requested)
     }

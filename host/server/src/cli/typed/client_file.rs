@@ -34,11 +34,11 @@ pub(crate) struct ClientFile {
 impl ClientFile {
     /// Derives the language, the package and the name of a Java class from `path`.
     pub(crate) fn new(path: &Path) -> Result<Self, Failure> {
-        Self::with(path, None, None, None)
+        Self::with_options(path, None, None, None)
     }
 
     /// Like [`Self::new`], but derives only the settings that are `None`.
-    pub(super) fn with(
+    pub(super) fn with_options(
         path: &Path,
         language: Option<Language>,
         name: Option<String>,
@@ -46,15 +46,15 @@ impl ClientFile {
     ) -> Result<Self, Failure> {
         let language = language.or_else(|| path.extension()?.to_str()?.parse().ok()).ok_or_else(|| {
             usage(format!("cannot determine the language of {}", path.display()))
-                .cure("use a file name that ends with .rs, .ts, .py, .go or .java")
+                .remedy("use a file name that ends with .rs, .ts, .py, .go or .java")
         })?;
-        let path = path::absolute(path).map_err(|error| unwritable(path, &error))?;
+        let path = path::absolute(path).map_err(|error| write_failure(path, &error))?;
         let name = name.or_else(|| (language == Language::Java).then(|| client_name(&file_name(&path))));
         if let Some(name) =
             name.as_ref().filter(|name| language == Language::Java && **name != file_name(&path))
         {
             return Err(usage(format!("the Java class {name} must be in a file named {name}.java"))
-                .cure("rename the file"));
+                .remedy("rename the file"));
         }
         let package = package.or_else(|| package_of(&path, language));
         let file = Self { path, language, name, package };
@@ -74,7 +74,7 @@ impl ClientFile {
     pub(crate) fn write(&self, description: &Description, plugin_name: &str) -> Result<bool, Failure> {
         let source = self.source(description, plugin_name)?;
         let path = self.path.canonicalize().unwrap_or_else(|_| self.path.clone());
-        let current = read_start(&path, source.len() + 1).map_err(|error| unwritable(&path, &error))?;
+        let current = read_prefix(&path, source.len() + 1).map_err(|error| write_failure(&path, &error))?;
         if current == source.as_bytes() {
             return Ok(false);
         }
@@ -84,9 +84,9 @@ impl ClientFile {
                 format!("refusing to overwrite {}", path.display()),
             )
             .cause("the file is not a generated client")
-            .cure("delete the file, or choose another name"));
+            .remedy("delete the file, or choose another name"));
         }
-        replace(&path, &source).map_err(|error| unwritable(&path, &error))?;
+        replace(&path, &source).map_err(|error| write_failure(&path, &error))?;
         Ok(true)
     }
 }
@@ -107,7 +107,7 @@ pub(super) fn source(
         None => named(client_name(plugin_name)).or_else(|_| named(client_name(plugin_name) + "Client")),
     }
     .map_err(|problem| {
-        usage(problem).cure("change --name or --package, or the path from which they are derived")
+        usage(problem).remedy("change --name or --package, or the path from which they are derived")
     })
 }
 
@@ -140,7 +140,7 @@ fn package_of(path: &Path, language: Language) -> Option<String> {
 fn go_package(directory: &Path) -> Option<String> {
     let files = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let packages = files.filter(|file| file.extension() == Some(OsStr::new("go"))).filter_map(|file| {
-        let start = read_start(&file, GO_PREAMBLE_BYTES_MAX).ok()?;
+        let start = read_prefix(&file, GO_PREAMBLE_BYTES_MAX).ok()?;
         let start = String::from_utf8_lossy(&start);
         let mut lines =
             start.trim_start_matches('\u{feff}').lines().take_while(|line| *line != "//go:build ignore");
@@ -151,7 +151,7 @@ fn go_package(directory: &Path) -> Option<String> {
 }
 
 /// Reads at most `bytes_max` of a regular file. A missing file counts as empty.
-fn read_start(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+fn read_prefix(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     if path.is_file() {
         File::open(path)?.take(bytes_max as u64).read_to_end(&mut start)?;
@@ -171,7 +171,7 @@ fn replace(path: &Path, source: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn unwritable(path: &Path, error: &io::Error) -> Failure {
+fn write_failure(path: &Path, error: &io::Error) -> Failure {
     Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", path.display()))
-        .cure("specify a file in a writable directory")
+        .remedy("specify a file in a writable directory")
 }

@@ -61,7 +61,7 @@ pub(crate) fn component(source: &str, component: &[u8]) -> Result<Description, F
         .map_err(|fault| {
             Failure::new(reason::PLUGIN_DOES_NOT_RUN, format!("failed to run {source}"))
                 .cause(printable(&fault.to_string()))
-                .cure("examine the component with `quorate plugin check`")
+                .remedy("examine the component with `quorate plugin check`")
         })?;
     match call.outcome {
         ports::Outcome::Reply(json) => parse(source, &json),
@@ -80,22 +80,22 @@ pub(crate) fn component(source: &str, component: &[u8]) -> Result<Description, F
 /// Parses a plugin's reply to `$describe`.
 pub(crate) fn parse(source: &str, json: &[u8]) -> Result<Description, Failure> {
     Description::parse(json).map_err(|error| match error {
-        ParseError::NotADescription(why) => untyped(source, "returned no description", &why),
-        ParseError::Invalid(why) => invalid(source, why),
+        ParseError::NotADescription(reason) => untyped(source, "returned no description", &reason),
+        ParseError::Invalid(reason) => invalid(source, reason),
     })
 }
 
 pub(super) fn invalid(source: &str, cause: String) -> Failure {
     Failure::new(reason::DESCRIPTION_INVALID, format!("failed to read the description of {source}"))
         .cause(cause)
-        .cure("see docs/reference/typed.md for the format")
+        .remedy("see docs/reference/typed.md for the format")
 }
 
 fn untyped(source: &str, outcome: &str, text: &str) -> Failure {
     let text: String = text.chars().take(QUOTED_CHARS_MAX).collect();
     Failure::new(reason::PLUGIN_NOT_TYPED, format!("the plugin of {source} is not typed"))
         .cause(format!("the query `$describe` {outcome}: {}", printable(&text)))
-        .cure("use `quorate submit` and `quorate query`, or create a typed plugin with `quorate plugin new --typed`")
+        .remedy("use `quorate submit` and `quorate query`, or create a typed plugin with `quorate plugin new --typed`")
 }
 
 /// Returns the failure for a trapped `$describe`, which has two possible causes: an untyped plugin may trap
@@ -103,5 +103,5 @@ fn untyped(source: &str, outcome: &str, text: &str) -> Failure {
 fn trapped(source: &str, text: &str) -> Failure {
     let message = format!("the plugin of {source} is not typed, or failed to describe itself");
     Failure { message, ..untyped(source, "trapped", text) }
-        .cure("for a typed plugin, check its log and its limits; otherwise use `quorate submit` and `quorate query`")
+        .remedy("for a typed plugin, check its log and its limits; otherwise use `quorate submit` and `quorate query`")
 }

@@ -76,7 +76,7 @@ pub(crate) async fn run(command: &ClientCommand, output: Output) -> Result<(), F
     let ClientCommand::Generate(arguments) = command;
     let (name, package) = (arguments.name.clone(), arguments.package.clone());
     if let Some(out) = arguments.out.as_deref().filter(|out| *out != "-") {
-        let file = ClientFile::with(out, arguments.lang, name, package)?;
+        let file = ClientFile::with_options(out, arguments.lang, name, package)?;
         let (description, plugin_name) = load(arguments).await?;
         let changed = file.write(&description, &plugin_name)?;
         return output.print(&Generated::File { file: out.display().to_string(), changed });
@@ -112,6 +112,6 @@ fn read(file: &Path) -> Result<Description, Failure> {
         let cause =
             if lines::is_utf_16(&bytes) { "the file is UTF-16".to_owned() } else { error.to_string() };
         describe::invalid(&source, cause)
-            .cure("specify a component, or the output of `quorate call GROUP --output json` saved as UTF-8")
+            .remedy("specify a component, or the output of `quorate call GROUP --output json` saved as UTF-8")
     })
 }

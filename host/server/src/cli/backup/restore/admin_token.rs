@@ -44,9 +44,9 @@ impl AdminToken {
         let (name, role) = (TOKEN_NAME.to_owned(), TokenRole::Admin.into());
         let request = CreateTokenRequest { name, role, ..CreateTokenRequest::default() };
         let created = server::client(cluster, ClientConfig::default())?.create_token(request).await?;
-        file.keep(&created.text).map_err(|error| {
+        file.save(&created.text).map_err(|error| {
             Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", path.display()))
-                .cure(format!("revoke the token named {TOKEN_NAME}, and repeat the command"))
+                .remedy(format!("revoke the token named {TOKEN_NAME}, and repeat the command"))
         })?;
         Ok(Some(path))
     }
