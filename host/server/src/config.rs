@@ -37,7 +37,7 @@ use toml::Spanned;
 /// The maximum size of a configuration file.
 pub const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
 /// The maximum number of initial nodes, all of which become voters of the catalog.
-pub const FOUNDING_NODES_MAX: usize = 7;
+pub const INITIAL_NODES_MAX: usize = 7;
 const MILLION: u32 = 1_000_000;
 /// The default port that a node listens on.
 pub const PORT_DEFAULT: u16 = 7300;
@@ -68,7 +68,7 @@ impl Config {
     /// # Errors
     /// If the file cannot be read or is not TOML, or has an unknown key or an invalid value.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        ConfigSource::of_process(Some(path.to_owned()))?.load()
+        ConfigSource::from_process(Some(path.to_owned()))?.load()
     }
 
     /// Parses the text of a configuration file, ignoring the environment and which keys are explicit. `path`
@@ -90,18 +90,18 @@ struct Source<'a> {
     environment: &'a Environment,
 }
 
-fn own_address_of(founders: &BTreeMap<NodeId, String>, own: NodeId) -> String {
-    founders.get(&own).cloned().unwrap_or_default()
+fn own_address_of(initial_nodes: &BTreeMap<NodeId, String>, own_id: NodeId) -> String {
+    initial_nodes.get(&own_id).cloned().unwrap_or_default()
 }
 
 impl Source<'_> {
-    fn error(&self, span: Range<usize>, why: String) -> ConfigError {
+    fn error(&self, span: Range<usize>, reason: String) -> ConfigError {
         match (self.environment.variable_at(&span, self.text.len()), self.path) {
-            (Some(name), _) => ConfigError::Variable { name, why },
+            (Some(name), _) => ConfigError::Variable { name, reason },
             (None, Some(path)) => {
-                ConfigError::At { path: path.to_owned(), place: SourceLocation::of(self.text, span), why }
+                ConfigError::InFile { path: path.to_owned(), location: SourceLocation::new(self.text, span), reason }
             }
-            (None, None) => ConfigError::Incomplete { why },
+            (None, None) => ConfigError::Incomplete { reason },
         }
     }
 
@@ -109,85 +109,85 @@ impl Source<'_> {
         self.environment.variable_at(span, self.text.len()).is_some()
     }
 
-    fn refuse<T>(&self, value: &Spanned<T>, why: impl Into<String>) -> ConfigError {
-        self.error(value.span(), why.into())
+    fn invalid<T>(&self, value: &Spanned<T>, reason: impl Into<String>) -> ConfigError {
+        self.error(value.span(), reason.into())
     }
 
     /// Validates a node ID, which must be at least 1.
     fn node_id(&self, key: &str, number: &Spanned<u64>) -> Result<NodeId, ConfigError> {
         match *number.get_ref() {
-            0 => Err(self.refuse(number, format!("{key} is 0, but must be 1 to {}", u64::MAX))),
+            0 => Err(self.invalid(number, format!("{key} is 0, but must be 1 to {}", u64::MAX))),
             number => Ok(NodeId(number)),
         }
     }
 
     fn config(&self, file: &ConfigFile) -> Result<Config, ConfigError> {
         let cluster = self.cluster(&file.cluster)?;
-        let own = self.own_id(&file.node)?;
-        let mut founders = self.founders(&file.nodes)?;
+        let own_id = self.own_id(&file.node)?;
+        let mut initial_nodes = self.initial_nodes(&file.nodes)?;
         let advertised = match &file.advertise {
-            Some(advertise) => Some(self.reachable("advertise", advertise)?),
+            Some(advertise) => Some(self.reachable_address("advertise", advertise)?),
             None => None,
         };
-        let Some(own_address) = founders.get(&own).or(advertised.as_ref()).cloned() else {
-            let why = format!(
-                "node {own} is not among [[nodes]]: add an entry with id = {own} to bootstrap a new \
+        let Some(own_address) = initial_nodes.get(&own_id).or(advertised.as_ref()).cloned() else {
+            let reason = format!(
+                "node {own_id} is not among [[nodes]]: add an entry with id = {own_id} to bootstrap a new \
                  cluster, or set `advertise` to join an existing one"
             );
-            return Err(self.refuse(&file.node, why));
+            return Err(self.invalid(&file.node, reason));
         };
         if let (false, Some((other, _))) =
-            (founders.contains_key(&own), founders.iter().find(|(_, known)| **known == own_address))
+            (initial_nodes.contains_key(&own_id), initial_nodes.iter().find(|(_, known)| **known == own_address))
         {
-            let why = format!("advertise {own_address:?} is the address of node {other}");
-            return Err(self.refuse(&file.node, why));
+            let reason = format!("advertise {own_address:?} is the address of node {other}");
+            return Err(self.invalid(&file.node, reason));
         }
         let listen = match &file.listen {
             Some(listen) => self.address("listen", listen)?,
             None => own_address,
         };
-        let address = advertised.unwrap_or_else(|| own_address_of(&founders, own));
-        if let Some(founder) = founders.get_mut(&own) {
-            founder.clone_from(&address);
+        let address = advertised.unwrap_or_else(|| own_address_of(&initial_nodes, own_id));
+        if let Some(initial_address) = initial_nodes.get_mut(&own_id) {
+            initial_address.clone_from(&address);
         }
-        let folder = self.folder(&file.folder)?;
-        let mut node = NodeConfig::new(&cluster, own, folder, founders.into_iter().collect());
+        let directory = self.directory(&file.folder)?;
+        let mut node = NodeConfig::new(&cluster, own_id, directory, initial_nodes.into_iter().collect());
         node.address = address;
         node.is_ordinal = file.node.get_ref().is_str();
         self.http(&file.http, &mut node)?;
         node.tls = file.tls.as_ref().map(|section| self.tls(section, &node.cluster)).transpose()?;
         self.traces(&file.traces, &mut node)?;
         self.placement(&file.placement, &mut node)?;
-        self.sections(file, &mut node)?;
+        self.apply_sections(file, &mut node)?;
         Ok(Config { node, listen })
     }
 
     fn http(&self, section: &HttpSection, node: &mut NodeConfig) -> Result<(), ConfigError> {
         if let Some(advertise) = &section.advertise {
-            node.http_address = self.reachable("advertise", advertise)?;
+            node.http_address = self.reachable_address("advertise", advertise)?;
             // Redirected clients use this host name, so it must be allowed.
             node.http_hosts.extend(node.http_address.rsplit_once(':').map(|(host, _)| host.to_owned()));
         }
         for host in &section.hosts {
             if host.get_ref().is_empty() || host.get_ref().contains(['/', ':']) {
-                let why = format!(
+                let reason = format!(
                     "invalid hosts entry {:?}: expected a name without scheme and port",
                     host.get_ref()
                 );
-                return Err(self.refuse(host, why));
+                return Err(self.invalid(host, reason));
             }
             node.http_hosts.push(host.get_ref().clone());
         }
         for origin in &section.origins {
-            let refuse =
-                |why| self.refuse(origin, format!("invalid origins entry {:?}: {why}", origin.get_ref()));
-            node.http_origins.push(parse_origin(origin.get_ref()).map_err(refuse)?);
+            let invalid =
+                |reason| self.invalid(origin, format!("invalid origins entry {:?}: {reason}", origin.get_ref()));
+            node.http_origins.push(parse_origin(origin.get_ref()).map_err(invalid)?);
         }
         for proxy in &section.trusted_proxies {
             let text = proxy.get_ref();
             let network = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-            let why = || format!("invalid trusted_proxies entry {text:?}: not an IP address or a CIDR range");
-            node.http_trusted_proxies.push(network.map_err(|_| self.refuse(proxy, why()))?);
+            let reason = || format!("invalid trusted_proxies entry {text:?}: not an IP address or a CIDR range");
+            node.http_trusted_proxies.push(network.map_err(|_| self.invalid(proxy, reason()))?);
         }
         Ok(())
     }
@@ -197,26 +197,26 @@ impl Source<'_> {
             plain
                 .get_ref()
                 .parse::<Plain>()
-                .map_err(|error| self.refuse(plain, format!("plain is {:?}: {error}", plain.get_ref())))
+                .map_err(|error| self.invalid(plain, format!("plain is {:?}: {error}", plain.get_ref())))
         });
         let files = [&section.public_certificate, &section.public_certificate_key]
             .map(|file| file.as_ref().filter(|file| !file.get_ref().as_os_str().is_empty()));
         let public = match files {
             [Some(certificate), Some(key)] => {
-                Some(PublicCertificate { certificate: self.beside(certificate), key: self.beside(key) })
+                Some(PublicCertificate { certificate: self.resolve_path(certificate), key: self.resolve_path(key) })
             }
             [Some(only), None] | [None, Some(only)] => {
                 return Err(
-                    self.refuse(only, "public_certificate and public_certificate_key must be set together")
+                    self.invalid(only, "public_certificate and public_certificate_key must be set together")
                 );
             }
             [None, None] => None,
         };
         Ok(TlsSettings {
             cluster: cluster.to_owned(),
-            certificate: self.beside(&section.certificate),
-            key: self.beside(&section.key),
-            authorities: self.beside(&section.authorities),
+            certificate: self.resolve_path(&section.certificate),
+            key: self.resolve_path(&section.key),
+            authorities: self.resolve_path(&section.authorities),
             plain: plain.transpose()?.unwrap_or_default(),
             public,
         })
@@ -224,7 +224,7 @@ impl Source<'_> {
 
     /// Resolves a relative path against the file's directory, or against the working directory if a variable
     /// sets it.
-    fn beside(&self, path: &Spanned<PathBuf>) -> PathBuf {
+    fn resolve_path(&self, path: &Spanned<PathBuf>) -> PathBuf {
         let file = self.path.filter(|_| !self.is_from_variable(&path.span()));
         file.and_then(Path::parent).unwrap_or(Path::new("")).join(path.get_ref())
     }
@@ -234,18 +234,18 @@ impl Source<'_> {
             section.collector.as_ref().filter(|collector| !collector.get_ref().is_empty())
         {
             let Some(address) = collector.get_ref().strip_prefix("http://") else {
-                let why = format!("collector is {:?}, but must begin with http://", collector.get_ref());
-                return Err(self.refuse(collector, why));
+                let reason = format!("collector is {:?}, but must begin with http://", collector.get_ref());
+                return Err(self.invalid(collector, reason));
             };
             let address = Spanned::new(collector.span(), address.to_owned());
-            node.traces_collector = Some(format!("http://{}", self.reachable("collector", &address)?));
+            node.traces_collector = Some(format!("http://{}", self.reachable_address("collector", &address)?));
         }
-        if let Some(begun) = &section.begun_per_million {
-            if *begun.get_ref() > MILLION {
-                let why = format!("begun_per_million is {}, but must be 0 to {MILLION}", begun.get_ref());
-                return Err(self.refuse(begun, why));
+        if let Some(sampling_rate) = &section.begun_per_million {
+            if *sampling_rate.get_ref() > MILLION {
+                let reason = format!("begun_per_million is {}, but must be 0 to {MILLION}", sampling_rate.get_ref());
+                return Err(self.invalid(sampling_rate, reason));
             }
-            node.trace_samples_per_million = *begun.get_ref();
+            node.trace_samples_per_million = *sampling_rate.get_ref();
         }
         Ok(())
     }
@@ -255,69 +255,69 @@ impl Source<'_> {
         // A cluster name follows the same rules as one component of a group name.
         match format!("{name}/x").parse::<GroupName>() {
             Ok(_) => Ok(name.clone()),
-            Err(error) => Err(self.refuse(cluster, format!("cluster: {error}"))),
+            Err(error) => Err(self.invalid(cluster, format!("cluster: {error}"))),
         }
     }
 
-    fn folder(&self, folder: &Spanned<PathBuf>) -> Result<PathBuf, ConfigError> {
-        if folder.get_ref().as_os_str().is_empty() {
+    fn directory(&self, directory: &Spanned<PathBuf>) -> Result<PathBuf, ConfigError> {
+        if directory.get_ref().as_os_str().is_empty() {
             return Err(
-                self.refuse(folder, "folder is empty: set it to the path of this node's data directory")
+                self.invalid(directory, "folder is empty: set it to the path of this node's data directory")
             );
         }
-        Ok(self.beside(folder))
+        Ok(self.resolve_path(directory))
     }
 
-    fn founders(&self, nodes: &Spanned<Vec<NodeEntry>>) -> Result<BTreeMap<NodeId, String>, ConfigError> {
+    fn initial_nodes(&self, nodes: &Spanned<Vec<NodeEntry>>) -> Result<BTreeMap<NodeId, String>, ConfigError> {
         let entries = nodes.get_ref();
-        if entries.is_empty() || entries.len() > FOUNDING_NODES_MAX {
-            let why = format!(
-                "found {} [[nodes]] entries, but there must be 1 to {FOUNDING_NODES_MAX}",
+        if entries.is_empty() || entries.len() > INITIAL_NODES_MAX {
+            let reason = format!(
+                "found {} [[nodes]] entries, but there must be 1 to {INITIAL_NODES_MAX}",
                 entries.len()
             );
-            return Err(self.refuse(nodes, why));
+            return Err(self.invalid(nodes, reason));
         }
-        let mut founders = BTreeMap::new();
+        let mut initial_nodes = BTreeMap::new();
         for entry in entries {
             let id = self.node_id("id", &entry.id)?;
-            let address = self.reachable("address", &entry.address)?;
-            if let Some((other, _)) = founders.iter().find(|(_, known)| **known == address) {
-                let why = format!("{address} is already the address of node {other}");
-                return Err(self.refuse(&entry.address, why));
+            let address = self.reachable_address("address", &entry.address)?;
+            if let Some((other, _)) = initial_nodes.iter().find(|(_, known)| **known == address) {
+                let reason = format!("{address} is already the address of node {other}");
+                return Err(self.invalid(&entry.address, reason));
             }
-            if founders.insert(id, address).is_some() {
-                return Err(self.refuse(&entry.id, format!("duplicate id {id} in [[nodes]]")));
+            if initial_nodes.insert(id, address).is_some() {
+                return Err(self.invalid(&entry.id, format!("duplicate id {id} in [[nodes]]")));
             }
         }
-        Ok(founders)
+        Ok(initial_nodes)
     }
 
     /// Validates the syntax `host:port`, without a DNS lookup.
     fn address(&self, key: &str, address: &Spanned<String>) -> Result<String, ConfigError> {
         let text = address.get_ref();
-        let fits = text.rsplit_once(':').is_some_and(|(host, port)| {
-            let host_fits = match host.strip_prefix('[') {
+        let is_valid = text.rsplit_once(':').is_some_and(|(host, port)| {
+            let is_host_valid = match host.strip_prefix('[') {
                 Some(rest) => rest.ends_with(']') && (text.as_str(), 0).to_socket_addrs().is_err(),
                 None => !host.contains(':'),
             };
             !host.is_empty()
-                && host_fits
+                && is_host_valid
                 && !text.contains(|character: char| character.is_whitespace() || character == '/')
                 && port.parse::<u16>().is_ok()
         });
-        if fits {
+        if is_valid {
             return Ok(text.clone());
         }
-        let why = format!("{key} {text:?} is not of the form host:port, such as 127.0.0.1:{PORT_DEFAULT}");
-        Err(self.refuse(address, why))
+        let reason = format!("{key} {text:?} is not of the form host:port, such as 127.0.0.1:{PORT_DEFAULT}");
+        Err(self.invalid(address, reason))
     }
 
     /// Validates an address that others connect to, which excludes port 0 and wildcard addresses.
-    fn reachable(&self, key: &str, address: &Spanned<String>) -> Result<String, ConfigError> {
+    fn reachable_address(&self, key: &str, address: &Spanned<String>) -> Result<String, ConfigError> {
         let text = self.address(key, address)?;
         if text.ends_with(":0") || text.starts_with("0.0.0.0:") || text.starts_with("[::]:") {
-            let why = format!("{key} {text:?} is not a reachable address: specify this node's own address");
-            return Err(self.refuse(address, why));
+            let reason = format!("{key} {text:?} is not a reachable address: specify this node's own address");
+            return Err(self.invalid(address, reason));
         }
         Ok(text)
     }

@@ -2,19 +2,19 @@
 
 use crate::config::SourceLocation;
 
-const PLAIN: [char; 2] = ['"', '\''];
+const STRAIGHT_QUOTES: [char; 2] = ['"', '\''];
 /// The characters that word processors substitute for straight quotes.
-const TYPOGRAPHIC: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
+const TYPOGRAPHIC_QUOTES: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
 
 /// Strips the surrounding quotes, which are often copied along from a script or an email.
 pub(crate) fn unquoted(text: &str) -> &str {
-    text.trim_matches(|letter: char| PLAIN.contains(&letter) || TYPOGRAPHIC.contains(&letter))
+    text.trim_matches(|character: char| STRAIGHT_QUOTES.contains(&character) || TYPOGRAPHIC_QUOTES.contains(&character))
 }
 
 /// Returns a remedy if the line of a TOML error uses typographic quotes as delimiters.
 pub(crate) fn quotes_remedy(text: &str, error: &toml::de::Error) -> Option<&'static str> {
-    let line = SourceLocation::of(text, error.span()?).text;
+    let line = SourceLocation::new(text, error.span()?).text;
     // Skip every second part: it is inside straight quotes, where any character is allowed.
-    let is_mistaken = line.split('"').step_by(2).any(|part| part.contains(TYPOGRAPHIC));
-    is_mistaken.then_some("typographic quotes are not valid; use straight quotes (\")")
+    let has_typographic_quotes = line.split('"').step_by(2).any(|part| part.contains(TYPOGRAPHIC_QUOTES));
+    has_typographic_quotes.then_some("typographic quotes are not valid; use straight quotes (\")")
 }

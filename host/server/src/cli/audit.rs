@@ -82,7 +82,7 @@ async fn refusals(
     let nodes = client.list_nodes().await?.nodes;
     let requests = nodes.iter().map(|node| async move {
         let (tenant, count) = (arguments.tenant.as_deref(), Some(arguments.count));
-        (node.id, server::answer(node, client.refusals_at(&node.address, tenant, count)).await)
+        (node.id, server::call_with_timeout(node, client.refusals_at(&node.address, tenant, count)).await)
     });
     Ok(join_all(requests).await)
 }

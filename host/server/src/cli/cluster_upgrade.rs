@@ -53,7 +53,7 @@ struct NodeVersion {
 }
 
 async fn fetch_version(client: &Client, node: Node) -> NodeVersion {
-    let status = server::answer(&node, client.node_status_at(&node.address)).await;
+    let status = server::call_with_timeout(&node, client.node_status_at(&node.address)).await;
     let unknown = NodeVersion { node: node.id, address: node.address, ..NodeVersion::default() };
     match status {
         Err(error) => NodeVersion { error: Some(error), ..unknown },

@@ -224,7 +224,7 @@ async fn resolve_leaders(client: &Client, groups: &mut [Group], nodes: &[Node], 
     let member_nodes: HashSet<u64> =
         leaderless.flat_map(|group| &group.members).map(|member| member.node).collect();
     let requests = nodes.iter().filter(|node| member_nodes.contains(&node.id)).map(|node| async move {
-        let listed = server::answer(node, client.list_groups_at(&node.address, tenant)).await;
+        let listed = server::call_with_timeout(node, client.list_groups_at(&node.address, tenant)).await;
         let led = listed.unwrap_or_default().into_iter().filter(|group| group.leader_node == node.id);
         led.map(|group| (group.id, node.id)).collect::<Vec<_>>()
     });
@@ -272,7 +272,7 @@ pub(super) async fn fetch_details(client: &Client, name: &str) -> Result<GroupDe
         let node = nodes.get(node);
         async move {
             let node = node?;
-            let answer = server::answer(node, client.describe_group_at(&node.address, name)).await.ok()?;
+            let answer = server::call_with_timeout(node, client.describe_group_at(&node.address, name)).await.ok()?;
             let is_leader = answer.group.is_some_and(|group| group.leader_node == node.id);
             Some((answer.replica?, is_leader))
         }

@@ -110,7 +110,7 @@ async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit,
     let requests = nodes.into_iter().map(|node| {
         let client = &client;
         async move {
-            match server::answer(&node, client.node_status_at(&node.address)).await {
+            match server::call_with_timeout(&node, client.node_status_at(&node.address)).await {
                 Ok(status) => NodeReport::from(status),
                 Err(error) => NodeReport::Silent { id: node.id, address: node.address, error },
             }

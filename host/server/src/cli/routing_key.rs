@@ -34,7 +34,7 @@ pub(super) enum LineKeys {
 }
 
 impl LineKeys {
-    pub(super) fn of(&self, line: &Bytes) -> Result<Option<Bytes>, Failure> {
+    pub(super) fn key_for(&self, line: &Bytes) -> Result<Option<Bytes>, Failure> {
         match self {
             Self::Same(key) => Ok(key.clone()),
             Self::Word(number) => {

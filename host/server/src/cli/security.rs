@@ -144,7 +144,7 @@ async fn wait_for_step(client: &Client, step: SecurityStep) -> Result<SecurityRe
 async fn fetch_report(client: &Client) -> Result<SecurityReport, Failure> {
     let nodes = client.list_nodes().await?.nodes;
     let requests = nodes.iter().map(|node| async move {
-        let answer = server::answer(node, client.security_at(&node.address)).await;
+        let answer = server::call_with_timeout(node, client.security_at(&node.address)).await;
         NodeSecurity::new(node.id, answer)
     });
     Ok(SecurityReport { nodes: join_all(requests).await, waits_for: Vec::new() })

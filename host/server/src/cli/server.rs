@@ -25,16 +25,16 @@ const TOKEN_BYTES_MAX: usize = 4096;
 
 /// Returns the server addresses from the command line, or else from the environment, or else the local
 /// default.
-fn addresses(named: &[String], variable: Option<&str>) -> Vec<String> {
+fn addresses(from_arguments: &[String], variable: Option<&str>) -> Vec<String> {
     let split = |text: &str| -> Vec<String> {
         text.split(',').map(str::trim).filter(|address| !address.is_empty()).map(str::to_owned).collect()
     };
-    let named: Vec<String> = named.iter().flat_map(|text| split(text)).collect();
-    if !named.is_empty() {
-        return named;
+    let from_arguments: Vec<String> = from_arguments.iter().flat_map(|text| split(text)).collect();
+    if !from_arguments.is_empty() {
+        return from_arguments;
     }
-    let of_variable = variable.map(split).unwrap_or_default();
-    if of_variable.is_empty() { vec![format!("127.0.0.1:{PORT_DEFAULT}")] } else { of_variable }
+    let from_variable = variable.map(split).unwrap_or_default();
+    if from_variable.is_empty() { vec![format!("127.0.0.1:{PORT_DEFAULT}")] } else { from_variable }
 }
 
 /// Creates a client for the cluster that the arguments specify. The client connects on first use.
@@ -61,7 +61,7 @@ pub(super) fn client(arguments: &ServerArguments, config: ClientConfig) -> Resul
 /// Reads the token from `file`, or else from the environment. There is no option for the token itself,
 /// because every user of the machine can see a command line.
 fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>, Failure> {
-    let (text, from) = match (file, variable) {
+    let (text, source) = match (file, variable) {
         (Some(file), _) => (lines::read_text(file, TOKEN_BYTES_MAX)?, file.display().to_string()),
         (None, Some(variable)) if !variable.trim().is_empty() => (variable, TOKEN_VARIABLE.to_owned()),
         (None, _) => return Ok(None),
@@ -70,7 +70,7 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
     // A node ignores a credential that is not a Quorate token, and would treat the caller as unauthenticated.
     // The message omits the text, which may be some other secret.
     if !TokenText::is_meant(token) {
-        return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{from} does not contain a token"))
+        return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{source} does not contain a token"))
             .cause("a token must start with `quorate_`")
             .remedy(
                 "use the token printed by `quorate token create`, or the file written by its --out \
@@ -82,21 +82,21 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
 }
 
 /// The timeout for each node's response when a command queries several nodes.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The shorter response timeout for a node that is already reported as unreachable.
-const ANSWER_TIMEOUT_OF_MISSED: Duration = Duration::from_millis(300);
+const UNREACHABLE_NODE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Awaits `call` to one of several nodes with a timeout, so that an unresponsive node does not delay the
 /// output of the others.
-pub(super) async fn answer<T>(
+pub(super) async fn call_with_timeout<T>(
     node: &Node,
     call: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, Failure> {
-    let patience = if node.reachable { ANSWER_TIMEOUT } else { ANSWER_TIMEOUT_OF_MISSED };
-    match timeout(patience, call).await {
-        Ok(answer) => answer.map_err(Failure::from),
+    let limit = if node.reachable { NODE_TIMEOUT } else { UNREACHABLE_NODE_TIMEOUT };
+    match timeout(limit, call).await {
+        Ok(result) => result.map_err(Failure::from),
         Err(_) => {
-            let message = format!("the node at {} did not answer within {patience:?}", node.address);
+            let message = format!("the node at {} did not answer within {limit:?}", node.address);
             Err(Failure::new(reason::UNREACHABLE, message)
                 .remedy("check that a node is running at that address"))
         }
@@ -126,22 +126,22 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_a_token_goes_before_the_environment() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let file = folder.path().join("token");
+    fn token_file_overrides_environment() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let file = directory.path().join("token");
         std::fs::write(&file, "quorate_1\n").expect("written");
         let variable = || Some("quorate_2".to_owned());
         assert_eq!(token(Some(&file), variable()), Ok(Some("quorate_1".to_owned())));
         assert_eq!(token(None, variable()), Ok(Some("quorate_2".to_owned())));
         assert_eq!((token(None, Some(String::new())), token(None, None)), (Ok(None), Ok(None)));
-        let missing = token(Some(&folder.path().join("missing")), variable());
+        let missing = token(Some(&directory.path().join("missing")), variable());
         assert_eq!(missing.expect_err("no file").reason, reason::FILE_FAILED);
     }
 
     #[test]
-    fn a_token_is_read_from_files_as_people_save_them() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let file = folder.path().join("token");
+    fn token_file_may_have_bom_quotes_or_newline() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let file = directory.path().join("token");
         let read = |bytes: &[u8]| {
             std::fs::write(&file, bytes).expect("written");
             token(Some(&file), None)
@@ -153,27 +153,27 @@ mod tests {
             let refused = read(text.as_bytes()).expect_err("the calls would be unauthenticated");
             assert!(refused.message.ends_with("token does not contain a token"), "{}", refused.message);
         }
-        let wide: Vec<u8> = "\u{feff}quorate_1".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let refused = read(&wide).expect_err("UTF-16 is not a valid token");
+        let utf16: Vec<u8> = "\u{feff}quorate_1".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let refused = read(&utf16).expect_err("UTF-16 is not a valid token");
         assert!(refused.message.ends_with("the input is UTF-16"), "{}", refused.message);
     }
 
     #[tokio::test]
-    async fn a_cure_names_an_option_once() {
+    async fn remedy_mentions_option_only_once() {
         // Keep the socket bound, so that no other test listens on its port.
-        let silent = tokio::net::TcpSocket::new_v4().expect("a socket");
-        silent.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-        let address = silent.local_addr().expect("an address").to_string();
+        let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+        socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+        let address = socket.local_addr().expect("an address").to_string();
         let client = Client::lazy([address], ClientConfig::default()).expect("an address");
-        for (patience, option) in [(Duration::ZERO, "--timeout"), (Duration::from_millis(200), "--server")] {
-            let submitted = client.with_deadline(patience).submit("acme/count", "add 1").await;
-            let cure = Failure::from(submitted.expect_err("no server is listening")).cure.expect("a remedy");
-            assert_eq!(cure.matches(option).count(), 1, "{cure}");
+        for (deadline, option) in [(Duration::ZERO, "--timeout"), (Duration::from_millis(200), "--server")] {
+            let submitted = client.with_deadline(deadline).submit("acme/count", "add 1").await;
+            let remedy = Failure::from(submitted.expect_err("no server is listening")).cure.expect("a remedy");
+            assert_eq!(remedy.matches(option).count(), 1, "{remedy}");
         }
     }
 
     #[test]
-    fn the_command_line_goes_before_the_environment_and_that_before_the_default() {
+    fn address_precedence_is_argument_then_environment_then_default() {
         assert_eq!(addresses(&texts(&["a:1"]), Some("b:1")), ["a:1"]);
         assert_eq!(addresses(&[], Some("b:1, c:1,")), ["b:1", "c:1"]);
         assert_eq!(addresses(&[], Some("")), ["127.0.0.1:7300"]);

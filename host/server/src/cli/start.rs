@@ -60,7 +60,7 @@ const FULL_DISK_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Runs `quorate serve`.
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
-    let source = ConfigSource::of_process(arguments.config.clone())?.with_labels(arguments.labels.clone());
+    let source = ConfigSource::from_process(arguments.config.clone())?.with_labels(arguments.labels.clone());
     let mut config = source.load()?;
     config.node.compiled_directory =
         arguments.compiled.clone().or_else(|| env::var_os(COMPILED_VARIABLE).map(PathBuf::from));
@@ -135,7 +135,7 @@ pub(super) async fn run(
             tracing::warn!("{warning}");
         }
     }
-    let starting = systemd::Starting::begin();
+    let starting = systemd::StartupGuard::begin();
     let node = match RunningNode::start(config.node.clone()).await {
         Err(StartError::Storage(error)) if error.is_disk_full() => {
             drop(listener);

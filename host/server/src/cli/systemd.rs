@@ -17,11 +17,11 @@ const KEEP_ALIVES_PER_TIMEOUT: u32 = 4;
 
 /// A guard that keeps extending systemd's start timeout while it is alive, because recovery time grows with
 /// the size of the data directory.
-pub(super) struct Starting {
+pub(super) struct StartupGuard {
     _extending: DropGuard,
 }
 
-impl Starting {
+impl StartupGuard {
     pub(super) fn begin() -> Self {
         // The watchdog is already armed if the node has re-executed itself after a full disk.
         let extend = || {
@@ -90,14 +90,14 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_millis(4);
 
     #[tokio::test]
-    async fn keep_alives_end_when_the_shard_stops() {
+    async fn keep_alives_end_when_raft_worker_stops() {
         let (mut probes, mut keep_alives) = ([true, true, false, true].into_iter(), 0);
         feed_watchdog(TIMEOUT, || future::ready(probes.next().expect("a probe")), || keep_alives += 1).await;
         assert_eq!(keep_alives, 2);
     }
 
     #[tokio::test]
-    async fn a_stuck_shard_gets_no_keep_alive() {
+    async fn stuck_raft_worker_sends_no_keep_alive() {
         let mut keep_alives = 0;
         let feeding = feed_watchdog(TIMEOUT, future::pending, || keep_alives += 1);
         assert!(tokio::time::timeout(TIMEOUT * 5, feeding).await.is_err());

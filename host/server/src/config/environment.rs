@@ -38,9 +38,9 @@ impl Environment {
             if !name.starts_with(VARIABLE_PREFIX) {
                 continue;
             }
-            let refuse = |why: String| ConfigError::Variable { name: name.to_string(), why };
+            let refuse = |reason: String| ConfigError::Variable { name: name.to_string(), reason };
             let mut known = Key::all().chain(Key::all().filter_map(Key::table));
-            let key = known.find(|key| key.variable() == name).ok_or_else(|| refuse(unknown(&name)))?;
+            let key = known.find(|key| key.variable() == name).ok_or_else(|| refuse(unknown_variable_message(&name)))?;
             let value = value.to_str().ok_or_else(|| refuse("its value is not UTF-8".to_owned()))?;
             variables.push((key, value.trim().to_owned()));
         }
@@ -50,8 +50,8 @@ impl Environment {
 
     /// Returns the name of this machine or pod, or an empty string if it is unknown.
     pub(super) fn host_name(&self) -> String {
-        let of_kernel = || fs::read_to_string("/proc/sys/kernel/hostname").ok();
-        self.host_name.clone().or_else(of_kernel).unwrap_or_default().trim().to_owned()
+        let from_kernel = || fs::read_to_string("/proc/sys/kernel/hostname").ok();
+        self.host_name.clone().or_else(from_kernel).unwrap_or_default().trim().to_owned()
     }
 
     /// Sets the variables' keys in a parsed file whose text has `text_bytes` bytes.
@@ -59,7 +59,7 @@ impl Environment {
         for (index, (key, text)) in self.variables.iter().enumerate() {
             let span = text_bytes + index + 1..text_bytes + index + 2;
             let mut value =
-                parse(key.syntax, text).map_err(|why| ConfigError::Variable { name: key.variable(), why })?;
+                parse(key.syntax, text).map_err(|reason| ConfigError::Variable { name: key.variable(), reason })?;
             let mut name = key.name;
             if !key.section.is_empty() {
                 (name, value) = (key.section, table([(key.name, value)]));
@@ -88,7 +88,7 @@ impl Environment {
 }
 
 /// Returns the error message for an unknown variable, with a suggestion if there is a close match.
-fn unknown(name: &str) -> String {
+fn unknown_variable_message(name: &str) -> String {
     let suffix = name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name).to_uppercase();
     // Kubernetes defines these for a Service whose name begins with `quorate-config`.
     if suffix.contains("SERVICE_") || suffix.split('_').any(|word| word == "PORT") {
@@ -97,8 +97,8 @@ fn unknown(name: &str) -> String {
     }
     let edits = |key: Key| {
         let without_section = strsim::levenshtein(&suffix, &key.name.to_uppercase());
-        let whole = strsim::levenshtein(&format!("{VARIABLE_PREFIX}{suffix}"), &key.variable());
-        (whole.min(without_section), key)
+        let with_section = strsim::levenshtein(&format!("{VARIABLE_PREFIX}{suffix}"), &key.variable());
+        (with_section.min(without_section), key)
     };
     let is_close = |edits: usize| edits <= SUGGESTION_EDITS_MAX.min(suffix.len() / 3);
     match Key::all().map(edits).min_by_key(|(edits, _)| *edits) {

@@ -6,35 +6,35 @@ use std::{fmt, ops::Range, path::PathBuf};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
-    #[error("failed to read the configuration file {}: {why}", path.display())]
+    #[error("failed to read the configuration file {}: {reason}", path.display())]
     Unreadable {
         path: PathBuf,
         /// The I/O, size or encoding error.
-        why: String,
+        reason: String,
     },
     /// The file has a syntax error, an unknown key or an invalid value.
-    #[error("{}:{}:{}: {why}\n{place}", path.display(), place.line, place.column)]
-    At {
+    #[error("{}:{}:{}: {reason}\n{location}", path.display(), location.line, location.column)]
+    InFile {
         path: PathBuf,
-        place: SourceLocation,
-        why: String,
+        location: SourceLocation,
+        reason: String,
     },
     /// An environment variable is unknown, or its value is invalid.
-    #[error("environment variable {name}: {why}")]
+    #[error("environment variable {name}: {reason}")]
     Variable {
         name: String,
-        why: String,
+        reason: String,
     },
     /// A command-line flag is invalid.
-    #[error("{name}: {why}")]
+    #[error("{name}: {reason}")]
     Flag {
         name: &'static str,
-        why: String,
+        reason: String,
     },
     /// There is no file, and the variables do not replace one.
-    #[error("the configuration is incomplete: {why}")]
+    #[error("the configuration is incomplete: {reason}")]
     Incomplete {
-        why: String,
+        reason: String,
     },
 }
 
@@ -54,7 +54,7 @@ pub struct SourceLocation {
 impl SourceLocation {
     /// Locates the byte range `span` in `text`. A span of several lines is cut off after the first.
     #[must_use]
-    pub fn of(text: &str, span: Range<usize>) -> Self {
+    pub fn new(text: &str, span: Range<usize>) -> Self {
         let start = text.floor_char_boundary(span.start.min(text.len()));
         let end = text.floor_char_boundary(span.end.clamp(start, text.len()));
         let line_start = text[..start].rfind('\n').map_or(0, |newline| newline + 1);
@@ -73,7 +73,7 @@ impl fmt::Display for SourceLocation {
         let number = self.line.to_string();
         let margin = " ".repeat(number.len());
         // Preserve tabs, so that the carets line up with the span.
-        let before: String = self
+        let indent: String = self
             .text
             .chars()
             .take(self.column - 1)
@@ -81,6 +81,6 @@ impl fmt::Display for SourceLocation {
             .collect();
         writeln!(formatter, " {margin} |")?;
         writeln!(formatter, " {number} | {}", self.text)?;
-        write!(formatter, " {margin} | {before}{}", "^".repeat(self.width))
+        write!(formatter, " {margin} | {indent}{}", "^".repeat(self.width))
     }
 }

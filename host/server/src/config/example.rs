@@ -76,17 +76,17 @@ pub fn example() -> String {
             // Writing to a `String` cannot fail.
             let _ = write!(text, "\n[{section}]\n");
         }
-        let _ = write!(text, "# {}\n{}\n", key.comment.replace('`', ""), default(key));
+        let _ = write!(text, "# {}\n{}\n", key.comment.replace('`', ""), default_line(key));
     }
     text
 }
 
 /// Returns the line that sets a key to its default, with the allowed range as a comment.
-fn default(key: &Key) -> String {
-    let said = format!("{} = {}", key.name, key.default.replace('_', ""));
+fn default_line(key: &Key) -> String {
+    let assignment = format!("{} = {}", key.name, key.default.replace('_', ""));
     match key.range() {
-        range if range.is_empty() => said,
-        range if key.accepts_auto => format!("{said:<40} # {range} or \"auto\""),
-        range => format!("{said:<40} # {range}"),
+        range if range.is_empty() => assignment,
+        range if key.accepts_auto => format!("{assignment:<40} # {range} or \"auto\""),
+        range => format!("{assignment:<40} # {range}"),
     }
 }

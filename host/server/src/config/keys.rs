@@ -46,7 +46,7 @@ const fn reloadable(key: Key) -> Key {
 }
 
 /// The keys of [`ConfigFile`](super::file::ConfigFile) that are not in [`NodeConfig::KEYS`].
-const STRUCTURED: [Row; 21] = [
+const STRUCTURED_KEYS: [Row; 21] = [
     (key("", "cluster", Syntax::Text), |config| quoted(&config.node.cluster)),
     (key("", "node", Syntax::Scalar), |config| {
         if config.node.is_ordinal { quoted("ordinal") } else { config.node.node.to_string() }
@@ -117,7 +117,7 @@ fn tls_file(config: &Config, file: fn(&TlsSettings) -> &Path) -> String {
 impl Config {
     /// Returns the value of every key, explicit or default, for comparison on a reload.
     pub(crate) fn values(&self) -> Vec<KeyValue> {
-        let structured = STRUCTURED.iter().map(|(_, value)| value(self));
+        let structured = STRUCTURED_KEYS.iter().map(|(_, value)| value(self));
         let values = structured.chain(NodeConfig::KEYS.iter().map(|key| key.get(&self.node).to_string()));
         let named =
             |(key, value): (Key, _)| KeyValue { key: key.path(), value, is_reloadable: key.is_reloadable };
@@ -132,7 +132,7 @@ impl Key {
             is_reloadable: known.is_reloadable,
             ..key(known.section, known.name, Syntax::Scalar)
         });
-        STRUCTURED.into_iter().map(|(key, _)| key).chain(scalars)
+        STRUCTURED_KEYS.into_iter().map(|(key, _)| key).chain(scalars)
     }
 
     /// Returns a top-level key that stands for this key's whole section.

@@ -15,14 +15,14 @@ impl Source<'_> {
             Value::String(word) if word == "ordinal" => {
                 let host = self.environment.host_name();
                 ordinal(&host).and_then(first_id).ok_or_else(|| {
-                    let why = format!(
+                    let reason = format!(
                         "node is \"ordinal\", but the host name {host:?} does not end in an ordinal from 0 to 998, as \
                          quorate-0 does"
                     );
-                    self.refuse(node, why)
+                    self.invalid(node, reason)
                 })
             }
-            other => Err(self.refuse(node, format!("node is {other}, but must be a node ID or \"ordinal\""))),
+            other => Err(self.invalid(node, format!("node is {other}, but must be a node ID or \"ordinal\""))),
         }
     }
 }

@@ -15,15 +15,15 @@ impl Source<'_> {
         node: &mut NodeConfig,
     ) -> Result<(), ConfigError> {
         if let Some(written) = &section.labels {
-            node.labels = labels(written.get_ref()).map_err(|why| self.refuse(written, why))?;
+            node.labels = labels(written.get_ref()).map_err(|reason| self.invalid(written, reason))?;
         }
         if let Some(mode) = &section.initial_mode {
             node.initial_placement_mode = match mode.get_ref().as_str() {
                 "act" => PlacementMode::Act,
                 "advise" => PlacementMode::Advise,
                 other => {
-                    let why = format!(r#"initial_mode is {other:?}, but must be "act" or "advise""#);
-                    return Err(self.refuse(mode, why));
+                    let reason = format!(r#"initial_mode is {other:?}, but must be "act" or "advise""#);
+                    return Err(self.invalid(mode, reason));
                 }
             };
         }
@@ -33,11 +33,11 @@ impl Source<'_> {
                 Some(0) => None,
                 Some(DISK_CAPACITY_BYTES_MIN..) => bytes,
                 _ => {
-                    let why = format!(
+                    let reason = format!(
                         "disk_capacity_bytes is {capacity}, but must be a number of bytes: at least \
                          {DISK_CAPACITY_BYTES_MIN}, or 0 for the whole file system"
                     );
-                    return Err(self.refuse(capacity, why));
+                    return Err(self.invalid(capacity, reason));
                 }
             };
         }
@@ -46,13 +46,13 @@ impl Source<'_> {
 }
 
 /// Reads a table, or a string of comma-separated `KEY=VALUE` pairs.
-fn labels(written: &Value) -> Result<Labels, String> {
+fn labels(configured: &Value) -> Result<Labels, String> {
     let pair = |(key, value): (&String, &Value)| match value {
         Value::String(text) => Ok(format!("{key}={text}")),
         Value::Integer(number) => Ok(format!("{key}={number}")),
         _ => Err(format!("label {key:?} must be a string; if its key contains a dot, quote the key")),
     };
-    let pairs: Vec<String> = match written {
+    let pairs: Vec<String> = match configured {
         Value::Table(table) => table.iter().map(pair).collect::<Result<_, _>>()?,
         Value::String(text) => text.split(',').map(|pair| pair.trim().to_owned()).collect(),
         _ => return Err(r#"labels must be written as in { zone = "a" } or "zone=a,rack=7""#.to_owned()),
@@ -66,7 +66,7 @@ fn labels(written: &Value) -> Result<Labels, String> {
 
 /// Returns the configured labels, with the command line's `flags` overriding them per key.
 pub(super) fn with_flags(configured: &Labels, flags: &[Label]) -> Result<Labels, ConfigError> {
-    let kept = configured.iter().filter(|label| flags.iter().all(|flag| flag.key != label.key));
-    Labels::new(kept.chain(flags).cloned())
-        .map_err(|error| ConfigError::Flag { name: "--label", why: error.to_string() })
+    let not_overridden = configured.iter().filter(|label| flags.iter().all(|flag| flag.key != label.key));
+    Labels::new(not_overridden.chain(flags).cloned())
+        .map_err(|error| ConfigError::Flag { name: "--label", reason: error.to_string() })
 }

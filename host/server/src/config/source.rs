@@ -16,7 +16,7 @@ use std::{
 use toml::de::{DeTable, Deserializer};
 
 /// The keys that have no default.
-const REQUIRED: [&str; 4] = ["cluster", "node", "folder", "nodes"];
+const REQUIRED_KEYS: [&str; 4] = ["cluster", "node", "folder", "nodes"];
 
 /// A configuration file, the `QUORATE_CONFIG_` variables that override it, or both.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ impl ConfigSource {
     ///
     /// # Errors
     /// If a variable with the prefix is unknown or not UTF-8.
-    pub fn of_process(file: Option<PathBuf>) -> Result<Self, ConfigError> {
+    pub fn from_process(file: Option<PathBuf>) -> Result<Self, ConfigError> {
         Self::new(file, env::vars_os().collect())
     }
 
@@ -65,7 +65,7 @@ impl ConfigSource {
 }
 
 fn read(path: &Path) -> Result<String, ConfigError> {
-    let unreadable = |why: String| ConfigError::Unreadable { path: path.to_owned(), why };
+    let unreadable = |reason: String| ConfigError::Unreadable { path: path.to_owned(), reason };
     let size = fs::metadata(path).map_err(|error| unreadable(error.to_string()))?.len();
     if size > CONFIG_BYTES_MAX {
         return Err(unreadable(format!("its size of {size} bytes exceeds the limit of {CONFIG_BYTES_MAX}")));
@@ -93,11 +93,11 @@ impl Source<'_> {
         let mut table = DeTable::parse(text).map_err(invalid)?;
         self.environment.merge(table.get_mut(), text.len())?;
         let is_missing =
-            |key: &Key| REQUIRED.contains(&&*key.path()) && !table.get_ref().contains_key(key.name);
+            |key: &Key| REQUIRED_KEYS.contains(&&*key.path()) && !table.get_ref().contains_key(key.name);
         let missing: Vec<String> = Key::all().filter(is_missing).map(Key::variable).collect();
         if self.path.is_none() && !missing.is_empty() {
-            let why = format!("specify a file with --config, or set {}", missing.join(", "));
-            return Err(ConfigError::Incomplete { why });
+            let reason = format!("specify a file with --config, or set {}", missing.join(", "));
+            return Err(ConfigError::Incomplete { reason });
         }
         ConfigFile::deserialize(Deserializer::from(table)).map_err(invalid)
     }

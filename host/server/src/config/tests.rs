@@ -3,7 +3,7 @@
 use super::*;
 use std::{env, fs, time::Duration};
 
-const GOOD: &str = r#"cluster = "production"
+const VALID_CONFIG: &str = r#"cluster = "production"
 node = 2
 folder = "data"
 listen = "0.0.0.0:7300"
@@ -46,16 +46,16 @@ fn parse(text: &str) -> Result<Config, ConfigError> {
 
 /// Parses `VALID_CONFIG` with `from` replaced by `to`, and returns the line, column and message of the error.
 fn error(from: &str, to: &str) -> (usize, usize, String) {
-    assert!(GOOD.contains(from), "{from}");
-    match parse(&GOOD.replacen(from, to, 1)) {
-        Err(ConfigError::At { place, why, .. }) => (place.line, place.column, why),
+    assert!(VALID_CONFIG.contains(from), "{from}");
+    match parse(&VALID_CONFIG.replacen(from, to, 1)) {
+        Err(ConfigError::InFile { location, reason: message, .. }) => (location.line, location.column, message),
         other => panic!("{from} -> {to}: {other:?}"),
     }
 }
 
 #[test]
-fn a_good_file_is_read_whole() {
-    let config = parse(GOOD).expect("a valid file");
+fn valid_file_is_parsed_completely() {
+    let config = parse(VALID_CONFIG).expect("a valid file");
     assert_eq!(config.node.cluster, "production");
     assert_eq!(config.node.node, NodeId(2));
     assert_eq!(config.node.data_directory, Path::new("/etc/quorate/data"));
@@ -80,7 +80,7 @@ fn a_good_file_is_read_whole() {
 }
 
 #[test]
-fn what_is_not_said_has_a_default() {
+fn omitted_keys_have_defaults() {
     let text = "cluster = \"c\"\nnode = 1\nfolder = \"/d\"\nnodes = [{ id = 1, address = \"[::1]:7300\" }]";
     let config = parse(text).expect("a short file");
     assert_eq!(config.listen, "[::1]:7300");
@@ -89,29 +89,29 @@ fn what_is_not_said_has_a_default() {
 }
 
 #[test]
-fn the_example_says_the_defaults() {
+fn example_shows_the_defaults() {
     let example = example();
     let (head, _) = example.split_once("\n[timeouts]").expect("a section");
-    let (whole, short) = (parse(&example).expect("valid"), parse(head).expect("the rest has defaults"));
-    assert_eq!(format!("{whole:?}"), format!("{short:?}"));
+    let (full, short) = (parse(&example).expect("valid"), parse(head).expect("the rest has defaults"));
+    assert_eq!(format!("{full:?}"), format!("{short:?}"));
 }
 
 #[test]
-fn the_example_says_every_key_and_section() {
+fn example_has_every_key_and_section() {
     // The error for an unknown key lists all known keys.
-    let (_, _, why) = error("cluster =", "nothing = 1\ncluster =");
-    let known: Vec<&str> = why.split('`').skip(3).step_by(2).collect();
-    assert!(known.contains(&"cluster") && known.contains(&"limits"), "{why}");
+    let (_, _, message) = error("cluster =", "nothing = 1\ncluster =");
+    let known: Vec<&str> = message.split('`').skip(3).step_by(2).collect();
+    assert!(known.contains(&"cluster") && known.contains(&"limits"), "{message}");
     let example = example();
     for key in known {
         let forms = [format!("{key} = "), format!("[{key}]"), format!("[[{key}]]")];
-        let is_said = example.lines().any(|line| forms.iter().any(|form| line.starts_with(form)));
-        assert!(is_said, "{key}");
+        let is_present = example.lines().any(|line| forms.iter().any(|form| line.starts_with(form)));
+        assert!(is_present, "{key}");
     }
 }
 
 #[test]
-fn the_example_fits_the_help() {
+fn example_fits_help_width() {
     // The help indents the example by 2 columns, and wraps at 100.
     for line in example().lines() {
         assert!(line.chars().count() <= 98, "{line}");
@@ -143,24 +143,24 @@ fn the_page_shows_the_example() {
 }
 
 #[test]
-fn snapshots_can_be_kept_from_being_taken_by_time() {
-    let config = parse(&GOOD.replacen("interval_ms = 60000", "interval_ms = 0", 1)).expect("valid");
+fn zero_interval_disables_periodic_snapshots() {
+    let config = parse(&VALID_CONFIG.replacen("interval_ms = 60000", "interval_ms = 0", 1)).expect("valid");
     assert_eq!(config.node.snapshot_interval, None);
 }
 
 #[test]
-fn a_group_can_be_kept_from_sleeping() {
-    let config = parse(&GOOD.replacen("after_ms = 60000", "after_ms = 0", 1)).expect("valid");
+fn zero_delay_disables_hibernation() {
+    let config = parse(&VALID_CONFIG.replacen("after_ms = 60000", "after_ms = 0", 1)).expect("valid");
     assert_eq!(config.node.hibernate_after, None);
 }
 
 #[test]
-fn advertise_is_where_others_are_told_to_go() {
+fn advertise_overrides_node_and_http_addresses() {
     let config =
-        parse(&GOOD.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1)).expect("valid");
+        parse(&VALID_CONFIG.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1)).expect("valid");
     assert_eq!(config.node.address, "nat.example:9");
     assert_eq!(config.node.initial_nodes[1].1, "nat.example:9");
-    let config = parse(&format!("{GOOD}[http]\nadvertise = \"outside.example:80\"\n")).expect("valid").node;
+    let config = parse(&format!("{VALID_CONFIG}[http]\nadvertise = \"outside.example:80\"\n")).expect("valid").node;
     assert_eq!(
         (config.address.as_str(), config.http_address.as_str()),
         ("two.example:7300", "outside.example:80")
@@ -169,74 +169,74 @@ fn advertise_is_where_others_are_told_to_go() {
 }
 
 #[test]
-fn the_files_for_tls_are_meant_from_where_the_configuration_is() {
+fn tls_paths_are_relative_to_configuration_file() {
     let section = "[tls]\ncertificate = \"own.pem\"\nkey = \"/keys/own.key\"\nauthorities = \"all.pem\"\n";
-    let tls = parse(&format!("{GOOD}{section}")).expect("valid").node.tls.expect("a section");
+    let tls = parse(&format!("{VALID_CONFIG}{section}")).expect("valid").node.tls.expect("a section");
     assert_eq!((tls.cluster.as_str(), tls.plain), ("production", Plain::Everybody));
     assert_eq!(tls.certificate, Path::new("/etc/quorate/own.pem"));
     assert_eq!(tls.key, Path::new("/keys/own.key"));
-    let half = format!("{GOOD}{section}public_certificate = \"web.pem\"\n");
-    assert!(parse(&half).expect_err("no key").to_string().contains("must be set together"));
-    let both = parse(&format!("{half}public_certificate_key = \"web.key\"\n")).expect("valid");
+    let without_key = format!("{VALID_CONFIG}{section}public_certificate = \"web.pem\"\n");
+    assert!(parse(&without_key).expect_err("no key").to_string().contains("must be set together"));
+    let both = parse(&format!("{without_key}public_certificate_key = \"web.key\"\n")).expect("valid");
     let public = both.node.tls.and_then(|tls| tls.public).expect("a public certificate");
     assert_eq!(
         [public.certificate, public.key],
         ["/etc/quorate/web.pem", "/etc/quorate/web.key"].map(Path::new)
     );
-    let refused = parse(&format!("{GOOD}{section}plain = \"all\"\n")).expect_err("not a valid value of plain");
+    let refused = parse(&format!("{VALID_CONFIG}{section}plain = \"all\"\n")).expect_err("not a valid value of plain");
     assert!(refused.to_string().contains("everybody, clients or nobody"), "{refused}");
 }
 
 #[test]
-fn a_file_that_is_not_toml_is_refused_at_its_line() {
+fn syntax_error_reports_its_line() {
     let (line, _, _) = error("folder = \"data\"", "folder = data");
     assert_eq!(line, 3);
-    let (line, _, why) = error("node = 2", "node = 2\nnode = 3");
-    assert_eq!(line, 3, "{why}");
+    let (line, _, message) = error("node = 2", "node = 2\nnode = 3");
+    assert_eq!(line, 3, "{message}");
 }
 
 #[test]
-fn a_file_is_read_as_people_save_it() {
-    let clean = format!("{:?}", parse(GOOD).expect("a valid file"));
-    for text in [format!("\u{feff}{GOOD}"), GOOD.replace('\n', "\r\n"), GOOD.trim_end().to_owned()] {
+fn common_editor_artifacts_are_accepted_or_explained() {
+    let clean = format!("{:?}", parse(VALID_CONFIG).expect("a valid file"));
+    for text in [format!("\u{feff}{VALID_CONFIG}"), VALID_CONFIG.replace('\n', "\r\n"), VALID_CONFIG.trim_end().to_owned()] {
         assert_eq!(format!("{:?}", parse(&text).expect("the same file")), clean, "{text:?}");
     }
-    let (line, _, why) = error("folder = \"data\"", "folder = \u{201c}data\u{201d}");
-    assert!(line == 3 && why.contains("use straight quotes"), "{line}: {why}");
-    let (_, _, why) = error("folder = \"data\"", "folder = data");
-    assert!(!why.contains("use straight quotes"), "{why}");
+    let (line, _, message) = error("folder = \"data\"", "folder = \u{201c}data\u{201d}");
+    assert!(line == 3 && message.contains("use straight quotes"), "{line}: {message}");
+    let (_, _, message) = error("folder = \"data\"", "folder = data");
+    assert!(!message.contains("use straight quotes"), "{message}");
 
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let path = folder.path().join("node.toml");
-    let wide: Vec<u8> = format!("\u{feff}{GOOD}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    fs::write(&path, wide).expect("written");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("node.toml");
+    let utf16: Vec<u8> = format!("\u{feff}{VALID_CONFIG}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(&path, utf16).expect("written");
     let error = Config::load(&path).expect_err("not UTF-8");
     assert!(error.to_string().contains("invalid encoding; save it as UTF-8"), "{error}");
 }
 
 #[test]
-fn an_unknown_key_is_refused_at_its_line() {
-    let (line, column, why) = error("election_ms", "electoin_ms");
+fn unknown_key_error_reports_its_line() {
+    let (line, column, message) = error("election_ms", "electoin_ms");
     assert_eq!((line, column), (15, 1));
-    assert!(why.contains("electoin_ms") && why.contains("election_ms"), "{why}");
+    assert!(message.contains("electoin_ms") && message.contains("election_ms"), "{message}");
     assert_eq!(error("[snapshots]", "[snapshot]").0, 23);
 }
 
 #[test]
-fn a_value_of_another_type_is_refused_where_it_stands() {
-    let (line, column, why) = error("node = 2", "node = \"2\"");
-    assert_eq!((line, column), (2, 8), "{why}");
+fn type_error_reports_its_location() {
+    let (line, column, message) = error("node = 2", "node = \"2\"");
+    assert_eq!((line, column), (2, 8), "{message}");
     assert_eq!(error("node = 2", "node = -2").0, 2);
 }
 
 #[test]
-fn a_missing_key_is_named() {
-    let (_, _, why) = error("cluster = \"production\"\n", "");
-    assert!(why.contains("cluster"), "{why}");
+fn missing_key_error_names_the_key() {
+    let (_, _, message) = error("cluster = \"production\"\n", "");
+    assert!(message.contains("cluster"), "{message}");
 }
 
 #[test]
-fn values_that_cannot_be_are_refused_where_they_stand() {
+fn invalid_value_errors_report_their_location() {
     for (from, to, line, column, part) in [
         ("node = 2", "node = 3", 2, 8, "not among [[nodes]]"),
         ("node = 2", "node = 0", 2, 8, "must be 1 to"),
@@ -275,38 +275,38 @@ fn values_that_cannot_be_are_refused_where_they_stand() {
         ("check_interval_ms = 5000", "check_interval_ms = 5", 34, 21, "must be 1000 to"),
         ("rebuild = false", "rebuild = 0", 35, 11, "must be true or false"),
     ] {
-        let (found_line, found_column, why) = error(from, to);
-        assert!(why.contains(part), "{from} -> {to}: {why}");
-        assert_eq!((found_line, found_column), (line, column), "{from} -> {to}: {why}");
+        let (found_line, found_column, message) = error(from, to);
+        assert!(message.contains(part), "{from} -> {to}: {message}");
+        assert_eq!((found_line, found_column), (line, column), "{from} -> {to}: {message}");
     }
 }
 
 #[test]
-fn more_founders_than_may_vote_are_refused() {
+fn too_many_initial_nodes_are_refused() {
     let nodes: String = (3..=8).map(|id| format!("[[nodes]]\nid = {id}\naddress = \"n{id}:1\"\n")).collect();
-    let (_, _, why) = error("[timeouts]", &format!("{nodes}[timeouts]"));
-    assert!(why.contains("8 [[nodes]]"), "{why}");
+    let (_, _, message) = error("[timeouts]", &format!("{nodes}[timeouts]"));
+    assert!(message.contains("8 [[nodes]]"), "{message}");
 }
 
 #[test]
-fn an_error_shows_the_line_with_what_is_meant_underlined() {
-    let error = parse(&GOOD.replacen("node = 2", "node = 33", 1)).expect_err("no such node");
+fn error_shows_line_with_span_underlined() {
+    let error = parse(&VALID_CONFIG.replacen("node = 2", "node = 33", 1)).expect_err("no such node");
     let text = error.to_string();
     assert!(text.starts_with("/etc/quorate/node.toml:2:8: node 33 is not among [[nodes]]"), "{text}");
     assert!(text.ends_with("\n   |\n 2 | node = 33\n   |        ^^"), "{text}");
 }
 
 #[test]
-fn a_place_is_counted_in_characters_and_never_splits_one() {
+fn source_location_counts_characters_not_bytes() {
     let text = "a = \"äöü\"\nb = 1";
-    let place = SourceLocation::of(text, 6..8);
-    assert_eq!((place.line, place.column), (1, 6));
-    assert_eq!(SourceLocation::of(text, 1000..2000).line, 2);
-    assert_eq!(SourceLocation::of("", 0..0).to_string(), "   |\n 1 | \n   | ^");
+    let location = SourceLocation::new(text, 6..8);
+    assert_eq!((location.line, location.column), (1, 6));
+    assert_eq!(SourceLocation::new(text, 1000..2000).line, 2);
+    assert_eq!(SourceLocation::new("", 0..0).to_string(), "   |\n 1 | \n   | ^");
 }
 
 #[test]
-fn a_file_that_is_not_there_is_said_so() {
+fn missing_file_error_names_the_path() {
     let error = Config::load(Path::new("/nowhere/node.toml")).expect_err("no file");
     assert!(
         error.to_string().contains("failed to read the configuration file /nowhere/node.toml"),

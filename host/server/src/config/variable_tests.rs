@@ -16,9 +16,9 @@ observer_threads = 5
 
 /// Loads a file, if any, with these variables. Names are given without the prefix.
 fn load(file: Option<&str>, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
-    let folder = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("a directory");
     let path = file.map(|text| {
-        let path = folder.path().join("node.toml");
+        let path = directory.path().join("node.toml");
         fs::write(&path, text).expect("the file is written");
         path
     });
@@ -28,7 +28,7 @@ fn load(file: Option<&str>, variables: &[(&str, &str)]) -> Result<Config, Config
 }
 
 #[test]
-fn a_variable_overrides_one_key_of_the_file() {
+fn variable_overrides_one_key_of_the_file() {
     let node =
         load(Some(FILE), &[("LIMITS__APPLY_THREADS", "4\r"), ("CLUSTER", "\"2024\"")]).expect("valid").node;
     assert_eq!((node.apply_threads, node.observer_threads, node.cluster.as_str()), (4, 5, "2024"));
@@ -82,13 +82,13 @@ fn lists_and_sections_have_short_forms() {
 }
 
 #[test]
-fn a_relative_path_in_a_variable_starts_at_the_working_directory() {
+fn relative_path_in_variable_uses_working_directory() {
     assert!(load(Some(FILE), &[]).expect("valid").node.data_directory.is_absolute());
     assert_eq!(load(Some(FILE), &[("FOLDER", "data")]).expect("valid").node.data_directory, Path::new("data"));
 }
 
 #[test]
-fn a_bad_variable_is_refused_by_name() {
+fn invalid_variable_error_names_the_variable() {
     for (name, value, part) in [
         ("LIMITS__APPLY_THREADS", "0", "must be 1 to 256"),
         ("HTTP__TRUSTED_PROXIES", "10.0.0.0/33", "not an IP address or a CIDR range"),
@@ -139,7 +139,7 @@ fn service_links_of_a_service_named_quorate_are_ignored() {
 }
 
 #[test]
-fn without_a_file_the_missing_variables_are_named() {
+fn missing_variables_are_listed_without_a_file() {
     let error = load(None, &[("CLUSTER", "c"), ("FOLDER", "d")]).expect_err("incomplete").to_string();
     assert!(error.ends_with("--config, or set QUORATE_CONFIG_NODE, QUORATE_CONFIG_NODES"), "{error}");
 }
@@ -152,7 +152,7 @@ fn only_an_explicit_instance_count_is_fixed() {
 }
 
 #[test]
-fn an_ordinal_comes_from_the_host_name() {
+fn ordinal_is_derived_from_host_name() {
     let load = |host: &str| {
         let variables = [
             ("HOSTNAME", host),

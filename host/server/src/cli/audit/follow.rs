@@ -26,7 +26,7 @@ pub(super) async fn follow(
     let (nodes, tenant) = (client.list_nodes().await?.nodes, arguments.tenant.as_deref());
     // Start the watches before listing, so that no record is lost between the list and the stream.
     let watches = nodes.iter().map(|node| async move {
-        server::answer(node, client.watch_audit_at(&node.address, tenant, None)).await.ok()
+        server::call_with_timeout(node, client.watch_audit_at(&node.address, tenant, None)).await.ok()
     });
     let watches = join_all(watches).await;
     let (list, last_change) = fetch_records(client, arguments).await?;

@@ -5,7 +5,7 @@ use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
     output::{Output, note},
-    report::{MembersReport, MembersTaken},
+    report::{MembersReport, MembersAccepted},
     server,
 };
 use clap::{Args, Subcommand};
@@ -147,7 +147,7 @@ async fn list(arguments: &MembersListArguments, output: Output) -> Result<(), Fa
     }
     let mut report = MembersReport::new(&details.group, &details.replicas);
     if arguments.alive {
-        report.only_alive();
+        report.retain_alive();
     }
     output.print(&report)
 }
@@ -168,7 +168,7 @@ async fn change(
         ));
     }
     if wait.no_wait {
-        return output.print(&MembersTaken::new(&accepted));
+        return output.print(&MembersAccepted::new(&accepted));
     }
     let shows_progress = !output.is_json() && io::stderr().is_terminal();
     let report = wait_for_members(&client, &name, &accepted, server.timeout, shows_progress).await?;

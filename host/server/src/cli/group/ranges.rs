@@ -6,7 +6,7 @@ use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
     output::Output,
-    report::ranges::{RangeList, RangeReplaced, ReshardingRow, ReshardingsStopped, Sharded},
+    report::ranges::{RangeList, RangeReplaced, ReshardingRow, ReshardingsStopped, GroupSharded},
     routing_key::KeyArguments,
     server,
 };
@@ -106,7 +106,7 @@ pub(super) async fn run(command: RangesCommand, output: Output) -> Result<(), Fa
             policy.fixed = policy.fixed.or(automatic.then_some(false));
             let request = v1::ShardGroupRequest { name: name.clone(), policy: Some(policy) };
             let sharding = connect(&group.server)?.shard_group(request).await?.sharding;
-            output.print(&Sharded { name, sharding: sharding.unwrap_or_default().into() })
+            output.print(&GroupSharded { name, sharding: sharding.unwrap_or_default().into() })
         }
         RangesCommand::Split(arguments) => reshard(arguments, false, output).await,
         RangesCommand::Merge(arguments) => reshard(arguments, true, output).await,

@@ -276,7 +276,7 @@ async fn survivors(client: &Client, nodes: &[u64]) -> Result<Vec<Survivor>, Fail
             Failure::new(reason::NODE_NOT_FOUND, format!("node {node} not found"))
                 .remedy("list the nodes with `quorate node list`")
         })?;
-        let status = server::answer(known, client.node_status_at(&known.address)).await?;
+        let status = server::call_with_timeout(known, client.node_status_at(&known.address)).await?;
         let last_indexes = status.replicas.into_iter().map(|replica| match replica.group {
             0 => (CATALOG.to_owned(), replica.log_last),
             _ => (replica.group_name, replica.log_last),

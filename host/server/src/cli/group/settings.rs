@@ -79,7 +79,7 @@ impl Report for SetReport {
         let line = |GroupResult { name, reconfiguration, error }: &GroupResult| match (reconfiguration, error)
         {
             (_, Some(error)) => format!("{name}: error: {}", error.message),
-            (Some(row), None) if row.is_under_way() => format!("{name}: requested {}", row.target()),
+            (Some(row), None) if row.is_in_progress() => format!("{name}: requested {}", row.target()),
             (Some(row), None) => format!("{name}: set {}", row.target()),
             (None, None) => format!("{name}: already has these settings"),
         };

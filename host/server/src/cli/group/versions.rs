@@ -121,7 +121,7 @@ async fn verify(
 ) -> Result<(), Failure> {
     let verification = client.verify_upgrade(name, &plugin.to_string()).await?;
     let compatibility = compatibility::compare(client, group, plugin).await;
-    let report = VerificationReport::new(name.to_owned(), plugin.to_string(), verification).with(&compatibility);
+    let report = VerificationReport::new(name.to_owned(), plugin.to_string(), verification).with_compatibility(&compatibility);
     output.print(&report)?;
     if let Some(cause) = report.activation_failure() {
         let message = format!("{plugin} failed to migrate the state of {name}: {cause}");
@@ -250,7 +250,7 @@ async fn wait_for_upgrade(
             })
             .remedy("upload a version that can migrate the state, and upgrade to it"));
         }
-        if let Some(report) = report.filter(|report| !report.is_under_way()) {
+        if let Some(report) = report.filter(|report| !report.is_in_progress()) {
             return output.print(&report);
         }
         let waits_for = match group.sharding {

@@ -76,7 +76,7 @@ pub(in crate::cli) async fn plan_rebalance(
     scope: &RebalanceScope,
 ) -> RebalancePlan {
     let statuses =
-        join_all(nodes.iter().map(|node| server::answer(node, client.node_status_at(&node.address)))).await;
+        join_all(nodes.iter().map(|node| server::call_with_timeout(node, client.node_status_at(&node.address)))).await;
     let silent = nodes.iter().zip(&statuses).filter(|(_, status)| status.is_err());
     let silent: Vec<NodeId> = silent.map(|(node, _)| NodeId(node.id)).collect();
     rebalance(

@@ -1,6 +1,6 @@
 //! The output of `quorate node drain` and `quorate node activate`.
 
-use super::{role_name, some_node};
+use super::{role_name, optional_node};
 use crate::{cli::failure::Failure, cli::output::Report, cli::output::table, cli::output::table_text};
 use quorate_client::{DrainMove, DrainState};
 use quorate_proto::reason;
@@ -43,7 +43,7 @@ impl From<&DrainMove> for MoveReport {
         Self {
             group: planned.group.clone(),
             role: role_name(planned.role()),
-            to_node: some_node(planned.to_node),
+            to_node: optional_node(planned.to_node),
             error: reason.map(|reason| Failure::new(reason, &planned.problem)),
         }
     }

@@ -8,7 +8,7 @@ use super::{
     placement::{Note, Preferences},
     ranges::ShardingRow,
     replica::time,
-    some_node,
+    optional_node,
 };
 use crate::{
     cli::limits, cli::output::Report, cli::output::table, cli::output::table_text, cli::payload::hex,
@@ -107,12 +107,12 @@ impl From<v1::Group> for GroupRow {
             // Nodes that predate execution versions send 0.
             execution: group.execution.max(1),
             checkpoints: checkpoints(&group),
-            detached: Detached::of(&group),
-            source: Source::of(&group),
+            detached: Detached::from_group(&group),
+            source: Source::from_group(&group),
             id: group.id,
             sharding: group.sharding.map(Into::into),
             plugin_digest: hex(&group.plugin_digest),
-            leader_node: some_node(group.leader_node),
+            leader_node: optional_node(group.leader_node),
             paused: group.paused,
             alarms: group.alarms.into_iter().map(AlarmRow::from).collect(),
             node_alarms: group
@@ -145,7 +145,7 @@ impl GroupRow {
 
     /// Returns the ALARM column: the nodes with an open replica alarm or a node alarm. It also shows whether
     /// the group is paused, so that operators do not look for another reason why it refuses requests.
-    fn alarm(&self) -> String {
+    fn alarm_text(&self) -> String {
         let open = self.alarms.iter().filter(|alarm| alarm.ended_ms.is_none()).map(|alarm| alarm.node);
         let nodes: BTreeSet<u64> = open.chain(self.node_alarms.iter().map(|alarm| alarm.node)).collect();
         let nodes: Vec<String> = nodes.iter().map(u64::to_string).collect();
@@ -208,21 +208,21 @@ pub(crate) struct GroupList {
 impl GroupList {
     /// Returns a warning about groups with a single replica, with the command to add more. Returns `None` if
     /// there is no such group or no other open node.
-    fn alone(&self) -> Option<String> {
-        let alone: Vec<&GroupRow> = self.groups.iter().filter(|group| group.members.len() == 1).collect();
-        let first = *alone.first()?;
+    fn single_replica_warning(&self) -> Option<String> {
+        let unreplicated: Vec<&GroupRow> = self.groups.iter().filter(|group| group.members.len() == 1).collect();
+        let first = *unreplicated.first()?;
         let others = self.open_nodes.iter().filter(|node| first.members[0].node != **node).take(2);
         let others: Vec<String> = others.map(u64::to_string).collect();
         if others.is_empty() {
             return None;
         }
         let (name, others) = (&first.name, others.join(","));
-        let which = match alone.len() {
+        let subject = match unreplicated.len() {
             1 => format!("{name} has"),
             count => format!("{count} groups, such as {name}, have"),
         };
         Some(format!(
-            "{which} a single replica, so losing its node loses its data; add replicas with `quorate \
+            "{subject} a single replica, so losing its node loses its data; add replicas with `quorate \
              group members add {name} --node {others}`"
         ))
     }
@@ -242,7 +242,7 @@ impl Report for GroupList {
                 group.kind,
                 &group.nodes(),
                 &or_dash(group.leader_node),
-                &group.alarm(),
+                &group.alarm_text(),
             ]);
         }
         let mut text = table_text(&table);
@@ -251,8 +251,8 @@ impl Report for GroupList {
         {
             let _ = write!(text, "\n{name} is {}", detached.text());
         }
-        match self.alone() {
-            Some(alone) => format!("{text}\n\n{alone}"),
+        match self.single_replica_warning() {
+            Some(warning) => format!("{text}\n\n{warning}"),
             None => text,
         }
     }
@@ -305,17 +305,17 @@ impl Report for GroupReport {
         if let Some(last) = self.upgrades.last() {
             let _ = writeln!(text, "version {}", last.text());
         }
-        if let Some(poison) = ReplicaReport::poison(&self.replicas) {
+        if let Some(poison) = ReplicaReport::freeze_summary(&self.replicas) {
             let _ = writeln!(text, "poison  {poison}");
         }
         for alarm in &group.alarms {
             let AlarmRow { kind, node, replica, what, raised_ms, ended_ms } = alarm;
             let raised = time(*raised_ms);
-            let wrong = match kind {
+            let problem = match kind {
                 Some(_) => "cannot save its state, so its log keeps growing",
                 None => "is broken",
             };
-            let _ = write!(text, "alarm   {raised}: replica {replica} on node {node} {wrong}: {what}");
+            let _ = write!(text, "alarm   {raised}: replica {replica} on node {node} {problem}: {what}");
             let _ = match ended_ms {
                 Some(ended_ms) => writeln!(text, " (replaced {})", time(*ended_ms)),
                 None => writeln!(text),
@@ -327,7 +327,7 @@ impl Report for GroupReport {
         for alarm in ReplicaReport::timer_alarms(&self.replicas) {
             let _ = writeln!(text, "alarm   {alarm}");
         }
-        if let Some(timers) = ReplicaReport::timers(&self.replicas) {
+        if let Some(timers) = ReplicaReport::timer_summary(&self.replicas) {
             let _ = writeln!(text, "timers  {timers}");
         }
         if let Some(sessions) = ReplicaReport::sessions(&self.replicas) {

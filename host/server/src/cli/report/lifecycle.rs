@@ -13,7 +13,7 @@ pub(super) struct Detached {
 }
 
 impl Detached {
-    pub(super) fn of(group: &v1::Group) -> Option<Self> {
+    pub(super) fn from_group(group: &v1::Group) -> Option<Self> {
         let phase = match group.phase() {
             GroupPhase::Unspecified => return None,
             GroupPhase::Importing => "importing",
@@ -38,7 +38,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn of(group: &v1::Group) -> Option<Self> {
+    pub(super) fn from_group(group: &v1::Group) -> Option<Self> {
         let v1::GroupSource { cluster, group, name, index, time_ms, .. } = group.source.clone()?;
         Some(Self { cluster, id: group, name, index, time_ms })
     }

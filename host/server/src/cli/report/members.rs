@@ -58,7 +58,7 @@ impl MembersReport {
     /// precedence.
     pub(crate) fn new(group: &v1::Group, replicas: &[v1::ReplicaStatus]) -> Self {
         // If two replicas claim to be the leader, use the one with the higher term.
-        let leader = replicas.iter().filter(|replica| !replica.members.is_empty()).max_by_key(|one| one.term);
+        let leader = replicas.iter().filter(|replica| !replica.members.is_empty()).max_by_key(|candidate| candidate.term);
         let known: Vec<(v1::Member, Option<&v1::MemberStatus>)> = match leader {
             Some(leader) => {
                 leader.members.iter().filter_map(|status| Some((status.member?, Some(status)))).collect()
@@ -77,7 +77,7 @@ impl MembersReport {
                 lag: status.map(|status| status.lag),
                 awaits_snapshot: status.map(|status| status.awaits_snapshot),
                 priority: status.map(|status| status.priority),
-                change: wanted.and_then(|wanted| becomes(member, wanted)),
+                change: wanted.and_then(|wanted| pending_change(member, wanted)),
             })
             .collect();
         for member in wanted.into_iter().flatten() {
@@ -112,7 +112,7 @@ impl MembersReport {
     }
 
     /// Removes the members with which the leader had no recent contact.
-    pub(crate) fn only_alive(&mut self) {
+    pub(crate) fn retain_alive(&mut self) {
         self.members.retain(|member| member.alive == Some(true));
     }
 
@@ -154,7 +154,7 @@ fn nodes(members: &[v1::Member], role: v1::MemberRole) -> Vec<u64> {
     members.iter().filter(|member| member.role() == role).map(|member| member.node).collect()
 }
 
-fn becomes(member: &v1::Member, wanted: &[v1::Member]) -> Option<String> {
+fn pending_change(member: &v1::Member, wanted: &[v1::Member]) -> Option<String> {
     match wanted.iter().find(|wanted| wanted.replica == member.replica) {
         None => Some("leaves".to_owned()),
         Some(wanted) if wanted.role != member.role => Some(format!("becomes {}", role_name(wanted.role()))),
@@ -170,7 +170,7 @@ impl Report for MembersReport {
 
 /// The output of a membership change with `--no-wait`, which was recorded but may not be complete.
 #[derive(Debug, Serialize)]
-pub(crate) struct MembersTaken {
+pub(crate) struct MembersAccepted {
     name: String,
     voters: Vec<u64>,
     learners: Vec<u64>,
@@ -179,7 +179,7 @@ pub(crate) struct MembersTaken {
     under_way: bool,
 }
 
-impl MembersTaken {
+impl MembersAccepted {
     pub(crate) fn new(group: &v1::Group) -> Self {
         let wanted = group.change.as_ref().map_or(&group.members, |change| &change.wanted);
         Self {
@@ -192,11 +192,11 @@ impl MembersTaken {
     }
 }
 
-impl Report for MembersTaken {
+impl Report for MembersAccepted {
     fn human(&self) -> String {
         let list = |nodes: &[u64]| nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-        let has = if self.under_way { "will have" } else { "has" };
-        let mut text = format!("{} {has} voters on nodes {}", self.name, list(&self.voters));
+        let verb = if self.under_way { "will have" } else { "has" };
+        let mut text = format!("{} {verb} voters on nodes {}", self.name, list(&self.voters));
         if !self.witnesses.is_empty() {
             let _ = write!(text, " and witnesses on nodes {}", list(&self.witnesses));
         }

@@ -26,7 +26,7 @@ pub(crate) use drain::{ActivateReport, DrainReport, MoveReport};
 pub(crate) use event::EventReport;
 pub(crate) use group::{GroupCreated, GroupList, GroupReport, GroupRow};
 use members::role_name;
-pub(crate) use members::{MembersReport, MembersTaken};
+pub(crate) use members::{MembersReport, MembersAccepted};
 pub(crate) use node::{NodeList, NodeRemoved, NodeReport, NodeStatusList};
 pub(crate) use plugin::{PluginList, PluginReport};
 pub(crate) use replica::{ReplicaReport, time};
@@ -49,7 +49,7 @@ fn kind_name(kind: v1::MachineKind) -> &'static str {
 }
 
 /// Converts a node ID from the wire, where 0 means no node.
-fn some_node(node: u64) -> Option<u64> {
+fn optional_node(node: u64) -> Option<u64> {
     (node != 0).then_some(node)
 }
 

@@ -3,7 +3,7 @@
 use super::{
     ReplicaReport,
     placement::{DriverStatus, NodeLabels},
-    some_node, time,
+    optional_node, time,
 };
 use crate::{
     cli::exit::Exit, cli::failure::Failure, cli::output::Report, cli::output::table, cli::output::table_text,
@@ -223,7 +223,7 @@ impl From<v1::NodeStatusResponse> for NodeReport {
             alarms: status.alarms,
             certificate_ends_ms: Some(status.certificate_ends_ms).filter(|end_ms| *end_ms > 0),
             uptime_ms: status.uptime_ms,
-            catalog_leader_node: some_node(status.catalog_leader_node),
+            catalog_leader_node: optional_node(status.catalog_leader_node),
             replicas: status.replicas.into_iter().map(ReplicaReport::from).collect(),
         }
     }

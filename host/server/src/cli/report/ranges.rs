@@ -1,6 +1,6 @@
 //! The output of the commands for sharded groups.
 
-use super::{or_dash, some_node};
+use super::{or_dash, optional_node};
 use crate::cli::{
     output::{Report, count, size, table, table_text},
     payload::{Payload, hex},
@@ -43,8 +43,8 @@ impl From<v1::Sharding> for ShardingRow {
 impl ShardingRow {
     /// Returns a short description, such as "3 ordered ranges".
     pub(super) fn brief(&self) -> String {
-        let one = format!("{} range", self.partitioning);
-        count(self.ranges.into(), &one, &format!("{one}s"))
+        let singular = format!("{} range", self.partitioning);
+        count(self.ranges.into(), &singular, &format!("{singular}s"))
     }
 }
 
@@ -113,7 +113,7 @@ impl From<v1::Range> for RangeRow {
             manual,
             plugin,
             nodes,
-            leader_node: some_node(leader_node),
+            leader_node: optional_node(leader_node),
             size_bytes,
             millicores,
             waits_for,
@@ -191,12 +191,12 @@ pub(crate) struct RangeList {
 }
 
 impl From<v1::ListRangesResponse> for RangeList {
-    fn from(listed: v1::ListRangesResponse) -> Self {
+    fn from(response: v1::ListRangesResponse) -> Self {
         Self {
-            sharding: listed.sharding.unwrap_or_default().into(),
-            ranges: listed.ranges.into_iter().map(Into::into).collect(),
-            reshardings: listed.reshardings.into_iter().map(Into::into).collect(),
-            finished: listed.finished.into_iter().map(Into::into).collect(),
+            sharding: response.sharding.unwrap_or_default().into(),
+            ranges: response.ranges.into_iter().map(Into::into).collect(),
+            reshardings: response.reshardings.into_iter().map(Into::into).collect(),
+            finished: response.finished.into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -248,12 +248,12 @@ impl Report for RangeList {
 
 /// The output of `group shard`.
 #[derive(Debug, Serialize)]
-pub(crate) struct Sharded {
+pub(crate) struct GroupSharded {
     pub(crate) name: String,
     pub(crate) sharding: ShardingRow,
 }
 
-impl Report for Sharded {
+impl Report for GroupSharded {
     fn human(&self) -> String {
         format!("{} has {}", self.name, self.sharding)
     }

@@ -1,6 +1,6 @@
 //! Formats the status of replicas for `group describe` and `node status`.
 
-use super::{or_dash, retained::Retained, some_node};
+use super::{or_dash, retained::Retained, optional_node};
 use crate::{cli::output::size, cli::output::table, cli::output::table_text, cli::payload::hex};
 use quorate_proto::v1;
 use serde::Serialize;
@@ -74,7 +74,7 @@ impl From<v1::ReplicaStatus> for ReplicaReport {
                 v1::ReplicaRole::Learner => "learner",
                 v1::ReplicaRole::Witness => "witness",
             },
-            retained: Retained::of(&status),
+            retained: Retained::from_status(&status),
             asleep: status.asleep,
             group: status.group,
             group_name: if status.group == 0 { "(catalog)".to_owned() } else { status.group_name },
@@ -82,7 +82,7 @@ impl From<v1::ReplicaStatus> for ReplicaReport {
             node: status.node,
             state_reason: status.state_reason,
             term: status.term,
-            leader_node: some_node(status.leader_node),
+            leader_node: optional_node(status.leader_node),
             committed: status.committed,
             applied: status.applied,
             log_first: status.log_first,
@@ -142,7 +142,7 @@ impl ReplicaReport {
     /// Summarizes the group's timers according to the most advanced replica. Returns `None` if no timer is
     /// set.
     #[must_use]
-    pub(crate) fn timers(replicas: &[Self]) -> Option<String> {
+    pub(crate) fn timer_summary(replicas: &[Self]) -> Option<String> {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
         let next = time(replica.timer_next_ms?);
         Some(format!("{} pending, the first due {next}", replica.timers_pending))
@@ -162,8 +162,8 @@ impl ReplicaReport {
     #[must_use]
     pub(crate) fn sessions(replicas: &[Self]) -> Option<String> {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
-        let kept = size(replica.sessions_reply_bytes);
-        (replica.sessions > 0).then(|| format!("{} open, {kept} of replies retained", replica.sessions))
+        let reply_size = size(replica.sessions_reply_bytes);
+        (replica.sessions > 0).then(|| format!("{} open, {reply_size} of replies retained", replica.sessions))
     }
 
     /// Returns the retained events and idempotency keys of the most advanced data replica.
@@ -175,23 +175,23 @@ impl ReplicaReport {
     /// Describes whether the group is frozen, or after how many consecutive traps it will be, according to
     /// the most advanced replica. Returns `None` if freezing is disabled.
     #[must_use]
-    pub(crate) fn poison(replicas: &[Self]) -> Option<String> {
+    pub(crate) fn freeze_summary(replicas: &[Self]) -> Option<String> {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
-        let (after, row) = (replica.freeze_after_traps, replica.traps_in_a_row);
+        let (threshold, consecutive) = (replica.freeze_after_traps, replica.traps_in_a_row);
         match replica.frozen_at {
             Some(index) => Some(format!("frozen since entry {index}: commands are refused")),
-            None if after == 0 => None,
-            None => Some(format!("freezes after {after} traps in a row; {row} so far")),
+            None if threshold == 0 => None,
+            None => Some(format!("freezes after {threshold} traps in a row; {consecutive} so far")),
         }
     }
 
     /// Formats the replicas as a table. If `is_node_view` is set, they belong to one node and the first
     /// column is the group. Otherwise they belong to one group and the first column is the node.
     #[must_use]
-    pub(crate) fn table(replicas: &[Self], of_node: bool) -> String {
-        let first = if of_node { "GROUP" } else { "NODE" };
+    pub(crate) fn table(replicas: &[Self], is_node_view: bool) -> String {
+        let first_column = if is_node_view { "GROUP" } else { "NODE" };
         let mut table = table(&[
-            first,
+            first_column,
             "STATE",
             "ROLE",
             "TERM",
@@ -209,7 +209,7 @@ impl ReplicaReport {
             };
             let log_size = replica.log_bytes.map(|bytes| format!(" ({})", size(bytes))).unwrap_or_default();
             table.add_row([
-                if of_node { replica.group_name.clone() } else { replica.node.to_string() },
+                if is_node_view { replica.group_name.clone() } else { replica.node.to_string() },
                 if replica.asleep { "hibernating" } else { replica.state }.to_owned(),
                 replica.role.to_owned(),
                 replica.term.to_string(),
@@ -223,21 +223,21 @@ impl ReplicaReport {
         }
         let mut text = table_text(&table);
         for replica in replicas.iter().filter(|replica| !replica.state_reason.is_empty()) {
-            let of = if of_node { replica.group_name.clone() } else { format!("node {}", replica.node) };
-            let _ = write!(text, "\n{of} ({}): {}", replica.state, replica.state_reason);
+            let label = if is_node_view { replica.group_name.clone() } else { format!("node {}", replica.node) };
+            let _ = write!(text, "\n{label} ({}): {}", replica.state, replica.state_reason);
         }
         for replica in replicas.iter().filter(|replica| replica.log_lines_dropped > 0) {
-            let of = if of_node { replica.group_name.clone() } else { format!("node {}", replica.node) };
+            let label = if is_node_view { replica.group_name.clone() } else { format!("node {}", replica.node) };
             let _ = write!(
                 text,
-                "\n{of} has dropped {} lines of plugin log output: rate limit exceeded",
+                "\n{label} has dropped {} lines of plugin log output: rate limit exceeded",
                 replica.log_lines_dropped
             );
         }
         for replica in replicas {
-            for folder in &replica.evidence {
+            for directory in &replica.evidence {
                 let _ =
-                    write!(text, "\nnode {} has kept the files of a broken replica: {folder}", replica.node);
+                    write!(text, "\nnode {} has kept the files of a broken replica: {directory}", replica.node);
             }
         }
         text
@@ -245,12 +245,12 @@ impl ReplicaReport {
 }
 
 /// The last millisecond of the year 9999. Later timestamps cannot be formatted as RFC 3339.
-const DATED_MS_MAX: u64 = 253_402_300_799_999;
+const RFC3339_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Formats a Unix timestamp. Accepts any value, because a plugin can set a timer arbitrarily far in the
 /// future.
 pub(crate) fn time(since_epoch_ms: u64) -> String {
-    if since_epoch_ms > DATED_MS_MAX {
+    if since_epoch_ms > RFC3339_MS_MAX {
         return format!("at {since_epoch_ms} ms, after the year 9999");
     }
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(since_epoch_ms)).to_string()

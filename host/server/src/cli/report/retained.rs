@@ -24,7 +24,7 @@ struct Events {
 }
 
 impl Retained {
-    pub(super) fn of(status: &v1::ReplicaStatus) -> Self {
+    pub(super) fn from_status(status: &v1::ReplicaStatus) -> Self {
         let events = |v1::RetainedEvents { events, bytes, oldest_ms, consumers, pending_bytes }| Events {
             events,
             bytes,

@@ -2,7 +2,7 @@
 
 mod changes;
 mod timers;
-mod troubles;
+mod rare_fields;
 
 use super::*;
 use crate::{cli::exit::Exit, cli::failure::Failure, cli::output::Report};
@@ -11,15 +11,15 @@ use quorate_client::{Outcome, Queried, Submitted, TrapKind, reason};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-fn json_of(report: &impl Report) -> Value {
+fn to_json(report: &impl Report) -> Value {
     serde_json::to_value(report).expect("reports are serializable")
 }
 
 #[test]
-fn a_version_that_was_compared_with_nothing_comes_with_a_warning() {
+fn verification_warns_if_no_commands_were_compared() {
     let human = |commands| {
-        let tried = v1::VerifyUpgradeResponse { commands, ..Default::default() };
-        VerificationReport::new("acme/users".to_owned(), "acme/kv@2".to_owned(), tried).human()
+        let response = v1::VerifyUpgradeResponse { commands, ..Default::default() };
+        VerificationReport::new("acme/users".to_owned(), "acme/kv@2".to_owned(), response).human()
     };
     assert!(
         human(0).contains("0 commands compared, 0 differ\nwarning: no outcomes were compared"),
@@ -128,14 +128,14 @@ fn answer(outcome: Outcome) -> Answer {
 }
 
 #[test]
-fn plugins_are_listed_as_a_table_and_as_json() {
+fn plugin_list_renders_as_table_and_json() {
     let list = PluginList { plugins: vec![plugin().into()] };
     assert_eq!(
         list.human(),
         " PLUGIN     KIND   SIZE     LIFECYCLE  TIMERS  SHA256\n acme/kv@1  store  2.0 KiB  yes        yes     abababababab"
     );
     assert_eq!(
-        json_of(&list),
+        to_json(&list),
         json!({"plugins": [{"reference": "acme/kv@1", "kind": "store", "size_bytes": 2048,
             "digest": "ab".repeat(32), "has_lifecycle": true, "has_timers": true}]})
     );
@@ -143,45 +143,45 @@ fn plugins_are_listed_as_a_table_and_as_json() {
 }
 
 #[test]
-fn groups_are_listed_as_a_table_and_as_json() {
+fn group_list_renders_as_table_and_json() {
     let list = GroupList { groups: vec![group().into()], open_nodes: vec![1, 2] };
     let text = list.human();
     assert_eq!(text.lines().nth(1), Some(" acme/users  7   acme/kv@1  store  1,2    2       node 2"));
-    let json = json_of(&list);
+    let json = to_json(&list);
     assert_eq!(json["groups"][0]["leader_node"], 2);
     assert_eq!(json["groups"][0]["members"][1], json!({"replica": 12, "node": 2, "role": "voter"}));
     assert_eq!(json["groups"][0]["limits"]["command_bytes_max"], 5);
 }
 
 #[test]
-fn a_group_that_would_be_lost_with_its_node_is_pointed_out_where_there_are_others() {
-    let alone = v1::Group { members: group().members.into_iter().take(1).collect(), ..group() };
-    let list = |open_nodes| GroupList { groups: vec![alone.clone().into()], open_nodes }.human();
+fn group_list_warns_of_single_replica_if_other_nodes_exist() {
+    let single_replica = v1::Group { members: group().members.into_iter().take(1).collect(), ..group() };
+    let list = |open_nodes| GroupList { groups: vec![single_replica.clone().into()], open_nodes }.human();
     assert!(!list(vec![1]).contains("single replica"));
     let text = list(vec![1, 3, 4, 5]);
     assert!(text.contains("`quorate group members add acme/users --node 3,4`"), "{text}");
 }
 
 #[test]
-fn a_group_on_one_node_is_not_on_nodes() {
+fn single_node_group_uses_singular_noun() {
     let row = GroupRow::from(group());
     assert_eq!(row.human(), "created group acme/users (ID 7), running acme/kv@1 on nodes 1,2");
-    let mut alone = group();
-    alone.members.truncate(1);
-    assert!(GroupRow::from(alone).human().ends_with(" on node 1"));
+    let mut single_replica = group();
+    single_replica.members.truncate(1);
+    assert!(GroupRow::from(single_replica).human().ends_with(" on node 1"));
 }
 
 #[test]
-fn a_group_without_a_leader_shows_none() {
+fn leaderless_group_shows_no_leader() {
     let row = GroupRow::from(v1::Group { leader_node: 0, ..group() });
-    assert_eq!(json_of(&row)["leader_node"], Value::Null);
+    assert_eq!(to_json(&row)["leader_node"], Value::Null);
     assert!(GroupList { groups: vec![row], open_nodes: vec![] }.human().ends_with(" -       node 2"));
     let paused = GroupRow::from(v1::Group { paused: true, ..group() });
     assert!(GroupList { groups: vec![paused], open_nodes: vec![] }.human().ends_with(" node 2, paused"));
 }
 
 #[test]
-fn a_described_group_shows_its_replicas_and_which_nodes_are_silent() {
+fn group_description_shows_replicas_and_unresponsive_nodes() {
     let mut failed = replica(1);
     failed.set_state(v1::ReplicaState::Failed);
     failed.state_reason = "the disk is gone".to_owned();
@@ -210,7 +210,7 @@ fn a_described_group_shows_its_replicas_and_which_nodes_are_silent() {
     assert!(text.contains("\nalarm   node 2: its clock is wrong\n"), "{text}");
     assert!(text.contains("replica 12 on node 2 is broken: wrong\n"), "{text}");
     assert!(text.contains("command_bytes_max"), "{text}");
-    let json = json_of(&report);
+    let json = to_json(&report);
     assert_eq!(json["name"], "acme/users");
     assert_eq!(json["replicas"][0]["digest"], "cd".repeat(16));
     assert_eq!(json["replicas"][0]["leaders_seen"], json!([{"term": 3, "node": 1}]));
@@ -218,7 +218,7 @@ fn a_described_group_shows_its_replicas_and_which_nodes_are_silent() {
 }
 
 #[test]
-fn nodes_are_shown_also_when_one_does_not_answer() {
+fn node_status_includes_unresponsive_node() {
     let status = v1::NodeStatusResponse {
         cluster: "c".to_owned(),
         id: 1,
@@ -242,7 +242,7 @@ fn nodes_are_shown_also_when_one_does_not_answer() {
     assert!(text.contains("(catalog)"), "{text}");
     assert!(text.contains("\nalarm: node 1: its clock is wrong\n"), "{text}");
     assert!(text.ends_with("node 2 at two:1 did not answer: nobody listens"), "{text}");
-    let json = json_of(&list);
+    let json = to_json(&list);
     assert_eq!(json["nodes"][0]["replicas"][0]["applied"], 19);
     assert!(json["nodes"][0].get("certificate_ends_ms").is_none(), "the node does not use TLS");
     assert_eq!(json["nodes"][1]["error"]["reason"], reason::UNREACHABLE);
@@ -250,14 +250,14 @@ fn nodes_are_shown_also_when_one_does_not_answer() {
 }
 
 #[test]
-fn a_node_that_takes_no_part_is_shown_with_the_reason_and_the_cure() {
+fn unavailable_node_shows_reason_and_remedy() {
     let failure = Some(v1::Failure {
         message: "node 3 takes no part: its folder is another".to_owned(),
         reason: reason::FOLDER_LOST.to_owned(),
         metadata: [("cure".to_owned(), "bring it back".to_owned())].into(),
         ..v1::Failure::default()
     });
-    let said = "node 3 is unavailable (FOLDER_LOST): its folder is another\n  cure: bring it back";
+    let expected = "node 3 is unavailable (FOLDER_LOST): its folder is another\n  cure: bring it back";
     let status = v1::NodeStatusResponse {
         id: 3,
         failure: failure.clone(),
@@ -266,12 +266,12 @@ fn a_node_that_takes_no_part_is_shown_with_the_reason_and_the_cure() {
     };
     let list = NodeStatusList { nodes: vec![status.into()], placement: None };
     assert!(list.human().contains(", certificate valid until 1970-01-02"), "{}", list.human());
-    assert!(list.human().contains(said) && !list.human().contains("not in the catalog"), "{}", list.human());
-    assert_eq!(json_of(&list)["nodes"][0]["failure"]["reason"], reason::FOLDER_LOST);
+    assert!(list.human().contains(expected) && !list.human().contains("not in the catalog"), "{}", list.human());
+    assert_eq!(to_json(&list)["nodes"][0]["failure"]["reason"], reason::FOLDER_LOST);
     assert_eq!(list.exit(), Exit::Failed);
     let node = v1::Node { id: 3, failure, ..v1::Node::default() };
     let list = NodeList::from(v1::ListNodesResponse { nodes: vec![node], ..Default::default() });
-    assert!(list.human().ends_with(said), "{}", list.human());
+    assert!(list.human().ends_with(expected), "{}", list.human());
     let alarms = vec!["its clock is wrong".to_owned()];
     let node = v1::Node { id: 4, alarms, ..v1::Node::default() };
     let list = NodeList::from(v1::ListNodesResponse { nodes: vec![node], ..Default::default() });
@@ -279,35 +279,35 @@ fn a_node_that_takes_no_part_is_shown_with_the_reason_and_the_cure() {
 }
 
 #[test]
-fn the_node_list_has_the_last_contact_with_an_unreachable_node() {
+fn node_list_shows_last_contact_with_unreachable_node() {
     let node = |id, last_contact_ms| v1::Node { id, last_contact_ms, ..v1::Node::default() };
     let nodes = vec![node(1, 86_400_000), node(2, 0)];
     let list = NodeList::from(v1::ListNodesResponse { nodes, ..Default::default() });
     let line = "\nnode 1 is unreachable; the last contact was at 1970-01-02T00:00:00.000Z";
     assert!(list.human().ends_with(line), "{}", list.human());
-    assert_eq!(json_of(&list)["nodes"][0]["last_contact_ms"], 86_400_000);
-    assert_eq!(json_of(&list)["nodes"][1].get("last_contact_ms"), None);
+    assert_eq!(to_json(&list)["nodes"][0]["last_contact_ms"], 86_400_000);
+    assert_eq!(to_json(&list)["nodes"][1].get("last_contact_ms"), None);
 }
 
 #[test]
-fn an_answer_says_which_kind_it_is_and_how_the_process_ends() {
+fn answer_reports_outcome_and_exit_status() {
     let reply = answer(Outcome::Reply(Bytes::from_static(b"42")));
     assert_eq!((reply.human().as_str(), reply.exit()), ("42", Exit::Success));
     assert_eq!(
-        json_of(&reply),
+        to_json(&reply),
         json!({"outcome": "reply", "reply": "42", "index": 4, "ordinal": 1, "time_ms": 9, "fuel": 12})
     );
 
     let rejection = answer(Outcome::Rejection(Bytes::from_static(b"no")));
     assert_eq!((rejection.human().as_str(), rejection.exit()), ("rejected: no", Exit::Rejected));
-    assert_eq!(json_of(&rejection)["rejection"], "no");
+    assert_eq!(to_json(&rejection)["rejection"], "no");
 
     let trapped = answer(Outcome::Trapped { kind: TrapKind::OutOfFuel, message: "all burnt".to_owned() });
     assert_eq!(
         (trapped.human().as_str(), trapped.exit()),
         ("trapped (out_of_fuel): all burnt", Exit::Trapped)
     );
-    assert_eq!(json_of(&trapped)["trap"], "out_of_fuel");
+    assert_eq!(to_json(&trapped)["trap"], "out_of_fuel");
 
     let unknown = Answer::from_failure(Failure::new(reason::OUTCOME_UNKNOWN, "lost")).at_line(3);
     assert_eq!(
@@ -315,23 +315,23 @@ fn an_answer_says_which_kind_it_is_and_how_the_process_ends() {
         ("3: unknown (OUTCOME_UNKNOWN): lost", Exit::Unknown)
     );
     assert_eq!(
-        json_of(&unknown),
+        to_json(&unknown),
         json!({"line": 3, "outcome": "unknown", "error": {"reason": "OUTCOME_UNKNOWN", "message": "lost"}})
     );
 
     let failed = Answer::from_failure(Failure::new(reason::NO_QUORUM, "none"));
-    assert_eq!((failed.exit(), json_of(&failed)["outcome"].clone()), (Exit::Failed, json!("failed")));
+    assert_eq!((failed.exit(), to_json(&failed)["outcome"].clone()), (Exit::Failed, json!("failed")));
 }
 
 #[test]
-fn an_answered_query_has_no_place_in_an_entry() {
+fn query_answer_has_no_ordinal_or_time() {
     let outcome = Outcome::Reply(Bytes::from_static(b"\xff"));
     let answer = Answer::from_query(Queried { applied: 8, outcome, fuel: 2 });
-    assert_eq!(json_of(&answer), json!({"outcome": "reply", "reply": {"hex": "ff"}, "index": 8, "fuel": 2}));
+    assert_eq!(to_json(&answer), json!({"outcome": "reply", "reply": {"hex": "ff"}, "index": 8, "fuel": 2}));
 }
 
 #[test]
-fn the_gravest_outcome_of_many_commands_counts() {
+fn most_severe_outcome_determines_exit_status() {
     let reply = || answer(Outcome::Reply(Bytes::new()));
     let rejection = || answer(Outcome::Rejection(Bytes::new()));
     let trapped = || answer(Outcome::Trapped { kind: TrapKind::Instruction, message: String::new() });
@@ -359,14 +359,14 @@ fn the_gravest_outcome_of_many_commands_counts() {
         "1 command: 1 reply, 0 rejections, 0 trapped, 0 failures, 0 unknown (1.000 s, 1/s)"
     );
     assert_eq!(
-        json_of(&summary),
+        to_json(&summary),
         json!({"commands": 6, "replies": 2, "rejections": 1, "trapped": 1, "failures": 1, "unknown": 1,
             "elapsed_ms": 1500})
     );
 }
 
 #[test]
-fn events_are_lines_and_cannot_move_the_cursor() {
+fn event_output_escapes_control_characters() {
     let event = v1::Event {
         position: Some(v1::Position { index: 4, ordinal: 1, time_ms: 9 }),
         topic: "leader\u{1b}[2J".to_owned(),
@@ -376,8 +376,8 @@ fn events_are_lines_and_cannot_move_the_cursor() {
     let event = EventReport::from(event);
     assert_eq!(event.human(), "4.1 leader\\u{1b}[2J: x");
     assert_eq!(
-        json_of(&event),
+        to_json(&event),
         json!({"type": "event", "index": 4, "ordinal": 1, "time_ms": 9, "topic": "leader\u{1b}[2J", "payload": "x"})
     );
-    assert_eq!(json_of(&EventReport::Missed { count: 3 })["count"], 3);
+    assert_eq!(to_json(&EventReport::Missed { count: 3 })["count"], 3);
 }

@@ -70,21 +70,21 @@ impl UpgradeRow {
     /// Returns a one-line description for `group describe`.
     pub(crate) fn text(&self) -> String {
         let (to, actor) = (self.target(), &self.actor);
-        let what = match self {
+        let kind = match self {
             Self { settings: Some(_), .. } => "reconfiguration",
             Self { rollback: true, .. } => "rollback",
             _ => "upgrade",
         };
         match (&self.failure, self.time_ms) {
-            (Some(why), _) => format!("{what} to {to} failed: {why}"),
-            (None, Some(time_ms)) => format!("{what} to {to} done at {}", time(time_ms)),
+            (Some(reason), _) => format!("{kind} to {to} failed: {reason}"),
+            (None, Some(time_ms)) => format!("{kind} to {to} done at {}", time(time_ms)),
             (None, None) => {
-                format!("{what} to {to} in progress, requested by {actor} at {}", time(self.asked_ms))
+                format!("{kind} to {to} in progress, requested by {actor} at {}", time(self.asked_ms))
             }
         }
     }
 
-    pub(crate) fn is_under_way(&self) -> bool {
+    pub(crate) fn is_in_progress(&self) -> bool {
         self.time_ms.is_none()
     }
 }
@@ -109,8 +109,8 @@ impl UpgradeReport {
         self.upgrade.as_ref()?.failure.as_deref()
     }
 
-    pub(crate) fn is_under_way(&self) -> bool {
-        self.upgrade.as_ref().is_some_and(UpgradeRow::is_under_way)
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.upgrade.as_ref().is_some_and(UpgradeRow::is_in_progress)
     }
 }
 
@@ -165,8 +165,8 @@ impl Report for HistoryReport {
         }
         let mut text = table_text(&table);
         for row in upgrades {
-            if let Some(why) = &row.failure {
-                text.push_str(&format!("\n{} failed: {why}", row.number));
+            if let Some(reason) = &row.failure {
+                text.push_str(&format!("\n{} failed: {reason}", row.number));
             }
         }
         text

@@ -64,14 +64,14 @@ struct DifferenceRow {
     ordinal: u32,
     /// `None` for a timer.
     command: Option<Payload>,
-    before: Ended,
-    after: Ended,
+    before: ReplayOutcome,
+    after: ReplayOutcome,
 }
 
 /// The outcome of a replayed command or timer.
 #[derive(Debug, Serialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
-enum Ended {
+enum ReplayOutcome {
     Reply { reply: Payload },
     Rejection { rejection: Payload },
     Trapped { trap: &'static str, message: String },
@@ -79,7 +79,7 @@ enum Ended {
     NotCalled,
 }
 
-impl From<Option<v1::Outcome>> for Ended {
+impl From<Option<v1::Outcome>> for ReplayOutcome {
     fn from(outcome: Option<v1::Outcome>) -> Self {
         use v1::outcome::Result;
         let Some(outcome) = outcome else { return Self::NotCalled };
@@ -94,7 +94,7 @@ impl From<Option<v1::Outcome>> for Ended {
     }
 }
 
-impl fmt::Display for Ended {
+impl fmt::Display for ReplayOutcome {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Reply { reply } => write!(formatter, "reply {reply}"),
@@ -119,25 +119,25 @@ impl From<UpgradeDifference> for DifferenceRow {
 }
 
 impl VerificationReport {
-    pub(crate) fn new(name: String, plugin: String, tried: VerifyUpgradeResponse) -> Self {
+    pub(crate) fn new(name: String, plugin: String, response: VerifyUpgradeResponse) -> Self {
         Self {
             name,
             plugin,
-            from_index: tried.from_index,
-            through_index: tried.through_index,
-            entries: tried.entries,
-            commands: tried.commands,
-            differing: tried.differing,
-            differences: tried.differences.into_iter().map(DifferenceRow::from).collect(),
-            activation_failure: tried.activation_failure,
-            stopped: tried.stopped,
+            from_index: response.from_index,
+            through_index: response.through_index,
+            entries: response.entries,
+            commands: response.commands,
+            differing: response.differing,
+            differences: response.differences.into_iter().map(DifferenceRow::from).collect(),
+            activation_failure: response.activation_failure,
+            stopped: response.stopped,
             breaking_changes: None,
             comparison_failure: None,
         }
     }
 
     /// Adds the comparison of the two versions' descriptions.
-    pub(crate) fn with(mut self, compatibility: &Compatibility) -> Self {
+    pub(crate) fn with_compatibility(mut self, compatibility: &Compatibility) -> Self {
         match compatibility {
             Compatibility::Untyped => {}
             Compatibility::Compared(changes) => {
@@ -160,9 +160,9 @@ impl VerificationReport {
     }
 
     fn replay_text(&self) -> String {
-        if let Some(why) = &self.activation_failure {
+        if let Some(reason) = &self.activation_failure {
             return format!(
-                "{} failed to migrate the state as of entry {}: {why}",
+                "{} failed to migrate the state as of entry {}: {reason}",
                 self.plugin, self.from_index
             );
         }
@@ -175,8 +175,8 @@ impl VerificationReport {
             count(self.commands, "command", "commands"),
             self.differing
         );
-        if let Some(why) = &self.stopped {
-            text.push_str(&format!("\nnot all entries were replayed: {why}"));
+        if let Some(reason) = &self.stopped {
+            text.push_str(&format!("\nnot all entries were replayed: {reason}"));
         }
         if self.commands == 0 {
             text.push_str(
@@ -209,8 +209,8 @@ impl Report for VerificationReport {
             lines.push(count(changes.len() as u64, "breaking change", "breaking changes"));
             lines.extend(changes.iter().map(|change| format!("  {}", change.line)));
         }
-        if let Some(why) = &self.comparison_failure {
-            lines.push(format!("warning: not checked for breaking changes: {why}"));
+        if let Some(reason) = &self.comparison_failure {
+            lines.push(format!("warning: not checked for breaking changes: {reason}"));
         }
         lines.join("\n")
     }

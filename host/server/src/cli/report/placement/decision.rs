@@ -3,7 +3,7 @@
 
 use crate::cli::{
     output::{Report, table, table_text},
-    report::{some_node, time},
+    report::{optional_node, time},
 };
 use quorate_proto::v1::{self, PlacementAction};
 use serde::Serialize;
@@ -45,14 +45,14 @@ impl From<v1::PlacementDecision> for Decision {
             }
             PlacementAction::Unspecified => ("unknown", "unknown".to_owned()),
         };
-        let (from_node, to_node) = (some_node(from_node), some_node(to_node));
+        let (from_node, to_node) = (optional_node(from_node), optional_node(to_node));
         let time_ms = (time_ms != 0).then_some(time_ms);
         Self { group, action, from_node, to_node, voters, rule, reason, time_ms, summary }
     }
 }
 
 impl Decision {
-    pub(super) fn all(decisions: Vec<v1::PlacementDecision>) -> Vec<Self> {
+    pub(super) fn from_list(decisions: Vec<v1::PlacementDecision>) -> Vec<Self> {
         decisions.into_iter().map(Self::from).collect()
     }
 
@@ -91,7 +91,7 @@ pub(crate) struct HistoryReport {
 
 impl From<Vec<v1::PlacementDecision>> for HistoryReport {
     fn from(decisions: Vec<v1::PlacementDecision>) -> Self {
-        Self { decisions: Decision::all(decisions) }
+        Self { decisions: Decision::from_list(decisions) }
     }
 }
 

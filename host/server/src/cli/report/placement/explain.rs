@@ -8,7 +8,7 @@ use super::{
 use crate::cli::{
     arguments::CATALOG,
     output::{Report, size, table, table_text},
-    report::{role_name, some_node, time},
+    report::{role_name, optional_node, time},
 };
 use quorate_proto::v1;
 use serde::Serialize;
@@ -56,7 +56,7 @@ impl ExplainReport {
         Self {
             group,
             placement: response.placement.unwrap_or_default().into(),
-            leader_node: some_node(response.leader_node),
+            leader_node: optional_node(response.leader_node),
             state_bytes: response.state_bytes,
             command_load: response.command_load,
             query_load: response.query_load,
@@ -64,9 +64,9 @@ impl ExplainReport {
             in_flight: response.in_flight.map(Move::from),
             decision: response.decision.map(Decision::from),
             waits: Note::all(response.waits),
-            replacing_node: some_node(response.replacing_node),
+            replacing_node: optional_node(response.replacing_node),
             nodes: response.nodes.into_iter().map(NodeRow::from).collect(),
-            history: Decision::all(response.history),
+            history: Decision::from_list(response.history),
         }
     }
 

@@ -108,7 +108,7 @@ impl From<v1::ClusterPlan> for PlanReport {
                 misplaced_leaders: plan.misplaced_leaders,
             },
             moves: plan.moves.into_iter().map(Move::from).collect(),
-            decisions: Decision::all(plan.decisions),
+            decisions: Decision::from_list(plan.decisions),
             waits: Note::all(plan.waits),
         }
     }
@@ -123,7 +123,7 @@ impl PlanReport {
             (self.groups.misplaced_leaders, "with a misplaced leader"),
         ];
         let counts = counts.iter().filter(|(count, _)| *count > 0);
-        let counts = counts.map(|(count, what)| format!("{count} {what}")).collect::<Vec<_>>().join(", ");
+        let counts = counts.map(|(count, label)| format!("{count} {label}")).collect::<Vec<_>>().join(", ");
         let mut lines = vec![
             line("driver", format!("on node {}, in {} mode", self.driver_node, self.status.mode)),
             line("groups", if counts.is_empty() { "none need repair or spreading" } else { &counts }),

@@ -30,7 +30,7 @@ pub(super) struct Settings {
     tolerance_percent: u32,
 }
 
-const ADVISE: &str = "advise";
+const ADVISE_MODE: &str = "advise";
 
 impl From<v1::PlacementStatus> for DriverStatus {
     fn from(status: v1::PlacementStatus) -> Self {
@@ -38,7 +38,7 @@ impl From<v1::PlacementStatus> for DriverStatus {
         Self {
             mode: match settings.mode() {
                 v1::PlacementMode::Unspecified => "unknown",
-                v1::PlacementMode::Advise => ADVISE,
+                v1::PlacementMode::Advise => ADVISE_MODE,
                 v1::PlacementMode::Act => "act",
             },
             paused_until_ms: Some(status.paused_until_ms).filter(|until_ms| *until_ms != 0),
@@ -69,7 +69,7 @@ impl DriverStatus {
     /// Returns a notice if the driver is in advise mode, for output whose reader would otherwise expect
     /// automatic repairs.
     pub(crate) fn advise_notice(&self) -> Option<&'static str> {
-        (self.mode == ADVISE).then_some(
+        (self.mode == ADVISE_MODE).then_some(
             "placement is in advise mode, and does not replace the replicas of dead nodes; review `quorate \
              placement plan`, then enable it with `quorate placement set --mode act`",
         )
@@ -79,7 +79,7 @@ impl DriverStatus {
     pub(super) fn notice(&self) -> Option<String> {
         let advising =
             "placement only advises; let it execute its plan with `quorate placement set --mode act`";
-        self.pause_notice().or_else(|| (self.mode == ADVISE).then(|| advising.to_owned()))
+        self.pause_notice().or_else(|| (self.mode == ADVISE_MODE).then(|| advising.to_owned()))
     }
 }
 

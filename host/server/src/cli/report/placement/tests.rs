@@ -32,7 +32,7 @@ fn assert_shows(report: &impl Report, parts: &[&str]) {
 }
 
 #[test]
-fn a_plan_shows_when_a_silent_node_is_dead_and_how_to_start_acting() {
+fn plan_shows_time_until_dead_and_advise_hint() {
     let health = v1::NodeHealth::Silent.into();
     let report = PlanReport::from(v1::ClusterPlan {
         status: status(0),
@@ -53,7 +53,7 @@ fn a_plan_shows_when_a_silent_node_is_dead_and_how_to_start_acting() {
 }
 
 #[test]
-fn an_explanation_has_a_verdict_for_each_node() {
+fn explanation_has_verdict_for_each_node() {
     let node = |node| v1::NodeVerdict { node, health: v1::NodeHealth::Live.into(), ..Default::default() };
     let obstacle = Some(v1::PlacementNote { name: "disk".to_owned(), text: "its disk is full".to_owned() });
     let voter = v1::NodeVerdict { role: v1::MemberRole::Voter.into(), ..node(3) };
@@ -76,7 +76,7 @@ fn an_explanation_has_a_verdict_for_each_node() {
 }
 
 #[test]
-fn the_node_list_shows_labels_and_a_pause() {
+fn node_list_shows_labels_and_placement_pause() {
     let labels = [("zone", "a"), ("rack", "7")].map(|(key, value)| (key.to_owned(), value.to_owned()));
     let list = |placement| {
         let nodes = vec![v1::Node { labels: labels.clone().into(), ..Default::default() }];

@@ -3,12 +3,12 @@
 use super::*;
 
 #[test]
-fn members_are_listed_with_what_becomes_of_them() {
+fn member_list_shows_pending_changes() {
     let member = |replica, node, role: v1::MemberRole| v1::Member { replica, node, role: role.into() };
     let (voter, learner) = (v1::MemberRole::Voter, v1::MemberRole::Learner);
-    let settled = MembersReport::new(&group(), &[]);
-    assert_eq!(settled.waits_for(), None);
-    assert_eq!(json_of(&settled)["members"][1]["alive"], Value::Null, "liveness is unknown without a leader's report");
+    let stable = MembersReport::new(&group(), &[]);
+    assert_eq!(stable.waits_for(), None);
+    assert_eq!(to_json(&stable)["members"][1]["alive"], Value::Null, "liveness is unknown without a leader's report");
 
     let wanted = vec![member(11, 1, voter), member(13, 3, voter), member(14, 4, learner)];
     let change = Some(v1::MembersChange { wanted, began_ms: 5 });
@@ -38,14 +38,14 @@ fn members_are_listed_with_what_becomes_of_them() {
     {
         assert!(text.contains(part), "{part}: {text}");
     }
-    let json = json_of(&report);
+    let json = to_json(&report);
     assert_eq!(json["leader_node"], 1);
     assert_eq!(json["change"]["voters"], json!([1, 3]));
     assert_eq!(json["members"].as_array().map(Vec::len), Some(4));
-    report.only_alive();
-    assert_eq!(json_of(&report)["members"].as_array().map(Vec::len), Some(2));
+    report.retain_alive();
+    assert_eq!(to_json(&report)["members"].as_array().map(Vec::len), Some(2));
 
-    let taken = MembersTaken::new(&changing).human();
-    assert!(taken.contains("voters on nodes 1, 3 and learners on nodes 4"), "{taken}");
-    assert!(MembersTaken::new(&group()).human().ends_with("has voters on nodes 1, 2"));
+    let accepted = MembersAccepted::new(&changing).human();
+    assert!(accepted.contains("voters on nodes 1, 3 and learners on nodes 4"), "{accepted}");
+    assert!(MembersAccepted::new(&group()).human().ends_with("has voters on nodes 1, 2"));
 }

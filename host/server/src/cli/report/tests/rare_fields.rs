@@ -3,8 +3,8 @@
 use super::*;
 
 #[test]
-fn what_is_wrong_with_replicas_keeps_its_names() {
-    let json = json_of(&GroupList { groups: vec![group().into()], open_nodes: vec![] });
+fn replica_fault_fields_have_stable_json_names() {
+    let json = to_json(&GroupList { groups: vec![group().into()], open_nodes: vec![] });
     assert_eq!(
         json["groups"][0]["alarms"],
         json!([
@@ -23,9 +23,9 @@ fn what_is_wrong_with_replicas_keeps_its_names() {
 }
 
 #[test]
-fn a_repeated_command_and_a_tried_migration_keep_their_names() {
+fn repeated_and_migration_fields_have_stable_json_names() {
     let repeated = Answer { repeated: true, ..answer(Outcome::Reply(Bytes::new())) };
-    assert_eq!(json_of(&repeated)["repeated"], true);
+    assert_eq!(to_json(&repeated)["repeated"], true);
     let trial = TrialSummary {
         commands: 1,
         derived: false,
