@@ -9,7 +9,7 @@ use crate::{
     key_support::KeySupport,
     seldom::seldom,
 };
-use quorate_tls::{Authorities, Connector, is_certificate_refused};
+use quorate_tls::{RootCertificates, Connector, is_certificate_refused};
 use rustc_hash::FxHashMap;
 use std::{
     error::Error,
@@ -277,7 +277,7 @@ async fn in_time<T>(
 async fn connect(
     address: &str,
     config: &ClientConfig,
-    authorities: Option<Authorities>,
+    authorities: Option<RootCertificates>,
     tune: fn(Endpoint) -> Endpoint,
 ) -> Result<Channel, ClientError> {
     let failed = |error: tonic::transport::Error| {

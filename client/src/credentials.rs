@@ -1,7 +1,7 @@
 //! Holds the client's token and trusted CA certificates, and attaches the token to requests.
 
 use crate::{ClientError, reason};
-use quorate_tls::Authorities;
+use quorate_tls::RootCertificates;
 use std::{
     fmt,
     sync::{Arc, PoisonError, RwLock},
@@ -38,20 +38,20 @@ impl fmt::Debug for Token {
 pub(crate) struct Credentials {
     shown: Arc<RwLock<Option<Token>>>,
     /// The trusted CA certificates, or `None` to connect without TLS.
-    believed: Arc<RwLock<Option<Authorities>>>,
+    believed: Arc<RwLock<Option<RootCertificates>>>,
 }
 
 impl Credentials {
     /// Sets the trusted CA certificates from PEM data, which enables TLS for new connections.
     pub(crate) fn believe(&self, authorities: &[u8]) -> Result<(), ClientError> {
         let read =
-            Authorities::from_pem(authorities).map_err(|error| ClientError::invalid(error.to_string()))?;
+            RootCertificates::from_pem(authorities).map_err(|error| ClientError::invalid(error.to_string()))?;
         *self.believed.write().unwrap_or_else(PoisonError::into_inner) = Some(read);
         Ok(())
     }
 
     /// Returns the trusted CA certificates, or `None` if TLS is disabled.
-    pub(crate) fn believed(&self) -> Option<Authorities> {
+    pub(crate) fn believed(&self) -> Option<RootCertificates> {
         self.believed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -58,7 +58,7 @@ impl AuthContext {
         let visible_tenant = node.authorizer.visible_tenant(&caller)?;
         // The connections of forwarding nodes and trusted proxies are shared between tenants.
         if let (Some(tenant), Some(connection)) = (&visible_tenant, extensions.get::<ConnectionInfo>())
-            && connection.from == caller.address
+            && connection.remote_address == caller.address
         {
             node.quotas.count_connection(tenant, connection)?;
         }

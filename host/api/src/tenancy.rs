@@ -187,7 +187,7 @@ pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
         listed_since_ms: since_ms.unwrap_or_default(),
         clients: clients.into_iter().map(client).collect(),
         time_ms: rights.time_ms(),
-        nodes_prove: node.config.current().tls.as_ref().is_some_and(TlsSettings::nodes_prove),
+        nodes_prove: node.config.current().tls.as_ref().is_some_and(TlsSettings::requires_peer_certificates),
     }
 }
 

@@ -23,7 +23,7 @@ use environment::Environment;
 use file::{ConfigFile, HttpSection, NodeEntry, TlsSection, TracesSection};
 use ipnet::IpNet;
 use quorate_runtime::NodeConfig;
-use quorate_tls::{Plain, PublicCertificate, TlsSettings};
+use quorate_tls::{PlaintextPolicy, PublicCertificate, TlsSettings};
 use quorate_types::{GroupName, NodeId};
 use std::{
     collections::BTreeMap,
@@ -196,7 +196,7 @@ impl Source<'_> {
         let plain = section.plain.as_ref().map(|plain| {
             plain
                 .get_ref()
-                .parse::<Plain>()
+                .parse::<PlaintextPolicy>()
                 .map_err(|error| self.invalid(plain, format!("plain is {:?}: {error}", plain.get_ref())))
         });
         let files = [&section.public_certificate, &section.public_certificate_key]

@@ -1,7 +1,7 @@
 //! Holds a node's certificates, reloads them at run time, and accepts TLS connections with them.
 
 use crate::{
-    ConnectionInfo, Lifetime, Role, TlsError, TlsSettings, files::Files, loaded::Loaded, node_name, verify,
+    ConnectionInfo, Lifetime, Role, TlsError, TlsSettings, files::TlsFiles, configs::TlsConfigs, node_name, verify,
 };
 use quorate_types::NodeId;
 use std::{
@@ -31,7 +31,7 @@ pub struct Certificates {
     settings: TlsSettings,
     /// The server name (SNI) with which peers connect to this node.
     name: String,
-    current: RwLock<Arc<Loaded>>,
+    current: RwLock<Arc<TlsConfigs>>,
     version: AtomicU64,
     reload_error: RwLock<Option<TlsError>>,
 }
@@ -50,7 +50,7 @@ impl Certificates {
     /// certificate.
     pub fn load(settings: TlsSettings, node: NodeId) -> Result<Self, TlsError> {
         let name = node_name(&settings.cluster, node);
-        let loaded = Loaded::new(Files::read(&settings)?, &settings, &name)?;
+        let loaded = TlsConfigs::new(TlsFiles::read(&settings)?, &settings, &name)?;
         Ok(Self {
             settings,
             name,
@@ -66,7 +66,7 @@ impl Certificates {
     /// # Errors
     /// The same as for [`load`](Self::load).
     pub fn reload(&self) -> Result<bool, TlsError> {
-        let result = self.replace();
+        let result = self.reload_files();
         *self.reload_error.write().unwrap_or_else(PoisonError::into_inner) = result.clone().err();
         result
     }
@@ -77,25 +77,25 @@ impl Certificates {
         self.reload_error.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn replace(&self) -> Result<bool, TlsError> {
-        let (files, current) = (Files::read(&self.settings)?, self.current());
+    fn reload_files(&self) -> Result<bool, TlsError> {
+        let (files, current) = (TlsFiles::read(&self.settings)?, self.current());
         if files == current.files {
             return Ok(false);
         }
         // Only a replacement is checked: an expired public certificate must not keep a node out of the quorum.
         if files.public != current.files.public
             && let Some(public) = &files.public
-            && let Some(why) = verify::out_of_date(slice::from_ref(public.leaf()), SystemTime::now())
+            && let Some(why) = verify::validity_error(slice::from_ref(public.leaf()), SystemTime::now())
         {
-            return Err(TlsError::at(&public.chain_file, why));
+            return Err(TlsError::in_file(&public.chain_file, why));
         }
-        let loaded = Loaded::new(files, &self.settings, &self.name)?;
+        let loaded = TlsConfigs::new(files, &self.settings, &self.name)?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
         self.version.fetch_add(1, Ordering::Release);
         Ok(true)
     }
 
-    pub(crate) fn current(&self) -> Arc<Loaded> {
+    pub(crate) fn current(&self) -> Arc<TlsConfigs> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -124,7 +124,7 @@ impl Certificates {
         current
             .lifetimes
             .iter()
-            .filter(|(own, _)| *own == role)
+            .filter(|(loaded_role, _)| *loaded_role == role)
             .map(|(_, lifetime)| lifetime.clone())
             .collect()
     }
@@ -132,9 +132,9 @@ impl Certificates {
     /// Whether the current CAs still trust the certificate of a connected peer. Expiry is ignored, so that
     /// established connections stay open. Returns `true` if the connection has no client certificate.
     #[must_use]
-    pub fn believes(&self, connection: &ConnectionInfo) -> bool {
-        let Some((shown, between)) = connection.shown() else { return true };
-        let verified = self.current().verifier.verify_client_cert(shown, between, UnixTime::now());
+    pub fn trusts(&self, connection: &ConnectionInfo) -> bool {
+        let Some((leaf, intermediates)) = connection.peer_chain() else { return true };
+        let verified = self.current().verifier.verify_client_cert(leaf, intermediates, UnixTime::now());
         matches!(
             verified,
             Ok(_)
@@ -157,7 +157,7 @@ impl Certificates {
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let current = self.current();
         let config = match start.client_hello().server_name() {
-            Some(name) if name == self.name => &current.nodes,
+            Some(name) if name == self.name => &current.peer_server,
             name => {
                 // A client that connects to an IP address sends no server name.
                 let name = name.and_then(|name| ServerName::try_from(name).ok());
@@ -165,8 +165,8 @@ impl Certificates {
             }
         };
         let stream = start.into_stream(config.clone()).await?;
-        let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        info.secure(shown.to_vec());
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        info.set_peer_chain(chain.to_vec());
         Ok(stream)
     }
 }

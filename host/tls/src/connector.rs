@@ -1,6 +1,6 @@
 //! Opens outgoing TLS connections, from clients to nodes and between nodes.
 
-use crate::{Certificates, OtherNode, Plain, TlsError, files, loaded::calling, node_name, provider};
+use crate::{Certificates, UnexpectedNode, PlaintextPolicy, TlsError, files, configs::finish_client_config, node_name, provider};
 use futures::{FutureExt, future::BoxFuture};
 use http::Uri;
 use hyper_util::rt::TokioIo;
@@ -23,30 +23,30 @@ use tower_service::Service;
 
 /// The CA certificates that a client trusts.
 #[derive(Clone, Debug)]
-pub struct Authorities(Arc<RootCertStore>);
+pub struct RootCertificates(Arc<RootCertStore>);
 
-impl Authorities {
+impl RootCertificates {
     /// Parses CA certificates in PEM format.
     ///
     /// # Errors
     /// If the text contains no certificate, or an invalid one.
     pub fn from_pem(pem: &[u8]) -> Result<Self, TlsError> {
-        let read = files::certificates(pem).and_then(|authorities| files::roots(&authorities));
+        let read = files::certificates(pem).and_then(|authorities| files::root_store(&authorities));
         Ok(Self(Arc::new(read.map_err(|why| TlsError::new("the CA certificates", why))?)))
     }
 }
 
 #[derive(Clone, Debug)]
-enum To {
+enum Target {
     /// A peer, which is verified by its node ID. This node authenticates with its own certificate.
     Node { certificates: Arc<Certificates>, node: NodeId },
     /// Any server whose certificate is valid for the host in the URI.
-    Address(Authorities),
+    Address(RootCertificates),
 }
 
 /// Opens TLS connections for an HTTP/2 client.
 #[derive(Clone, Debug)]
-pub struct Connector(To);
+pub struct Connector(Target);
 
 /// A bidirectional byte stream, with or without TLS.
 pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -54,29 +54,29 @@ pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 #[allow(clippy::needless_pass_by_value)] // Takes the error by value, so that it can be passed to `map_err`.
-fn invalid(error: impl ToString) -> io::Error {
+fn invalid_input(error: impl ToString) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, error.to_string())
 }
 
 /// Returns the host of a URI, without the brackets around an IPv6 address.
 fn host(uri: &Uri) -> io::Result<&str> {
-    let host = uri.host().ok_or_else(|| invalid("the address has no host"))?;
+    let host = uri.host().ok_or_else(|| invalid_input("the address has no host"))?;
     Ok(host.trim_matches(['[', ']']))
 }
 
-async fn open(uri: &Uri) -> io::Result<TcpStream> {
-    let port = uri.port_u16().ok_or_else(|| invalid("the address has no port"))?;
+async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
+    let port = uri.port_u16().ok_or_else(|| invalid_input("the address has no port"))?;
     let stream = TcpStream::connect((host(uri)?, port)).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
-async fn secure(
+async fn handshake(
     config: Arc<ClientConfig>,
     name: String,
     stream: TcpStream,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let name = ServerName::try_from(name).map_err(invalid)?;
+    let name = ServerName::try_from(name).map_err(invalid_input)?;
     TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
         let why = error.get_ref().and_then(|why| why.downcast_ref::<Error>());
         // rustls reports only the unexpected message, which does not reveal the cause.
@@ -89,41 +89,41 @@ impl Connector {
     /// Creates a connector for mutual TLS from this node to the peer `node`.
     #[must_use]
     pub fn to_node(certificates: Arc<Certificates>, node: NodeId) -> Self {
-        Self(To::Node { certificates, node })
+        Self(Target::Node { certificates, node })
     }
 
     /// Creates a connector for clients, which verifies the server against the host in the URI.
     #[must_use]
-    pub fn to_address(authorities: Authorities) -> Self {
-        Self(To::Address(authorities))
+    pub fn to_address(authorities: RootCertificates) -> Self {
+        Self(Target::Address(authorities))
     }
 
     async fn connect(self, uri: Uri) -> io::Result<Box<dyn Duplex>> {
-        let stream = open(&uri).await?;
+        let stream = connect_tcp(&uri).await?;
         match self.0 {
-            To::Address(Authorities(authorities)) => {
+            Target::Address(RootCertificates(authorities)) => {
                 let config = ClientConfig::builder_with_provider(provider())
                     .with_safe_default_protocol_versions()
-                    .map_err(invalid)?
+                    .map_err(invalid_input)?
                     .with_root_certificates(authorities)
                     .with_no_client_auth();
-                Ok(Box::new(secure(calling(config), host(&uri)?.to_owned(), stream).await?))
+                Ok(Box::new(handshake(finish_client_config(config), host(&uri)?.to_owned(), stream).await?))
             }
-            To::Node { certificates, node } => {
+            Target::Node { certificates, node } => {
                 let settings = certificates.settings();
                 let name = node_name(&settings.cluster, node);
-                let error = match secure(certificates.current().calls.clone(), name, stream).await {
+                let error = match handshake(certificates.current().peer_client.clone(), name, stream).await {
                     Ok(stream) => return Ok(Box::new(stream)),
                     Err(error) => error,
                 };
-                if let Some(other) = OtherNode::refused(&error) {
+                if let Some(other) = UnexpectedNode::from_handshake_error(&error) {
                     return Err(io::Error::new(error.kind(), other));
                 }
-                if settings.plain != Plain::Everybody {
+                if settings.plain != PlaintextPolicy::Everybody {
                     return Err(error);
                 }
                 tracing::warn!(%node, %error, "TLS handshake failed; connecting to the node without TLS");
-                Ok(Box::new(open(&uri).await?))
+                Ok(Box::new(connect_tcp(&uri).await?))
             }
         }
     }

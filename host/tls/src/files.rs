@@ -16,7 +16,7 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The parsed contents of a node's TLS files.
 #[derive(PartialEq, Eq)]
-pub(crate) struct Files {
+pub(crate) struct TlsFiles {
     pub(crate) node: Identity,
     pub(crate) public: Option<Identity>,
     pub(crate) authorities: Vec<CertificateDer<'static>>,
@@ -24,7 +24,7 @@ pub(crate) struct Files {
 
 /// Normalizes a PEM file so that each certificate starts on its own line. rustls silently skips a certificate
 /// that follows a byte order mark, or that was appended to a file without a final newline.
-fn text(pem: &[u8]) -> Result<String, String> {
+fn normalize_pem(pem: &[u8]) -> Result<String, String> {
     if is_marked_as_utf_16(pem) {
         return Err("it is text in UTF-16; save it as UTF-8".to_owned());
     }
@@ -45,18 +45,18 @@ fn text(pem: &[u8]) -> Result<String, String> {
 
 /// Parses the certificates in a PEM file. Fails if there are none.
 pub(crate) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text(pem)?.as_bytes()).collect();
+    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(normalize_pem(pem)?.as_bytes()).collect();
     match read {
         Ok(certificates) if certificates.is_empty() => {
             Err("there is no certificate in it; expected a line -----BEGIN CERTIFICATE-----".to_owned())
         }
-        read => read.map_err(|error| malformed(&error)),
+        read => read.map_err(|error| describe_pem_error(&error)),
     }
 }
 
 /// The first private key of a PEM file.
 pub(crate) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    let text = text(pem)?;
+    let text = normalize_pem(pem)?;
     let is_encrypted =
         text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED");
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
@@ -67,13 +67,13 @@ pub(crate) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> 
         pem::Error::NoItemsFound => {
             "there is no private key in it; expected PKCS#8, PKCS#1 or SEC1 in PEM format".to_owned()
         }
-        error => malformed(&error),
+        error => describe_pem_error(&error),
     })
 }
 
 /// Describes a PEM error. The messages of rustls are not used, because they quote the file's bytes, which may
 /// be part of a key.
-fn malformed(error: &pem::Error) -> String {
+fn describe_pem_error(error: &pem::Error) -> String {
     match error {
         pem::Error::MissingSectionEnd { .. } => "the file is truncated: an -----END line is missing",
         _ => "the PEM text is damaged; check that it is complete and has kept its line breaks",
@@ -82,7 +82,7 @@ fn malformed(error: &pem::Error) -> String {
 }
 
 /// Builds a root store that trusts these CAs.
-pub(crate) fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, String> {
+pub(crate) fn root_store(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
         roots.add(authority.clone()).map_err(|error| error.to_string())?;
@@ -94,14 +94,14 @@ pub(crate) fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertS
 pub(crate) fn parse<T>(path: &Path, parser: fn(&[u8]) -> Result<T, String>) -> Result<T, TlsError> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    read.map_err(|error| TlsError::at(path, error))?;
+    read.map_err(|error| TlsError::in_file(path, error))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(TlsError::at(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
+        return Err(TlsError::in_file(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
     }
-    parser(&bytes).map_err(|why| TlsError::at(path, why))
+    parser(&bytes).map_err(|why| TlsError::in_file(path, why))
 }
 
-impl Files {
+impl TlsFiles {
     pub(crate) fn read(settings: &TlsSettings) -> Result<Self, TlsError> {
         let public = settings.public.as_ref();
         Ok(Self {

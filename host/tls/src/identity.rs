@@ -40,7 +40,7 @@ impl Identity {
     /// first certificate.
     pub(crate) fn resolver(&self) -> Result<Arc<SingleCertAndKey>, TlsError> {
         let key = provider().key_provider.load_private_key(self.key.clone_key()).map_err(|_| {
-            TlsError::at(
+            TlsError::in_file(
                 &self.key_file,
                 format!("the key is damaged or of an unsupported type; use {KEY_TYPES}"),
             )
@@ -59,6 +59,6 @@ impl Identity {
             ),
             Err(error) => format!("it is not a usable X.509 v3 certificate: {error}"),
         };
-        Err(TlsError::at(&self.chain_file, why))
+        Err(TlsError::in_file(&self.chain_file, why))
     }
 }

@@ -12,22 +12,22 @@ mod error;
 mod files;
 mod identity;
 mod lifetime;
-mod loaded;
+mod configs;
 mod names;
-mod other_node;
+mod peer_verifier;
 mod settings;
 mod verify;
 
 #[cfg(feature = "create")]
-pub use authority::{Authority, Certified};
+pub use authority::{CertificateAuthority, CertificateAndKey};
 pub use certificates::{Certificates, ServerStream};
 pub use connection::ConnectionInfo;
-pub use connector::{Authorities, Connector, Duplex};
+pub use connector::{RootCertificates, Connector, Duplex};
 pub use error::TlsError;
 pub use lifetime::{Lifetime, Role};
 pub use names::{certified_names, is_valid_name};
-pub use other_node::{OtherNode, is_certificate_refused};
-pub use settings::{Plain, PlainError, PublicCertificate, TlsSettings, node_name};
+pub use peer_verifier::{UnexpectedNode, is_certificate_refused};
+pub use settings::{PlaintextPolicy, PlaintextPolicyError, PublicCertificate, TlsSettings, node_name};
 pub use verify::verify_node_certificate;
 
 use std::sync::Arc;

@@ -32,7 +32,7 @@ pub struct Lifetime {
 
 impl Lifetime {
     /// Skips certificates that cannot be parsed.
-    pub(crate) fn of_each(certificates: &[CertificateDer<'_>]) -> impl Iterator<Item = Self> {
+    pub(crate) fn parse_all(certificates: &[CertificateDer<'_>]) -> impl Iterator<Item = Self> {
         let time =
             |time: ASN1Time| UNIX_EPOCH + Duration::from_secs(time.timestamp().try_into().unwrap_or(0));
         certificates.iter().filter_map(move |certificate| {

@@ -13,7 +13,7 @@ use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 /// no certificate.
 #[must_use]
 pub fn certified_names(pem: &[u8]) -> Vec<String> {
-    certificates(pem).unwrap_or_default().first().map(names).unwrap_or_default()
+    certificates(pem).unwrap_or_default().first().map(alternative_names).unwrap_or_default()
 }
 
 /// Whether this is a DNS name, a wildcard name or an IP address.
@@ -22,7 +22,7 @@ pub fn is_valid_name(name: &str) -> bool {
     ServerName::try_from(name.strip_prefix("*.").unwrap_or(name)).is_ok()
 }
 
-pub(crate) fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+pub(crate) fn alternative_names(certificate: &CertificateDer<'_>) -> Vec<String> {
     let Ok((_, parsed)) = parse_x509_certificate(certificate) else { return Vec::new() };
     let Ok(Some(extension)) = parsed.subject_alternative_name() else { return Vec::new() };
     let text = |name: &GeneralName<'_>| match *name {

@@ -5,7 +5,7 @@ use std::{path::PathBuf, str::FromStr};
 
 /// Which parties may connect without TLS. Clusters tighten this step by step when they migrate to TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Plain {
+pub enum PlaintextPolicy {
     /// Peers and clients may connect without TLS.
     #[default]
     Everybody,
@@ -18,17 +18,17 @@ pub enum Plain {
 /// The error for a string that does not name a plaintext policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be everybody, clients or nobody")]
-pub struct PlainError;
+pub struct PlaintextPolicyError;
 
-impl FromStr for Plain {
-    type Err = PlainError;
+impl FromStr for PlaintextPolicy {
+    type Err = PlaintextPolicyError;
 
-    fn from_str(text: &str) -> Result<Self, PlainError> {
+    fn from_str(text: &str) -> Result<Self, PlaintextPolicyError> {
         match text {
             "everybody" => Ok(Self::Everybody),
             "clients" => Ok(Self::Clients),
             "nobody" => Ok(Self::Nobody),
-            _ => Err(PlainError),
+            _ => Err(PlaintextPolicyError),
         }
     }
 }
@@ -45,7 +45,7 @@ pub struct TlsSettings {
     /// The CA certificates against which peers are verified. The file lists several during a CA rotation.
     pub authorities: PathBuf,
     /// Which parties may connect without TLS.
-    pub plain: Plain,
+    pub plain: PlaintextPolicy,
     /// A second server certificate, for clients only.
     pub public: Option<PublicCertificate>,
 }
@@ -63,8 +63,8 @@ pub struct PublicCertificate {
 impl TlsSettings {
     /// Whether peers must authenticate with a certificate.
     #[must_use]
-    pub fn nodes_prove(&self) -> bool {
-        self.plain != Plain::Everybody
+    pub fn requires_peer_certificates(&self) -> bool {
+        self.plain != PlaintextPolicy::Everybody
     }
 }
 

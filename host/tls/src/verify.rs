@@ -1,6 +1,6 @@
 //! Checks a node's own certificates as its peers and clients will, and explains failures.
 
-use crate::{Lifetime, TlsError, files, identity::KEY_TYPES, names::names, provider};
+use crate::{Lifetime, TlsError, files, identity::KEY_TYPES, names::alternative_names, provider};
 use std::{
     slice,
     sync::Arc,
@@ -26,12 +26,12 @@ pub fn verify_node_certificate(
 ) -> Result<SystemTime, TlsError> {
     let authorities = files::certificates(authorities).map_err(|why| TlsError::new("the CA file", why))?;
     files::certificates(chain)
-        .and_then(|chain| node_chain(&chain, &authorities, name, now))
+        .and_then(|chain| check_node_chain(&chain, &authorities, name, now))
         .map_err(|why| TlsError::new(format!("the certificate of {name}"), why))
 }
 
 /// Like [`verify_node_certificate`], for certificates that are already parsed.
-pub(crate) fn node_chain(
+pub(crate) fn check_node_chain(
     chain: &[CertificateDer<'static>],
     authorities: &[CertificateDer<'static>],
     name: &str,
@@ -42,18 +42,18 @@ pub(crate) fn node_chain(
     verify(authorities)?;
     // A renewed CA may be listed twice, and then the later expiry counts.
     let issuers = authorities.iter().map(slice::from_ref).filter(|authority| verify(authority).is_ok());
-    let issuer = issuers.flat_map(Lifetime::of_each).map(|lifetime| lifetime.not_after).max();
-    let expiries = Lifetime::of_each(chain).map(|lifetime| lifetime.not_after).chain(issuer);
+    let issuer = issuers.flat_map(Lifetime::parse_all).map(|lifetime| lifetime.not_after).max();
+    let expiries = Lifetime::parse_all(chain).map(|lifetime| lifetime.not_after).chain(issuer);
     expiries.min().ok_or_else(|| "its validity period cannot be read".to_owned())
 }
 
 /// The checks of the public certificate that need no CA: the node does not know which CAs its clients trust.
-pub(crate) fn public_leaf(leaf: &CertificateDer<'_>) -> Result<(), String> {
+pub(crate) fn check_public_leaf(leaf: &CertificateDer<'_>) -> Result<(), String> {
     let (_, parsed) = parse_x509_certificate(leaf).map_err(|error| error.to_string())?;
     if matches!(parsed.extended_key_usage(), Ok(Some(usage)) if !usage.value.server_auth) {
         return Err("its extended key usage lacks serverAuth; request a server certificate".to_owned());
     }
-    if names(leaf).is_empty() {
+    if alternative_names(leaf).is_empty() {
         return Err(
             "it has no subject alternative name; reissue it with the names that clients use".to_owned()
         );
@@ -62,7 +62,7 @@ pub(crate) fn public_leaf(leaf: &CertificateDer<'_>) -> Result<(), String> {
 }
 
 /// Describes the first certificate that is outside its validity period.
-pub(crate) fn out_of_date(chain: &[CertificateDer<'_>], now: SystemTime) -> Option<String> {
+pub(crate) fn validity_error(chain: &[CertificateDer<'_>], now: SystemTime) -> Option<String> {
     let now = i64::try_from(now.duration_since(UNIX_EPOCH).ok()?.as_secs()).ok()?;
     chain.iter().find_map(|certificate| {
         let (_, parsed) = parse_x509_certificate(certificate).ok()?;
@@ -85,7 +85,7 @@ pub(crate) struct Verifiers {
 
 impl Verifiers {
     pub(crate) fn new(authorities: &[CertificateDer<'static>]) -> Result<Self, String> {
-        let roots = Arc::new(files::roots(authorities)?);
+        let roots = Arc::new(files::root_store(authorities)?);
         let server = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider()).build();
         let client = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
         Ok(Self {
@@ -128,7 +128,7 @@ fn explain(
         ),
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => format!(
             "its subject alternative names [{}] do not include {name}; reissue it with that DNS name",
-            names(leaf).join(", ")
+            alternative_names(leaf).join(", ")
         ),
         CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
             "its issuer \"{}\" is not a trusted CA; append the missing intermediates to the certificate, or add the \
@@ -143,6 +143,6 @@ fn explain(
             "it is a CA certificate (CA:TRUE); use the CA to issue a separate certificate for the node"
                 .to_owned()
         }
-        _ => return out_of_date(chain, now),
+        _ => return validity_error(chain, now),
     })
 }

@@ -4,7 +4,7 @@
 use crate::{AddressError, CallError, HandshakeRefusal, InlineTask, PeersConfig, handshake::decode_refusal};
 use hyper::rt::Executor;
 use quorate_proto::peer::v1::peer_client::PeerClient;
-use quorate_tls::{Connector, OtherNode};
+use quorate_tls::{Connector, UnexpectedNode};
 use quorate_types::{Admission, Greeting, NodeId};
 use std::error::Error;
 use tokio::runtime::Handle;
@@ -81,8 +81,8 @@ impl Target {
     /// Converts a connection failure into an error. With TLS, the certificate reveals that a different node
     /// is at the address, before that node could refuse the call.
     fn connect_error(&self, error: &(dyn Error + 'static)) -> CallError {
-        match OtherNode::of(error) {
-            Some(OtherNode(node)) => CallError::Refused {
+        match UnexpectedNode::from_error(error) {
+            Some(UnexpectedNode(node)) => CallError::Refused {
                 node: self.node,
                 address: self.address.clone(),
                 refused: HandshakeRefusal::WrongNode { node },

@@ -160,7 +160,7 @@ impl PeerIdentity {
         tls: Option<&TlsSettings>,
         connection: Option<&ConnectionInfo>,
     ) -> Result<(), Status> {
-        let is_required = tls.is_some_and(TlsSettings::nodes_prove);
+        let is_required = tls.is_some_and(TlsSettings::requires_peer_certificates);
         let is_authenticated = || connection.is_some_and(|info| info.is_node(&self.cluster, handshake.node));
         if is_required && !is_authenticated() { Err(self.refuse(Kind::Unproven)) } else { Ok(()) }
     }
@@ -258,7 +258,7 @@ pub(crate) fn decode_refusal(status: &Status) -> Option<HandshakeRefusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_tls::Plain;
+    use quorate_tls::PlaintextPolicy;
     use quorate_types::ClusterIdentity;
     use std::{
         collections::BTreeMap,
@@ -371,8 +371,8 @@ mod tests {
             authenticate.map_err(|status| decode_refusal(&status))
         };
         assert_eq!(two.authenticate(&handshake, None, None).map_err(|status| status.code()), Ok(()));
-        assert_eq!(authenticate(Plain::Everybody), Ok(()));
-        for plain in [Plain::Clients, Plain::Nobody] {
+        assert_eq!(authenticate(PlaintextPolicy::Everybody), Ok(()));
+        for plain in [PlaintextPolicy::Clients, PlaintextPolicy::Nobody] {
             assert_eq!(authenticate(plain), Err(Some(HandshakeRefusal::Unauthenticated)));
         }
     }

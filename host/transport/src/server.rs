@@ -125,7 +125,7 @@ impl Shared {
         let settings = self.config.certificates.as_deref().map(Certificates::settings);
         self.identity.authenticate(&handshake, settings, connection)?;
         if let Some(connection) = connection {
-            connection.note_node();
+            connection.mark_as_peer();
         }
         Ok(handshake)
     }

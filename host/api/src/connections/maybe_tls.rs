@@ -53,8 +53,8 @@ impl TlsConnection {
     fn check_trust(&mut self) -> io::Result<()> {
         let version = self.certificates.version();
         if version != self.version {
-            if !self.certificates.believes(&self.info) {
-                let from = self.info.from;
+            if !self.certificates.trusts(&self.info) {
+                let from = self.info.remote_address;
                 tracing::info!(?from, "closing peer connection: its CA is no longer trusted");
                 return Err(ErrorKind::PermissionDenied.into());
             }

@@ -104,7 +104,7 @@ impl Connections {
         let mut plain = PlaintextCounts::default();
         let open = self.lock();
         for entry in open.connections.values().filter(|entry| entry.activity.is_established()) {
-            match (entry.info.is_plain(), entry.info.is_of_node()) {
+            match (entry.info.is_plaintext(), entry.info.is_peer()) {
                 (true, true) => plain.nodes += 1,
                 (true, false) => plain.clients += 1,
                 (false, _) => {}

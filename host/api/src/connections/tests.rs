@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::tests::tls::create_certificates;
-use quorate_tls::Plain;
+use quorate_tls::PlaintextPolicy;
 use quorate_types::NodeId;
 use std::net::SocketAddr;
 use tokio::{
@@ -85,7 +85,7 @@ async fn connect_and_send(bytes: &[u8], certificates: Option<Arc<Certificates>>)
 
 #[tokio::test]
 async fn incomplete_tls_handshake_times_out() {
-    let files = create_certificates(Plain::Everybody);
+    let files = create_certificates(PlaintextPolicy::Everybody);
     let certificates = Arc::new(Certificates::load(files.settings, NodeId(1)).expect("valid TLS files"));
     for prefix in [[].as_slice(), &[0x16], &[0x16, 3, 1, 2, 0, 1]] {
         let (_client, mut connection) = connect_and_send(prefix, Some(certificates.clone())).await;

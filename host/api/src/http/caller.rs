@@ -85,7 +85,7 @@ impl HttpCaller {
 
     /// Whether the request arrived over TLS.
     pub(super) fn is_encrypted(&self) -> bool {
-        self.extensions.get::<ConnectionInfo>().is_some_and(|connection| !connection.is_plain())
+        self.extensions.get::<ConnectionInfo>().is_some_and(|connection| !connection.is_plaintext())
     }
 
     /// Builds a gRPC request on behalf of this caller.

@@ -10,7 +10,7 @@ use quorate_proto::{
     reason,
     v1::{ListNodesRequest, nodes_client::NodesClient},
 };
-use quorate_tls::{Authority, Plain, TlsSettings, node_name};
+use quorate_tls::{CertificateAuthority, PlaintextPolicy, TlsSettings, node_name};
 use quorate_types::NodeId;
 use std::{fs, time::Duration};
 use tempfile::TempDir;
@@ -24,12 +24,12 @@ pub(crate) struct TestCertificates {
 }
 
 /// Creates a CA and the certificate files of node 1, with the given plaintext policy.
-pub(crate) fn create_certificates(plain: Plain) -> TestCertificates {
+pub(crate) fn create_certificates(plain: PlaintextPolicy) -> TestCertificates {
     let directory = TempDir::new().expect("a temporary directory");
     let file = |name: &str| directory.path().join(name);
-    let (authority, root) = Authority::create("test").expect("the CA is created");
+    let (authority, root) = CertificateAuthority::create("test").expect("the CA is created");
     let names = vec![node_name("test", NodeId(1)), "127.0.0.1".to_owned()];
-    let node = authority.certify(names, Duration::from_secs(3600)).expect("a certificate");
+    let node = authority.issue(names, Duration::from_secs(3600)).expect("a certificate");
     let settings = TlsSettings {
         cluster: "test".to_owned(),
         certificate: file("node.pem"),
@@ -45,14 +45,14 @@ pub(crate) fn create_certificates(plain: Plain) -> TestCertificates {
 }
 
 /// Starts a node with TLS and the given plaintext policy.
-async fn serve_tls(plain: Plain) -> (TestServer, TestCertificates) {
+async fn serve_tls(plain: PlaintextPolicy) -> (TestServer, TestCertificates) {
     let certificates = create_certificates(plain);
     (serve_with(&[], |config| config.tls = Some(certificates.settings.clone())).await, certificates)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tls_client_connects_only_with_trusted_ca() {
-    let (server, certificates) = serve_tls(Plain::Everybody).await;
+    let (server, certificates) = serve_tls(PlaintextPolicy::Everybody).await;
     let client = |pem: String| {
         let address = server.address.clone();
         async move {
@@ -63,7 +63,7 @@ async fn tls_client_connects_only_with_trusted_ca() {
     let nodes =
         client(certificates.ca_certificate).await.expect("the node's CA is trusted").list_nodes().await.expect("a list").nodes;
     assert_eq!(nodes.len(), 1);
-    let (_, other) = Authority::create("test").expect("the CA is created");
+    let (_, other) = CertificateAuthority::create("test").expect("the CA is created");
     let refused = client(other.certificate).await.expect_err("the node's CA is not trusted");
     assert!(
         refused.reason == reason::UNREACHABLE && refused.cause.contains("not signed by a trusted CA"),
@@ -87,7 +87,7 @@ async fn tls_client_connects_only_with_trusted_ca() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tls_only_node_refuses_plaintext_except_probes() {
-    let (server, _certificates) = serve_tls(Plain::Nobody).await;
+    let (server, _certificates) = serve_tls(PlaintextPolicy::Nobody).await;
     let refused = NodesClient::new(server.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(reason_of(&refused.expect_err("plaintext is refused")), reason::TLS_REQUIRED);
     for (path, status) in [("/healthz", 200), ("/readyz", 200), ("/metrics", 409), ("/openapi.json", 409)] {

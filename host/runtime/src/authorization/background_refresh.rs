@@ -72,7 +72,7 @@ fn log_unauthenticated_access(step: SecurityStep, config: &NodeConfig) {
             "authentication is disabled: anyone who can reach a node's port can read, change and delete all \
              data; run `quorate cluster secure` to require tokens"
         );
-    } else if !config.tls.as_ref().is_some_and(TlsSettings::nodes_prove) {
+    } else if !config.tls.as_ref().is_some_and(TlsSettings::requires_peer_certificates) {
         tracing::warn!(
             "clients must authenticate, but nodes need not: anyone who can reach a node's port can \
              impersonate another node; require mTLS in the [tls] section of the configuration"

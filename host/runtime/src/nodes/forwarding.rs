@@ -22,7 +22,7 @@ impl Nodes {
         // Anyone could forge the header of a node that the cluster does not know.
         let is_known = recognize_peer(&state, own_cluster, handshake.node, handshake.folder) == Acquaintance::Known;
         is_known.then(|| {
-            connection.note_node();
+            connection.mark_as_peer();
             from
         })
     }

@@ -121,13 +121,13 @@ impl TenantQuotas {
         connection: Option<&ConnectionInfo>,
     ) -> Result<(SlotGuard, ConnectionTasks, Duration), RequestError> {
         let slot = self.watches.acquire(tenant, self.per_node_max(tenant).watches)?;
-        let connection = connection.filter(|connection| !connection.is_of_node());
+        let connection = connection.filter(|connection| !connection.is_peer());
         let (mut runtime, mut buffer_delay) = (Handle::current(), Duration::ZERO);
         if slot.ordinal > UNBUFFERED_WATCHES_MAX {
             let steps = u32::try_from(slot.ordinal % EVENT_BUFFER_JITTER_STEPS).unwrap_or_default();
             (runtime, buffer_delay) = (self.background.handle(), EVENT_BUFFER_DELAY + EVENT_BUFFER_JITTER_STEP * steps);
             let meter = self.meters.for_tenant(tenant);
-            connection.inspect(|connection| connection.give_way_while(move || meter.load().is_throttled()));
+            connection.inspect(|connection| connection.throttle_while(move || meter.load().is_throttled()));
         }
         let tasks = ConnectionTasks::on(runtime);
         let tasks = match connection {
@@ -161,11 +161,11 @@ impl TenantQuotas {
         tenant: &TenantName,
         connection: &ConnectionInfo,
     ) -> Result<(), RequestError> {
-        if connection.is_of_node() || connection.shows_certificate() {
+        if connection.is_peer() || connection.has_client_certificate() {
             return Ok(());
         }
         let tenant = tenant.as_str();
-        connection.hold(|| {
+        connection.attach_guard(|| {
             let key = connections_key(&self.cluster.catalog_state(), tenant);
             self.connections.acquire_under(&key, tenant, self.per_node_max(tenant).connections)
         })

@@ -39,7 +39,7 @@ impl ConnectionTasks {
     }
 
     fn runtime_if_throttled(&self) -> Option<&Background> {
-        self.throttling.as_ref().filter(|(connection, _)| connection.gives_way()).map(|(_, throttled_runtime)| &**throttled_runtime)
+        self.throttling.as_ref().filter(|(connection, _)| connection.is_throttled()).map(|(_, throttled_runtime)| &**throttled_runtime)
     }
 
     fn spawn_on_current_priority(self, mut task: Task) {
@@ -79,7 +79,7 @@ mod tests {
         let niceness = || getpriority_process(None).expect("the priority is readable");
         let (connection, is_throttled) = (ConnectionInfo::new(None), Arc::<AtomicBool>::default());
         let flag = is_throttled.clone();
-        connection.give_way_while(move || flag.load(Ordering::Relaxed));
+        connection.throttle_while(move || flag.load(Ordering::Relaxed));
         let tasks = ConnectionTasks::on(Handle::current()).throttling(connection, Arc::new(throttled_runtime()));
         let (requests, mut incoming) = mpsc::channel::<oneshot::Sender<_>>(1);
         tasks.spawn(async move {

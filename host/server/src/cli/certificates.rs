@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use quorate_proto::reason;
 use quorate_runtime::NodeConfig;
 use quorate_tls::{
-    Authority, Certified, TlsError, certified_names, is_valid_name, node_name, verify_node_certificate,
+    CertificateAuthority, CertificateAndKey, TlsError, certified_names, is_valid_name, node_name, verify_node_certificate,
 };
 use quorate_types::NodeId;
 use serde::Serialize;
@@ -105,7 +105,7 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
             match verify(&existing) {
                 Ok(expiry) => expiries.push(expiry),
                 Err(error) => {
-                    warnings.push(format!("{file} is unusable ({}); --renew replaces it", error.why));
+                    warnings.push(format!("{file} is unusable ({}); --renew replaces it", error.reason));
                 }
             }
             names.retain(|name| !previous_names.contains(name));
@@ -122,7 +122,7 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
         let mut seen = BTreeSet::new();
         names.retain(|name| seen.insert(name.clone()));
         let valid = arguments.valid.min(remaining.saturating_sub(now.elapsed().unwrap_or_default()));
-        let certified = authority.certify(names, valid).map_err(tls_failure)?;
+        let certified = authority.issue(names, valid).map_err(tls_failure)?;
         expiries.push(verify(certified.certificate.as_bytes()).map_err(tls_failure)?);
         issued.push((certified, certificate, key));
     }
@@ -140,12 +140,12 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
 /// Returns the time until the CA expires. A trial certificate determines which of the trusted CAs is the
 /// issuer, if any.
 fn remaining_validity(
-    authority: &Authority,
+    authority: &CertificateAuthority,
     trusted: &[u8],
     name: &str,
     now: SystemTime,
 ) -> Result<Duration, Failure> {
-    let trial = authority.certify(vec![name.to_owned()], VALIDITY_MAX).map_err(tls_failure)?;
+    let trial = authority.issue(vec![name.to_owned()], VALIDITY_MAX).map_err(tls_failure)?;
     let expiry = verify_node_certificate(trial.certificate.as_bytes(), trusted, name, now).map_err(|error| {
         let message = format!("certificates signed with {CA_KEY_FILE} would not chain to {CA_CERTIFICATE_FILE}");
         Failure::new(reason::INVALID_ARGUMENT, message).cause(error.to_string()).remedy(
@@ -165,11 +165,11 @@ fn read(path: &Path) -> Result<Bytes, Failure> {
 }
 
 /// Loads the CA from `directory`, or creates it if there is none. Adds each file that it writes to `written`.
-fn authority(directory: &Path, cluster: &str, written: &mut Vec<PathBuf>) -> Result<Authority, Failure> {
+fn authority(directory: &Path, cluster: &str, written: &mut Vec<PathBuf>) -> Result<CertificateAuthority, Failure> {
     let [certificate, key] = [CA_CERTIFICATE_FILE, CA_KEY_FILE].map(|file| directory.join(file));
     match fs::read_to_string(&key) {
         Ok(text) => {
-            let (authority, certified) = Authority::with_key(cluster, &text).map_err(tls_failure)?;
+            let (authority, certified) = CertificateAuthority::with_key(cluster, &text).map_err(tls_failure)?;
             if !certificate.exists() {
                 write_file(&certificate, &certified.certificate, 0o644)?;
                 written.push(certificate);
@@ -177,7 +177,7 @@ fn authority(directory: &Path, cluster: &str, written: &mut Vec<PathBuf>) -> Res
             Ok(authority)
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound && !certificate.exists() => {
-            let (authority, certified) = Authority::create(cluster).map_err(tls_failure)?;
+            let (authority, certified) = CertificateAuthority::create(cluster).map_err(tls_failure)?;
             write(&certified, &certificate, &key)?;
             written.extend([certificate, key]);
             Ok(authority)
@@ -196,7 +196,7 @@ fn authority(directory: &Path, cluster: &str, written: &mut Vec<PathBuf>) -> Res
 
 /// Writes a key and its certificate. The key is written first, because an existing certificate is taken to
 /// mean that the pair is complete.
-fn write(certified: &Certified, certificate: &Path, key: &Path) -> Result<(), Failure> {
+fn write(certified: &CertificateAndKey, certificate: &Path, key: &Path) -> Result<(), Failure> {
     write_file(key, &certified.key, 0o600)?;
     write_file(certificate, &certified.certificate, 0o644)
 }
@@ -254,7 +254,7 @@ impl Report for CertificatesReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_tls::{Certificates, Plain, TlsSettings};
+    use quorate_tls::{Certificates, PlaintextPolicy, TlsSettings};
     use std::{net::IpAddr, os::unix::fs::PermissionsExt};
 
     #[test]
@@ -279,7 +279,7 @@ mod tests {
                 certificate: output_dir.join(format!("node-{node}.pem")),
                 key: output_dir.join(format!("node-{node}.key")),
                 authorities: output_dir.join(CA_CERTIFICATE_FILE),
-                plain: Plain::default(),
+                plain: PlaintextPolicy::default(),
                 public: None,
             };
             Certificates::load(settings, NodeId(node)).expect("the certificate is trusted")

@@ -172,7 +172,7 @@ fn advertise_overrides_node_and_http_addresses() {
 fn tls_paths_are_relative_to_configuration_file() {
     let section = "[tls]\ncertificate = \"own.pem\"\nkey = \"/keys/own.key\"\nauthorities = \"all.pem\"\n";
     let tls = parse(&format!("{VALID_CONFIG}{section}")).expect("valid").node.tls.expect("a section");
-    assert_eq!((tls.cluster.as_str(), tls.plain), ("production", Plain::Everybody));
+    assert_eq!((tls.cluster.as_str(), tls.plain), ("production", PlaintextPolicy::Everybody));
     assert_eq!(tls.certificate, Path::new("/etc/quorate/own.pem"));
     assert_eq!(tls.key, Path::new("/keys/own.key"));
     let without_key = format!("{VALID_CONFIG}{section}public_certificate = \"web.pem\"\n");

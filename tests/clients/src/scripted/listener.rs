@@ -11,7 +11,7 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto::Builder,
 };
-use quorate_tls::{Certified, Duplex};
+use quorate_tls::{CertificateAndKey, Duplex};
 use std::{
     convert::Infallible,
     pin::pin,
@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-pub(super) fn acceptor(identity: &Certified) -> TlsAcceptor {
+pub(super) fn acceptor(identity: &CertificateAndKey) -> TlsAcceptor {
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).expect("a certificate");
     let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).expect("a key");
     quorate_tls::install_default_provider();

@@ -11,7 +11,7 @@ pub use script::{Action, Call, INDEX, Method, Step, event, event_of, missed, pro
 pub use service::{SESSION_TERM, remedy};
 
 use crate::{HANG_TIMEOUT, lock};
-use quorate_tls::Certified;
+use quorate_tls::CertificateAndKey;
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex},
@@ -105,7 +105,7 @@ impl Nodes {
     }
 
     /// Makes a node offer TLS. It still serves plain text, so that a fallback would be recorded.
-    pub fn offer_tls(&self, node: usize, identity: &Certified) {
+    pub fn offer_tls(&self, node: usize, identity: &CertificateAndKey) {
         lock(&self.state).tls[node] = Some(listener::acceptor(identity));
     }
 

@@ -1,7 +1,7 @@
 //! Tests of certificates and keys issued by OpenSSL, as an operator's own CA would issue them.
 
 use quorate_end_to_end::{Cluster, Output, Settings, say_skipped, wait};
-use quorate_tls::{Certificates, Plain, PublicCertificate, Role, TlsSettings};
+use quorate_tls::{Certificates, PlaintextPolicy, PublicCertificate, Role, TlsSettings};
 use quorate_types::NodeId;
 use std::{
     fs,
@@ -59,7 +59,7 @@ impl Setup {
             certificate,
             key,
             authorities,
-            plain: Plain::Nobody,
+            plain: PlaintextPolicy::Nobody,
             public: None,
         }
     }
@@ -110,7 +110,7 @@ fn a_rejected_renewal_names_the_file_and_the_cause() {
     ] {
         setup.shell(&format!("cp good.pem node.pem; cp good.key node.key; {script}"));
         let error = certificates.reload().expect_err(script);
-        assert!(error.what == setup.path(file) && error.why.contains(cause), "{script}: {error}");
+        assert!(error.subject == setup.path(file) && error.reason.contains(cause), "{script}: {error}");
         assert_eq!((certificates.version(), certificates.reload_error()), (0, Some(error)));
     }
     setup.shell("issue node sub $NODE $BOTH P-384; sed 's/^/  /' sub.pem >>node.pem");
@@ -126,7 +126,7 @@ async fn clients_get_the_public_certificate_for_its_names_only() {
         key: setup.path("public.key").into(),
     };
     let refused = Certificates::load(TlsSettings { public: Some(public), ..setup.settings() }, NodeId(1));
-    assert!(refused.expect_err("a client certificate").why.contains("lacks serverAuth"));
+    assert!(refused.expect_err("a client certificate").reason.contains("lacks serverAuth"));
 
     setup.shell("issue public web 'DNS:*.example.test,DNS:node-1.end-to-end.quorate' serverAuth");
     setup.0.node(1).reconfigure(

@@ -10,7 +10,7 @@ use quorate_proto::{
     peer::v1::{Hello, MeetRequest},
     reason,
 };
-use quorate_tls::Authority;
+use quorate_tls::CertificateAuthority;
 use std::{
     fs,
     net::TcpListener,
@@ -323,7 +323,7 @@ async fn nobody_passes_for_a_node() {
     let data = format!("@{}", body.display());
 
     let key = fs::read_to_string(made.file("authority.key")).expect("the CA key exists");
-    let (authority, _) = Authority::with_key("end-to-end", &key).expect("the CA key is valid");
+    let (authority, _) = CertificateAuthority::with_key("end-to-end", &key).expect("the CA key is valid");
     let address = cluster.node(1).address().to_owned();
     let (_, port) = address.rsplit_once(':').expect("a port");
     let (own_name, resolved) =
@@ -342,7 +342,7 @@ async fn nobody_passes_for_a_node() {
         let (certificate, key) =
             (made.file("shown.pem").display().to_string(), made.file("shown.key").display().to_string());
         if !names.is_empty() {
-            let shown = authority.certify(names, Duration::from_secs(3600)).expect("a certificate");
+            let shown = authority.issue(names, Duration::from_secs(3600)).expect("a certificate");
             fs::write(&certificate, &shown.certificate).expect("the file is writable");
             fs::write(&key, &shown.key).expect("the file is writable");
             arguments.extend(["--cert", &certificate, "--key", &key]);

@@ -7,7 +7,7 @@ use quorate_client_conformance::{
     scripted::{Action::*, Method, Step::Abort, event, started},
 };
 use quorate_proto::reason::*;
-use quorate_tls::Authority;
+use quorate_tls::CertificateAuthority;
 use serde_json::json;
 use std::{
     fs,
@@ -99,13 +99,13 @@ async fn a_watch_survives_several_token_rotations(context: &Context) {
 
 /// A private CA and its PEM file.
 struct Ca {
-    authority: Authority,
+    authority: CertificateAuthority,
     file: NamedTempFile,
 }
 
 impl Ca {
     fn new() -> Self {
-        let (authority, root) = Authority::create("conformance").expect("a CA");
+        let (authority, root) = CertificateAuthority::create("conformance").expect("a CA");
         let file = NamedTempFile::new().expect("a temporary file");
         // As an editor on Windows saves it.
         fs::write(&file, format!("\u{feff}{}", root.certificate.replace('\n', "\r\n")))
@@ -114,7 +114,7 @@ impl Ca {
     }
 
     fn certify(&self, context: &Context, node: usize, name: &str) {
-        let identity = self.authority.certify(vec![name.to_owned()], Duration::from_secs(3_600));
+        let identity = self.authority.issue(vec![name.to_owned()], Duration::from_secs(3_600));
         context.nodes.offer_tls(node, &identity.expect("a certificate"));
     }
 

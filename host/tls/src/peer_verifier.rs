@@ -1,6 +1,6 @@
 //! Verifies the certificates of peers, and classifies failed TLS handshakes.
 
-use crate::{names::names, settings::node_id};
+use crate::{names::alternative_names, settings::node_id};
 use quorate_types::NodeId;
 use std::{error::Error, io, sync::Arc};
 use tokio_rustls::rustls::{
@@ -15,16 +15,16 @@ use tokio_rustls::rustls::{
 /// Whether a connection failed because the server's certificate was not trusted.
 #[must_use]
 pub fn is_certificate_refused(error: &(dyn Error + 'static)) -> bool {
-    matches!(inside::<rustls::Error>(error), Some(rustls::Error::InvalidCertificate(_)))
+    matches!(find_wrapped::<rustls::Error>(error), Some(rustls::Error::InvalidCertificate(_)))
 }
 
 /// Finds an error of type `T` inside an `io::Error` in the source chain. `io::Error::source` skips the error
 /// that it wraps.
-fn inside<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+fn find_wrapped<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
     let mut next = Some(error);
     while let Some(error) = next {
-        let held = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        if let Some(found) = held.and_then(|held| held.downcast_ref::<T>()) {
+        let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        if let Some(found) = wrapped.and_then(|wrapped| wrapped.downcast_ref::<T>()) {
             return Some(found);
         }
         next = error.source();
@@ -35,18 +35,18 @@ fn inside<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'
 /// The server at a peer's address presented the valid certificate of a different node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the address belongs to node {0}")]
-pub struct OtherNode(pub NodeId);
+pub struct UnexpectedNode(pub NodeId);
 
-impl OtherNode {
+impl UnexpectedNode {
     /// Extracts this error from a connection error, if it is the cause.
     #[must_use]
-    pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
-        inside(error).copied()
+    pub fn from_error(error: &(dyn Error + 'static)) -> Option<Self> {
+        find_wrapped(error).copied()
     }
 
     /// Extracts the node that [`PeerVerifier`] identified in a failed handshake.
-    pub(crate) fn refused(error: &io::Error) -> Option<Self> {
-        match inside(error)? {
+    pub(crate) fn from_handshake_error(error: &io::Error) -> Option<Self> {
+        match find_wrapped(error)? {
             rustls::Error::InvalidCertificate(CertificateError::Other(other)) => {
                 other.0.downcast_ref().copied()
             }
@@ -75,12 +75,12 @@ impl ServerCertVerifier for PeerVerifier {
         let verify =
             |name: &ServerName<'_>| self.inner.verify_server_cert(leaf, intermediates, name, ocsp, now);
         verify(name).map_err(|error| {
-            let other = names(leaf)
+            let other = alternative_names(leaf)
                 .into_iter()
                 .find_map(|name| Some((node_id(&self.cluster, &name)?, ServerName::try_from(name).ok()?)));
             match other {
                 Some((node, name)) if verify(&name).is_ok() => {
-                    CertificateError::Other(OtherError(Arc::new(OtherNode(node)))).into()
+                    CertificateError::Other(OtherError(Arc::new(UnexpectedNode(node)))).into()
                 }
                 _ => error,
             }
