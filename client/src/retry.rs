@@ -238,7 +238,7 @@ impl<'a> Route<'a> {
                     | Repeat::Deduplicated
                     | Repeat::InSession { .. } => {
                         self.may_be_done = true;
-                        Next::Retry(self.backoff.wait())
+                        Next::Retry(self.backoff.next_delay())
                     }
                 }
             }
@@ -257,35 +257,35 @@ impl<'a> Route<'a> {
                     Some(leader) => self.redirect(leader),
                     None => {
                         self.elsewhere(address);
-                        Next::Retry(self.leader_backoff.wait())
+                        Next::Retry(self.leader_backoff.next_delay())
                     }
                 }
             }
             reason::SESSION_WINDOW_FULL if self.repeat == Repeat::Deduplicated && !self.may_be_done => {
                 self.window_refusals += 1;
                 if self.window_refusals < WINDOW_REFUSALS_MAX {
-                    Next::Retry(self.backoff.wait().max(error.retry_after()))
+                    Next::Retry(self.backoff.next_delay().max(error.retry_after()))
                 } else {
                     Next::GiveUp(error)
                 }
             }
             // The node is the right one but is busy, so retry there after a delay.
             reason::OVERLOADED | reason::SESSION_WINDOW_FULL => {
-                Next::Retry(self.backoff.wait().max(error.retry_after()))
+                Next::Retry(self.backoff.next_delay().max(error.retry_after()))
             }
-            reason::RANGE_MOVING => Next::Retry(self.moving_backoff.wait().max(error.retry_after())),
+            reason::RANGE_MOVING => Next::Retry(self.moving_backoff.next_delay().max(error.retry_after())),
             reason::TOKEN_INVALID if !mem::replace(&mut self.token_refused, true) => {
                 Next::Retry(Duration::ZERO)
             }
             reason if NOT_READY.contains(&reason) => {
                 self.elsewhere(address);
-                Next::Retry(self.backoff.wait())
+                Next::Retry(self.backoff.next_delay())
             }
             reason if UNFIT.contains(&reason) => {
                 self.elsewhere(address);
                 self.unfit += 1;
                 if self.unfit < self.client.addresses().len() {
-                    Next::Retry(self.backoff.wait())
+                    Next::Retry(self.backoff.next_delay())
                 } else {
                     Next::GiveUp(error)
                 }
@@ -293,7 +293,7 @@ impl<'a> Route<'a> {
             reason::OUTCOME_UNKNOWN if self.repeat != Repeat::Once => {
                 self.may_be_done = true;
                 self.elsewhere(address);
-                Next::Retry(self.backoff.wait())
+                Next::Retry(self.backoff.next_delay())
             }
             _ => Next::GiveUp(error),
         }
@@ -310,7 +310,7 @@ impl<'a> Route<'a> {
             return Next::Retry(Duration::ZERO);
         }
         self.redirections = 0;
-        Next::Retry(self.leader_backoff.wait())
+        Next::Retry(self.leader_backoff.next_delay())
     }
 
     fn elsewhere(&mut self, address: &str) {
@@ -335,7 +335,7 @@ impl<'a> Route<'a> {
         // Some nodes redirect to a leader that is unreachable, so an election is probably in progress.
         let backoff =
             if mem::take(&mut self.was_redirected) { &mut self.leader_backoff } else { &mut self.backoff };
-        Next::Retry(backoff.wait())
+        Next::Retry(backoff.next_delay())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reads key and credentials files.
 
-use quorate_types::{BYTE_ORDER_MARK, is_marked_as_utf_16};
+use quorate_types::{BYTE_ORDER_MARK, has_utf_16_bom};
 use std::{fs::File, io::Read, path::Path};
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -12,7 +12,7 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     if read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
         return Err(format!("it is larger than {FILE_BYTES_MAX} bytes"));
     }
-    if is_marked_as_utf_16(&bytes) || bytes.contains(&0) {
+    if has_utf_16_bom(&bytes) || bytes.contains(&0) {
         return Err("it is UTF-16 or binary; save it as UTF-8".to_owned());
     }
     let text = str::from_utf8(&bytes).map_err(|_| "it is not UTF-8 text")?;

@@ -132,7 +132,7 @@ impl Follower {
             }
         }
         loop {
-            sleep(self.backoff.wait()).await;
+            sleep(self.backoff.next_delay()).await;
             match self.snapshot().await {
                 Err(error) if error.is_transient() && !self.options.gives_up => {
                     tracing::warn!(group = self.group.name(), %error, "failed to query a new snapshot; retrying");

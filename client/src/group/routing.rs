@@ -134,7 +134,7 @@ impl Search<'_> {
             let mut not_before = None;
             if let Some((range, error)) = refusal {
                 refusals += 1;
-                let pause = if refusals < REFUSALS_PER_FETCH { Duration::ZERO } else { backoff.wait() };
+                let pause = if refusals < REFUSALS_PER_FETCH { Duration::ZERO } else { backoff.next_delay() };
                 if !self.may_leave(&error)
                     || self.time_left() <= pause + group.client.config().attempt_time_min
                 {

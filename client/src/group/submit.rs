@@ -53,7 +53,7 @@ impl GroupHandle {
                 _ => return Err(error.if_unknown("query the state before submitting the command again")),
             }
             drop(sequence);
-            let pause = backoff.wait();
+            let pause = backoff.next_delay();
             if time_left().saturating_sub(pause) <= config.attempt_time_min {
                 return Err(error);
             }

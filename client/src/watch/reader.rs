@@ -148,7 +148,7 @@ impl Reader {
     async fn fail_over(&mut self, after: Option<EventId>) -> Result<WatchCall, ClientError> {
         let gives_up = matches!(self.resume, Resume::Anywhere { gives_up: true, .. });
         loop {
-            sleep(self.backoff.wait()).await;
+            sleep(self.backoff.next_delay()).await;
             match self.reopen(after).await {
                 Err(error) if error.is_transient() && !gives_up => {
                     tracing::warn!(group = self.request.group, %error, "failed to resume the watch; retrying");

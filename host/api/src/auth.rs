@@ -30,7 +30,7 @@ pub(super) struct AuthContext {
 pub(super) fn bearer_token(metadata: &MetadataMap) -> Option<&str> {
     let value = metadata.get("authorization")?.to_str().ok()?;
     let (scheme, token) = value.split_at_checked(BEARER_PREFIX.len())?;
-    (scheme.eq_ignore_ascii_case(BEARER_PREFIX) && TokenText::is_meant(token.trim())).then(|| token.trim())
+    (scheme.eq_ignore_ascii_case(BEARER_PREFIX) && TokenText::has_token_prefix(token.trim())).then(|| token.trim())
 }
 
 /// Returns the client's address: the one that a forwarding node or a trusted proxy reported, or else the

@@ -3,7 +3,7 @@
 
 use crate::planted::planted;
 use quorate_catalog::CatalogState;
-use quorate_types::{Acquaintance, Admission, ClusterIdentity, FolderId, Greeting, Level, NodeId};
+use quorate_types::{RegistrationStatus, Admission, ClusterIdentity, FolderId, Handshake, Level, NodeId};
 
 /// Looks up what the cluster knows about `node` with this data directory. `local_cluster` is the cluster
 /// identity stored in the local data directory.
@@ -13,23 +13,23 @@ pub fn recognize_peer(
     local_cluster: Option<&ClusterIdentity>,
     node: NodeId,
     directory: FolderId,
-) -> Acquaintance {
+) -> RegistrationStatus {
     if catalog.was_removed(node) && !planted!(HearRemoved) {
-        return Acquaintance::Removed;
+        return RegistrationStatus::Removed;
     }
     // The initial nodes are known before they are registered, and before the catalog has been read.
-    let initial_directory = || local_cluster.and_then(|local_cluster| local_cluster.founders.get(&node).copied());
+    let initial_directory = || local_cluster.and_then(|local_cluster| local_cluster.initial_nodes.get(&node).copied());
     match catalog.node(node).map(|known| known.directory).or_else(initial_directory) {
-        None => Acquaintance::None,
-        Some(known) if known == directory => Acquaintance::Known,
-        Some(_) => Acquaintance::OtherFolder,
+        None => RegistrationStatus::Unknown,
+        Some(known) if known == directory => RegistrationStatus::Registered,
+        Some(_) => RegistrationStatus::OtherDirectory,
     }
 }
 
 /// Decides whether to accept a peer that sent this handshake.
 #[must_use]
-pub fn admit_peer(catalog: &CatalogState, local_cluster: Option<&ClusterIdentity>, handshake: &Greeting) -> Admission {
-    let Greeting { node, folder: directory, cluster, reads: max_level, .. } = *handshake;
+pub fn admit_peer(catalog: &CatalogState, local_cluster: Option<&ClusterIdentity>, handshake: &Handshake) -> Admission {
+    let Handshake { node, directory, cluster, max_level, .. } = *handshake;
     if local_cluster.is_some_and(|local_cluster| cluster.is_some_and(|other| other != local_cluster.id)) {
         return Admission::OtherCluster;
     }
@@ -39,14 +39,14 @@ pub fn admit_peer(catalog: &CatalogState, local_cluster: Option<&ClusterIdentity
     // Checked first, because an older node that is refused for its data directory stops participating, even
     // if it belongs to another cluster.
     if max_level < level {
-        return Admission::Behind { level };
+        return Admission::Outdated { level };
     }
     match recognize_peer(catalog, local_cluster, node, directory) {
-        Acquaintance::OtherFolder => Admission::OtherFolder,
-        Acquaintance::Removed => Admission::Removed,
+        RegistrationStatus::OtherDirectory => Admission::OtherDirectory,
+        RegistrationStatus::Removed => Admission::Removed,
         // A joining node must adopt the cluster ID first.
-        Acquaintance::None if local_cluster.is_some() && cluster.is_none() => Admission::Unknown,
-        Acquaintance::None | Acquaintance::Known => Admission::Welcome,
+        RegistrationStatus::Unknown if local_cluster.is_some() && cluster.is_none() => Admission::Unknown,
+        RegistrationStatus::Unknown | RegistrationStatus::Registered => Admission::Accepted,
     }
 }
 
@@ -64,11 +64,11 @@ mod tests {
     /// Returns the identity of a cluster with the initial nodes 1 and 2.
     fn local_cluster() -> ClusterIdentity {
         let founders: BTreeMap<_, _> = [1, 2].map(|node| (NodeId(node), directory(node))).into();
-        ClusterIdentity { id: ClusterId::of("blue", &founders), founders }
+        ClusterIdentity { id: ClusterId::derive("blue", &founders), initial_nodes: founders }
     }
 
-    fn handshake(node: u64, cluster: Option<ClusterId>) -> Greeting {
-        Greeting { node: NodeId(node), folder: directory(node), cluster, reads: Level::READ, run: 1 }
+    fn handshake(node: u64, cluster: Option<ClusterId>) -> Handshake {
+        Handshake { node: NodeId(node), directory: directory(node), cluster, max_level: Level::READ, incarnation: 1 }
     }
 
     fn register(node: u64) -> Change {
@@ -89,13 +89,13 @@ mod tests {
     fn cluster_members_are_accepted_before_registration() {
         let (empty, local_cluster) = (CatalogState::default(), local_cluster());
         let admit = |handshake| admit_peer(&empty, Some(&local_cluster), &handshake);
-        assert_eq!(admit(handshake(2, Some(local_cluster.id))), Admission::Welcome);
-        assert_eq!(admit(handshake(9, Some(local_cluster.id))), Admission::Welcome, "the node has adopted the cluster ID");
-        assert_eq!(admit(handshake(2, None)), Admission::Welcome, "the initial node has not stored the cluster ID yet");
+        assert_eq!(admit(handshake(2, Some(local_cluster.id))), Admission::Accepted);
+        assert_eq!(admit(handshake(9, Some(local_cluster.id))), Admission::Accepted, "the node has adopted the cluster ID");
+        assert_eq!(admit(handshake(2, None)), Admission::Accepted, "the initial node has not stored the cluster ID yet");
         assert_eq!(admit(handshake(9, None)), Admission::Unknown);
-        let emptied = Greeting { folder: FolderId(7), ..handshake(2, None) };
-        assert_eq!(admit(emptied), Admission::OtherFolder);
-        let other_cluster = ClusterId::of("blue", &BTreeMap::new());
+        let emptied = Handshake { directory: FolderId(7), ..handshake(2, None) };
+        assert_eq!(admit(emptied), Admission::OtherDirectory);
+        let other_cluster = ClusterId::derive("blue", &BTreeMap::new());
         assert_eq!(admit(handshake(2, Some(other_cluster))), Admission::OtherCluster);
     }
 
@@ -103,14 +103,14 @@ mod tests {
     fn cluster_without_id_checks_only_the_data_directory() {
         let catalog = catalog([register(1)]);
         let admit = |handshake| admit_peer(&catalog, None, &handshake);
-        assert_eq!(admit(handshake(1, None)), Admission::Welcome);
+        assert_eq!(admit(handshake(1, None)), Admission::Accepted);
         assert_eq!(
             admit(handshake(2, None)),
-            Admission::Welcome,
+            Admission::Accepted,
             "initial nodes are accepted before they are registered"
         );
-        assert_eq!(admit(Greeting { folder: FolderId(7), ..handshake(1, None) }), Admission::OtherFolder);
-        assert_eq!(admit(handshake(1, Some(local_cluster().id))), Admission::Welcome, "the peer learned the cluster ID first");
+        assert_eq!(admit(Handshake { directory: FolderId(7), ..handshake(1, None) }), Admission::OtherDirectory);
+        assert_eq!(admit(handshake(1, Some(local_cluster().id))), Admission::Accepted, "the peer learned the cluster ID first");
     }
 
     #[test]
@@ -124,7 +124,7 @@ mod tests {
         };
         let catalog = catalog([register(1), register(2), raise, Change::RemoveNode { node: NodeId(2) }]);
         for (cluster, directory) in [(Some(local_cluster().id), directory(2)), (None, FolderId(7))] {
-            let handshake = Greeting { folder: directory, ..handshake(2, cluster) };
+            let handshake = Handshake { directory, ..handshake(2, cluster) };
             assert_eq!(admit_peer(&catalog, Some(&local_cluster()), &handshake), Admission::Removed);
         }
     }
@@ -141,16 +141,16 @@ mod tests {
         };
         let catalog = catalog([register(1), raise]);
         for directory in [directory(1), FolderId(7)] {
-            let old = Greeting { folder: directory, reads: Level::FIRST, ..handshake(1, None) };
-            assert_eq!(admit_peer(&catalog, Some(&local_cluster()), &old), Admission::Behind { level });
+            let old = Handshake { directory, max_level: Level::FIRST, ..handshake(1, None) };
+            assert_eq!(admit_peer(&catalog, Some(&local_cluster()), &old), Admission::Outdated { level });
         }
     }
 
     #[test]
     fn cluster_with_id_refuses_old_node_before_reading_catalog() {
-        let (local_cluster, old) = (local_cluster(), Greeting { reads: Level::FIRST, ..handshake(2, None) });
+        let (local_cluster, old) = (local_cluster(), Handshake { max_level: Level::FIRST, ..handshake(2, None) });
         let admit = |local_cluster| admit_peer(&CatalogState::default(), local_cluster, &old);
-        assert_eq!(admit(Some(&local_cluster)), Admission::Behind { level: Level::NAMED });
-        assert_eq!(admit(None), Admission::Welcome, "the cluster has no ID yet");
+        assert_eq!(admit(Some(&local_cluster)), Admission::Outdated { level: Level::NAMED });
+        assert_eq!(admit(None), Admission::Accepted, "the cluster has no ID yet");
     }
 }

@@ -6,7 +6,7 @@
 //! node that had bootstrapped another cluster by then would report it. If any listed node belongs to a
 //! cluster, this node joins that cluster.
 
-use quorate_types::{Acquaintance, ClusterId, ClusterIdentity, FolderId, Met, NodeId};
+use quorate_types::{RegistrationStatus, ClusterId, ClusterIdentity, FolderId, DiscoveryReply, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -26,7 +26,7 @@ pub struct Bootstrap {
 }
 
 /// The responses of the other listed nodes in one round.
-pub type ProbeResponses = BTreeMap<NodeId, Result<Met, ProbeError>>;
+pub type ProbeResponses = BTreeMap<NodeId, Result<DiscoveryReply, ProbeError>>;
 
 /// The reason why a listed node has not responded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,11 +135,11 @@ impl Bootstrap {
         if let Some(wait) = self.wait_reason(responses) {
             return BootstrapStep::Wait(wait);
         }
-        let others = probed().map(|(node, probed)| (node, probed.folder));
+        let others = probed().map(|(node, probed)| (node, probed.directory));
         let directories: BTreeMap<NodeId, FolderId> = others.chain([(self.node, self.directory)]).collect();
         if previous.as_ref() == Some(&directories) {
-            let id = ClusterId::of(&self.cluster, &directories);
-            return BootstrapStep::Join(Some(ClusterIdentity { id, founders: directories }));
+            let id = ClusterId::derive(&self.cluster, &directories);
+            return BootstrapStep::Join(Some(ClusterIdentity { id, initial_nodes: directories }));
         }
         self.previous_directories = Some(directories);
         BootstrapStep::ProbeAgain
@@ -147,7 +147,7 @@ impl Bootstrap {
 
     /// Returns the reason, if any, why nodes that belong to no cluster cannot bootstrap one yet.
     fn wait_reason(&self, responses: &ProbeResponses) -> Option<BootstrapWait> {
-        let is_older = |(node, response): (&NodeId, &Result<Met, ProbeError>)| {
+        let is_older = |(node, response): (&NodeId, &Result<DiscoveryReply, ProbeError>)| {
             matches!(response, Err(ProbeError::Outdated)).then_some(*node)
         };
         let older: Vec<NodeId> = responses.iter().filter_map(is_older).collect();
@@ -168,14 +168,14 @@ impl Bootstrap {
             return Some(BootstrapWait::NotBootstrapped(self.listed.iter().copied().collect()));
         }
         responses.iter().find_map(|(node, response)| {
-            let theirs = response.as_ref().ok()?.listed.clone();
+            let theirs = response.as_ref().ok()?.configured_nodes.clone();
             let ours = self.listed.clone();
             (theirs != ours).then_some(BootstrapWait::NodeListMismatch { node: *node, theirs, ours })
         })
     }
 
     /// Decides how to join, given the listed nodes that already belong to a cluster.
-    fn join(&self, members: &[(NodeId, &Met)]) -> BootstrapStep {
+    fn join(&self, members: &[(NodeId, &DiscoveryReply)]) -> BootstrapStep {
         let mut named = members.iter().filter_map(|(node, peer)| Some((*node, peer.cluster.as_ref()?)));
         let cluster = named.next();
         if let Some((one, first)) = cluster
@@ -183,14 +183,14 @@ impl Bootstrap {
         {
             return BootstrapStep::Wait(BootstrapWait::TwoClusters([(one, first.id), (other, second.id)]));
         }
-        let reporter_of = |wanted| members.iter().find(|(_, peer)| peer.knows == wanted).map(|(node, _)| *node);
-        if let Some(by) = reporter_of(Acquaintance::Removed) {
+        let reporter_of = |wanted| members.iter().find(|(_, peer)| peer.caller_status == wanted).map(|(node, _)| *node);
+        if let Some(by) = reporter_of(RegistrationStatus::Removed) {
             return BootstrapStep::Removed { by };
         }
         let cluster = cluster.map(|(by, cluster)| (by, cluster.clone()));
         let initial_directory =
-            cluster.as_ref().and_then(|(by, cluster)| Some((*by, *cluster.founders.get(&self.node)?)));
-        let by = reporter_of(Acquaintance::OtherFolder)
+            cluster.as_ref().and_then(|(by, cluster)| Some((*by, *cluster.initial_nodes.get(&self.node)?)));
+        let by = reporter_of(RegistrationStatus::OtherDirectory)
             .or_else(|| initial_directory.filter(|(_, directory)| *directory != self.directory).map(|(by, _)| by));
         match by {
             Some(by) => BootstrapStep::DirectoryLost { by },

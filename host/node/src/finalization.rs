@@ -43,7 +43,7 @@ pub fn raise_level(
     initial_mode: PlacementMode,
 ) -> Change {
     let directories: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.directory)).collect();
-    let cluster = id.unwrap_or_else(|| ClusterId::of(name, &directories));
+    let cluster = id.unwrap_or_else(|| ClusterId::derive(name, &directories));
     let is_new = id.is_some() && catalog.cluster_id().is_none() && level >= Level::BACKUPS;
     let placement_mode =
         if is_new && level >= Level::PLACEMENT { initial_mode } else { PlacementMode::Advise };

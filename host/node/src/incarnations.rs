@@ -1,7 +1,7 @@
 //! Tracks which incarnation (process) of each peer this node accepts. If a data directory is copied, two
 //! processes can vote and acknowledge under one node ID, and Raft would count either of them.
 
-use quorate_types::{Admission, Greeting, NodeId};
+use quorate_types::{Admission, Handshake, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The maximum number of duplicate incarnations remembered per node. The least recently seen is evicted.
@@ -33,39 +33,39 @@ impl Incarnations {
     /// An incarnation that was in contact within `silence_max` counts as live, so a new one must wait. If the
     /// old one is still in contact `silence_max` later, both are running, and the new one is marked as a
     /// copy.
-    pub fn admit(&mut self, handshake: &Greeting, now: Duration, silence_max: Duration) -> Admission {
-        let incarnation = handshake.run;
+    pub fn admit(&mut self, handshake: &Handshake, now: Duration, silence_max: Duration) -> Admission {
+        let incarnation = handshake.incarnation;
         // Earlier releases do not send an incarnation.
         if incarnation == 0 {
-            return Admission::Welcome;
+            return Admission::Accepted;
         }
         let peer = self.nodes.entry(handshake.node).or_insert_with(|| PeerIncarnation::new(incarnation, now));
         if let Some(seen) = peer.copies.get_mut(&incarnation) {
             *seen = now;
-            return Admission::RunsTwice;
+            return Admission::DuplicateProcess;
         }
         if peer.incarnation == incarnation {
             (peer.last_contact, peer.is_disconnected) = (now, false);
             if let Some((rival, _)) = peer.rival.take_if(|(_, since)| now > *since + silence_max) {
                 peer.record_copy(rival, now);
             }
-            return Admission::Welcome;
+            return Admission::Accepted;
         }
         if peer.is_disconnected || now > peer.last_contact + silence_max {
             let copies = std::mem::take(&mut peer.copies);
             *peer = PeerIncarnation { copies, ..PeerIncarnation::new(incarnation, now) };
-            return Admission::Welcome;
+            return Admission::Accepted;
         }
         if peer.rival.is_none_or(|(rival, _)| rival != incarnation) {
             peer.rival = Some((incarnation, now));
         }
-        Admission::OtherRun
+        Admission::OtherIncarnation
     }
 
     /// Records that a peer disconnected. It may be restarting, so its next incarnation is accepted
     /// immediately.
-    pub fn record_disconnect(&mut self, handshake: &Greeting) {
-        if let Some(peer) = self.nodes.get_mut(&handshake.node).filter(|peer| peer.incarnation == handshake.run) {
+    pub fn record_disconnect(&mut self, handshake: &Handshake) {
+        if let Some(peer) = self.nodes.get_mut(&handshake.node).filter(|peer| peer.incarnation == handshake.incarnation) {
             peer.is_disconnected = true;
         }
     }
@@ -107,8 +107,8 @@ mod tests {
 
     const SILENCE_MAX: Duration = Duration::from_millis(1_000);
 
-    fn handshake(incarnation: u64) -> Greeting {
-        Greeting { node: NodeId(3), folder: FolderId(7), cluster: None, reads: Level::READ, run: incarnation }
+    fn handshake(incarnation: u64) -> Handshake {
+        Handshake { node: NodeId(3), directory: FolderId(7), cluster: None, max_level: Level::READ, incarnation }
     }
 
     /// Returns the admission for each contact, given as `(incarnation, time in milliseconds)`.
@@ -120,33 +120,33 @@ mod tests {
 
     #[test]
     fn restarted_node_is_accepted_after_disconnect_or_silence() {
-        use Admission::{OtherRun, Welcome};
+        use Admission::{OtherIncarnation, Accepted};
         let mut incarnations = Incarnations::default();
         assert_eq!(
             admissions(&mut incarnations, &[(1, 0), (2, 100), (2, 900), (2, 1_100)]),
-            [Welcome, OtherRun, OtherRun, Welcome]
+            [Accepted, OtherIncarnation, OtherIncarnation, Accepted]
         );
         incarnations.record_disconnect(&handshake(1));
-        assert_eq!(admissions(&mut incarnations, &[(3, 1_200)]), [OtherRun], "the disconnect of a former incarnation is ignored");
+        assert_eq!(admissions(&mut incarnations, &[(3, 1_200)]), [OtherIncarnation], "the disconnect of a former incarnation is ignored");
         incarnations.record_disconnect(&handshake(2));
-        assert_eq!(admissions(&mut incarnations, &[(3, 1_300), (0, 1_300)]), [Welcome, Welcome]);
+        assert_eq!(admissions(&mut incarnations, &[(3, 1_300), (0, 1_300)]), [Accepted, Accepted]);
         assert!(!incarnations.has_copy(NodeId(3), Duration::ZERO));
     }
 
     #[test]
     fn concurrent_incarnation_is_refused_as_copy() {
-        use Admission::{OtherRun, RunsTwice, Welcome};
+        use Admission::{OtherIncarnation, DuplicateProcess, Accepted};
         let mut incarnations = Incarnations::default();
         let contacts = [(1, 0), (2, 100), (1, 200), (2, 300), (1, 1_101), (2, 1_200), (1, 1_300)];
         assert_eq!(
             admissions(&mut incarnations, &contacts),
-            [Welcome, OtherRun, Welcome, OtherRun, Welcome, RunsTwice, Welcome]
+            [Accepted, OtherIncarnation, Accepted, OtherIncarnation, Accepted, DuplicateProcess, Accepted]
         );
         let ms = Duration::from_millis;
         assert!(incarnations.has_copy(NodeId(3), ms(1_200)) && !incarnations.has_copy(NodeId(3), ms(1_201)));
         assert!(!incarnations.has_copy(NodeId(2), Duration::ZERO));
         incarnations.record_disconnect(&handshake(1));
-        assert_eq!(admissions(&mut incarnations, &[(2, 9_000), (4, 9_000)]), [RunsTwice, Welcome], "a known copy stays refused");
+        assert_eq!(admissions(&mut incarnations, &[(2, 9_000), (4, 9_000)]), [DuplicateProcess, Accepted], "a known copy stays refused");
     }
 
     #[test]
@@ -157,6 +157,6 @@ mod tests {
             admissions(&mut incarnations, &[(1, copy * 3_000 + 2_000)]);
         }
         assert_eq!(incarnations.nodes[&NodeId(3)].copies.len(), COPIES_MAX);
-        assert_eq!(admissions(&mut incarnations, &[(99, 300_000)]), [Admission::RunsTwice]);
+        assert_eq!(admissions(&mut incarnations, &[(99, 300_000)]), [Admission::DuplicateProcess]);
     }
 }

@@ -25,7 +25,7 @@ use quorate_transport::{
     SnapshotReceiver, SnapshotRefusal, NodeProblems, UploadRefusal,
 };
 use quorate_types::{
-    Acquaintance, Admission, Attestation, Greeting, GroupId, Met, NodeId, NodeReport, PluginDigest,
+    RegistrationStatus, Admission, Attestation, Handshake, GroupId, DiscoveryReply, NodeId, NodeReport, PluginDigest,
     ReplicaId, Survey, TenantShares, TenantUses,
 };
 use std::{
@@ -125,7 +125,7 @@ impl PeerReceiver {
         let node = self.cluster.node();
         let error = match why {
             Admission::Removed => RequestError::NodeRemoved { node, reported_by: by },
-            Admission::RunsTwice => RequestError::DirectoryDuplicated { node, reported_by: by },
+            Admission::DuplicateProcess => RequestError::DirectoryDuplicated { node, reported_by: by },
             _ => RequestError::DirectoryLost { node, reported_by: by },
         };
         if !self.health.fail(StorageFailure::RefusedByCluster(error.clone())) {
@@ -134,7 +134,7 @@ impl PeerReceiver {
         tracing::error!(reason = error.reason(), remedy = error.remedy(), "{error}");
         let groups = self.registry.groups().into_iter();
         self.inbox.push_feedback(groups.map(|group| Input::Close { group }));
-        if why == Admission::RunsTwice {
+        if why == Admission::DuplicateProcess {
             // Otherwise a peer that starts later would mistake this copy for the original node.
             let peers = self.cluster.peers.clone();
             self.runtime.spawn(async move { peers.shutdown().await });
@@ -144,13 +144,13 @@ impl PeerReceiver {
     }
 
     /// Describes this node's cluster to a peer. Returns `None` while the response could be misleading.
-    fn describe_cluster(&self, handshake: &Greeting) -> Option<Met> {
+    fn describe_cluster(&self, handshake: &Handshake) -> Option<DiscoveryReply> {
         // Checked first, so that the response reflects at least this state of the catalog.
         let catalog = self.registry.get(GroupId::CATALOG);
         let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within_staleness(Duration::MAX));
         let description = self.cluster.discovery_response(handshake);
         // A pod treats an unknown ID as free, but a catalog that is still being replayed may lack it.
-        let may_mislead = self.cluster.config.is_ordinal && description.is_member && description.knows == Acquaintance::None;
+        let may_mislead = self.cluster.config.is_ordinal && description.is_member && description.caller_status == RegistrationStatus::Unknown;
         (has_caught_up || !may_mislead).then_some(description)
     }
 
@@ -180,17 +180,17 @@ impl PeerInbound for InboundHandle {
         }
     }
 
-    fn check_admission(&self, handshake: &Greeting) -> Admission {
-        self.receiver().map_or(Admission::Welcome, |receiver| receiver.cluster.admit_peer(handshake))
+    fn check_admission(&self, handshake: &Handshake) -> Admission {
+        self.receiver().map_or(Admission::Accepted, |receiver| receiver.cluster.admit_peer(handshake))
     }
 
-    fn peer_disconnected(&self, handshake: &Greeting) {
+    fn peer_disconnected(&self, handshake: &Handshake) {
         if let Some(receiver) = self.receiver() {
             receiver.cluster.incarnations().record_disconnect(handshake);
         }
     }
 
-    fn discover_cluster(&self, handshake: &Greeting) -> Option<Met> {
+    fn discover_cluster(&self, handshake: &Handshake) -> Option<DiscoveryReply> {
         self.receiver()?.describe_cluster(handshake)
     }
 

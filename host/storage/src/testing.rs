@@ -24,7 +24,7 @@ pub(crate) fn identity() -> NodeIdentity {
 /// Returns the identity of a cluster that nodes 1 and 2 bootstrapped.
 pub(crate) fn cluster_identity() -> ClusterIdentity {
     let initial_nodes = BTreeMap::from([(NodeId(1), FolderId(7)), (NodeId(2), FolderId(u64::MAX))]);
-    ClusterIdentity { id: ClusterId::of("test", &initial_nodes), founders: initial_nodes }
+    ClusterIdentity { id: ClusterId::derive("test", &initial_nodes), initial_nodes }
 }
 
 /// The maximum number of attempts to copy a disk whose files keep changing.

@@ -1,7 +1,7 @@
 //! Reads and parses PEM files with certificates and keys.
 
 use crate::{TlsError, TlsSettings, identity::Identity};
-use quorate_types::{BYTE_ORDER_MARK, is_marked_as_utf_16};
+use quorate_types::{BYTE_ORDER_MARK, has_utf_16_bom};
 use std::{fs::File, io::Read, path::Path};
 use tokio_rustls::rustls::{
     RootCertStore,
@@ -25,7 +25,7 @@ pub(crate) struct TlsFiles {
 /// Normalizes a PEM file so that each certificate starts on its own line. rustls silently skips a certificate
 /// that follows a byte order mark, or that was appended to a file without a final newline.
 fn normalize_pem(pem: &[u8]) -> Result<String, String> {
-    if is_marked_as_utf_16(pem) {
+    if has_utf_16_bom(pem) {
         return Err("it is text in UTF-16; save it as UTF-8".to_owned());
     }
     // Comments between certificates may be in any encoding.

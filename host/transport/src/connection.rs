@@ -5,7 +5,7 @@ use crate::{AddressError, CallError, HandshakeRefusal, InlineTask, PeersConfig, 
 use hyper::rt::Executor;
 use quorate_proto::peer::v1::peer_client::PeerClient;
 use quorate_tls::{Connector, UnexpectedNode};
-use quorate_types::{Admission, Greeting, NodeId};
+use quorate_types::{Admission, Handshake, NodeId};
 use std::error::Error;
 use tokio::runtime::Handle;
 use tonic::{
@@ -101,16 +101,16 @@ impl Target {
 
     /// Returns an error if `admission`, this node's decision about the peer that answered, forbids
     /// communicating with it.
-    pub(crate) fn require_admitted(&self, handshake: &Greeting, admission: Admission) -> Result<(), CallError> {
+    pub(crate) fn require_admitted(&self, handshake: &Handshake, admission: Admission) -> Result<(), CallError> {
         let (node, address) = (self.node, self.address.clone());
         Err(match admission {
             // An unknown peer is acceptable, because this node initiated the connection.
-            Admission::Welcome | Admission::Unknown => return Ok(()),
-            Admission::OtherFolder => CallError::OtherDirectory { node, address },
+            Admission::Accepted | Admission::Unknown => return Ok(()),
+            Admission::OtherDirectory => CallError::OtherDirectory { node, address },
             Admission::OtherCluster => CallError::OtherCluster { node, address, cluster: handshake.cluster },
             Admission::Removed => CallError::Removed { node, address },
-            Admission::OtherRun | Admission::RunsTwice => CallError::OtherIncarnation { node, address },
-            Admission::Behind { level } => CallError::Outdated { node, address, level },
+            Admission::OtherIncarnation | Admission::DuplicateProcess => CallError::OtherIncarnation { node, address },
+            Admission::Outdated { level } => CallError::Outdated { node, address, level },
         })
     }
 

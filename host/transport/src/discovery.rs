@@ -7,7 +7,7 @@ use crate::{
     handshake::{cluster_id_from_wire, cluster_id_to_wire},
 };
 use quorate_proto::peer::v1::{self, Founder, MeetReply, MeetRequest};
-use quorate_types::{Acquaintance, ClusterIdentity, FolderId, Met, NodeId};
+use quorate_types::{RegistrationStatus, ClusterIdentity, FolderId, DiscoveryReply, NodeId};
 use std::time::Duration;
 use tonic::Code;
 
@@ -25,7 +25,7 @@ impl PeersHandle {
         node: NodeId,
         address: &str,
         timeout: Duration,
-    ) -> Result<Option<Met>, CallError> {
+    ) -> Result<Option<DiscoveryReply>, CallError> {
         let target = Target { node, address: address.to_owned() };
         let call = async {
             let mut client = target.connect(&self.inner.config).await?;
@@ -48,17 +48,17 @@ impl PeersHandle {
     }
 }
 
-pub(crate) fn to_wire(discovery: &Met) -> MeetReply {
-    let initial_nodes = discovery.cluster.iter().flat_map(|cluster| &cluster.founders);
-    let caller_status = match discovery.knows {
-        Acquaintance::None => v1::Acquaintance::Unspecified,
-        Acquaintance::Known => v1::Acquaintance::Known,
-        Acquaintance::OtherFolder => v1::Acquaintance::OtherFolder,
-        Acquaintance::Removed => v1::Acquaintance::Removed,
+pub(crate) fn to_wire(discovery: &DiscoveryReply) -> MeetReply {
+    let initial_nodes = discovery.cluster.iter().flat_map(|cluster| &cluster.initial_nodes);
+    let caller_status = match discovery.caller_status {
+        RegistrationStatus::Unknown => v1::Acquaintance::Unspecified,
+        RegistrationStatus::Registered => v1::Acquaintance::Known,
+        RegistrationStatus::OtherDirectory => v1::Acquaintance::OtherFolder,
+        RegistrationStatus::Removed => v1::Acquaintance::Removed,
     };
     MeetReply {
-        folder: discovery.folder.0,
-        lists: discovery.listed.iter().map(|node| node.0).collect(),
+        folder: discovery.directory.0,
+        lists: discovery.configured_nodes.iter().map(|node| node.0).collect(),
         is_member: discovery.is_member,
         cluster_id: cluster_id_to_wire(discovery.cluster.as_ref().map(|cluster| cluster.id)),
         founders: initial_nodes.map(|(node, directory)| Founder { node: node.0, folder: directory.0 }).collect(),
@@ -66,24 +66,24 @@ pub(crate) fn to_wire(discovery: &Met) -> MeetReply {
     }
 }
 
-fn from_wire(reply: &MeetReply) -> Result<Met, String> {
+fn from_wire(reply: &MeetReply) -> Result<DiscoveryReply, String> {
     let id = cluster_id_from_wire(&reply.cluster_id).map_err(|error| error.to_string())?;
     if reply.founders.len() > INITIAL_NODES_MAX {
         return Err(format!("invalid number of bootstrap nodes: {}", reply.founders.len()));
     }
     let initial_nodes = || reply.founders.iter().map(|founder| (NodeId(founder.node), FolderId(founder.folder)));
     let caller_status = match v1::Acquaintance::try_from(reply.knows).map_err(|error| error.to_string())? {
-        v1::Acquaintance::Unspecified => Acquaintance::None,
-        v1::Acquaintance::Known => Acquaintance::Known,
-        v1::Acquaintance::OtherFolder => Acquaintance::OtherFolder,
-        v1::Acquaintance::Removed => Acquaintance::Removed,
+        v1::Acquaintance::Unspecified => RegistrationStatus::Unknown,
+        v1::Acquaintance::Known => RegistrationStatus::Registered,
+        v1::Acquaintance::OtherFolder => RegistrationStatus::OtherDirectory,
+        v1::Acquaintance::Removed => RegistrationStatus::Removed,
     };
-    Ok(Met {
-        folder: FolderId(reply.folder),
-        listed: reply.lists.iter().copied().map(NodeId).collect(),
+    Ok(DiscoveryReply {
+        directory: FolderId(reply.folder),
+        configured_nodes: reply.lists.iter().copied().map(NodeId).collect(),
         is_member: reply.is_member,
-        cluster: id.map(|id| ClusterIdentity { id, founders: initial_nodes().collect() }),
-        knows: caller_status,
+        cluster: id.map(|id| ClusterIdentity { id, initial_nodes: initial_nodes().collect() }),
+        caller_status,
     })
 }
 
@@ -95,16 +95,16 @@ mod tests {
     #[test]
     fn discovery_replies_round_trip() {
         let initial_nodes = [(NodeId(1), FolderId(7)), (NodeId(2), FolderId(8))].into();
-        let cluster = ClusterIdentity { id: ClusterId::of("blue", &initial_nodes), founders: initial_nodes };
-        let non_member = Met {
-            folder: FolderId(9),
-            listed: [NodeId(1), NodeId(2)].into(),
+        let cluster = ClusterIdentity { id: ClusterId::derive("blue", &initial_nodes), initial_nodes };
+        let non_member = DiscoveryReply {
+            directory: FolderId(9),
+            configured_nodes: [NodeId(1), NodeId(2)].into(),
             is_member: false,
             cluster: None,
-            knows: Acquaintance::None,
+            caller_status: RegistrationStatus::Unknown,
         };
-        for caller_status in [Acquaintance::Known, Acquaintance::OtherFolder, Acquaintance::Removed] {
-            let member = Met { is_member: true, cluster: Some(cluster.clone()), knows: caller_status, ..non_member.clone() };
+        for caller_status in [RegistrationStatus::Registered, RegistrationStatus::OtherDirectory, RegistrationStatus::Removed] {
+            let member = DiscoveryReply { is_member: true, cluster: Some(cluster.clone()), caller_status, ..non_member.clone() };
             assert_eq!(from_wire(&to_wire(&member)), Ok(member));
         }
         assert_eq!(from_wire(&to_wire(&non_member)), Ok(non_member));

@@ -82,12 +82,12 @@ impl CallError {
     /// prevents communication.
     pub(crate) fn admission(&self) -> Option<Admission> {
         match self {
-            Self::OtherDirectory { .. } => Some(Admission::OtherFolder),
+            Self::OtherDirectory { .. } => Some(Admission::OtherDirectory),
             Self::OtherCluster { .. } | Self::Refused { refused: HandshakeRefusal::OtherCluster { .. }, .. } => {
                 Some(Admission::OtherCluster)
             }
             Self::Removed { .. } => Some(Admission::Removed),
-            Self::Outdated { level, .. } => Some(Admission::Behind { level: *level }),
+            Self::Outdated { level, .. } => Some(Admission::Outdated { level: *level }),
             _ => None,
         }
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_proto::peer::v1::{Hello, HelloRefusal, LaneWelcome, hello_refusal::Kind};
 use quorate_tls::{ConnectionInfo, TlsSettings};
-use quorate_types::{Admission, ClusterId, ClusterIdError, FolderId, Greeting, Level, NodeId};
+use quorate_types::{Admission, ClusterId, ClusterIdError, FolderId, Handshake, Level, NodeId};
 use tonic::{Code, Status};
 
 /// The reason that a peer refused this node's handshake.
@@ -104,13 +104,13 @@ pub(crate) fn cluster_id_from_wire(id: &[u8]) -> Result<Option<ClusterId>, Clust
 }
 
 /// Extracts the peer's identity from its reply to a lane's handshake.
-pub(crate) fn handshake_from_welcome(node: NodeId, welcome: &LaneWelcome) -> Result<Greeting, ClusterIdError> {
-    Ok(Greeting {
+pub(crate) fn handshake_from_welcome(node: NodeId, welcome: &LaneWelcome) -> Result<Handshake, ClusterIdError> {
+    Ok(Handshake {
         node,
-        folder: FolderId(welcome.folder),
+        directory: FolderId(welcome.folder),
         cluster: cluster_id_from_wire(&welcome.cluster_id)?,
-        reads: Level::from_wire(welcome.reads),
-        run: welcome.run,
+        max_level: Level::from_wire(welcome.reads),
+        incarnation: welcome.run,
     })
 }
 
@@ -156,7 +156,7 @@ impl PeerIdentity {
     /// Refuses the caller if node certificates are required and it has not presented one for its node ID.
     pub(crate) fn authenticate(
         &self,
-        handshake: &Greeting,
+        handshake: &Handshake,
         tls: Option<&TlsSettings>,
         connection: Option<&ConnectionInfo>,
     ) -> Result<(), Status> {
@@ -167,7 +167,7 @@ impl PeerIdentity {
 
     /// Validates a `Hello` and returns the identity that it claims, or the status with which to refuse the
     /// call.
-    pub(crate) fn check_hello(&self, hello: Option<&Hello>) -> Result<Greeting, Status> {
+    pub(crate) fn check_hello(&self, hello: Option<&Hello>) -> Result<Handshake, Status> {
         let Some(hello) = hello else { return Err(self.missing_hello()) };
         let node = NodeId(hello.from);
         // Check the version first, because the other fields may have a different meaning in another version.
@@ -181,12 +181,12 @@ impl PeerIdentity {
             Err(self.refuse(Kind::UnknownCaller))
         } else {
             let cluster = cluster_id_from_wire(&hello.cluster_id).map_err(|_| self.missing_hello())?;
-            Ok(Greeting {
+            Ok(Handshake {
                 node,
-                folder: FolderId(hello.folder),
+                directory: FolderId(hello.folder),
                 cluster,
-                reads: Level::from_wire(hello.reads),
-                run: hello.run,
+                max_level: Level::from_wire(hello.reads),
+                incarnation: hello.run,
             })
         }
     }
@@ -194,16 +194,16 @@ impl PeerIdentity {
     /// Returns the status with which to refuse the caller, unless `admission` accepts it.
     pub(crate) fn require_admitted(&self, admission: Admission) -> Result<(), Status> {
         let kind = match admission {
-            Admission::Welcome => return Ok(()),
+            Admission::Accepted => return Ok(()),
             Admission::Unknown => Kind::UnknownCaller,
-            Admission::OtherFolder => Kind::OtherFolder,
+            Admission::OtherDirectory => Kind::OtherFolder,
             Admission::OtherCluster => Kind::OtherCluster,
             Admission::Removed => Kind::Removed,
-            Admission::OtherRun => Kind::OtherRun,
-            Admission::RunsTwice => Kind::RunsTwice,
+            Admission::OtherIncarnation => Kind::OtherRun,
+            Admission::DuplicateProcess => Kind::RunsTwice,
             // The first release understands this kind, and advises its operator to run the same version on
             // all nodes.
-            Admission::Behind { level } => return Err(self.refuse_with_version(Kind::ProtocolVersion, level.0)),
+            Admission::Outdated { level } => return Err(self.refuse_with_version(Kind::ProtocolVersion, level.0)),
         };
         Err(self.refuse(kind))
     }
@@ -279,8 +279,8 @@ mod tests {
 
     fn bootstrap(identity: PeerIdentity) -> (PeerIdentity, ClusterId) {
         let initial_nodes = BTreeMap::from([(identity.node, identity.directory)]);
-        let id = ClusterId::of(&identity.cluster, &initial_nodes);
-        let cluster_identity = Arc::new(OnceLock::from(ClusterIdentity { id, founders: initial_nodes }));
+        let id = ClusterId::derive(&identity.cluster, &initial_nodes);
+        let cluster_identity = Arc::new(OnceLock::from(ClusterIdentity { id, initial_nodes }));
         (PeerIdentity { cluster_identity, ..identity }, id)
     }
 
@@ -299,23 +299,23 @@ mod tests {
         let (caller, id) = bootstrap(identity("blue", 1));
         let two = identity("blue", 2);
         let handshake = two.check_hello(Some(&caller.hello(NodeId(2)))).expect("accepted");
-        let expected = Greeting {
+        let expected = Handshake {
             node: NodeId(1),
-            folder: FolderId(101),
+            directory: FolderId(101),
             cluster: Some(id),
-            reads: Level::READ,
-            run: 201,
+            max_level: Level::READ,
+            incarnation: 201,
         };
         assert_eq!(handshake, expected);
         assert_eq!(handshake_from_welcome(NodeId(1), &caller.welcome()), Ok(expected));
-        assert_eq!(two.require_admitted(Admission::Welcome).map_err(|status| status.code()), Ok(()));
+        assert_eq!(two.require_admitted(Admission::Accepted).map_err(|status| status.code()), Ok(()));
     }
 
     #[test]
     fn first_release_hello_has_no_cluster_id_or_level() {
         let hello = Hello { cluster_id: Bytes::new(), reads: 0, ..identity("blue", 1).hello(NodeId(2)) };
         let handshake = identity("blue", 2).check_hello(Some(&hello)).expect("accepted");
-        assert_eq!((handshake.cluster, handshake.reads), (None, Level::FIRST));
+        assert_eq!((handshake.cluster, handshake.max_level), (None, Level::FIRST));
     }
 
     #[test]
@@ -343,12 +343,12 @@ mod tests {
 
         let cluster = None;
         assert_eq!(admission_refusal(Admission::Unknown), HandshakeRefusal::UnknownCaller);
-        assert_eq!(admission_refusal(Admission::OtherFolder), HandshakeRefusal::OtherDirectory { cluster });
+        assert_eq!(admission_refusal(Admission::OtherDirectory), HandshakeRefusal::OtherDirectory { cluster });
         assert_eq!(admission_refusal(Admission::OtherCluster), HandshakeRefusal::OtherCluster { cluster });
         assert_eq!(admission_refusal(Admission::Removed), HandshakeRefusal::Removed { cluster });
-        assert_eq!(admission_refusal(Admission::OtherRun), HandshakeRefusal::OtherIncarnation);
-        assert_eq!(admission_refusal(Admission::RunsTwice), HandshakeRefusal::DuplicateProcess { cluster });
-        let outdated = Admission::Behind { level: Level(7) };
+        assert_eq!(admission_refusal(Admission::OtherIncarnation), HandshakeRefusal::OtherIncarnation);
+        assert_eq!(admission_refusal(Admission::DuplicateProcess), HandshakeRefusal::DuplicateProcess { cluster });
+        let outdated = Admission::Outdated { level: Level(7) };
         assert_eq!(admission_refusal(outdated), HandshakeRefusal::ProtocolVersion { version: 7 });
     }
 

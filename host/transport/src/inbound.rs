@@ -7,7 +7,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_proto::peer::v1::{RaftMessage, RangeReply, RangeRequest};
 use quorate_types::{
-    Admission, Attestation, Greeting, Met, NodeId, NodeReport, PluginDigest, Survey, TenantShares, TenantUses,
+    Admission, Attestation, Handshake, DiscoveryReply, NodeId, NodeReport, PluginDigest, Survey, TenantShares, TenantUses,
 };
 
 /// A plugin that a peer has pushed. Its bytes have been verified against the digest.
@@ -78,20 +78,20 @@ pub trait PeerInbound: Send + Sync + 'static {
     /// Decides whether to communicate with the peer that sent `handshake`. Called before anything is
     /// exchanged with the peer, and again for every envelope, because the decision can change. Runs on a
     /// network thread, and must not block.
-    fn check_admission(&self, handshake: &Greeting) -> Admission {
+    fn check_admission(&self, handshake: &Handshake) -> Admission {
         let _ = handshake;
-        Admission::Welcome
+        Admission::Accepted
     }
 
     /// Reports that an admitted peer has closed its control lane. Runs on a network thread, and must not
     /// block.
-    fn peer_disconnected(&self, handshake: &Greeting) {
+    fn peer_disconnected(&self, handshake: &Handshake) {
         let _ = handshake;
     }
 
     /// Tells a peer, which may be unknown, which cluster this node belongs to. Returns `None` if this node
     /// has not started yet. Runs on a network thread, and must not block.
-    fn discover_cluster(&self, handshake: &Greeting) -> Option<Met>;
+    fn discover_cluster(&self, handshake: &Handshake) -> Option<DiscoveryReply>;
 
     /// Reports the address that an admitted peer advertises. Runs on a network thread, and must not block.
     fn address_advertised(&self, peer: NodeId, address: &str) {

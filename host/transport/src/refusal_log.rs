@@ -1,6 +1,6 @@
 //! Logs a warning when this node refuses a peer, once per peer and reason.
 
-use quorate_types::{Admission, ClusterId, Greeting, NodeId};
+use quorate_types::{Admission, ClusterId, Handshake, NodeId};
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
@@ -21,7 +21,7 @@ impl RefusalLog {
     pub(crate) fn record(
         &self,
         own_id: Option<ClusterId>,
-        handshake: &Greeting,
+        handshake: &Handshake,
         address: &str,
         admission: Admission,
     ) {
@@ -29,7 +29,7 @@ impl RefusalLog {
             && let Some(explanation) = explain_refusal(admission)
         {
             let id = |cluster: Option<ClusterId>| cluster.map_or("none".to_owned(), |id| id.to_string());
-            let Greeting { node, cluster, .. } = *handshake;
+            let Handshake { node, cluster, .. } = *handshake;
             let (cluster, own_cluster) = (id(cluster), id(own_id));
             tracing::warn!(%node, address, cluster, own_cluster, "rejected a peer: {explanation}");
         }
@@ -37,7 +37,7 @@ impl RefusalLog {
 
     fn update(&self, node: NodeId, admission: Admission) -> bool {
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
-        if admission == Admission::Welcome {
+        if admission == Admission::Accepted {
             return logged.remove(&node).is_some();
         }
         let has_capacity = logged.len() < REFUSED_PEERS_MAX || logged.contains_key(&node);
@@ -49,12 +49,12 @@ impl RefusalLog {
 fn explain_refusal(admission: Admission) -> Option<&'static str> {
     Some(match admission {
         // Another incarnation usually means that the peer has just restarted.
-        Admission::Welcome | Admission::OtherRun => return None,
+        Admission::Accepted | Admission::OtherIncarnation => return None,
         Admission::Unknown => {
             "its node ID is unknown, and it does not claim to belong to this cluster; a new node must join with \
             an empty data directory"
         }
-        Admission::OtherFolder => {
+        Admission::OtherDirectory => {
             "it is registered with a different data directory; start it with its original directory, or with an \
             empty one and a new node ID"
         }
@@ -64,10 +64,10 @@ fn explain_refusal(admission: Admission) -> Option<&'static str> {
         Admission::Removed => {
             "it was removed from the cluster; stop it, or give it an empty data directory and a new node ID"
         }
-        Admission::RunsTwice => {
+        Admission::DuplicateProcess => {
             "it is using a copy of a running node's data directory; stop it, and never start it again"
         }
-        Admission::Behind { .. } => "it runs a version that cannot read this cluster's formats; upgrade it",
+        Admission::Outdated { .. } => "it runs a version that cannot read this cluster's formats; upgrade it",
     })
 }
 
@@ -79,10 +79,10 @@ mod tests {
     fn refusal_is_logged_once_per_peer_and_reason() {
         let log = RefusalLog::default();
         let update = |node, admission| log.update(NodeId(node), admission);
-        assert!(!update(1, Admission::Welcome));
+        assert!(!update(1, Admission::Accepted));
         assert!(update(1, Admission::Unknown) && !update(1, Admission::Unknown));
         assert!(update(2, Admission::Unknown) && update(1, Admission::OtherCluster));
-        assert!(update(1, Admission::Welcome) && update(1, Admission::OtherCluster));
+        assert!(update(1, Admission::Accepted) && update(1, Admission::OtherCluster));
         for node in 10..=20 + u64::try_from(REFUSED_PEERS_MAX).expect("fits in u64") {
             update(node, Admission::Unknown);
         }

@@ -19,7 +19,7 @@ use quorate_proto::peer::v1::{
     lane_frame, peer_server, plugin_frame, push_plugin_reply::Reply as PushReply, snapshot_frame,
 };
 use quorate_tls::{Certificates, ConnectionInfo};
-use quorate_types::{Greeting, NodeId};
+use quorate_types::{Handshake, NodeId};
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -120,7 +120,7 @@ impl Shared {
         &self,
         hello: Option<&Hello>,
         connection: Option<&ConnectionInfo>,
-    ) -> Result<Greeting, Status> {
+    ) -> Result<Handshake, Status> {
         let handshake = self.identity.check_hello(hello)?;
         let settings = self.config.certificates.as_deref().map(Certificates::settings);
         self.identity.authenticate(&handshake, settings, connection)?;
@@ -135,7 +135,7 @@ impl Shared {
         &self,
         hello: Option<&Hello>,
         connection: Option<&ConnectionInfo>,
-    ) -> Result<Greeting, Status> {
+    ) -> Result<Handshake, Status> {
         if self.shutdown.is_cancelled() {
             return Err(Status::unavailable("the node is shutting down"));
         }
@@ -191,7 +191,7 @@ impl Shared {
     /// Delivers a lane's messages until the lane ends. Returns the error status to reply with, if any.
     async fn receive_lane(
         &self,
-        handshake: &Greeting,
+        handshake: &Handshake,
         lane: Lane,
         mut frames: Streaming<LaneFrame>,
     ) -> Option<Status> {

@@ -9,35 +9,35 @@ use std::{
 /// that failed together do not retry in lockstep.
 #[derive(Debug)]
 pub struct Backoff {
-    shortest: Duration,
-    longest: Duration,
-    next: Duration,
+    min: Duration,
+    max: Duration,
+    ceiling: Duration,
 }
 
 impl Backoff {
     /// Creates a backoff whose range doubles from `min` up to `max`.
     #[must_use]
-    pub fn new(shortest: Duration, longest: Duration) -> Self {
-        Self { shortest, longest: longest.max(shortest), next: shortest }
+    pub fn new(min: Duration, max: Duration) -> Self {
+        Self { min, max: max.max(min), ceiling: min }
     }
 
     /// Returns to the minimum delay. Call it after a success.
     pub fn reset(&mut self) {
-        self.next = self.shortest;
+        self.ceiling = self.min;
     }
 
     /// Returns the delay before the next attempt, and doubles the range for the one after.
     #[must_use]
-    pub fn wait(&mut self) -> Duration {
-        self.wait_with(RandomState::new().build_hasher().finish())
+    pub fn next_delay(&mut self) -> Duration {
+        self.next_delay_with(RandomState::new().build_hasher().finish())
     }
 
-    fn wait_with(&mut self, random: u64) -> Duration {
-        let whole = self.next;
-        self.next = whole.saturating_mul(2).min(self.longest);
-        let half = whole / 2;
+    fn next_delay_with(&mut self, random: u64) -> Duration {
+        let ceiling = self.ceiling;
+        self.ceiling = ceiling.saturating_mul(2).min(self.max);
+        let half = ceiling / 2;
         let nanos = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX).saturating_add(1);
-        whole - half + Duration::from_nanos(random % nanos)
+        ceiling - half + Duration::from_nanos(random % nanos)
     }
 }
 
@@ -45,28 +45,28 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    const SHORTEST: Duration = Duration::from_millis(50);
-    const LONGEST: Duration = Duration::from_millis(300);
+    const MIN: Duration = Duration::from_millis(50);
+    const MAX: Duration = Duration::from_millis(300);
 
     #[test]
-    fn waits_double_up_to_the_longest_and_start_again_after_a_reset() {
-        let mut backoff = Backoff::new(SHORTEST, LONGEST);
-        let waits: Vec<_> = (0..5).map(|_| backoff.wait_with(0).as_millis()).collect();
-        assert_eq!(waits, [25, 50, 100, 150, 150]);
+    fn delays_double_up_to_the_maximum_until_reset() {
+        let mut backoff = Backoff::new(MIN, MAX);
+        let delays: Vec<_> = (0..5).map(|_| backoff.next_delay_with(0).as_millis()).collect();
+        assert_eq!(delays, [25, 50, 100, 150, 150]);
         backoff.reset();
-        assert_eq!(backoff.wait_with(0).as_millis(), 25);
+        assert_eq!(backoff.next_delay_with(0).as_millis(), 25);
     }
 
     #[test]
-    fn jitter_stays_between_half_and_the_whole() {
+    fn jitter_stays_in_the_upper_half() {
         for random in [0, 1, 12_345, u64::MAX / 2, u64::MAX] {
-            let wait = Backoff::new(SHORTEST, LONGEST).wait_with(random);
-            assert!(wait >= SHORTEST / 2 && wait <= SHORTEST, "{wait:?}");
+            let delay = Backoff::new(MIN, MAX).next_delay_with(random);
+            assert!(delay >= MIN / 2 && delay <= MIN, "{delay:?}");
         }
     }
 
     #[test]
-    fn no_wait_at_all_is_possible() {
-        assert_eq!(Backoff::new(Duration::ZERO, Duration::ZERO).wait_with(u64::MAX), Duration::ZERO);
+    fn zero_backoff_yields_zero_delay() {
+        assert_eq!(Backoff::new(Duration::ZERO, Duration::ZERO).next_delay_with(u64::MAX), Duration::ZERO);
     }
 }

@@ -5,7 +5,7 @@ pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Returns whether `bytes` starts with a UTF-16 byte order mark, in either byte order.
 #[must_use]
-pub fn is_marked_as_utf_16(bytes: &[u8]) -> bool {
+pub fn has_utf_16_bom(bytes: &[u8]) -> bool {
     bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff")
 }
 
@@ -14,11 +14,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn utf_16_is_known_by_its_mark_in_either_byte_order() {
+    fn detects_utf_16_mark_in_either_byte_order() {
         for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-            let wide: Vec<u8> = BYTE_ORDER_MARK.encode_utf16().flat_map(to_bytes).collect();
-            assert!(is_marked_as_utf_16(&wide), "{wide:?}");
+            let encoded: Vec<u8> = BYTE_ORDER_MARK.encode_utf16().flat_map(to_bytes).collect();
+            assert!(has_utf_16_bom(&encoded), "{encoded:?}");
         }
-        assert!(!is_marked_as_utf_16(BYTE_ORDER_MARK.as_bytes()) && !is_marked_as_utf_16(b"\xff"));
+        assert!(!has_utf_16_bom(BYTE_ORDER_MARK.as_bytes()) && !has_utf_16_bom(b"\xff"));
     }
 }

@@ -17,15 +17,15 @@ pub struct ClusterIdError;
 impl ClusterId {
     /// Computes the ID of the cluster `name` that `initial_nodes` have bootstrapped.
     #[must_use]
-    pub fn of(name: &str, founders: &BTreeMap<NodeId, FolderId>) -> Self {
+    pub fn derive(name: &str, initial_nodes: &BTreeMap<NodeId, FolderId>) -> Self {
         let mut hasher = Sha256::new_with_prefix(name);
-        for (node, folder) in founders {
+        for (node, directory) in initial_nodes {
             hasher.update([0]);
             hasher.update(node.0.to_le_bytes());
-            hasher.update(folder.0.to_le_bytes());
+            hasher.update(directory.0.to_le_bytes());
         }
         let digest: [u8; 32] = hasher.finalize().into();
-        Self(std::array::from_fn(|place| digest[place]))
+        Self(std::array::from_fn(|index| digest[index]))
     }
 
     #[must_use]
@@ -72,29 +72,29 @@ pub struct ClusterIdentity {
     pub id: ClusterId,
     /// The nodes that bootstrapped the cluster, with their data directory IDs. Empty if the cluster predates
     /// cluster IDs.
-    pub founders: BTreeMap<NodeId, FolderId>,
+    pub initial_nodes: BTreeMap<NodeId, FolderId>,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn founders(folders: &[u64]) -> BTreeMap<NodeId, FolderId> {
-        (1..).map(NodeId).zip(folders.iter().copied().map(FolderId)).collect()
+    fn initial_nodes(directories: &[u64]) -> BTreeMap<NodeId, FolderId> {
+        (1..).map(NodeId).zip(directories.iter().copied().map(FolderId)).collect()
     }
 
     #[test]
-    fn other_names_nodes_and_folders_make_other_clusters() {
-        let id = ClusterId::of("blue", &founders(&[7, 8]));
-        assert_eq!(id, ClusterId::of("blue", &founders(&[7, 8])));
-        assert_ne!(id, ClusterId::of("green", &founders(&[7, 8])));
-        assert_ne!(id, ClusterId::of("blue", &founders(&[8, 7])));
-        assert_ne!(id, ClusterId::of("blue", &founders(&[7])));
+    fn id_depends_on_name_nodes_and_directories() {
+        let id = ClusterId::derive("blue", &initial_nodes(&[7, 8]));
+        assert_eq!(id, ClusterId::derive("blue", &initial_nodes(&[7, 8])));
+        assert_ne!(id, ClusterId::derive("green", &initial_nodes(&[7, 8])));
+        assert_ne!(id, ClusterId::derive("blue", &initial_nodes(&[8, 7])));
+        assert_ne!(id, ClusterId::derive("blue", &initial_nodes(&[7])));
     }
 
     #[test]
-    fn an_id_reads_back_as_it_was_written() {
-        let id = ClusterId::of("blue", &founders(&[7, 8]));
+    fn id_round_trips_and_malformed_text_is_rejected() {
+        let id = ClusterId::derive("blue", &initial_nodes(&[7, 8]));
         assert_eq!(id.to_string().parse(), Ok(id));
         assert_eq!(ClusterId::try_from(&id.as_bytes()[..]), Ok(id));
         for text in ["", "ab", &"g".repeat(32), &format!("+{}", "1".repeat(31)), &"é".repeat(16)] {

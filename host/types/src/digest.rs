@@ -44,7 +44,7 @@ impl FromStr for PluginDigest {
     type Err = PluginDigestError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        crate::hexadecimal::bytes(text).map(Self).ok_or(PluginDigestError)
+        crate::hexadecimal::decode_array(text).map(Self).ok_or(PluginDigestError)
     }
 }
 
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_digest_is_sha_256() {
+    fn digest_is_sha_256() {
         // FIPS 180-2, appendix B.1.
         let expected = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         assert_eq!(PluginDigest::of(b"abc").to_string(), expected);
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_digest_is_refused() {
+    fn malformed_digest_is_rejected() {
         for text in ["", "ab", &"g".repeat(64), &"+1".repeat(32), &"é".repeat(32)] {
             assert_eq!(text.parse::<PluginDigest>(), Err(PluginDigestError), "{text}");
         }

@@ -2,7 +2,7 @@
 
 /// Decodes exactly `N` bytes from digits of either case. Does not allocate, because it parses the token of
 /// every client call.
-pub(crate) fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
+pub(crate) fn decode_array<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit = |digit: u8| u8::try_from(char::from(digit).to_digit(16)?).ok();
     let mut bytes = [0; N];
     for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
@@ -16,6 +16,6 @@ pub(crate) fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
 /// # Errors
 /// If the text has another character, or an odd length.
 pub fn decode_hex(text: &str) -> Result<bytes::Bytes, &'static str> {
-    let pairs = (0..text.len()).step_by(2).map(|start| Some(bytes::<1>(text.get(start..start + 2)?)?[0]));
+    let pairs = (0..text.len()).step_by(2).map(|start| Some(decode_array::<1>(text.get(start..start + 2)?)?[0]));
     pairs.collect::<Option<_>>().ok_or("expected pairs of hexadecimal digits, such as 00ff")
 }

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_invalid_part() {
+    fn error_names_the_invalid_part() {
         let many: Vec<_> = (0..=Labels::COUNT_MAX).map(|key| format!("{key}=a")).collect();
         for (text, error) in [
             ("zone", LabelError::Form("zone".into())),

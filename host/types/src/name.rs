@@ -43,7 +43,7 @@ pub enum NameError {
 }
 
 /// Masks tokens in the input and truncates it, because errors reach clients and logs.
-fn shortened(text: &str) -> String {
+fn excerpt(text: &str) -> String {
     const CHARACTERS_MAX: usize = 80;
     let text = crate::mask_tokens(text);
     let mut short: String = text.chars().take(CHARACTERS_MAX).collect();
@@ -54,18 +54,18 @@ fn shortened(text: &str) -> String {
 }
 
 fn check_part(part: &str) -> Result<(), NameError> {
-    let edge = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = part.as_bytes();
-    let fits = (1..=NAME_PART_BYTES_MAX).contains(&bytes.len())
-        && bytes.iter().all(|&byte| edge(byte) || byte == b'-')
-        && bytes.first().is_some_and(|&byte| edge(byte))
-        && bytes.last().is_some_and(|&byte| edge(byte));
-    if fits { Ok(()) } else { Err(NameError::Part { part: shortened(part) }) }
+    let is_valid = (1..=NAME_PART_BYTES_MAX).contains(&bytes.len())
+        && bytes.iter().all(|&byte| is_alphanumeric(byte) || byte == b'-')
+        && bytes.first().is_some_and(|&byte| is_alphanumeric(byte))
+        && bytes.last().is_some_and(|&byte| is_alphanumeric(byte));
+    if is_valid { Ok(()) } else { Err(NameError::Part { part: excerpt(part) }) }
 }
 
-fn split_two(text: &str, form: &'static str) -> Result<(Arc<str>, Arc<str>), NameError> {
+fn split_tenant_and_name(text: &str, form: &'static str) -> Result<(Arc<str>, Arc<str>), NameError> {
     let (tenant, name) =
-        text.split_once('/').ok_or_else(|| NameError::Form { text: shortened(text), form })?;
+        text.split_once('/').ok_or_else(|| NameError::Form { text: excerpt(text), form })?;
     check_part(tenant)?;
     check_part(name)?;
     Ok((tenant.into(), name.into()))
@@ -133,13 +133,13 @@ two_part_name!(
 );
 
 /// Precedes the ID in the name of a detached group.
-const DETACHED_MARK: char = '~';
+const DETACHED_SEPARATOR: char = '~';
 /// Precedes the ID in the name of a range.
-const RANGE_MARK: char = ':';
+const RANGE_SEPARATOR: char = ':';
 
 /// Splits off the ID after `separator`, if it is written canonically.
-fn split_id(text: &str, mark: char) -> (&str, Option<GroupId>) {
-    let split = text.split_once(mark).and_then(|(rest, digits)| {
+fn split_id(text: &str, separator: char) -> (&str, Option<GroupId>) {
+    let split = text.split_once(separator).and_then(|(rest, digits)| {
         let is_canonical = digits == "0" || !digits.starts_with(['0', '+']);
         Some((rest, Some(GroupId(digits.parse().ok().filter(|_| is_canonical)?))))
     });
@@ -151,20 +151,20 @@ impl GroupName {
     #[must_use]
     pub fn range(&self, id: GroupId) -> Self {
         let Self { tenant, name } = self.logical();
-        Self { tenant, name: format!("{name}{RANGE_MARK}{id}").into() }
+        Self { tenant, name: format!("{name}{RANGE_SEPARATOR}{id}").into() }
     }
 
     /// Returns the group ID, if this is the name of a range.
     #[must_use]
     pub fn range_id(&self) -> Option<GroupId> {
-        split_id(split_id(&self.name, DETACHED_MARK).0, RANGE_MARK).1
+        split_id(split_id(&self.name, DETACHED_SEPARATOR).0, RANGE_SEPARATOR).1
     }
 
     /// Returns the name without any ID suffix. For a range, that is the name of its sharded group. Plugins
     /// see only this form.
     #[must_use]
     pub fn logical(&self) -> Self {
-        match self.name.split_once([RANGE_MARK, DETACHED_MARK]) {
+        match self.name.split_once([RANGE_SEPARATOR, DETACHED_SEPARATOR]) {
             Some((name, _)) => Self { tenant: self.tenant.clone(), name: name.into() },
             None => self.clone(),
         }
@@ -174,19 +174,19 @@ impl GroupName {
     #[must_use]
     pub fn detached(&self, id: GroupId) -> Self {
         let Self { tenant, name } = self.base();
-        Self { tenant, name: format!("{name}{DETACHED_MARK}{id}").into() }
+        Self { tenant, name: format!("{name}{DETACHED_SEPARATOR}{id}").into() }
     }
 
     /// Returns the group ID, if this is the name of a detached group.
     #[must_use]
     pub fn detached_id(&self) -> Option<GroupId> {
-        self.name.split_once(DETACHED_MARK)?.1.parse().ok().map(GroupId)
+        self.name.split_once(DETACHED_SEPARATOR)?.1.parse().ok().map(GroupId)
     }
 
     /// Returns the name without the `~ID` suffix of a detached group.
     #[must_use]
     pub fn base(&self) -> Self {
-        match self.name.split_once(DETACHED_MARK) {
+        match self.name.split_once(DETACHED_SEPARATOR) {
             Some((name, _)) => Self { tenant: self.tenant.clone(), name: name.into() },
             None => self.clone(),
         }
@@ -197,9 +197,9 @@ impl FromStr for GroupName {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        let (text, detached) = split_id(text, DETACHED_MARK);
-        let (text, range) = split_id(text, RANGE_MARK);
-        let (tenant, name) = split_two(text, "tenant/name")?;
+        let (text, detached) = split_id(text, DETACHED_SEPARATOR);
+        let (text, range) = split_id(text, RANGE_SEPARATOR);
+        let (tenant, name) = split_tenant_and_name(text, "tenant/name")?;
         let logical = Self { tenant, name };
         let base = range.map(|id| logical.range(id)).unwrap_or(logical);
         Ok(detached.map(|id| base.detached(id)).unwrap_or(base))
@@ -210,7 +210,7 @@ impl FromStr for PluginName {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        let (tenant, name) = split_two(text, "tenant/name")?;
+        let (tenant, name) = split_tenant_and_name(text, "tenant/name")?;
         Ok(Self { tenant, name })
     }
 }
@@ -258,10 +258,10 @@ impl FromStr for PluginVersion {
 
     fn from_str(text: &str) -> Result<Self, NameError> {
         let bytes = text.as_bytes();
-        let fits = (1..=VERSION_BYTES_MAX).contains(&bytes.len())
+        let is_valid = (1..=VERSION_BYTES_MAX).contains(&bytes.len())
             && bytes[0].is_ascii_alphanumeric()
             && bytes.iter().all(|&byte| byte.is_ascii_alphanumeric() || b".-+".contains(&byte));
-        if fits { Ok(Self(text.into())) } else { Err(NameError::Version { version: shortened(text) }) }
+        if is_valid { Ok(Self(text.into())) } else { Err(NameError::Version { version: excerpt(text) }) }
     }
 }
 
@@ -284,7 +284,7 @@ impl FromStr for PluginReference {
     fn from_str(text: &str) -> Result<Self, NameError> {
         let (name, version) = text
             .split_once('@')
-            .ok_or_else(|| NameError::Form { text: shortened(text), form: "tenant/name@version" })?;
+            .ok_or_else(|| NameError::Form { text: excerpt(text), form: "tenant/name@version" })?;
         Ok(Self { name: name.parse()?, version: version.parse()? })
     }
 }
@@ -303,7 +303,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_read_back_as_they_were_written() {
+    fn names_round_trip() {
         for text in ["a/b", "acme/user-directory", &format!("{}/{}", "a".repeat(63), "9".repeat(63))] {
             assert_eq!(text.parse::<GroupName>().expect(text).to_string(), text);
         }
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_detached_name_has_one_spelling() {
+    fn detached_name_has_one_canonical_form() {
         let name: GroupName = "a/b~17".parse().expect("a name");
         assert_eq!((name.detached_id(), name.base().to_string()), (Some(GroupId(17)), "a/b".to_owned()));
         assert_eq!(name.detached(GroupId(3)).to_string(), "a/b~3");
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_range_has_one_spelling() {
+    fn range_name_has_one_canonical_form() {
         for text in ["a/b:17", "a/b:17~17"] {
             let name: GroupName = text.parse().expect(text);
             assert_eq!((name.to_string(), name.range_id()), (text.to_owned(), Some(GroupId(17))));
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_is_refused() {
+    fn invalid_names_are_rejected() {
         let long = format!("a/{}", "b".repeat(NAME_PART_BYTES_MAX + 1));
         for text in ["", "/", "a", "a/", "/b", "a/b/c", "A/b", "a/b_c", "-a/b", "a/b-", "a/b\n", "a/é", &long]
         {
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_repeats_only_the_beginning_of_long_input() {
+    fn error_truncates_long_input() {
         let error = "x".repeat(1_000_000).parse::<GroupName>().expect_err("too long");
         assert!(error.to_string().len() < 300);
     }

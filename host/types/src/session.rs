@@ -30,11 +30,11 @@ impl FromStr for SessionId {
     type Err = SessionIdError;
 
     fn from_str(text: &str) -> Result<Self, SessionIdError> {
-        let read = || {
+        let parse = || {
             let (term, number) = text.split_once('-')?;
             Some(Self { term: term.parse().ok()?, number: number.parse().ok()? })
         };
-        read().ok_or_else(|| SessionIdError { text: text.to_owned() })
+        parse().ok_or_else(|| SessionIdError { text: text.to_owned() })
     }
 }
 
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_reads_back_as_it_is_written() {
+    fn id_round_trips_and_malformed_text_is_rejected() {
         let id = SessionId { term: 3, number: u64::MAX };
         assert_eq!(id.to_string().parse(), Ok(id));
         for text in ["", "3", "3-", "-3", "a-3", "3-4-5"] {

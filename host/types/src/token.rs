@@ -12,7 +12,7 @@ use subtle::ConstantTimeEq;
 const PREFIX: &str = "quorate";
 const SECRET_BYTES: usize = 32;
 /// The length of the checksum that detects a truncated or mistyped token.
-const CHECK_BYTES: usize = 4;
+const CHECKSUM_BYTES: usize = 4;
 /// An upper bound on the length of a token's text.
 const TEXT_BYTES_MAX: usize = 160;
 /// Hexadecimal digits of a secret that distinguish a token from a name such as `quorate_2026_01_31`.
@@ -100,12 +100,12 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn check(text: &str) -> [u8; CHECK_BYTES] {
+fn checksum(text: &str) -> [u8; CHECKSUM_BYTES] {
     let digest = Sha256::digest(text);
-    std::array::from_fn(|place| digest[place])
+    std::array::from_fn(|offset| digest[offset])
 }
 
-fn number(text: &str) -> Option<u64> {
+fn parse_number(text: &str) -> Option<u64> {
     // Check the digits too, because `parse` also accepts a sign.
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
@@ -140,7 +140,7 @@ fn strip_number(text: &str) -> Option<&str> {
 impl TokenText {
     /// Returns whether `text` starts like a Quorate token, even if the rest is invalid.
     #[must_use]
-    pub fn is_meant(text: &str) -> bool {
+    pub fn has_token_prefix(text: &str) -> bool {
         text.strip_prefix(PREFIX).is_some_and(|rest| rest.starts_with('_'))
     }
 
@@ -149,7 +149,7 @@ impl TokenText {
     #[must_use]
     pub fn reveal(&self) -> String {
         let text = format!("{PREFIX}_{}_{}_{}", self.token, self.index, hex(&self.secret.0));
-        format!("{text}_{}", hex(&check(&text)))
+        format!("{text}_{}", hex(&checksum(&text)))
     }
 }
 
@@ -157,17 +157,17 @@ impl FromStr for TokenText {
     type Err = TokenError;
 
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        let read = |text: &str| {
+        let parse = |text: &str| {
             let (body, sum) = text.rsplit_once('_').filter(|_| text.len() <= TEXT_BYTES_MAX)?;
             let mut parts = body.strip_prefix(PREFIX)?.strip_prefix('_')?.split('_');
-            let (token, index) = (number(parts.next()?)?, number(parts.next()?)?);
-            let secret = Secret(hexadecimal::bytes(parts.next()?)?);
-            let is_as_written = !sum.bytes().any(|digit| digit.is_ascii_uppercase());
-            let is_whole =
-                parts.next().is_none() && is_as_written && hexadecimal::bytes(sum) == Some(check(body));
-            is_whole.then_some(Self { token: TokenId(token), index, secret })
+            let (token, index) = (parse_number(parts.next()?)?, parse_number(parts.next()?)?);
+            let secret = Secret(hexadecimal::decode_array(parts.next()?)?);
+            let is_lowercase = !sum.bytes().any(|digit| digit.is_ascii_uppercase());
+            let is_valid =
+                parts.next().is_none() && is_lowercase && hexadecimal::decode_array(sum) == Some(checksum(body));
+            is_valid.then_some(Self { token: TokenId(token), index, secret })
         };
-        read(text).ok_or(TokenError)
+        parse(text).ok_or(TokenError)
     }
 }
 
@@ -175,7 +175,7 @@ impl FromStr for TokenText {
 mod tests {
     use super::*;
 
-    fn text() -> TokenText {
+    fn sample_token() -> TokenText {
         TokenText {
             token: TokenId(7),
             index: 4_711,
@@ -184,60 +184,60 @@ mod tests {
     }
 
     #[test]
-    fn a_text_reads_back_and_proves_its_secret() {
-        let read: TokenText = text().reveal().parse().expect("a valid token");
-        assert_eq!((read.token, read.index), (TokenId(7), 4_711));
-        assert_eq!(read.secret.digest(), text().secret.digest());
-        assert_ne!(read.secret.digest(), Secret::new([0; 32]).digest());
+    fn token_round_trips_with_matching_digest() {
+        let parsed: TokenText = sample_token().reveal().parse().expect("a valid token");
+        assert_eq!((parsed.token, parsed.index), (TokenId(7), 4_711));
+        assert_eq!(parsed.secret.digest(), sample_token().secret.digest());
+        assert_ne!(parsed.secret.digest(), Secret::new([0; 32]).digest());
     }
 
     #[test]
-    fn a_text_that_was_cut_or_changed_is_none() {
-        let whole = text().reveal();
-        for cut in 0..whole.len() {
-            assert!(whole[..cut].parse::<TokenText>().is_err(), "{cut}");
+    fn truncated_or_altered_token_is_rejected() {
+        let valid = sample_token().reveal();
+        for cut in 0..valid.len() {
+            assert!(valid[..cut].parse::<TokenText>().is_err(), "{cut}");
         }
         for changed in
-            [whole.replace("_7_", "_8_"), whole.replace("_7_", "_+7_"), whole.replace("quorate", "other")]
+            [valid.replace("_7_", "_8_"), valid.replace("_7_", "_+7_"), valid.replace("quorate", "other")]
         {
             assert!(changed.parse::<TokenText>().is_err(), "{changed}");
         }
         assert!("quorate_é_é_é_é".parse::<TokenText>().is_err());
-        assert!(TokenText::is_meant(&whole[..9]) && !TokenText::is_meant("eyJhbGciOiJIUzI1NiJ9"));
+        assert!(TokenText::has_token_prefix(&valid[..9]) && !TokenText::has_token_prefix("eyJhbGciOiJIUzI1NiJ9"));
     }
 
     #[test]
-    fn a_text_with_any_capital_letter_is_none() {
-        let whole = text().reveal();
+    fn token_with_an_uppercase_letter_is_rejected() {
+        let valid = sample_token().reveal();
         assert!(
-            whole[whole.len() - 2 * CHECK_BYTES..].contains(char::is_alphabetic),
+            valid[valid.len() - 2 * CHECKSUM_BYTES..].contains(char::is_alphabetic),
             "the checksum contains a letter"
         );
-        for (place, _) in whole.match_indices(char::is_alphabetic) {
-            let mut changed = whole.clone();
-            changed[place..=place].make_ascii_uppercase();
+        for (offset, _) in valid.match_indices(char::is_alphabetic) {
+            let mut changed = valid.clone();
+            changed[offset..=offset].make_ascii_uppercase();
             assert!(changed.parse::<TokenText>().is_err(), "{changed}");
         }
     }
 
     #[test]
     fn tokens_are_masked_and_other_text_is_kept() {
-        let token = text().reveal();
+        let token = sample_token().reveal();
         let line = format!("é \"{token}\", /{}… {token}{token}", &token[..40]);
         assert_eq!(mask_tokens(&line), "é \"quorate_7_***\", /quorate_7_***… quorate_7_***");
-        for kept in ["", "quorate", "quorate_é", "quorate_takes_part", "quorate_2026_01_31", "quorate_7_***"]
+        for unchanged in ["", "quorate", "quorate_é", "quorate_takes_part", "quorate_2026_01_31", "quorate_7_***"]
         {
-            assert_eq!(mask_tokens(kept), kept);
+            assert_eq!(mask_tokens(unchanged), unchanged);
         }
     }
 
     #[test]
-    fn nothing_prints_a_secret() {
-        let (text, secret) = (text(), hex(&text().secret.0));
-        let shown = format!("{text:?} {:?} {:?} {TokenError}", text.secret, text.secret.digest());
+    fn formatting_never_prints_the_secret() {
+        let (text, secret) = (sample_token(), hex(&sample_token().secret.0));
+        let output = format!("{text:?} {:?} {:?} {TokenError}", text.secret, text.secret.digest());
         assert!(
-            !shown.contains(&secret[..8]) && !shown.contains(&hex(text.secret.digest().as_bytes())[..8]),
-            "{shown}"
+            !output.contains(&secret[..8]) && !output.contains(&hex(text.secret.digest().as_bytes())[..8]),
+            "{output}"
         );
     }
 }

@@ -217,7 +217,7 @@ impl HttpApi {
             };
             if !is_first || leader.is_none() {
                 // Leave enough time for the next attempt, which would otherwise report only a timeout.
-                tokio::time::sleep(backoff.wait().min(spare)).await;
+                tokio::time::sleep(backoff.next_delay().min(spare)).await;
             }
             is_first = false;
             (callee, remote_node) = self.next_callee(leader);

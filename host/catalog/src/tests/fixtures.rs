@@ -152,7 +152,7 @@ pub(super) fn raise_level(supported_by: &[u64]) -> Change {
 
 /// Returns the ID of a cluster that was bootstrapped by one node with this data directory ID.
 pub(super) fn cluster_id(directory: u64) -> ClusterId {
-    ClusterId::of("test", &[(NodeId(1), FolderId(directory))].into())
+    ClusterId::derive("test", &[(NodeId(1), FolderId(directory))].into())
 }
 
 /// Applies a change at index 9, with the actor `ada` and no requester.

@@ -16,26 +16,26 @@ fn bootstrap(node: u64) -> Bootstrap {
 }
 
 /// Returns the response of a node that belongs to no cluster.
-fn non_member(node: u64) -> Met {
-    let (is_member, cluster, caller_status) = (false, None, Acquaintance::None);
-    Met { folder: directory(node), listed: nodes(&[1, 2, 3]), is_member, cluster, knows: caller_status }
+fn non_member(node: u64) -> DiscoveryReply {
+    let (is_member, cluster, caller_status) = (false, None, RegistrationStatus::Unknown);
+    DiscoveryReply { directory: directory(node), configured_nodes: nodes(&[1, 2, 3]), is_member, cluster, caller_status }
 }
 
 fn cluster(initial_nodes: &[u64]) -> ClusterIdentity {
     let initial_nodes = initial_nodes.iter().map(|node| (NodeId(*node), directory(*node))).collect();
-    ClusterIdentity { id: ClusterId::of("blue", &initial_nodes), founders: initial_nodes }
+    ClusterIdentity { id: ClusterId::derive("blue", &initial_nodes), initial_nodes }
 }
 
 /// Returns the response of a node that belongs to `cluster`.
-fn member(node: u64, cluster: Option<ClusterIdentity>) -> Met {
-    Met { is_member: true, cluster, ..non_member(node) }
+fn member(node: u64, cluster: Option<ClusterIdentity>) -> DiscoveryReply {
+    DiscoveryReply { is_member: true, cluster, ..non_member(node) }
 }
 
-fn responses<const N: usize>(responses: [(u64, Result<Met, ProbeError>); N]) -> ProbeResponses {
+fn responses<const N: usize>(responses: [(u64, Result<DiscoveryReply, ProbeError>); N]) -> ProbeResponses {
     responses.into_iter().map(|(node, response)| (NodeId(node), response)).collect()
 }
 
-fn unreachable_response() -> Result<Met, ProbeError> {
+fn unreachable_response() -> Result<DiscoveryReply, ProbeError> {
     Err(ProbeError::Unreachable("it is down".to_owned()))
 }
 
@@ -74,7 +74,7 @@ fn bootstrap_waits_for_unreachable_outdated_or_misconfigured_nodes() {
     let wait = expect_wait(&mut bootstrap, unreachable_response());
     assert!(wait.to_string().ends_with("are reachable: it is down"), "{wait}");
     assert_eq!(expect_wait(&mut bootstrap, Err(ProbeError::Outdated)), BootstrapWait::Outdated(vec![NodeId(3)]));
-    let other = Met { listed: nodes(&[1, 3]), ..non_member(3) };
+    let other = DiscoveryReply { configured_nodes: nodes(&[1, 3]), ..non_member(3) };
     let wait = expect_wait(&mut bootstrap, Ok(other));
     assert!(wait.to_string().contains("lists 1, 3 on node 3, but 1, 2, 3 on this node"), "{wait}");
     // The waits have invalidated the earlier round.
@@ -99,7 +99,7 @@ fn new_node_joins_the_cluster_of_a_listed_node() {
     assert_eq!(step, BootstrapStep::Join(Some(older)));
     let step = bootstrap(2).on_responses(&responses([(1, Ok(member(1, None))), (3, unreachable_response())]));
     assert_eq!(step, BootstrapStep::Join(None), "the cluster has no ID yet");
-    let lost = Met { knows: Acquaintance::OtherFolder, ..member(1, None) };
+    let lost = DiscoveryReply { caller_status: RegistrationStatus::OtherDirectory, ..member(1, None) };
     let step = bootstrap(2).on_responses(&responses([(1, Ok(lost)), (3, unreachable_response())]));
     assert_eq!(step, BootstrapStep::DirectoryLost { by: NodeId(1) });
 }
@@ -136,14 +136,14 @@ impl SimulatedNode {
         Self { bootstrap, cluster: None, responses: ProbeResponses::new() }
     }
 
-    fn respond(&self, to: &Bootstrap) -> Met {
-        let caller_status = match self.cluster.as_ref().and_then(|cluster| cluster.founders.get(&to.node)) {
-            None => Acquaintance::None,
-            Some(directory) if *directory == to.directory => Acquaintance::Known,
-            Some(_) => Acquaintance::OtherFolder,
+    fn respond(&self, to: &Bootstrap) -> DiscoveryReply {
+        let caller_status = match self.cluster.as_ref().and_then(|cluster| cluster.initial_nodes.get(&to.node)) {
+            None => RegistrationStatus::Unknown,
+            Some(directory) if *directory == to.directory => RegistrationStatus::Registered,
+            Some(_) => RegistrationStatus::OtherDirectory,
         };
         let (directory, cluster) = (self.bootstrap.directory, self.cluster.clone());
-        Met { folder: directory, is_member: cluster.is_some(), cluster, knows: caller_status, ..non_member(self.bootstrap.node.0) }
+        DiscoveryReply { directory, is_member: cluster.is_some(), cluster, caller_status, ..non_member(self.bootstrap.node.0) }
     }
 }
 
@@ -152,7 +152,7 @@ impl SimulatedNode {
 fn clusters_with_majority(all: &[SimulatedNode]) -> Vec<ClusterId> {
     let has_majority = |cluster: &&ClusterIdentity| {
         let is_member = |node: &&SimulatedNode| {
-            let is_initial_node = cluster.founders.get(&node.bootstrap.node) == Some(&node.bootstrap.directory);
+            let is_initial_node = cluster.initial_nodes.get(&node.bootstrap.node) == Some(&node.bootstrap.directory);
             is_initial_node && node.cluster.as_ref() == Some(*cluster)
         };
         all.iter().filter(is_member).count() >= 2

@@ -657,7 +657,7 @@ fn level_is_raised_and_cluster_id_and_level_are_stored() {
 #[test]
 fn a_new_cluster_needs_no_finalization() {
     let mut node = Node::new(1);
-    node.cluster = Some(ClusterId::of("test", &BTreeMap::new()));
+    node.cluster = Some(ClusterId::derive("test", &BTreeMap::new()));
     node.lead_catalog(&[1, 2, 3, 4]);
     assert!(matches!(node.apply_cluster_change(), Some(Change::RaiseLevel { level: Level::READ, .. })));
 }

@@ -230,7 +230,7 @@ impl ReplicaOpener {
         let (group, store) = (GroupId::CATALOG, self.directory.raft());
         if store.replica(group)?.is_none() {
             let replica_id = ReplicaId(self.config.node.0);
-            let initial_nodes = cluster.map(|cluster| &cluster.founders);
+            let initial_nodes = cluster.map(|cluster| &cluster.initial_nodes);
             let initial_nodes = initial_nodes.filter(|initial_nodes| initial_nodes.contains_key(&self.config.node));
             let mut batch = RaftBatch::new();
             batch.create(match initial_nodes {

@@ -3,7 +3,7 @@
 use super::Cluster;
 use crate::RequestError;
 use quorate_node::recognize_peer;
-use quorate_types::{ClusterId, Greeting, Met, NodeId};
+use quorate_types::{ClusterId, Handshake, DiscoveryReply, NodeId};
 use std::collections::BTreeSet;
 
 /// A node's progress in joining a cluster.
@@ -29,14 +29,14 @@ impl Cluster {
     }
 
     /// Builds the response to a possibly unknown peer that asks which cluster this node belongs to.
-    pub(crate) fn discovery_response(&self, handshake: &Greeting) -> Met {
+    pub(crate) fn discovery_response(&self, handshake: &Handshake) -> DiscoveryReply {
         // Read the join state before the identity. The identity is set first, so a member of a cluster with
         // an ID never answers without it.
         let is_member = !matches!(*self.join_state.borrow(), JoinState::NotJoined(_));
         let cluster = self.identity.get().cloned();
-        let (node, directory) = (handshake.node, handshake.folder);
+        let (node, directory) = (handshake.node, handshake.directory);
         let caller_status = recognize_peer(&self.catalog_state(), cluster.as_ref(), node, directory);
-        Met { folder: self.directory, listed: self.configured_nodes(), is_member, cluster, knows: caller_status }
+        DiscoveryReply { directory: self.directory, configured_nodes: self.configured_nodes(), is_member, cluster, caller_status }
     }
 
     /// Returns the `NOT_FOUNDED` error, with its cause, if this node belongs to no cluster.

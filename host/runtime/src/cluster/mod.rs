@@ -21,7 +21,7 @@ use quorate_node::{
 };
 use quorate_placement::Candidate;
 use quorate_transport::PeersHandle;
-use quorate_types::{Admission, ClusterIdentity, FolderId, Greeting, Level, Member, NodeId};
+use quorate_types::{Admission, ClusterIdentity, FolderId, Handshake, Level, Member, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
@@ -144,9 +144,9 @@ impl Cluster {
     }
 
     /// Decides whether to accept a peer that sent this handshake.
-    pub(crate) fn admit_peer(&self, handshake: &Greeting) -> Admission {
+    pub(crate) fn admit_peer(&self, handshake: &Handshake) -> Admission {
         match quorate_node::admit_peer(&self.catalog_state(), self.identity.get(), handshake) {
-            Admission::Welcome => {
+            Admission::Accepted => {
                 self.incarnations().admit(handshake, clock::monotonic(), self.config.election_timeout)
             }
             refused => refused,
@@ -175,11 +175,11 @@ impl Cluster {
         let detected = refusal.and_then(|admission| match admission {
             // If two processes run as the same node, one of them keeps serving, so the node is still
             // available.
-            Admission::Welcome | Admission::Unknown | Admission::OtherRun | Admission::RunsTwice => None,
-            Admission::OtherFolder => Some(RequestError::DirectoryLost { node, reported_by: by }),
+            Admission::Accepted | Admission::Unknown | Admission::OtherIncarnation | Admission::DuplicateProcess => None,
+            Admission::OtherDirectory => Some(RequestError::DirectoryLost { node, reported_by: by }),
             Admission::OtherCluster => Some(RequestError::ClusterMismatch { node, reported_by: by }),
             Admission::Removed => Some(RequestError::NodeRemoved { node, reported_by: by }),
-            Admission::Behind { .. } => Some(RequestError::NodeOutdated { node }),
+            Admission::Outdated { .. } => Some(RequestError::NodeOutdated { node }),
         });
         detected.or_else(|| self.peer_problems.failure_of(node))
     }

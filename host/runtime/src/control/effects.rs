@@ -75,7 +75,7 @@ impl ControlTask {
     }
 
     async fn persist_cluster_id(&self, id: ClusterId) {
-        let result = self.joining.persist_cluster_identity(ClusterIdentity { id, founders: BTreeMap::new() }).await;
+        let result = self.joining.persist_cluster_identity(ClusterIdentity { id, initial_nodes: BTreeMap::new() }).await;
         match &result {
             Ok(()) => tracing::info!(%id, "cluster ID stored"),
             Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),

@@ -10,7 +10,7 @@ use crate::{
 };
 use futures::future::join_all;
 use quorate_node::{ProbeResponses, Bootstrap, BootstrapStep, BootstrapWait, ProbeError};
-use quorate_types::{Admission, Backoff, ClusterId, ClusterIdentity, GroupId, Met, NodeId};
+use quorate_types::{Admission, Backoff, ClusterId, ClusterIdentity, GroupId, DiscoveryReply, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -48,8 +48,8 @@ impl ClusterJoiner {
             return Ok(());
         }
         let initial_nodes = [(self.cluster.node(), self.cluster.directory)].into();
-        let id = ClusterId::of(&self.cluster.config.cluster, &initial_nodes);
-        self.enter(Some(&ClusterIdentity { id, founders: initial_nodes }))
+        let id = ClusterId::derive(&self.cluster.config.cluster, &initial_nodes);
+        self.enter(Some(&ClusterIdentity { id, initial_nodes }))
     }
 
     /// Makes this node a member of `cluster`, and opens its catalog replica. `None` stands for a cluster that
@@ -84,12 +84,12 @@ impl ClusterJoiner {
                 BootstrapStep::ProbeAgain => {}
                 BootstrapStep::Wait(wait) => {
                     self.record_wait_reason(wait, &mut logged);
-                    if self.stopping.run_until_cancelled(sleep(backoff.wait())).await.is_none() {
+                    if self.stopping.run_until_cancelled(sleep(backoff.next_delay())).await.is_none() {
                         return;
                     }
                 }
                 BootstrapStep::Join(cluster) => break cluster,
-                BootstrapStep::DirectoryLost { by } => return self.handle_refusal(by, Admission::OtherFolder).await,
+                BootstrapStep::DirectoryLost { by } => return self.handle_refusal(by, Admission::OtherDirectory).await,
                 BootstrapStep::Removed { by } => return self.handle_refusal(by, Admission::Removed).await,
             }
         };
@@ -142,7 +142,7 @@ impl ClusterJoiner {
 
     /// Queries one initial node. If it was replaced, the replacement's response is returned in addition to
     /// the failure, so it never counts towards bootstrapping.
-    async fn query_peer(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, ProbeError>)> {
+    async fn query_peer(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<DiscoveryReply, ProbeError>)> {
         match self.cluster.peers.discover_cluster(node, address, QUERY_TIMEOUT).await {
             Ok(met) => vec![(node, met.ok_or(ProbeError::Outdated))],
             Err(error) => {

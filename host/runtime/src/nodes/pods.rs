@@ -6,7 +6,7 @@ use crate::{blocking::run_blocking, health::StorageFailure};
 use futures::future::join_all;
 use quorate_node::{ProbeError, ordinal};
 use quorate_transport::{CallError, HandshakeRefusal};
-use quorate_types::{Admission, Met, NodeId};
+use quorate_types::{Admission, DiscoveryReply, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -45,7 +45,7 @@ impl ClusterJoiner {
         listed: NodeId,
         address: &str,
         error: &CallError,
-    ) -> Option<(NodeId, Result<Met, ProbeError>)> {
+    ) -> Option<(NodeId, Result<DiscoveryReply, ProbeError>)> {
         let node = replacement_id(listed, error).filter(|_| self.cluster.config.is_ordinal)?;
         Some((node, Ok(self.cluster.peers.discover_cluster(node, address, QUERY_TIMEOUT).await.ok()??)))
     }

@@ -157,7 +157,7 @@ async fn watches_end_when_replica_or_node_fails() {
     let end = timeout(TEST_TIMEOUT, stopped_watch.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
     assert!(matches!(other_watch.try_recv(), Err(TryRecvError::Empty)));
-    cluster.receiver(1).handle_rejection(NodeId(2), Admission::OtherFolder);
+    cluster.receiver(1).handle_rejection(NodeId(2), Admission::OtherDirectory);
     let end = timeout(TEST_TIMEOUT, other_watch.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
     cluster.stop_all().await;

@@ -3,7 +3,7 @@
 use super::{exit::Exit, failure::Failure};
 use bytes::Bytes;
 use quorate_proto::reason;
-use quorate_types::{BYTE_ORDER_MARK, is_marked_as_utf_16};
+use quorate_types::{BYTE_ORDER_MARK, has_utf_16_bom};
 use std::{
     fs::File,
     io::{self, BufRead, BufReader, Read},
@@ -110,7 +110,7 @@ fn invalid_data(cause: &str) -> io::Error {
 /// Whether a file starts like UTF-16 text. Commands may be binary, so NUL bytes alone prove nothing.
 pub(super) fn is_utf_16(start: &[u8]) -> bool {
     let sample = &start[..start.len().min(SAMPLE_BYTES)];
-    if is_marked_as_utf_16(sample) {
+    if has_utf_16_bom(sample) {
         return sample.contains(&0);
     }
     [u16::from_le_bytes, u16::from_be_bytes].into_iter().any(|decode| {

@@ -157,7 +157,7 @@ fn parse_cluster(id: Option<&str>, initial_nodes: Option<&str>) -> Option<Cluste
         UNKNOWN_INITIAL_NODES => BTreeMap::new(),
         all => all.split(' ').map(parse_node).collect::<Option<_>>()?,
     };
-    Some(ClusterIdentity { id: parse_field(id, "cluster-id")?.parse().ok()?, founders: initial_nodes })
+    Some(ClusterIdentity { id: parse_field(id, "cluster-id")?.parse().ok()?, initial_nodes })
 }
 
 impl NodeIdentity {
@@ -180,7 +180,7 @@ impl NodeIdentity {
         let Self { cluster, node } = self;
         let (format, joined_cluster) = match joined_cluster {
             None => (FORMAT_WITHOUT_CLUSTER, String::new()),
-            Some(ClusterIdentity { id, founders: initial_nodes }) => {
+            Some(ClusterIdentity { id, initial_nodes }) => {
                 let initial_nodes = initial_nodes.iter().map(|(node, data_directory)| format!("{node}:{data_directory}"));
                 let initial_nodes = Some(initial_nodes.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty());
                 let initial_nodes = initial_nodes.as_deref().unwrap_or(UNKNOWN_INITIAL_NODES);

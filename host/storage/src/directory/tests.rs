@@ -43,7 +43,7 @@ fn directory_id_is_stable_and_unique() {
 
 #[test]
 fn joining_a_cluster_is_permanent() {
-    for cluster in [cluster_identity(), ClusterIdentity { founders: BTreeMap::new(), ..cluster_identity() }] {
+    for cluster in [cluster_identity(), ClusterIdentity { initial_nodes: BTreeMap::new(), ..cluster_identity() }] {
         let disk = Disk::new();
         assert_eq!(disk.open().cluster(), None);
         let before = fs::read_to_string(identity_file(&disk)).unwrap();
@@ -55,7 +55,7 @@ fn joining_a_cluster_is_permanent() {
         let directory = disk.open();
         assert_eq!(directory.cluster(), Some(cluster.clone()));
         directory.join(&cluster).unwrap();
-        let other = ClusterIdentity { id: ClusterId::of("test", &BTreeMap::new()), ..cluster_identity() };
+        let other = ClusterIdentity { id: ClusterId::derive("test", &BTreeMap::new()), ..cluster_identity() };
         assert!(matches!(directory.join(&other), Err(StorageError::ClusterMismatch { .. })));
         assert_eq!(directory.cluster(), Some(cluster));
     }

@@ -106,7 +106,7 @@ impl LaneTask {
                     self.backoff.reset();
                     self.report_loss_if(self.queue.mark_connecting());
                 }
-                () = tokio::time::sleep(self.backoff.wait()) => {}
+                () = tokio::time::sleep(self.backoff.next_delay()) => {}
             }
         }
         self.queue.mark_broken();
@@ -117,13 +117,13 @@ impl LaneTask {
     fn handle_refusal(&self, refused: &HandshakeRefusal, address: &str) {
         match refused {
             HandshakeRefusal::OtherDirectory { cluster } if self.identity.trusts_cluster(*cluster) => {
-                self.inbound.excluded_by(self.node, Admission::OtherFolder);
+                self.inbound.excluded_by(self.node, Admission::OtherDirectory);
             }
             HandshakeRefusal::Removed { cluster } if self.identity.trusts_cluster(*cluster) => {
                 self.inbound.excluded_by(self.node, Admission::Removed);
             }
             HandshakeRefusal::DuplicateProcess { cluster } if self.identity.trusts_cluster(*cluster) => {
-                self.inbound.excluded_by(self.node, Admission::RunsTwice);
+                self.inbound.excluded_by(self.node, Admission::DuplicateProcess);
             }
             HandshakeRefusal::WrongNode { node } => {
                 if let Some(inner) = self.inner.upgrade() {
@@ -212,7 +212,7 @@ impl LaneTask {
                 let handshake = handshake_from_welcome(target.node, &welcome)
                     .map_err(|error| CallError::InvalidResponse { node: target.node, cause: error.to_string() })?;
                 target.require_admitted(&handshake, self.inbound.check_admission(&handshake))?;
-                Ok((welcomes, handshake.reads))
+                Ok((welcomes, handshake.max_level))
             }
             Ok(None) => Err(target.connection_lost("the peer closed the stream during the handshake")),
             Err(status) => Err(target.status_error(&status)),

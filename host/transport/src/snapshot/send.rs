@@ -122,7 +122,7 @@ impl SendTask {
             let SnapshotTransfer { group, to, .. } = self.transfer;
             let node = self.node;
             tracing::info!(%group, replica = %to, %node, %error, "retrying snapshot transfer");
-            tokio::time::sleep(backoff.wait()).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

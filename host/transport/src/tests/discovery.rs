@@ -5,7 +5,7 @@ use super::support::{
 };
 use crate::{CallError, HandshakeRefusal, Lane, PeerIdentity, Peers};
 use quorate_proto::peer::v1::peer_server::PeerServer;
-use quorate_types::{Acquaintance, Admission, ClusterId, ClusterIdentity, FolderId, Level, Met, NodeId};
+use quorate_types::{RegistrationStatus, Admission, ClusterId, ClusterIdentity, FolderId, Level, DiscoveryReply, NodeId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock},
@@ -14,7 +14,7 @@ use std::{
 /// Returns the identities of a node and of the single-node cluster that it has bootstrapped.
 fn bootstrap(node: NodeId) -> (PeerIdentity, ClusterIdentity) {
     let initial_nodes = BTreeMap::from([(node, FolderId(node.0))]);
-    let cluster = ClusterIdentity { id: ClusterId::of("test", &initial_nodes), founders: initial_nodes };
+    let cluster = ClusterIdentity { id: ClusterId::derive("test", &initial_nodes), initial_nodes };
     (PeerIdentity { cluster_identity: Arc::new(OnceLock::from(cluster.clone())), ..identity(node) }, cluster)
 }
 
@@ -24,12 +24,12 @@ async fn unknown_node_can_discover_the_cluster() {
     *two.mock.admission_override.lock().expect("not poisoned") = Some((NODE_1, Admission::Unknown));
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);
-    let discovery = Met {
-        folder: FolderId(7),
-        listed: [NODE_1, NODE_2].into(),
+    let discovery = DiscoveryReply {
+        directory: FolderId(7),
+        configured_nodes: [NODE_1, NODE_2].into(),
         is_member: true,
         cluster: Some(bootstrap(NODE_2).1),
-        knows: Acquaintance::OtherFolder,
+        caller_status: RegistrationStatus::OtherDirectory,
     };
     let starting = peers.discover_cluster(NODE_2, &server.address, TEST_TIMEOUT).await;
     assert!(matches!(starting, Err(CallError::ConnectionLost { .. })), "{starting:?}");
@@ -66,7 +66,7 @@ async fn nodes_of_different_clusters_refuse_each_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peer_of_another_cluster_cannot_exclude_this_node() {
-    for admission in [Admission::OtherFolder, Admission::Removed] {
+    for admission in [Admission::OtherDirectory, Admission::Removed] {
         let two = Recorder::new();
         *two.mock.admission_override.lock().expect("not poisoned") = Some((NODE_1, admission));
         // The server has no cluster ID, whereas the caller has one.

@@ -141,7 +141,7 @@ async fn caller_with_another_data_directory_is_excluded() {
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = start_peers(config(), &server.address);
     peers.send(NODE_2, Lane::Control, message(1, 1));
-    assert_eq!(one.next_exclusion().await, (NODE_2, Admission::OtherFolder));
+    assert_eq!(one.next_exclusion().await, (NODE_2, Admission::OtherDirectory));
     let response = peers.change_catalog(NODE_2, Bytes::new(), Duration::from_secs(60)).await;
     assert!(
         matches!(
@@ -162,7 +162,7 @@ async fn open_lane_closes_when_directory_mismatch_is_detected() {
     two.next_message().await;
     *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, FolderId(7)));
     peers.send(NODE_2, Lane::Control, message(1, 2));
-    assert_eq!(one.next_exclusion().await, (NODE_2, Admission::OtherFolder));
+    assert_eq!(one.next_exclusion().await, (NODE_2, Admission::OtherDirectory));
     assert_eq!(two.drain(), []);
 }
 
@@ -178,7 +178,7 @@ async fn nothing_is_sent_to_peer_with_another_data_directory() {
     peers.send(NODE_2, Lane::Control, message(1, 1));
     assert_eq!(one.next_unreachable().await, NODE_2);
     let status = peers.status().remove(0);
-    assert!(!status.is_connected() && status.refusal == Some(Admission::OtherFolder));
+    assert!(!status.is_connected() && status.refusal == Some(Admission::OtherDirectory));
     assert_eq!(two.drain(), []);
 }
 
@@ -230,7 +230,7 @@ async fn forwarding_metadata_carries_client_address_to_intended_node() {
     let from = "127.0.0.9:5".parse().expect("an address");
     let metadata = start(NODE_1).encode_forwarding(NODE_2, from);
     let (handshake, client_address) = two.verify_forwarding(&metadata, &connection).expect("the metadata is valid");
-    assert_eq!((handshake.node, handshake.folder, client_address), (NODE_1, identity(NODE_1).directory, from));
+    assert_eq!((handshake.node, handshake.directory, client_address), (NODE_1, identity(NODE_1).directory, from));
     assert_eq!(start(NODE_3).verify_forwarding(&metadata, &connection), None, "the metadata is addressed to another node");
     assert_eq!(two.verify_forwarding(b"127.0.0.9:5", &connection), None);
 }

@@ -2,15 +2,15 @@
 
 use super::Simulation;
 use quorate_node::admit_peer;
-use quorate_types::{Admission, ClusterIdentity, FolderId, Greeting, Level, NodeId};
+use quorate_types::{Admission, ClusterIdentity, FolderId, Handshake, Level, NodeId};
 use std::collections::BTreeMap;
 
 impl Simulation {
     /// Returns whether a message from `from` reaches `to`: the network path is open, and each node accepts
     /// the other as a peer.
     pub(crate) fn hears(&self, from: NodeId, to: NodeId) -> bool {
-        let is_spoken_to = || matches!(self.admits(from, to), Admission::Welcome | Admission::Unknown);
-        self.network.hears(from, to) && self.admits(to, from) == Admission::Welcome && is_spoken_to()
+        let is_spoken_to = || matches!(self.admits(from, to), Admission::Accepted | Admission::Unknown);
+        self.network.hears(from, to) && self.admits(to, from) == Admission::Accepted && is_spoken_to()
     }
 
     /// Returns the decision of node `by` on a handshake from node `other`.
@@ -19,17 +19,17 @@ impl Simulation {
         // The first release does not check its peers' levels. If the node is down, its messages were sent
         // before it crashed.
         let Some(running) = node.running.as_ref().filter(|_| node.reads >= Level::NAMED) else {
-            return Admission::Welcome;
+            return Admission::Accepted;
         };
-        let own = node.cluster.map(|id| ClusterIdentity { id, founders: BTreeMap::new() });
+        let own = node.cluster.map(|id| ClusterIdentity { id, initial_nodes: BTreeMap::new() });
         let Self { nodes, .. } = self;
-        let greeting = Greeting {
+        let greeting = Handshake {
             node: other,
-            folder: FolderId(other.0),
+            directory: FolderId(other.0),
             cluster: nodes[&other].cluster,
-            reads: nodes[&other].reads,
+            max_level: nodes[&other].reads,
             // The simulator never copies a data directory, so incarnations need not be distinguished.
-            run: 0,
+            incarnation: 0,
         };
         admit_peer(&running.catalog.state(), own.as_ref(), &greeting)
     }

@@ -95,7 +95,7 @@ impl Simulation {
                 if heard == Some(Admission::Removed) {
                     return self.leave_for_good(id);
                 }
-                let is_welcome = heard == Some(Admission::Welcome);
+                let is_welcome = heard == Some(Admission::Accepted);
                 let request = if is_welcome { self.propose_to_catalog(asked) } else { None };
                 self.expect_answer(id, request, Question::Change(change));
             }

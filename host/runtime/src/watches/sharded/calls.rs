@@ -75,7 +75,7 @@ impl Watches {
             leader = (leader.is_none() && failure.leader != 0).then_some(NodeId(failure.leader));
             if leader.is_none() {
                 attempt_index += 1;
-                sleep(backoff.wait()).await;
+                sleep(backoff.next_delay()).await;
             }
         }
     }

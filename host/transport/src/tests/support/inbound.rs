@@ -7,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_proto::peer::v1::RaftMessage;
-use quorate_types::{Admission, Attestation, FolderId, Greeting, Met, NodeId, PluginDigest};
+use quorate_types::{Admission, Attestation, FolderId, Handshake, DiscoveryReply, NodeId, PluginDigest};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
@@ -38,7 +38,7 @@ pub(in crate::tests) struct MockState {
     pub(in crate::tests) catalog_response: Mutex<Option<CatalogResponse>>,
     pub(in crate::tests) admission_override: Mutex<Option<(NodeId, Admission)>>,
     /// The reply to cluster discovery requests.
-    pub(in crate::tests) discovery_reply: Mutex<Option<Met>>,
+    pub(in crate::tests) discovery_reply: Mutex<Option<DiscoveryReply>>,
     /// A node, and the only data directory with which it is admitted.
     pub(in crate::tests) registered_directory: Mutex<Option<(NodeId, FolderId)>>,
     pub(in crate::tests) catalog_changes: Mutex<Vec<(NodeId, Bytes, Duration)>>,
@@ -126,16 +126,16 @@ impl PeerInbound for MockInbound {
         let _ = self.sender.send(InboundCall::Unreachable(node));
     }
 
-    fn check_admission(&self, handshake: &Greeting) -> Admission {
-        let Greeting { node, folder: directory, .. } = *handshake;
+    fn check_admission(&self, handshake: &Handshake) -> Admission {
+        let Handshake { node, directory, .. } = *handshake;
         if let Some((overridden, admission)) = *self.mock.admission_override.lock().expect("not poisoned")
             && overridden == node
         {
             return admission;
         }
         match *self.mock.registered_directory.lock().expect("not poisoned") {
-            Some((registered_node, known)) if registered_node == node && known != directory => Admission::OtherFolder,
-            _ => Admission::Welcome,
+            Some((registered_node, known)) if registered_node == node && known != directory => Admission::OtherDirectory,
+            _ => Admission::Accepted,
         }
     }
 
@@ -143,7 +143,7 @@ impl PeerInbound for MockInbound {
         self.mock.advertised_addresses.lock().expect("not poisoned").insert(peer, address.to_owned());
     }
 
-    fn discover_cluster(&self, _handshake: &Greeting) -> Option<Met> {
+    fn discover_cluster(&self, _handshake: &Handshake) -> Option<DiscoveryReply> {
         self.mock.discovery_reply.lock().expect("not poisoned").clone()
     }
 

@@ -5,38 +5,38 @@ use std::collections::BTreeSet;
 
 /// The identity that a node presents at the start of every call to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Greeting {
+pub struct Handshake {
     pub node: NodeId,
     /// The ID of the node's data directory.
-    pub folder: FolderId,
+    pub directory: FolderId,
     /// The node's cluster. `None` if it has not joined one yet, or if its cluster has no ID.
     pub cluster: Option<ClusterId>,
     /// The highest level that the node supports.
-    pub reads: Level,
+    pub max_level: Level,
     /// Identifies the node's process: the value changes at every restart. 0 if the node does not report it.
-    pub run: u64,
+    pub incarnation: u64,
 }
 
 /// A node's decision whether to communicate with a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// The peer is admitted.
-    Welcome,
+    Accepted,
     /// The peer's node ID is unknown.
     Unknown,
     /// The peer is registered with a different data directory, so it has lost its Raft votes and log.
-    OtherFolder,
+    OtherDirectory,
     /// The peer belongs to a different cluster.
     OtherCluster,
     /// The peer was removed from the cluster.
     Removed,
     /// Another process with the peer's node ID was in contact recently, and may still be running.
-    OtherRun,
+    OtherIncarnation,
     /// Another process with the peer's node ID is still running, so the peer uses a copy of its data
     /// directory.
-    RunsTwice,
+    DuplicateProcess,
     /// The peer's release does not support the cluster's level.
-    Behind {
+    Outdated {
         /// The level that the peer must support.
         level: Level,
     },
@@ -44,28 +44,28 @@ pub enum Admission {
 
 /// A node's reply when it is asked which cluster it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Met {
+pub struct DiscoveryReply {
     /// The ID of the replying node's data directory.
-    pub folder: FolderId,
+    pub directory: FolderId,
     /// The nodes listed in the replying node's configuration.
-    pub listed: BTreeSet<NodeId>,
+    pub configured_nodes: BTreeSet<NodeId>,
     /// Whether the replying node belongs to a cluster.
     pub is_member: bool,
     /// The replying node's cluster, if it has an ID.
     pub cluster: Option<ClusterIdentity>,
     /// Whether the asking node is registered in the replying node's cluster.
-    pub knows: Acquaintance,
+    pub caller_status: RegistrationStatus,
 }
 
 /// Whether a node is registered in a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Acquaintance {
+pub enum RegistrationStatus {
     /// The cluster has no record of the node ID.
-    None,
+    Unknown,
     /// The node is registered with the data directory that it presented.
-    Known,
+    Registered,
     /// The node is registered with a different data directory.
-    OtherFolder,
+    OtherDirectory,
     /// The node was removed from the cluster.
     Removed,
 }
