@@ -9,7 +9,7 @@ use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::{ActivationRecord, GroupLimits, Outcome};
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, GroupName, GroupPlacement, GroupSettings,
+    CheckpointMode, ClusterId, ExecutionVersion, DirectoryId, GroupId, GroupName, GroupPlacement, GroupSettings,
     Level, MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, PluginReference, ReplicaId,
     Security, SettingsEdit, TenantName, TokenId,
 };
@@ -39,7 +39,7 @@ pub enum Change {
         engine_fingerprint: String,
         /// The ID of the node's data directory. The change is refused if the node is registered with a
         /// different one.
-        directory: FolderId,
+        directory: DirectoryId,
     },
     /// Sets whether a node accepts new replicas.
     SetNodeStatus { node: NodeId, status: NodeStatus },

@@ -3,7 +3,7 @@
 use crate::{Drain, DrivenMove, ImportOrigin, Phase, RangeOrigin, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
-    CheckpointMode, CodeId, ExecutionVersion, FolderId, GroupId, GroupName, GroupPlacement, GroupSettings,
+    CheckpointMode, CodeId, ExecutionVersion, DirectoryId, GroupId, GroupName, GroupPlacement, GroupSettings,
     Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, RangeState,
     ReplicaId, SettingsEdit,
 };
@@ -21,7 +21,7 @@ pub struct Node {
     /// Whether the node accepts new replicas.
     pub status: NodeStatus,
     /// The ID of the node's data directory.
-    pub directory: FolderId,
+    pub directory: DirectoryId,
     /// The labels in the node's configuration.
     pub configured_labels: Labels,
     /// The labels that an operator set.

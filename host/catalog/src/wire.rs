@@ -12,7 +12,7 @@ mod upgrades;
 use crate::{CatalogCommand, CatalogError, CatalogReply, Change, NodeStatus, PluginToPublish};
 use quorate_proto::catalog::v1;
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, Level, MachineKind, NodeId,
+    CheckpointMode, ClusterId, ExecutionVersion, DirectoryId, GroupId, Level, MachineKind, NodeId,
     PlacementMode, PluginDigest, ReplicaId, TokenId,
 };
 use std::{fmt::Display, str::FromStr};
@@ -243,7 +243,7 @@ impl TryFrom<v1::command::Change> for Change {
                 node: NodeId(register.node),
                 address: register.address,
                 engine_fingerprint: register.engine_fingerprint,
-                directory: FolderId(register.folder),
+                directory: DirectoryId(register.folder),
             },
             Wire::SetNodeStatus(set) => {
                 Self::SetNodeStatus { node: NodeId(set.node), status: status(set.status())? }

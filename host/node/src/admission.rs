@@ -3,7 +3,7 @@
 
 use crate::planted::planted;
 use quorate_catalog::CatalogState;
-use quorate_types::{RegistrationStatus, Admission, ClusterIdentity, FolderId, Handshake, Level, NodeId};
+use quorate_types::{RegistrationStatus, Admission, ClusterIdentity, DirectoryId, Handshake, Level, NodeId};
 
 /// Looks up what the cluster knows about `node` with this data directory. `local_cluster` is the cluster
 /// identity stored in the local data directory.
@@ -12,7 +12,7 @@ pub fn recognize_peer(
     catalog: &CatalogState,
     local_cluster: Option<&ClusterIdentity>,
     node: NodeId,
-    directory: FolderId,
+    directory: DirectoryId,
 ) -> RegistrationStatus {
     if catalog.was_removed(node) && !planted!(HearRemoved) {
         return RegistrationStatus::Removed;
@@ -57,8 +57,8 @@ mod tests {
     use quorate_types::{ClusterId, Level, PlacementMode, Position};
     use std::collections::BTreeMap;
 
-    fn directory(node: u64) -> FolderId {
-        FolderId(node + 100)
+    fn directory(node: u64) -> DirectoryId {
+        DirectoryId(node + 100)
     }
 
     /// Returns the identity of a cluster with the initial nodes 1 and 2.
@@ -93,7 +93,7 @@ mod tests {
         assert_eq!(admit(handshake(9, Some(local_cluster.id))), Admission::Accepted, "the node has adopted the cluster ID");
         assert_eq!(admit(handshake(2, None)), Admission::Accepted, "the initial node has not stored the cluster ID yet");
         assert_eq!(admit(handshake(9, None)), Admission::Unknown);
-        let emptied = Handshake { directory: FolderId(7), ..handshake(2, None) };
+        let emptied = Handshake { directory: DirectoryId(7), ..handshake(2, None) };
         assert_eq!(admit(emptied), Admission::OtherDirectory);
         let other_cluster = ClusterId::derive("blue", &BTreeMap::new());
         assert_eq!(admit(handshake(2, Some(other_cluster))), Admission::OtherCluster);
@@ -109,7 +109,7 @@ mod tests {
             Admission::Accepted,
             "initial nodes are accepted before they are registered"
         );
-        assert_eq!(admit(Handshake { directory: FolderId(7), ..handshake(1, None) }), Admission::OtherDirectory);
+        assert_eq!(admit(Handshake { directory: DirectoryId(7), ..handshake(1, None) }), Admission::OtherDirectory);
         assert_eq!(admit(handshake(1, Some(local_cluster().id))), Admission::Accepted, "the peer learned the cluster ID first");
     }
 
@@ -123,7 +123,7 @@ mod tests {
             supported_by: vec![NodeId(1), NodeId(2)],
         };
         let catalog = catalog([register(1), register(2), raise, Change::RemoveNode { node: NodeId(2) }]);
-        for (cluster, directory) in [(Some(local_cluster().id), directory(2)), (None, FolderId(7))] {
+        for (cluster, directory) in [(Some(local_cluster().id), directory(2)), (None, DirectoryId(7))] {
             let handshake = Handshake { directory, ..handshake(2, cluster) };
             assert_eq!(admit_peer(&catalog, Some(&local_cluster()), &handshake), Admission::Removed);
         }
@@ -140,7 +140,7 @@ mod tests {
             supported_by: vec![NodeId(1)],
         };
         let catalog = catalog([register(1), raise]);
-        for directory in [directory(1), FolderId(7)] {
+        for directory in [directory(1), DirectoryId(7)] {
             let old = Handshake { directory, max_level: Level::FIRST, ..handshake(1, None) };
             assert_eq!(admit_peer(&catalog, Some(&local_cluster()), &old), Admission::Outdated { level });
         }

@@ -6,7 +6,7 @@
 //! node that had bootstrapped another cluster by then would report it. If any listed node belongs to a
 //! cluster, this node joins that cluster.
 
-use quorate_types::{RegistrationStatus, ClusterId, ClusterIdentity, FolderId, DiscoveryReply, NodeId};
+use quorate_types::{RegistrationStatus, ClusterId, ClusterIdentity, DirectoryId, DiscoveryReply, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -17,12 +17,12 @@ use std::{
 pub struct Bootstrap {
     cluster: String,
     node: NodeId,
-    directory: FolderId,
+    directory: DirectoryId,
     /// The nodes in the configuration. A node that is only meant to join is not among them.
     listed: BTreeSet<NodeId>,
     /// The data directory IDs of all listed nodes, if none of them belonged to a cluster in the previous
     /// round.
-    previous_directories: Option<BTreeMap<NodeId, FolderId>>,
+    previous_directories: Option<BTreeMap<NodeId, DirectoryId>>,
 }
 
 /// The responses of the other listed nodes in one round.
@@ -119,7 +119,7 @@ impl fmt::Display for BootstrapWait {
 impl Bootstrap {
     /// Creates the state of a node that has just started. `cluster` is the cluster's name.
     #[must_use]
-    pub fn new(cluster: String, node: NodeId, directory: FolderId, listed: BTreeSet<NodeId>) -> Self {
+    pub fn new(cluster: String, node: NodeId, directory: DirectoryId, listed: BTreeSet<NodeId>) -> Self {
         Self { cluster, node, directory, listed, previous_directories: None }
     }
 
@@ -136,7 +136,7 @@ impl Bootstrap {
             return BootstrapStep::Wait(wait);
         }
         let others = probed().map(|(node, probed)| (node, probed.directory));
-        let directories: BTreeMap<NodeId, FolderId> = others.chain([(self.node, self.directory)]).collect();
+        let directories: BTreeMap<NodeId, DirectoryId> = others.chain([(self.node, self.directory)]).collect();
         if previous.as_ref() == Some(&directories) {
             let id = ClusterId::derive(&self.cluster, &directories);
             return BootstrapStep::Join(Some(ClusterIdentity { id, initial_nodes: directories }));

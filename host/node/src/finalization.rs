@@ -2,7 +2,7 @@
 //! previous release cannot read.
 
 use quorate_catalog::{CatalogState, Change};
-use quorate_types::{ClusterId, FolderId, Level, NodeId, PlacementMode};
+use quorate_types::{ClusterId, DirectoryId, Level, NodeId, PlacementMode};
 use std::{collections::BTreeMap, fmt};
 
 /// A node that prevents finalization.
@@ -42,7 +42,7 @@ pub fn raise_level(
     name: &str,
     initial_mode: PlacementMode,
 ) -> Change {
-    let directories: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.directory)).collect();
+    let directories: BTreeMap<NodeId, DirectoryId> = catalog.nodes().map(|node| (node.id, node.directory)).collect();
     let cluster = id.unwrap_or_else(|| ClusterId::derive(name, &directories));
     let is_new = id.is_some() && catalog.cluster_id().is_none() && level >= Level::BACKUPS;
     let placement_mode =

@@ -103,12 +103,12 @@ impl PeerIncarnation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_types::{FolderId, Level};
+    use quorate_types::{DirectoryId, Level};
 
     const SILENCE_MAX: Duration = Duration::from_millis(1_000);
 
     fn handshake(incarnation: u64) -> Handshake {
-        Handshake { node: NodeId(3), directory: FolderId(7), cluster: None, max_level: Level::READ, incarnation }
+        Handshake { node: NodeId(3), directory: DirectoryId(7), cluster: None, max_level: Level::READ, incarnation }
     }
 
     /// Returns the admission for each contact, given as `(incarnation, time in milliseconds)`.

@@ -119,7 +119,7 @@ impl EntryDigest {
         let has_adopted = matches!(range.last_verdict, Some((_, Verdict::Adopted)));
         self.0.update(&[range.bounds.end.is_some(), range.outgoing.is_some(), has_adopted].map(u8::from));
         for number in
-            [range.generation, range.epoch, range.closed, range.progress.slices, range.progress.bytes]
+            [range.generation, range.epoch, range.closed_through, range.progress.slices, range.progress.bytes]
         {
             self.0.update(&number.to_le_bytes());
         }

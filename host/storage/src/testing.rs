@@ -3,7 +3,7 @@
 use crate::{DataDirectory, NodeIdentity, StorageError, StorageOptions};
 use quorate_consensus::Configuration;
 use quorate_replica::ports::{AppliedPoint, StateDigest};
-use quorate_types::{ClusterId, ClusterIdentity, FolderId, GroupId, Member, MemberRole, NodeId, ReplicaId};
+use quorate_types::{ClusterId, ClusterIdentity, DirectoryId, GroupId, Member, MemberRole, NodeId, ReplicaId};
 use std::{
     collections::BTreeMap,
     fs::{self, File},
@@ -23,7 +23,7 @@ pub(crate) fn identity() -> NodeIdentity {
 
 /// Returns the identity of a cluster that nodes 1 and 2 bootstrapped.
 pub(crate) fn cluster_identity() -> ClusterIdentity {
-    let initial_nodes = BTreeMap::from([(NodeId(1), FolderId(7)), (NodeId(2), FolderId(u64::MAX))]);
+    let initial_nodes = BTreeMap::from([(NodeId(1), DirectoryId(7)), (NodeId(2), DirectoryId(u64::MAX))]);
     ClusterIdentity { id: ClusterId::derive("test", &initial_nodes), initial_nodes }
 }
 

@@ -1,7 +1,7 @@
 //! Defines the transport's configuration, and the identity that this node presents to its peers.
 
 use quorate_tls::Certificates;
-use quorate_types::{ClusterIdentity, FolderId, NodeId};
+use quorate_types::{ClusterIdentity, DirectoryId, NodeId};
 use std::{
     sync::{Arc, OnceLock},
     time::Duration,
@@ -20,7 +20,7 @@ pub struct PeerIdentity {
     pub cluster: String,
     pub node: NodeId,
     /// The ID of the node's data directory.
-    pub directory: FolderId,
+    pub directory: DirectoryId,
     /// The address at which peers reach this node, as `host:port`.
     pub address: String,
     /// The address at which clients reach this node. Empty if it is the same as `address`.

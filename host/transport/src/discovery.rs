@@ -7,7 +7,7 @@ use crate::{
     handshake::{cluster_id_from_wire, cluster_id_to_wire},
 };
 use quorate_proto::peer::v1::{self, Founder, MeetReply, MeetRequest};
-use quorate_types::{RegistrationStatus, ClusterIdentity, FolderId, DiscoveryReply, NodeId};
+use quorate_types::{RegistrationStatus, ClusterIdentity, DirectoryId, DiscoveryReply, NodeId};
 use std::time::Duration;
 use tonic::Code;
 
@@ -71,7 +71,7 @@ fn from_wire(reply: &MeetReply) -> Result<DiscoveryReply, String> {
     if reply.founders.len() > INITIAL_NODES_MAX {
         return Err(format!("invalid number of bootstrap nodes: {}", reply.founders.len()));
     }
-    let initial_nodes = || reply.founders.iter().map(|founder| (NodeId(founder.node), FolderId(founder.folder)));
+    let initial_nodes = || reply.founders.iter().map(|founder| (NodeId(founder.node), DirectoryId(founder.folder)));
     let caller_status = match v1::Acquaintance::try_from(reply.knows).map_err(|error| error.to_string())? {
         v1::Acquaintance::Unspecified => RegistrationStatus::Unknown,
         v1::Acquaintance::Known => RegistrationStatus::Registered,
@@ -79,7 +79,7 @@ fn from_wire(reply: &MeetReply) -> Result<DiscoveryReply, String> {
         v1::Acquaintance::Removed => RegistrationStatus::Removed,
     };
     Ok(DiscoveryReply {
-        directory: FolderId(reply.folder),
+        directory: DirectoryId(reply.folder),
         configured_nodes: reply.lists.iter().copied().map(NodeId).collect(),
         is_member: reply.is_member,
         cluster: id.map(|id| ClusterIdentity { id, initial_nodes: initial_nodes().collect() }),
@@ -94,10 +94,10 @@ mod tests {
 
     #[test]
     fn discovery_replies_round_trip() {
-        let initial_nodes = [(NodeId(1), FolderId(7)), (NodeId(2), FolderId(8))].into();
+        let initial_nodes = [(NodeId(1), DirectoryId(7)), (NodeId(2), DirectoryId(8))].into();
         let cluster = ClusterIdentity { id: ClusterId::derive("blue", &initial_nodes), initial_nodes };
         let non_member = DiscoveryReply {
-            directory: FolderId(9),
+            directory: DirectoryId(9),
             configured_nodes: [NodeId(1), NodeId(2)].into(),
             is_member: false,
             cluster: None,

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_proto::peer::v1::{Hello, HelloRefusal, LaneWelcome, hello_refusal::Kind};
 use quorate_tls::{ConnectionInfo, TlsSettings};
-use quorate_types::{Admission, ClusterId, ClusterIdError, FolderId, Handshake, Level, NodeId};
+use quorate_types::{Admission, ClusterId, ClusterIdError, DirectoryId, Handshake, Level, NodeId};
 use tonic::{Code, Status};
 
 /// The reason that a peer refused this node's handshake.
@@ -107,7 +107,7 @@ pub(crate) fn cluster_id_from_wire(id: &[u8]) -> Result<Option<ClusterId>, Clust
 pub(crate) fn handshake_from_welcome(node: NodeId, welcome: &LaneWelcome) -> Result<Handshake, ClusterIdError> {
     Ok(Handshake {
         node,
-        directory: FolderId(welcome.folder),
+        directory: DirectoryId(welcome.folder),
         cluster: cluster_id_from_wire(&welcome.cluster_id)?,
         max_level: Level::from_wire(welcome.reads),
         incarnation: welcome.run,
@@ -183,7 +183,7 @@ impl PeerIdentity {
             let cluster = cluster_id_from_wire(&hello.cluster_id).map_err(|_| self.missing_hello())?;
             Ok(Handshake {
                 node,
-                directory: FolderId(hello.folder),
+                directory: DirectoryId(hello.folder),
                 cluster,
                 max_level: Level::from_wire(hello.reads),
                 incarnation: hello.run,
@@ -269,7 +269,7 @@ mod tests {
         PeerIdentity {
             cluster: cluster.to_owned(),
             node: NodeId(node),
-            directory: FolderId(node + 100),
+            directory: DirectoryId(node + 100),
             address: format!("10.0.0.{node}:7300"),
             client_address: String::new(),
             incarnation: node + 200,
@@ -301,7 +301,7 @@ mod tests {
         let handshake = two.check_hello(Some(&caller.hello(NodeId(2)))).expect("accepted");
         let expected = Handshake {
             node: NodeId(1),
-            directory: FolderId(101),
+            directory: DirectoryId(101),
             cluster: Some(id),
             max_level: Level::READ,
             incarnation: 201,

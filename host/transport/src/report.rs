@@ -3,7 +3,7 @@
 use crate::{CallError, PeersHandle};
 use quorate_proto::peer::v1::{self, Hello, ReportReply, ReportRequest};
 use quorate_types::{
-    FolderId, GroupId, GroupReport, LeaderTransfer, NodeId, NodeReport, NodeVitals, RangeReport,
+    DirectoryId, GroupId, GroupReport, LeaderTransfer, NodeId, NodeReport, NodeVitals, RangeReport,
     ReportSequence, Survey,
 };
 use std::{sync::PoisonError, time::Duration};
@@ -48,7 +48,7 @@ fn encode_survey(hello: Hello, Survey { seen, transfers, full_nodes }: &Survey) 
         |&LeaderTransfer { group, term, to }| v1::LeaderTransfer { group: group.0, term, to: to.0 };
     ReportRequest {
         hello: Some(hello),
-        seen_run: seen.run,
+        seen_run: seen.incarnation,
         seen_number: seen.number,
         transfers: transfers.iter().map(transfer).collect(),
         full_nodes: full_nodes.iter().map(|node| node.0).collect(),
@@ -62,14 +62,14 @@ pub(crate) fn decode_survey(request: ReportRequest) -> Survey {
         to: NodeId(to),
     };
     Survey {
-        seen: ReportSequence { run: request.seen_run, number: request.seen_number },
+        seen: ReportSequence { incarnation: request.seen_run, number: request.seen_number },
         transfers: request.transfers.into_iter().map(transfer).collect(),
         full_nodes: request.full_nodes.into_iter().map(NodeId).collect(),
     }
 }
 
 pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
-    let NodeReport { vitals, sequence, is_reset, has_more, led: led_groups, resigned: resigned_groups, manual_transfers } = report;
+    let NodeReport { vitals, sequence, is_reset, has_more, led_groups, resigned_groups, manual_transfers } = report;
     let priority = |(NodeId(node), priority)| v1::NodePriority { node, priority };
     let group = |GroupReport { group, term, bytes, command_load, query_load, priorities, range }| {
         let priorities = priorities.into_iter().map(priority).collect();
@@ -89,15 +89,15 @@ pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
     };
     let manual = |(GroupId(group), age_ms)| v1::ManualTransfer { group, age_ms };
     ReportReply {
-        folder: vitals.folder.0,
+        folder: vitals.directory.0,
         uptime_ms: vitals.uptime_ms,
         disk_total_bytes: vitals.disk_total_bytes,
         disk_used_bytes: vitals.disk_used_bytes,
         is_failed: vitals.is_failed,
         is_ready: vitals.is_ready,
         is_clock_wrong: vitals.is_clock_wrong,
-        hears: vitals.hears.iter().map(|node| node.0).collect(),
-        run: sequence.run,
+        hears: vitals.reachable_peers.iter().map(|node| node.0).collect(),
+        run: sequence.incarnation,
         number: sequence.number,
         is_reset,
         has_more,
@@ -128,20 +128,20 @@ fn decode_report(reply: ReportReply) -> NodeReport {
     let manual = |v1::ManualTransfer { group, age_ms }| (GroupId(group), age_ms);
     NodeReport {
         vitals: NodeVitals {
-            folder: FolderId(reply.folder),
+            directory: DirectoryId(reply.folder),
             uptime_ms: reply.uptime_ms,
             disk_total_bytes: reply.disk_total_bytes,
             disk_used_bytes: reply.disk_used_bytes,
             is_failed: reply.is_failed,
             is_ready: reply.is_ready,
             is_clock_wrong: reply.is_clock_wrong,
-            hears: reply.hears.into_iter().map(NodeId).collect(),
+            reachable_peers: reply.hears.into_iter().map(NodeId).collect(),
         },
-        sequence: ReportSequence { run: reply.run, number: reply.number },
+        sequence: ReportSequence { incarnation: reply.run, number: reply.number },
         is_reset: reply.is_reset,
         has_more: reply.has_more,
-        led: reply.led.into_iter().map(group).collect(),
-        resigned: reply.resigned.into_iter().map(GroupId).collect(),
+        led_groups: reply.led.into_iter().map(group).collect(),
+        resigned_groups: reply.resigned.into_iter().map(GroupId).collect(),
         manual_transfers: reply.manual_transfers.into_iter().map(manual).collect(),
     }
 }
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn surveys_and_reports_round_trip() {
-        let sequence = ReportSequence { run: 1, number: 2 };
+        let sequence = ReportSequence { incarnation: 1, number: 2 };
         let transfers = vec![LeaderTransfer { group: GroupId(3), term: 4, to: NodeId(5) }];
         let survey = Survey { seen: sequence, transfers, full_nodes: vec![NodeId(6)] };
         assert_eq!(decode_survey(encode_survey(Hello::default(), &survey)), survey);
@@ -161,19 +161,19 @@ mod tests {
             let priorities = vec![(NodeId(1), 0)];
             let report = NodeReport {
                 vitals: NodeVitals {
-                    folder: FolderId(3),
+                    directory: DirectoryId(3),
                     uptime_ms: 4,
                     disk_total_bytes: 6,
                     disk_used_bytes: 5,
                     is_failed: flag == 0,
                     is_ready: flag == 1,
                     is_clock_wrong: flag == 2,
-                    hears: vec![NodeId(7)],
+                    reachable_peers: vec![NodeId(7)],
                 },
                 sequence,
                 is_reset: flag == 3,
                 has_more: flag == 4,
-                led: vec![GroupReport {
+                led_groups: vec![GroupReport {
                     group: GroupId(8),
                     term: 9,
                     bytes: 10,
@@ -189,7 +189,7 @@ mod tests {
                     })),
                     priorities,
                 }],
-                resigned: vec![GroupId(13)],
+                resigned_groups: vec![GroupId(13)],
                 manual_transfers: vec![(GroupId(14), 15)],
             };
             assert_eq!(decode_report(encode_report(report.clone())), report);

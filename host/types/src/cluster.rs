@@ -1,6 +1,6 @@
 //! Defines the identity of a cluster, which its initial nodes agree on at bootstrap.
 
-use crate::{FolderId, NodeId};
+use crate::{DirectoryId, NodeId};
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -17,7 +17,7 @@ pub struct ClusterIdError;
 impl ClusterId {
     /// Computes the ID of the cluster `name` that `initial_nodes` have bootstrapped.
     #[must_use]
-    pub fn derive(name: &str, initial_nodes: &BTreeMap<NodeId, FolderId>) -> Self {
+    pub fn derive(name: &str, initial_nodes: &BTreeMap<NodeId, DirectoryId>) -> Self {
         let mut hasher = Sha256::new_with_prefix(name);
         for (node, directory) in initial_nodes {
             hasher.update([0]);
@@ -72,15 +72,15 @@ pub struct ClusterIdentity {
     pub id: ClusterId,
     /// The nodes that bootstrapped the cluster, with their data directory IDs. Empty if the cluster predates
     /// cluster IDs.
-    pub initial_nodes: BTreeMap<NodeId, FolderId>,
+    pub initial_nodes: BTreeMap<NodeId, DirectoryId>,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn initial_nodes(directories: &[u64]) -> BTreeMap<NodeId, FolderId> {
-        (1..).map(NodeId).zip(directories.iter().copied().map(FolderId)).collect()
+    fn initial_nodes(directories: &[u64]) -> BTreeMap<NodeId, DirectoryId> {
+        (1..).map(NodeId).zip(directories.iter().copied().map(DirectoryId)).collect()
     }
 
     #[test]

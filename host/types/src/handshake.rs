@@ -1,6 +1,6 @@
 //! Defines how nodes identify themselves to each other, and the decision whether to admit a peer.
 
-use crate::{ClusterId, ClusterIdentity, FolderId, Level, NodeId};
+use crate::{ClusterId, ClusterIdentity, DirectoryId, Level, NodeId};
 use std::collections::BTreeSet;
 
 /// The identity that a node presents at the start of every call to a peer.
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 pub struct Handshake {
     pub node: NodeId,
     /// The ID of the node's data directory.
-    pub directory: FolderId,
+    pub directory: DirectoryId,
     /// The node's cluster. `None` if it has not joined one yet, or if its cluster has no ID.
     pub cluster: Option<ClusterId>,
     /// The highest level that the node supports.
@@ -46,7 +46,7 @@ pub enum Admission {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiscoveryReply {
     /// The ID of the replying node's data directory.
-    pub directory: FolderId,
+    pub directory: DirectoryId,
     /// The nodes listed in the replying node's configuration.
     pub configured_nodes: BTreeSet<NodeId>,
     /// Whether the replying node belongs to a cluster.

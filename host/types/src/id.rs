@@ -46,9 +46,9 @@ id!(
 /// Identifies a data directory, and is chosen at random when the directory is created. A node that returns
 /// with the same node ID but another directory ID has lost its Raft votes and log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct FolderId(pub u64);
+pub struct DirectoryId(pub u64);
 
-impl fmt::Display for FolderId {
+impl fmt::Display for DirectoryId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{:016x}", self.0)
     }

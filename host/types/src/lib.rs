@@ -49,7 +49,7 @@ pub use digest::{PluginDigest, PluginDigestError};
 pub use execution::{CodeId, ExecutionVersion, UnknownExecutionVersion};
 pub use handshake::{RegistrationStatus, Admission, Handshake, DiscoveryReply};
 pub use hexadecimal::decode_hex;
-pub use id::{FolderId, GroupId, NodeId, ReplicaId, TokenId};
+pub use id::{DirectoryId, GroupId, NodeId, ReplicaId, TokenId};
 pub use idempotency::{IdempotencyKey, IdempotencyKeyError};
 pub use kind::{CheckpointMode, MachineKind};
 pub use label::{Label, LabelError, LabelKey, LabelValue, Labels};

@@ -100,11 +100,11 @@ impl Location<'_> {
     /// Returns whether this location is below a range that starts at `border`.
     #[must_use]
     pub fn is_below(&self, border: &[u8]) -> bool {
-        let order = match &self.hash {
+        let ordering = match &self.hash {
             None => self.key.cmp(border),
             Some(hash) => (&hash[..], self.key).cmp(&border.split_at(border.len().min(hash.len()))),
         };
-        if self.before { order.is_le() && !self.is_last() } else { order.is_lt() }
+        if self.before { ordering.is_le() && !self.is_last() } else { ordering.is_lt() }
     }
 
     /// Returns whether this location is above every position.
@@ -168,7 +168,7 @@ impl Bounds {
 
     /// Returns whether the bounds contain `location`.
     #[must_use]
-    pub fn holds(&self, location: &Location<'_>) -> bool {
+    pub fn contains_location(&self, location: &Location<'_>) -> bool {
         !location.is_below(&self.start) && self.end.as_ref().is_none_or(|end| location.is_below(end))
     }
 
@@ -200,14 +200,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hashed_position_starts_with_the_sha_256_of_the_key() {
+    fn hashed_position_starts_with_sha_256_of_key() {
         let position = Partitioning::Hashed.position(b"abc");
         assert_eq!(position, &b"\xba\x78\x16\xbf\x8f\x01\xcf\xeaabc"[..]);
         assert_eq!(Partitioning::Hashed.key_at(&position), b"abc");
     }
 
     #[test]
-    fn a_location_compares_like_its_position() {
+    fn location_compares_like_its_position() {
         for partitioning in [Partitioning::Ordered, Partitioning::Hashed] {
             let keys = ["", "a", "a\0", "abc", "a long key of many bytes"].map(str::as_bytes);
             let positions = keys.map(|key| partitioning.position(key));
@@ -226,8 +226,8 @@ mod tests {
             [("", false, 0), ("g", true, 0), ("g", false, 1), ("h", true, 1), ("", true, 1)]
         {
             let route = Route { key: key.into(), before };
-            for (place, range) in ranges.iter().enumerate() {
-                assert_eq!(range.holds(&Partitioning::Ordered.locate(&route)), place == owner, "{route:?}");
+            for (index, range) in ranges.iter().enumerate() {
+                assert_eq!(range.contains_location(&Partitioning::Ordered.locate(&route)), index == owner, "{route:?}");
             }
         }
     }

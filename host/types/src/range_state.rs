@@ -33,7 +33,7 @@ pub struct Slice {
     /// The length of the plugin's state.
     pub state_bytes: u64,
     /// Whether the slice may hold keys and values above the group's limits, which may have been lowered.
-    pub is_exempt: bool,
+    pub is_exempt_from_limits: bool,
 }
 
 /// A target's final decision on a slice.
@@ -52,7 +52,7 @@ pub enum ReshardingFailure {
     Plugin(String),
     /// The slice that starts at `key` exceeds the limit. For the last slice of a split, `key` is the requested border.
     /// It is empty if the plugin did not return a border.
-    #[error("moving {} takes {bytes} bytes, and the limit is {bytes_max}", oversized(key))]
+    #[error("moving {} takes {bytes} bytes, and the limit is {bytes_max}", describe_oversized(key))]
     KeyTooLarge { key: Bytes, bytes: u64, bytes_max: u64 },
     /// The next slice of a split would have left the source empty.
     #[error("the range has too few keys left to split")]
@@ -75,7 +75,7 @@ pub struct ReshardingProgress {
     pub failure: Option<ReshardingFailure>,
 }
 
-fn oversized(key: &[u8]) -> String {
+fn describe_oversized(key: &[u8]) -> String {
     match key {
         [] => "the range's highest keys".to_owned(),
         _ => format!("the first key at or above \"{}\"", key.escape_ascii()),
@@ -96,9 +96,9 @@ pub struct RangeState {
     /// The range that adopted the positions just above the bounds.
     pub neighbor: Option<GroupId>,
     /// Reshardings up to this number can neither release nor adopt further slices here.
-    pub closed: u64,
+    pub closed_through: u64,
     /// The index at which the latest resharding or recovery ended. A size that was measured earlier is outdated.
-    pub resized_at: u64,
+    pub resized_at_index: u64,
     pub progress: ReshardingProgress,
     /// The slice that has been released, and whose verdict has not been applied yet.
     pub outgoing: Option<Slice>,
@@ -119,7 +119,7 @@ impl RangeState {
     /// closed, or a slice is still outgoing.
     #[must_use]
     pub fn next_slice(&self, resharding: u64) -> Option<SliceId> {
-        let is_open = resharding > self.closed && resharding >= self.newest_resharding();
+        let is_open = resharding > self.closed_through && resharding >= self.newest_resharding();
         let moved = if self.progress.resharding == resharding { self.progress.slices } else { 0 };
         (is_open && self.outgoing.is_none()).then_some(SliceId { resharding, number: moved + 1 })
     }
@@ -128,7 +128,7 @@ impl RangeState {
     #[must_use]
     pub fn newest_resharding(&self) -> u64 {
         let as_target = self.last_verdict.as_ref().map_or(0, |(id, _)| id.resharding);
-        self.closed.max(self.progress.resharding).max(as_target)
+        self.closed_through.max(self.progress.resharding).max(as_target)
     }
 
     /// Returns this range's final decision on `slice`, or `None` if it has not decided.

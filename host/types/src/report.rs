@@ -1,6 +1,6 @@
 //! Defines the surveys that the placement driver sends to each node, and the nodes' reports.
 
-use crate::{Bounds, FolderId, GroupId, NodeId};
+use crate::{Bounds, DirectoryId, GroupId, NodeId};
 use bytes::Bytes;
 
 /// The maximum number of changes in one report. Later reports carry the rest.
@@ -30,7 +30,7 @@ pub struct LeaderTransfer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReportSequence {
     /// Identifies the node's process: the value changes at every restart.
-    pub run: u64,
+    pub incarnation: u64,
     /// The sequence number within the incarnation. At least 1 in a report.
     pub number: u64,
 }
@@ -45,9 +45,9 @@ pub struct NodeReport {
     /// Whether more changes remain than fit in this report.
     pub has_more: bool,
     /// The groups that the node leads and whose measurements have changed.
-    pub led: Vec<GroupReport>,
+    pub led_groups: Vec<GroupReport>,
     /// The groups that the node no longer leads.
-    pub resigned: Vec<GroupId>,
+    pub resigned_groups: Vec<GroupId>,
     /// The groups whose leadership an operator transferred, each with the milliseconds since then.
     pub manual_transfers: Vec<(GroupId, u64)>,
 }
@@ -56,7 +56,7 @@ pub struct NodeReport {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeVitals {
     /// The ID of the node's data directory. If the catalog has a different ID, the node has lost its data.
-    pub folder: FolderId,
+    pub directory: DirectoryId,
     pub uptime_ms: u64,
     /// The used plus the available space for the data directory; 0 if unknown.
     pub disk_total_bytes: u64,
@@ -68,7 +68,7 @@ pub struct NodeVitals {
     pub is_ready: bool,
     pub is_clock_wrong: bool,
     /// The peers to which the node is connected, and that have not announced a failure.
-    pub hears: Vec<NodeId>,
+    pub reachable_peers: Vec<NodeId>,
 }
 
 /// A group's size and load, as measured by its leader.

@@ -44,7 +44,7 @@ impl From<&Slice> for wire::Slice {
             state_version: slice.state_version,
             bytes: slice.bytes,
             state_bytes: slice.state_bytes,
-            is_exempt: slice.is_exempt,
+            is_exempt: slice.is_exempt_from_limits,
         }
     }
 }
@@ -62,7 +62,7 @@ impl From<wire::Slice> for Slice {
             state_version: slice.state_version,
             bytes: slice.bytes,
             state_bytes: slice.state_bytes,
-            is_exempt: slice.is_exempt,
+            is_exempt_from_limits: slice.is_exempt,
         }
     }
 }
@@ -121,8 +121,8 @@ impl From<&RangeState> for wire::RangeState {
             generation: range.generation,
             epoch: range.epoch,
             neighbor: range.neighbor.map(|group| group.0),
-            closed: range.closed,
-            resized_at: range.resized_at,
+            closed: range.closed_through,
+            resized_at: range.resized_at_index,
             progress: Some(range.progress.clone().into()),
             outgoing: range.outgoing.as_ref().map(Into::into),
             incoming: range.incoming.map(|(id, _)| id.into()),
@@ -140,8 +140,8 @@ impl From<wire::RangeState> for RangeState {
             generation: range.generation,
             epoch: range.epoch,
             neighbor: range.neighbor.map(GroupId),
-            closed: range.closed,
-            resized_at: range.resized_at,
+            closed_through: range.closed,
+            resized_at_index: range.resized_at,
             progress: range.progress.unwrap_or_default().into(),
             outgoing: range.outgoing.map(Into::into),
             incoming: range.incoming.map(|id| (id.into(), range.incoming_bytes)),

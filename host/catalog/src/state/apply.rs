@@ -10,7 +10,7 @@ use crate::{
         FINGERPRINT_BYTES_MAX, NODES_MAX, PLUGINS_MAX,
     },
 };
-use quorate_types::{CheckpointMode, FolderId, GroupName, Level, NodeId, PluginReference, Position};
+use quorate_types::{CheckpointMode, DirectoryId, GroupName, Level, NodeId, PluginReference, Position};
 use std::sync::Arc;
 
 /// The reply to a change, and its audit log text, which is `None` if there is nothing to record.
@@ -122,7 +122,7 @@ impl CatalogState {
         }
     }
 
-    fn register_node(&mut self, id: NodeId, address: &str, fingerprint: &str, directory: FolderId) -> ChangeResult {
+    fn register_node(&mut self, id: NodeId, address: &str, fingerprint: &str, directory: DirectoryId) -> ChangeResult {
         check_text("the address", address, ADDRESS_BYTES_MAX)?;
         check_text("the engine's fingerprint", fingerprint, FINGERPRINT_BYTES_MAX)?;
         if id.0 == 0 {

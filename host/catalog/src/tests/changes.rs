@@ -13,7 +13,7 @@ use crate::{
 };
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{
-    CheckpointMode, FolderId, GroupId, GroupPlacement, MachineKind, NodeId, PluginDigest, Position,
+    CheckpointMode, DirectoryId, GroupId, GroupPlacement, MachineKind, NodeId, PluginDigest, Position,
 };
 
 /// Applies a change, asserts that it is refused without modifying the state, and returns the error.
@@ -62,7 +62,7 @@ fn node_with_different_data_directory_is_refused() {
     let Change::RegisterNode { node, address, engine_fingerprint, .. } = register(1) else {
         panic!("expected RegisterNode");
     };
-    let wiped = Change::RegisterNode { node, address, engine_fingerprint, directory: FolderId(7) };
+    let wiped = Change::RegisterNode { node, address, engine_fingerprint, directory: DirectoryId(7) };
     assert_eq!(expect_refused(&mut state, wiped), CatalogError::DirectoryMismatch { node: NodeId(1) });
     try_apply(&mut state, register_as(1, "10.0.0.9:7600", ENGINE)).expect("a node may move together with its data directory");
 }

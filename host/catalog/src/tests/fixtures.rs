@@ -6,7 +6,7 @@ use crate::{
 };
 use quorate_replica::ports::{ActivationRecord, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, GroupPlacement, Level, MachineKind,
+    CheckpointMode, ClusterId, ExecutionVersion, DirectoryId, GroupId, GroupPlacement, Level, MachineKind,
     Member, MemberRole, NodeId, PlacementMode, PluginDigest, Position, ReplicaId,
 };
 
@@ -25,7 +25,7 @@ pub(super) fn register_as(node: u64, address: &str, engine: &str) -> Change {
         node: NodeId(node),
         address: address.into(),
         engine_fingerprint: engine.into(),
-        directory: FolderId(node + 100),
+        directory: DirectoryId(node + 100),
     }
 }
 
@@ -152,7 +152,7 @@ pub(super) fn raise_level(supported_by: &[u64]) -> Change {
 
 /// Returns the ID of a cluster that was bootstrapped by one node with this data directory ID.
 pub(super) fn cluster_id(directory: u64) -> ClusterId {
-    ClusterId::derive("test", &[(NodeId(1), FolderId(directory))].into())
+    ClusterId::derive("test", &[(NodeId(1), DirectoryId(directory))].into())
 }
 
 /// Applies a change at index 9, with the actor `ada` and no requester.

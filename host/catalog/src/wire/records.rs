@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{AuditRecord, CatalogError, Drain, Group, Node, CatalogMembers, PublishedPlugin, Tombstone};
 use quorate_proto::catalog::v1;
-use quorate_types::{FolderId, GroupId, NodeId, Position};
+use quorate_types::{DirectoryId, GroupId, NodeId, Position};
 use std::sync::Arc;
 
 impl From<&Node> for v1::Node {
@@ -34,7 +34,7 @@ impl TryFrom<v1::Node> for Node {
             address: node.address,
             engine_fingerprint: node.engine_fingerprint,
             status,
-            directory: FolderId(node.folder),
+            directory: DirectoryId(node.folder),
             configured_labels: parse(&node.configured_labels)?,
             assigned_labels: parse(&node.assigned_labels)?,
             drain: (node.drain_at_once > 0).then_some(Drain { concurrent_moves_max: node.drain_at_once }),

@@ -6,8 +6,8 @@ fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
-fn directory(node: u64) -> FolderId {
-    FolderId(node + 100)
+fn directory(node: u64) -> DirectoryId {
+    DirectoryId(node + 100)
 }
 
 /// Returns the bootstrap state of a node whose configuration lists nodes 1, 2 and 3.
@@ -87,7 +87,7 @@ fn late_initial_node_joins_the_bootstrapped_cluster() {
     let step = bootstrap(3).on_responses(&responses([(1, Ok(member(1, Some(bootstrapped.clone())))), (2, unreachable_response())]));
     assert_eq!(step, BootstrapStep::Join(Some(bootstrapped.clone())));
     let mut wiped = bootstrap(3);
-    wiped.directory = FolderId(7);
+    wiped.directory = DirectoryId(7);
     let step = wiped.on_responses(&responses([(1, unreachable_response()), (2, Ok(member(2, Some(bootstrapped))))]));
     assert_eq!(step, BootstrapStep::DirectoryLost { by: NodeId(2) });
 }
@@ -132,7 +132,7 @@ struct SimulatedNode {
 
 impl SimulatedNode {
     fn new(node: u64, directory: u64) -> Self {
-        let bootstrap = Bootstrap { directory: FolderId(directory), ..bootstrap(node) };
+        let bootstrap = Bootstrap { directory: DirectoryId(directory), ..bootstrap(node) };
         Self { bootstrap, cluster: None, responses: ProbeResponses::new() }
     }
 

@@ -2,7 +2,7 @@
 
 use super::ChangeId;
 use crate::opening::ReplicaOpenError;
-use quorate_types::{CodeId, FolderId, GroupId, Labels, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, DirectoryId, GroupId, Labels, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
 /// An event for the controller, usually the outcome of one of its effects.
@@ -93,7 +93,7 @@ pub struct NodeIdentity {
     /// Identifies the node's WebAssembly engine and its settings.
     pub engine_fingerprint: String,
     /// The ID of the node's data directory.
-    pub directory: FolderId,
+    pub directory: DirectoryId,
     /// The name of the cluster.
     pub cluster: String,
     /// The nodes in this node's configuration.

@@ -7,7 +7,7 @@ use quorate_catalog::{
 use quorate_consensus::{Configuration, LogPoint, MemberProgress, Order, ReplicaStatus, Request, Role};
 use quorate_replica::ports::{ActivationRecord, AppliedPoint, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, CodeId, ExecutionVersion, FolderId, GroupPlacement, Labels, Level,
+    CheckpointMode, ClusterId, CodeId, ExecutionVersion, DirectoryId, GroupPlacement, Labels, Level,
     MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, Position, ReplicaId,
 };
 use std::{
@@ -62,7 +62,7 @@ impl Node {
                     node: NodeId(id),
                     address: format!("10.0.0.{id}:7600"),
                     engine_fingerprint: engine.into(),
-                    directory: FolderId(id),
+                    directory: DirectoryId(id),
                     cluster: "test".to_owned(),
                     configured_nodes: (1..=4).map(NodeId).collect(),
                     labels: Labels::default(),
@@ -83,7 +83,7 @@ impl Node {
                 node: NodeId(id),
                 address: format!("10.0.0.{id}:7600"),
                 engine_fingerprint: "engine".into(),
-                directory: FolderId(id),
+                directory: DirectoryId(id),
             });
         }
         node.change(Change::PublishPlugin(plugin(1)));

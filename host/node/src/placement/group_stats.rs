@@ -114,13 +114,13 @@ impl GroupStats {
         if report.is_reset && !is_first {
             self.groups.values_mut().for_each(|group| group.resign(node));
         }
-        for group in &report.resigned {
+        for group in &report.resigned_groups {
             if let Some(group) = self.groups.get_mut(group) {
                 group.resign(node);
             }
         }
-        let mut staleness = Staleness::Changed.when(report.is_reset || !report.resigned.is_empty());
-        for led in report.led.iter().filter(|led| !led.group.is_catalog()) {
+        let mut staleness = Staleness::Changed.when(report.is_reset || !report.resigned_groups.is_empty());
+        for led in report.led_groups.iter().filter(|led| !led.group.is_catalog()) {
             let group = self.groups.entry(led.group).or_insert_with(|| ReportedGroup {
                 claims: Vec::new(),
                 latest: led.clone(),

@@ -66,7 +66,7 @@ impl ObservedNode {
     }
 
     pub(super) fn has_contact_with(&self, node: NodeId) -> bool {
-        self.live_vitals().is_some_and(|vitals| vitals.hears.binary_search(&node).is_ok())
+        self.live_vitals().is_some_and(|vitals| vitals.reachable_peers.binary_search(&node).is_ok())
     }
 
     pub(super) fn disk(&self) -> Option<DiskFacts> {
@@ -127,10 +127,10 @@ impl Liveness {
             node.is_failed &= node.misses < FAILURE_MISSES_MAX;
             return Staleness::Changed.when(node.planning_status(&settings) != planning_status);
         };
-        vitals.hears.sort_unstable();
-        let contacts_changed = node.vitals.as_ref().is_none_or(|last| last.hears != vitals.hears);
+        vitals.reachable_peers.sort_unstable();
+        let contacts_changed = node.vitals.as_ref().is_none_or(|last| last.reachable_peers != vitals.reachable_peers);
         node.is_failed = vitals.is_failed
-            || catalog.node(id).is_none_or(|registered| registered.directory != vitals.folder)
+            || catalog.node(id).is_none_or(|registered| registered.directory != vitals.directory)
             || catalog.catalog_members().lost.contains(&id);
         (node.vitals, node.reported_at, node.misses) = (Some(vitals), now, 0);
         if !node.is_failed {

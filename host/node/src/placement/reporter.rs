@@ -93,7 +93,7 @@ impl Reporter {
     #[must_use]
     pub fn new(incarnation: u64) -> Self {
         Self {
-            sequence: ReportSequence { run: incarnation, number: 1 },
+            sequence: ReportSequence { incarnation, number: 1 },
             first_number: 1,
             round: 0,
             led: BTreeMap::new(),
@@ -116,7 +116,7 @@ impl Reporter {
         self.surveyed_at = now;
         self.measure(now, led);
 
-        let is_reset = survey.seen.run != self.sequence.run
+        let is_reset = survey.seen.incarnation != self.sequence.incarnation
             || !(self.first_number..=self.sequence.number).contains(&survey.seen.number);
         let deltas = self.deltas_after(if is_reset { 0 } else { survey.seen.number });
         let first_omitted = deltas.get(REPORT_CHANGES_MAX).map(|(number, _)| *number);
@@ -126,14 +126,14 @@ impl Reporter {
             sequence: ReportSequence { number, ..self.sequence },
             is_reset,
             has_more: first_omitted.is_some(),
-            led: Vec::new(),
-            resigned: Vec::new(),
+            led_groups: Vec::new(),
+            resigned_groups: Vec::new(),
             manual_transfers: Vec::new(),
         };
         for (_, delta) in deltas.into_iter().take(REPORT_CHANGES_MAX) {
             match delta {
-                Delta::Led(stats) => report.led.push(stats.clone()),
-                Delta::Resigned(group) => report.resigned.push(group),
+                Delta::Led(stats) => report.led_groups.push(stats.clone()),
+                Delta::Resigned(group) => report.resigned_groups.push(group),
                 Delta::Manual(ManualTransfer { group, at, .. }) => {
                     report.manual_transfers.push((*group, super::millis(now.saturating_sub(*at))));
                 }

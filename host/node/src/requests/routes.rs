@@ -23,11 +23,11 @@ pub fn select_range(
     let Some(resharding) = sharded.reshardings.iter().find(|resharding| resharding.source == mapped) else {
         return Some(mapped);
     };
-    let has_arrived = local(resharding.target).is_some_and(|target| target.bounds.holds(&location));
+    let has_arrived = local(resharding.target).is_some_and(|target| target.bounds.contains_location(&location));
     let has_left = local(mapped).is_some_and(|source| {
         source.progress.resharding == resharding.number
-            && !source.bounds.holds(&location)
-            && !source.outgoing.as_ref().is_some_and(|slice| slice.bounds.holds(&location))
+            && !source.bounds.contains_location(&location)
+            && !source.outgoing.as_ref().is_some_and(|slice| slice.bounds.contains_location(&location))
     });
     Some(if has_arrived || has_left { resharding.target } else { mapped })
 }

@@ -145,7 +145,7 @@ impl Resharder {
 
     fn end(&mut self, context: &RangeContext<'_>, resharding: &Resharding) -> Step {
         let (range, close) = (context.range, RangeOrder::Close { resharding: resharding.number });
-        if range.closed < resharding.number {
+        if range.closed_through < resharding.number {
             return context.order(close);
         }
         // A lost target must not block a stop, so only one attempt is made to close it. A target that misses
@@ -169,7 +169,7 @@ impl Resharder {
     /// Ends a resharding of which the source has lost track. Once the target is closed, its start is the border.
     fn abandon(&self, context: &RangeContext<'_>, resharding: &Resharding) -> Step {
         let Resharding { target, number, .. } = *resharding;
-        let Some(closed) = self.state_of(target).filter(|target| target.closed >= number) else {
+        let Some(closed) = self.state_of(target).filter(|target| target.closed_through >= number) else {
             return Step::Call { group: target, order: Some(RangeOrder::Close { resharding: number }) };
         };
         let border = (!closed.bounds.is_empty()).then(|| closed.bounds.start.clone());

@@ -53,7 +53,7 @@ impl Resharder {
         let fits = range.bounds == wanted || (range.bounds.is_empty() && wanted.is_empty());
         if (fits || planted!(RecoveredKeepsBounds)) && !facts.applied.is_fenced() {
             let resharding = range.newest_resharding();
-            if range.closed < resharding {
+            if range.closed_through < resharding {
                 // The range was a target, and missed the end of the resharding. Closing makes it measure its
                 // size.
                 return self
@@ -124,7 +124,7 @@ impl Resharder {
             if !tables.sessions.is_empty() && age_ms < limits.session_timeout_ms_max {
                 // Repeating this control entry does not count as a retry, so it causes no backoff.
                 (self.resume_at, self.last_step) = (now + SESSION_EXPIRY_INTERVAL, None);
-                return Some(context.order(RangeOrder::Close { resharding: range.closed }));
+                return Some(context.order(RangeOrder::Close { resharding: range.closed_through }));
             }
         }
         self.refresh(context).or(Some(Step::Change(Change::Ranges(RangeChange::Remove(facts.group)))))

@@ -51,9 +51,9 @@ fn refuse(range: &RangeState, is_fenced: bool, route: Option<&Route>) -> Option<
         return Some(RangeRefusal::Fenced);
     }
     let location = range.partitioning.locate(route.filter(|_| !range.bounds.is_all())?);
-    if range.bounds.holds(&location) {
+    if range.bounds.contains_location(&location) {
         None
-    } else if range.outgoing.as_ref().is_some_and(|slice| slice.bounds.holds(&location)) {
+    } else if range.outgoing.as_ref().is_some_and(|slice| slice.bounds.contains_location(&location)) {
         Some(RangeRefusal::Moving)
     } else {
         Some(RangeRefusal::WrongRange(Box::new(range.redirect())))

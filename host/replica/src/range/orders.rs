@@ -108,7 +108,7 @@ impl RangeEntry<'_> {
             state_version: self.start.plugin.state_version(),
             bytes: data.len() as u64,
             state_bytes,
-            is_exempt: release.is_exempt,
+            is_exempt_from_limits: release.is_exempt,
         });
         self.point.tables.outgoing.append(RowKind::OutgoingPart, &data.into(), self.rows);
     }
@@ -189,8 +189,8 @@ impl RangeEntry<'_> {
         }
         self.range.outgoing = None;
         self.point.tables.outgoing.clear(RowKind::OutgoingPart, self.rows);
-        if self.range.closed >= id.resharding {
-            self.range.resized_at = self.point.index;
+        if self.range.closed_through >= id.resharding {
+            self.range.resized_at_index = self.point.index;
         }
         Ok(())
     }
@@ -231,7 +231,7 @@ impl RangeEntry<'_> {
         self.range.bounds = set.bounds.clone();
         self.range.generation = set.generation.max(self.range.generation.saturating_add(1));
         (self.range.epoch, self.range.neighbor) = (set.epoch, set.neighbor);
-        self.range.resized_at = self.point.index;
+        self.range.resized_at_index = self.point.index;
         Ok(())
     }
 
@@ -285,8 +285,8 @@ impl RangeEntry<'_> {
     }
 
     fn close(&mut self, resharding: u64) {
-        if resharding > self.range.closed {
-            (self.range.closed, self.range.resized_at) = (resharding, self.point.index);
+        if resharding > self.range.closed_through {
+            (self.range.closed_through, self.range.resized_at_index) = (resharding, self.point.index);
         }
         if self.range.incoming.is_some_and(|(id, _)| id.resharding <= resharding) {
             self.drop_incoming();

@@ -96,7 +96,7 @@ impl Replica {
         let growth = LogGrowth {
             entries: applied.index.saturating_sub(baseline_index),
             synced_entries: compacted_index.saturating_sub(baseline_index),
-            is_resized: applied.range.as_ref().is_some_and(|range| range.resized_at > baseline_index),
+            is_resized: applied.range.as_ref().is_some_and(|range| range.resized_at_index > baseline_index),
             ..LogGrowth::default()
         };
         let (applied, view) = (Arc::new(applied), SharedView::default());

@@ -84,7 +84,7 @@ impl Replica {
             let change = RangeChange { range: range.clone(), time_ms: point.time_ms, call };
             machine.range_changed(entry.index, change);
         }
-        if range.resized_at == entry.index {
+        if range.resized_at_index == entry.index {
             (self.growth.is_resized, self.growth.last_slice_ms) = (true, None);
         }
 
@@ -108,8 +108,8 @@ fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) ->
     let without_size_limits = || GroupLimits { timers_max: limits.timers_max, ..limits.admitting_any_state() };
     match order {
         RangeOrder::Release(release) if release.is_exempt => limits.admitting_any_state(),
-        RangeOrder::Adopt(part) if part.slice.is_exempt => without_size_limits(),
-        RangeOrder::Settle { .. } if range.outgoing.as_ref().is_some_and(|slice| slice.is_exempt) => {
+        RangeOrder::Adopt(part) if part.slice.is_exempt_from_limits => without_size_limits(),
+        RangeOrder::Settle { .. } if range.outgoing.as_ref().is_some_and(|slice| slice.is_exempt_from_limits) => {
             limits.admitting_any_state()
         }
         _ => limits.clone(),

@@ -21,7 +21,7 @@ use quorate_node::{
 };
 use quorate_placement::Candidate;
 use quorate_transport::PeersHandle;
-use quorate_types::{Admission, ClusterIdentity, FolderId, Handshake, Level, Member, NodeId};
+use quorate_types::{Admission, ClusterIdentity, DirectoryId, Handshake, Level, Member, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
@@ -53,7 +53,7 @@ pub(crate) struct Cluster {
     /// The state of this node's exchange of reports with the placement driver.
     pub(crate) reporter: Mutex<Reporter>,
     /// The ID of this node's data directory.
-    pub(crate) directory: FolderId,
+    pub(crate) directory: DirectoryId,
     /// The identity of the cluster, which the node presents to its peers. Set once the node belongs to a
     /// cluster that has an ID.
     pub(crate) identity: Arc<OnceLock<ClusterIdentity>>,

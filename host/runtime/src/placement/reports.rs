@@ -103,14 +103,14 @@ impl SurveyResponder {
         let (disk, uptime) = (self.disk(), clock::monotonic().saturating_sub(self.started));
         let is_clock_wrong = cluster.clocks.borrow().is_wrong(cluster.node());
         NodeVitals {
-            folder: cluster.directory,
+            directory: cluster.directory,
             uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
             disk_total_bytes: disk.capacity_bytes,
             disk_used_bytes: disk.used_bytes,
             is_failed: router.health.failure().is_some(),
             is_ready: self.has_applied_logs.load(Ordering::Relaxed) && !is_yielding.load(Ordering::Relaxed),
             is_clock_wrong,
-            hears: self.peers_in_contact(),
+            reachable_peers: self.peers_in_contact(),
         }
     }
 

@@ -59,7 +59,7 @@ fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
     })?;
     let progress = replica.progress();
     let (range, size) = (progress.applied.range.as_ref()?, progress.range_size());
-    let is_settled = range.closed >= range.newest_resharding()
+    let is_settled = range.closed_through >= range.newest_resharding()
         && !size.is_outdated
         && !progress.applied.is_fenced()
         && !progress.applied.poison.is_frozen();

@@ -93,7 +93,7 @@ impl ReplicaProgress {
     /// The size of the state that a split or a merge would move.
     pub(crate) fn range_size(&self) -> RangeSize {
         let is_outdated = self.measured_table_bytes.is_none()
-            || self.applied.range.as_ref().is_some_and(|range| range.resized_at > self.measured_index);
+            || self.applied.range.as_ref().is_some_and(|range| range.resized_at_index > self.measured_index);
         let measured = self.remaining_bytes().saturating_sub(self.measured_table_bytes.unwrap_or(0));
         RangeSize { measured, written: self.bytes_since_measurement, is_outdated }
     }

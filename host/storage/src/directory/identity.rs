@@ -2,7 +2,7 @@
 
 use super::find_foreign_entry;
 use crate::{StorageError, disk::write_file_atomically};
-use quorate_types::{ClusterIdentity, FolderId, Level, NodeId};
+use quorate_types::{ClusterIdentity, DirectoryId, Level, NodeId};
 use std::{
     collections::BTreeMap,
     fs,
@@ -60,7 +60,7 @@ pub(super) enum InitState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StoredIdentity {
     pub(super) init_state: InitState,
-    pub(super) id: FolderId,
+    pub(super) id: DirectoryId,
     /// The cluster that the directory has joined, or `None` if it has no cluster ID yet.
     pub(super) cluster: Option<ClusterIdentity>,
     /// The level that the cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
@@ -113,7 +113,7 @@ impl StoredIdentity {
         let node = parse_field(lines.next(), "node").and_then(|value| value.parse().ok());
         let node = NodeId(node.ok_or_else(|| damaged("the node ID is missing or invalid"))?);
         let id = parse_field(lines.next(), "folder").and_then(|value| u64::from_str_radix(value, 16).ok());
-        let id = FolderId(id.ok_or_else(|| damaged("the directory ID is missing or invalid"))?);
+        let id = DirectoryId(id.ok_or_else(|| damaged("the directory ID is missing or invalid"))?);
         let complete = parse_field(lines.next(), "complete").and_then(|value| value.parse().ok());
         let complete = complete.ok_or_else(|| damaged("the `complete` field is missing or invalid"))?;
         let joined_cluster = match format {
@@ -151,9 +151,9 @@ impl StoredIdentity {
 fn parse_cluster(id: Option<&str>, initial_nodes: Option<&str>) -> Option<ClusterIdentity> {
     let parse_node = |text: &str| {
         let (node, directory) = text.split_once(':')?;
-        Some((NodeId(node.parse().ok()?), FolderId(u64::from_str_radix(directory, 16).ok()?)))
+        Some((NodeId(node.parse().ok()?), DirectoryId(u64::from_str_radix(directory, 16).ok()?)))
     };
-    let initial_nodes: BTreeMap<NodeId, FolderId> = match parse_field(initial_nodes, "founders")? {
+    let initial_nodes: BTreeMap<NodeId, DirectoryId> = match parse_field(initial_nodes, "founders")? {
         UNKNOWN_INITIAL_NODES => BTreeMap::new(),
         all => all.split(' ').map(parse_node).collect::<Option<_>>()?,
     };
@@ -172,7 +172,7 @@ impl NodeIdentity {
     pub(super) fn write(
         &self,
         data_directory: &Path,
-        id: FolderId,
+        id: DirectoryId,
         complete: bool,
         joined_cluster: Option<&ClusterIdentity>,
         level: Level,
@@ -195,9 +195,9 @@ impl NodeIdentity {
 }
 
 /// Generates a random directory ID.
-fn random_directory_id() -> FolderId {
+fn random_directory_id() -> DirectoryId {
     // `RandomState` is seeded from the operating system's randomness, and has a different key on each call.
-    FolderId(RandomState::new().build_hasher().finish())
+    DirectoryId(RandomState::new().build_hasher().finish())
 }
 
 fn parse_field<'a>(line: Option<&'a str>, name: &str) -> Option<&'a str> {

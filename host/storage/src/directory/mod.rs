@@ -23,7 +23,7 @@ use crate::{
     state::StateDatabase,
 };
 use identity::{StoredIdentity, InitState};
-use quorate_types::{ClusterIdentity, FolderId, GroupId, Level, ReplicaId};
+use quorate_types::{ClusterIdentity, DirectoryId, GroupId, Level, ReplicaId};
 use rocksdb::Cache;
 use std::{
     collections::BTreeSet,
@@ -75,7 +75,7 @@ impl Default for StorageOptions {
 pub struct DataDirectory {
     path: PathBuf,
     identity: NodeIdentity,
-    id: FolderId,
+    id: DirectoryId,
     /// The cluster recorded in the identity file.
     cluster: Mutex<Option<ClusterIdentity>>,
     /// The level that corresponds to the directory's format. Written under the lock of `cluster`, and atomic
@@ -165,7 +165,7 @@ impl DataDirectory {
 
     /// The directory's unique ID. It differs even from that of an earlier directory of the same node.
     #[must_use]
-    pub fn id(&self) -> FolderId {
+    pub fn id(&self) -> DirectoryId {
         self.id
     }
 

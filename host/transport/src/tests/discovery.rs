@@ -5,7 +5,7 @@ use super::support::{
 };
 use crate::{CallError, HandshakeRefusal, Lane, PeerIdentity, Peers};
 use quorate_proto::peer::v1::peer_server::PeerServer;
-use quorate_types::{RegistrationStatus, Admission, ClusterId, ClusterIdentity, FolderId, Level, DiscoveryReply, NodeId};
+use quorate_types::{RegistrationStatus, Admission, ClusterId, ClusterIdentity, DirectoryId, Level, DiscoveryReply, NodeId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock},
@@ -13,7 +13,7 @@ use std::{
 
 /// Returns the identities of a node and of the single-node cluster that it has bootstrapped.
 fn bootstrap(node: NodeId) -> (PeerIdentity, ClusterIdentity) {
-    let initial_nodes = BTreeMap::from([(node, FolderId(node.0))]);
+    let initial_nodes = BTreeMap::from([(node, DirectoryId(node.0))]);
     let cluster = ClusterIdentity { id: ClusterId::derive("test", &initial_nodes), initial_nodes };
     (PeerIdentity { cluster_identity: Arc::new(OnceLock::from(cluster.clone())), ..identity(node) }, cluster)
 }
@@ -25,7 +25,7 @@ async fn unknown_node_can_discover_the_cluster() {
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);
     let discovery = DiscoveryReply {
-        directory: FolderId(7),
+        directory: DirectoryId(7),
         configured_nodes: [NODE_1, NODE_2].into(),
         is_member: true,
         cluster: Some(bootstrap(NODE_2).1),

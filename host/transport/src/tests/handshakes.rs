@@ -10,7 +10,7 @@ use quorate_proto::peer::v1::{
     SnapshotBegin, SnapshotFrame, lane_frame, plugin_frame, snapshot_frame,
 };
 use quorate_tls::ConnectionInfo;
-use quorate_types::{Admission, FolderId, NodeId};
+use quorate_types::{Admission, DirectoryId, NodeId};
 use std::{sync::Arc, time::Duration};
 use tonic::{Code, Status};
 
@@ -137,7 +137,7 @@ async fn refused_node_delivers_nothing_and_reports_the_loss() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn caller_with_another_data_directory_is_excluded() {
     let mut two = Recorder::new();
-    *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, FolderId(7)));
+    *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, DirectoryId(7)));
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = start_peers(config(), &server.address);
     peers.send(NODE_2, Lane::Control, message(1, 1));
@@ -160,7 +160,7 @@ async fn open_lane_closes_when_directory_mismatch_is_detected() {
     let (peers, mut one) = start_peers(config(), &server.address);
     peers.send(NODE_2, Lane::Control, message(1, 1));
     two.next_message().await;
-    *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, FolderId(7)));
+    *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, DirectoryId(7)));
     peers.send(NODE_2, Lane::Control, message(1, 2));
     assert_eq!(one.next_exclusion().await, (NODE_2, Admission::OtherDirectory));
     assert_eq!(two.drain(), []);
@@ -171,7 +171,7 @@ async fn nothing_is_sent_to_peer_with_another_data_directory() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut one = Recorder::new();
-    *one.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_2, FolderId(7)));
+    *one.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_2, DirectoryId(7)));
     let addresses = [(NODE_2, server.address.clone())];
     let peers =
         Peers::start(identity(NODE_1), config(), addresses, Arc::new(one.inbound())).expect("an address");

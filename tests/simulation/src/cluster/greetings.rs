@@ -2,7 +2,7 @@
 
 use super::Simulation;
 use quorate_node::admit_peer;
-use quorate_types::{Admission, ClusterIdentity, FolderId, Handshake, Level, NodeId};
+use quorate_types::{Admission, ClusterIdentity, DirectoryId, Handshake, Level, NodeId};
 use std::collections::BTreeMap;
 
 impl Simulation {
@@ -25,7 +25,7 @@ impl Simulation {
         let Self { nodes, .. } = self;
         let greeting = Handshake {
             node: other,
-            directory: FolderId(other.0),
+            directory: DirectoryId(other.0),
             cluster: nodes[&other].cluster,
             max_level: nodes[&other].reads,
             // The simulator never copies a data directory, so incarnations need not be distinguished.

@@ -18,7 +18,7 @@ use quorate_node::{
     control::{Controller, HeldReplica, NodeIdentity},
     placement::Reporter,
 };
-use quorate_types::{FolderId, GroupId, Labels, Level, MachineKind, NodeId, ReplicaId};
+use quorate_types::{DirectoryId, GroupId, Labels, Level, MachineKind, NodeId, ReplicaId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -91,7 +91,7 @@ impl Simulation {
             address: format!("10.0.0.{id}:7600"),
             engine_fingerprint: ENGINE.into(),
             // A simulated node never loses its data directory, so the directory ID is constant.
-            directory: FolderId(id.0),
+            directory: DirectoryId(id.0),
             cluster: "simulated".to_owned(),
             configured_nodes: self.plan.listed(),
             labels: match self.settings.scenario {

@@ -14,7 +14,7 @@ use quorate_node::{
     placement::{Driver, DriverEffect, DriverInput, DriverPolicy, DriverView, GroupSample, Reporter},
 };
 use quorate_types::{
-    CheckpointMode, ExecutionVersion, FolderId, GroupId, Level, MachineKind, Member, MemberRole, NodeId,
+    CheckpointMode, ExecutionVersion, DirectoryId, GroupId, Level, MachineKind, Member, MemberRole, NodeId,
     NodeVitals, PlacementMode, Position, ReplicaId,
 };
 use std::{collections::BTreeMap, time::Duration};
@@ -77,7 +77,7 @@ impl Cluster {
             node,
             address,
             engine_fingerprint: ENGINE.into(),
-            directory: FolderId(node.0),
+            directory: DirectoryId(node.0),
         })?;
         if self.catalog.level() < Level::READ {
             self.apply(raise_level(&self.catalog, Level::READ, None, "simulated", PlacementMode::Act))?;
@@ -115,14 +115,14 @@ impl Cluster {
         }
         let replicas = self.catalog.replicas_by_node();
         let vitals = |node: NodeId| NodeVitals {
-            folder: FolderId(node.0),
+            directory: DirectoryId(node.0),
             uptime_ms: self.catalog.placement_settings().settle_ms,
             disk_total_bytes: DISK_BYTES,
             disk_used_bytes: replicas.get(&node).map_or(0, |count| *count as u64 * GROUP_BYTES),
             is_failed: false,
             is_ready: true,
             is_clock_wrong: false,
-            hears: live.clone(),
+            reachable_peers: live.clone(),
         };
         let policy = DriverPolicy { survey_interval: ROUND, ..DriverPolicy::default() };
         let mut driver = Driver::new(NodeId(1), policy, Duration::ZERO);

@@ -4,7 +4,7 @@ use super::profile::DISK_BYTES;
 use crate::{cluster::Simulation, disk::lock};
 use quorate_consensus::{Input, Request};
 use quorate_node::placement::{GroupSample, priorities};
-use quorate_types::{FolderId, GroupId, LeaderTransfer, NodeId, NodeReport, NodeVitals, Survey};
+use quorate_types::{DirectoryId, GroupId, LeaderTransfer, NodeId, NodeReport, NodeVitals, Survey};
 use std::time::Duration;
 
 impl Simulation {
@@ -27,14 +27,14 @@ impl Simulation {
             *other != id && self.nodes[other].suspended_until.is_none() && !has_failed(other)
         };
         Some(NodeVitals {
-            folder: FolderId(id.0),
+            directory: DirectoryId(id.0),
             uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
             disk_total_bytes: DISK_BYTES,
             disk_used_bytes: (foreign_bytes + self.state_bytes(id)).min(DISK_BYTES),
             is_failed: running.is_disk_stalled,
             is_ready: running.catalog.state().node(id).is_some(),
             is_clock_wrong: running.clocks.is_wrong(id),
-            hears: self.reachable(id).into_iter().filter(is_heard).collect(),
+            reachable_peers: self.reachable(id).into_iter().filter(is_heard).collect(),
         })
     }
 

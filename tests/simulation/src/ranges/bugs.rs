@@ -21,7 +21,7 @@ impl Simulation {
     pub(super) fn distort_call(&mut self, call: &mut Call) -> Option<Reply> {
         let bug = self.settings.bug?;
         let range = self.local(call.node, call.group)?.applied().range.clone()?;
-        let owns = |route: &Route| range.bounds.holds(&range.partitioning.locate(route));
+        let owns = |route: &Route| range.bounds.contains_location(&range.partitioning.locate(route));
         let redirect =
             Some(Reply::Outcome(Outcome::Range(RangeRefusal::WrongRange(Box::new(range.redirect())))));
         match (bug, &mut call.payload) {
@@ -45,9 +45,9 @@ impl Simulation {
                 part.data = [previous, part.data.clone()].concat().into();
             }
             (Bug::ReleaseAfterClose, Payload::Order(RangeOrder::Release(release)))
-                if release.slice.resharding == range.closed =>
+                if release.slice.resharding == range.closed_through =>
             {
-                release.slice = range.next_slice(range.closed + 1)?;
+                release.slice = range.next_slice(range.closed_through + 1)?;
             }
             (Bug::AdoptUncommitted, Payload::Order(release @ RangeOrder::Release(_))) => {
                 let part = self.speculate(call.group, release.clone())?;

@@ -13,7 +13,7 @@ use quorate_catalog::{
 };
 use quorate_placement::NodeHealth;
 use quorate_types::{
-    CheckpointMode, ExecutionVersion, FolderId, GroupId, GroupLimits, GroupPlacement, Level, MachineKind,
+    CheckpointMode, ExecutionVersion, DirectoryId, GroupId, GroupLimits, GroupPlacement, Level, MachineKind,
     NodeId, NodeReport, NodeVitals, PlacementDecision, PlacementMode, PlacementRule, PlacementSettings,
     PluginDigest, Position, Survey,
 };
@@ -26,14 +26,14 @@ const DRIVER: NodeId = NodeId(1);
 
 pub(super) fn vitals(node: u64) -> NodeVitals {
     NodeVitals {
-        folder: FolderId(node),
+        directory: DirectoryId(node),
         uptime_ms: 3_600_000,
         disk_total_bytes: 100 * GIB,
         disk_used_bytes: GIB,
         is_failed: false,
         is_ready: true,
         is_clock_wrong: false,
-        hears: Vec::new(),
+        reachable_peers: Vec::new(),
     }
 }
 
@@ -135,7 +135,7 @@ impl Cluster {
             node,
             address,
             engine_fingerprint: "engine".into(),
-            directory: FolderId(id),
+            directory: DirectoryId(id),
         });
         let (reporter, vitals) = (Reporter::new(id), vitals(id));
         self.nodes.insert(node, TestNode { reporter, vitals, is_up: true, is_cut_off_from_driver: false });
@@ -217,7 +217,7 @@ impl Cluster {
     fn elect(&mut self) {
         let works = |id: &NodeId| {
             let node = &self.nodes[id];
-            node.is_up && !node.vitals.is_failed && node.vitals.folder.0 == id.0
+            node.is_up && !node.vitals.is_failed && node.vitals.directory.0 == id.0
         };
         for (group, (leader, sample)) in &mut self.groups {
             let members = self.catalog.group(*group).unwrap().members.iter();
@@ -258,7 +258,7 @@ impl Cluster {
         let reachable_peers = reachable.map(|(id, _)| *id).collect();
         let node = self.nodes.get_mut(&id).filter(|node| node.is_up && !node.is_cut_off_from_driver)?;
         let led = self.groups.values().filter(|(leader, _)| *leader == id).map(|(_, sample)| sample.clone());
-        let report = node.reporter.report(self.now, survey, NodeVitals { hears: reachable_peers, ..node.vitals.clone() }, led);
+        let report = node.reporter.report(self.now, survey, NodeVitals { reachable_peers, ..node.vitals.clone() }, led);
         for transfer in &survey.transfers {
             let (leader, sample) = self.groups.get_mut(&transfer.group).unwrap();
             if self.executes_transfers && (*leader, sample.term) == (id, transfer.term) {

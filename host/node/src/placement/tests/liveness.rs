@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, DEAD_AFTER_SECONDS, TestNode};
 use crate::placement::DriverWait;
 use quorate_placement::NodeHealth;
-use quorate_types::{FolderId, NodeId, PlacementRule};
+use quorate_types::{DirectoryId, NodeId, PlacementRule};
 use std::time::Duration;
 
 #[test]
@@ -11,7 +11,7 @@ fn dead_or_failed_node_has_its_replicas_replaced() {
     let faults: [fn(&mut TestNode); 3] = [
         |node| node.is_up = false,
         |node| node.vitals.is_failed = true,
-        |node| node.vitals.folder = FolderId(99),
+        |node| node.vitals.directory = DirectoryId(99),
     ];
     for fault in faults {
         let mut cluster = Cluster::balanced();

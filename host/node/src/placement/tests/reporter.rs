@@ -22,11 +22,11 @@ impl Reader {
         let survey = Survey { seen: self.seen, ..Survey::default() };
         let report = reporter.report(Duration::from_secs(second), &survey, vitals(1), led);
         assert!(
-            report.led.len() + report.resigned.len() + report.manual_transfers.len() <= REPORT_CHANGES_MAX
+            report.led_groups.len() + report.resigned_groups.len() + report.manual_transfers.len() <= REPORT_CHANGES_MAX
         );
         self.seen = report.sequence;
-        self.led.retain(|group| !report.is_reset && !report.resigned.contains(&GroupId(*group)));
-        self.led.extend(report.led.iter().map(|led| led.group.0));
+        self.led.retain(|group| !report.is_reset && !report.resigned_groups.contains(&GroupId(*group)));
+        self.led.extend(report.led_groups.iter().map(|led| led.group.0));
         report
     }
 }
@@ -38,10 +38,10 @@ fn idle(groups: Range<u64>) -> impl Iterator<Item = GroupSample> {
 #[test]
 fn only_changes_are_reported_and_a_lost_reply_is_repeated() {
     let (mut reporter, mut reader) = (Reporter::new(1), Reader::default());
-    assert_eq!(reader.read(&mut reporter, 0, idle(1..4)).led.len(), 3);
-    assert_eq!(reader.read(&mut reporter, 1, idle(1..4)).led, []);
+    assert_eq!(reader.read(&mut reporter, 0, idle(1..4)).led_groups.len(), 3);
+    assert_eq!(reader.read(&mut reporter, 1, idle(1..4)).led_groups, []);
     let lost = Reader { seen: reader.seen, ..Reader::default() }.read(&mut reporter, 2, idle(2..5));
-    assert_eq!((lost.led.len(), lost.resigned.len(), lost.is_reset), (1, 1, false));
+    assert_eq!((lost.led_groups.len(), lost.resigned_groups.len(), lost.is_reset), (1, 1, false));
     assert_eq!(reader.read(&mut reporter, 3, idle(2..5)), lost);
 }
 
@@ -73,7 +73,7 @@ fn a_noisy_load_settles_and_a_finished_one_returns_to_zero() {
     let mut run = |seconds: Range<u64>, even_ms, odd_ms| {
         let reports = seconds.flat_map(|second| {
             group.command_time += Duration::from_millis(if second % 2 == 0 { even_ms } else { odd_ms });
-            reader.read(&mut reporter, second, [group.clone()]).led
+            reader.read(&mut reporter, second, [group.clone()]).led_groups
         });
         reports.map(|led| led.command_load).collect::<Vec<_>>()
     };

@@ -50,7 +50,7 @@ fn a_failed_release_changes_nothing_and_closes_the_resharding() {
             source.add("n");
             source.release("m");
             assert!(source.failure().contains(cause), "{}", source.failure());
-            assert_eq!((source.state().closed, source.add("n")), (1, "2".into()));
+            assert_eq!((source.state().closed_through, source.add("n")), (1, "2".into()));
         }
     }
 }

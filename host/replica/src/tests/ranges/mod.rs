@@ -97,7 +97,7 @@ impl Range {
     }
 
     fn next_release(&self, floor: &str, bytes: u32) -> Release {
-        let slice = self.state().next_slice(self.state().closed + 1).unwrap();
+        let slice = self.state().next_slice(self.state().closed_through + 1).unwrap();
         Release {
             slice,
             target: TARGET,

@@ -7,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_proto::peer::v1::RaftMessage;
-use quorate_types::{Admission, Attestation, FolderId, Handshake, DiscoveryReply, NodeId, PluginDigest};
+use quorate_types::{Admission, Attestation, DirectoryId, Handshake, DiscoveryReply, NodeId, PluginDigest};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
@@ -40,7 +40,7 @@ pub(in crate::tests) struct MockState {
     /// The reply to cluster discovery requests.
     pub(in crate::tests) discovery_reply: Mutex<Option<DiscoveryReply>>,
     /// A node, and the only data directory with which it is admitted.
-    pub(in crate::tests) registered_directory: Mutex<Option<(NodeId, FolderId)>>,
+    pub(in crate::tests) registered_directory: Mutex<Option<(NodeId, DirectoryId)>>,
     pub(in crate::tests) catalog_changes: Mutex<Vec<(NodeId, Bytes, Duration)>>,
     pub(in crate::tests) problems: Mutex<Vec<(NodeId, NodeProblems)>>,
     /// The addresses that peers have advertised.

@@ -15,7 +15,7 @@ pub(super) use snapshot::{CHUNK_BYTES, MemorySource, SnapshotStore, manifest_of,
 
 use crate::{PeerIdentity, Peers, PeersConfig, PeersHandle};
 use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
-use quorate_types::{FolderId, NodeId};
+use quorate_types::{DirectoryId, NodeId};
 use std::{sync::Arc, time::Duration};
 
 /// Far longer than any operation takes. It only keeps a broken test from hanging.
@@ -30,7 +30,7 @@ pub(super) fn identity(node: NodeId) -> PeerIdentity {
     PeerIdentity {
         cluster: "test".to_owned(),
         node,
-        directory: FolderId(node.0 + 100),
+        directory: DirectoryId(node.0 + 100),
         address,
         client_address: String::new(),
         incarnation: node.0,
