@@ -183,11 +183,11 @@ pub(super) fn optional<T>(result: Result<T>) -> Result<Option<T>> {
 
 /// Refuses data from a cluster with a higher protocol level, whose formats this release may misread.
 pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
-    if Level(level) <= Level::READ {
+    if Level(level) <= Level::SUPPORTED_MAX {
         return Ok(());
     }
     let message =
-        format!("{subject} has format level {level}, but this release reads up to level {}", Level::READ);
+        format!("{subject} has format level {level}, but this release reads up to level {}", Level::SUPPORTED_MAX);
     Err(BackupError::new(errors::ARCHIVE_FORMAT_UNSUPPORTED, message))
 }
 

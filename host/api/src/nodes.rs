@@ -45,7 +45,7 @@ impl Api {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             release: self.node.config.current().release.to_owned(),
             wasmtime: WASMTIME_VERSION.to_owned(),
-            level: Level::READ.0,
+            level: Level::SUPPORTED_MAX.0,
             data_format: status.data_format,
             registered: status.registered,
             uptime_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),

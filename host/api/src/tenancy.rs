@@ -6,7 +6,7 @@ use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::{NodeHandle, RequestError, AnonymousClient, TokenSpec};
 use quorate_tls::TlsSettings;
-use quorate_types::{PerNode, Rates, Refusal, SecurityStep, TenantName, TenantShare, TokenId};
+use quorate_types::{PerNode, Rates, LocalAuditRecord, SecurityStep, TenantName, TenantShare, TokenId};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
 /// The valid range of a tenant's weight.
@@ -205,8 +205,8 @@ pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
     }
 }
 
-pub(super) fn refusal(refusal: Refusal) -> v1::Refusal {
-    let Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } = refusal;
+pub(super) fn refusal(refusal: LocalAuditRecord) -> v1::Refusal {
+    let LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count } = refusal;
     let token = token.map_or(0, |token| token.0);
     v1::Refusal { time_ms, count, actor, token, from: client_ip, tenant, method, on: target, reason }
 }

@@ -11,7 +11,7 @@ use quorate_replica::ports::{ActivationRecord, GroupLimits, Outcome};
 use quorate_types::{
     CheckpointMode, ClusterId, ExecutionVersion, DirectoryId, GroupId, GroupName, GroupPlacement, GroupSettings,
     Level, MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, PluginReference, ReplicaId,
-    Security, SettingsEdit, TenantName, TokenId,
+    SecurityState, SettingsEdit, TenantName, TokenId,
 };
 use std::sync::Arc;
 
@@ -158,7 +158,7 @@ impl Change {
     pub fn level(&self) -> Level {
         match self {
             Self::RaiseLevel { level, .. } => *level,
-            Self::RemoveNode { .. } => Level::NAMED,
+            Self::RemoveNode { .. } => Level::CLUSTER_ID,
             Self::ReconfigureGroup { edit, .. } => edit.level(),
             Self::Lifecycle(LifecycleChange::BeginImport(import)) => import.group.level().max(Level::BACKUPS),
             Self::Lifecycle(LifecycleChange::RecordBackup(_)) => Level::RANGES,
@@ -278,7 +278,7 @@ pub enum CatalogReply {
     Token(Token),
     TokenRevoked(TokenId),
     /// The policy for clients without a token, after the change.
-    Security(Security),
+    Security(SecurityState),
     /// The change was made, and has no result.
     Acknowledged,
     /// Whether each placement decision was accepted, in order.

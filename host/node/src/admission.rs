@@ -35,7 +35,7 @@ pub fn admit_peer(catalog: &CatalogState, local_cluster: Option<&ClusterIdentity
     }
     // A cluster has an ID only if all its nodes support `Level::NAMED`. The data directory shows this before
     // the catalog has been read.
-    let level = if local_cluster.is_some() { catalog.level().max(Level::NAMED) } else { catalog.level() };
+    let level = if local_cluster.is_some() { catalog.level().max(Level::CLUSTER_ID) } else { catalog.level() };
     // Checked first, because an older node that is refused for its data directory stops participating, even
     // if it belongs to another cluster.
     if max_level < level {
@@ -68,7 +68,7 @@ mod tests {
     }
 
     fn handshake(node: u64, cluster: Option<ClusterId>) -> Handshake {
-        Handshake { node: NodeId(node), directory: directory(node), cluster, max_level: Level::READ, incarnation: 1 }
+        Handshake { node: NodeId(node), directory: directory(node), cluster, max_level: Level::SUPPORTED_MAX, incarnation: 1 }
     }
 
     fn register(node: u64) -> Change {
@@ -118,7 +118,7 @@ mod tests {
         let raise = Change::RaiseLevel {
             is_new_cluster: false,
             placement_mode: PlacementMode::Advise,
-            level: Level::READ,
+            level: Level::SUPPORTED_MAX,
             cluster: local_cluster().id,
             supported_by: vec![NodeId(1), NodeId(2)],
         };
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn outdated_level_takes_precedence_over_other_refusals() {
-        let (level, cluster) = (Level::READ, local_cluster().id);
+        let (level, cluster) = (Level::SUPPORTED_MAX, local_cluster().id);
         let raise = Change::RaiseLevel {
             is_new_cluster: false,
             placement_mode: PlacementMode::Advise,
@@ -150,7 +150,7 @@ mod tests {
     fn cluster_with_id_refuses_old_node_before_reading_catalog() {
         let (local_cluster, old) = (local_cluster(), Handshake { max_level: Level::FIRST, ..handshake(2, None) });
         let admit = |local_cluster| admit_peer(&CatalogState::default(), local_cluster, &old);
-        assert_eq!(admit(Some(&local_cluster)), Admission::Outdated { level: Level::NAMED });
+        assert_eq!(admit(Some(&local_cluster)), Admission::Outdated { level: Level::CLUSTER_ID });
         assert_eq!(admit(None), Admission::Accepted, "the cluster has no ID yet");
     }
 }

@@ -26,7 +26,7 @@ impl fmt::Display for Blocker {
 #[must_use]
 pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, supported_levels: &BTreeMap<NodeId, Level>) -> Vec<Blocker> {
     let states = nodes.into_iter().map(|node| Blocker { node, supported_level: supported_levels.get(&node).copied() });
-    states.filter(|state| state.supported_level < Some(Level::READ)).collect()
+    states.filter(|state| state.supported_level < Some(Level::SUPPORTED_MAX)).collect()
 }
 
 /// Builds the change that raises the catalog's level. All nodes must be known to support that level.
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn old_and_unreachable_nodes_block_and_newer_ones_do_not() {
-        let levels = [(1, Level::READ), (2, Level::AUTOMATIC_MAX), (4, Level(Level::READ.0 + 1))];
+        let levels = [(1, Level::SUPPORTED_MAX), (2, Level::AUTOMATIC_MAX), (4, Level(Level::SUPPORTED_MAX.0 + 1))];
         let reads = levels.map(|(node, level)| (NodeId(node), level)).into();
         let named: Vec<String> =
             blockers([1, 2, 3, 4].map(NodeId), &reads).iter().map(Blocker::to_string).collect();

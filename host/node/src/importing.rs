@@ -69,7 +69,7 @@ pub fn imported_tables(encoded: Bytes, index: u64, limits: &GroupLimits) -> Resu
 /// above limits that were lowered later, so only the upper bounds and the tenant's quotas apply to them.
 #[must_use]
 pub fn state_limits(catalog: &CatalogState, group: &Group) -> GroupLimits {
-    let (own, any) = (&group.limits, group.limits.admitting_any_state());
+    let (own, any) = (&group.limits, group.limits.relaxed_for_existing_state());
     let quotas = catalog.access().tenant(group.name.tenant()).map(|tenant| &tenant.quotas.limits_max);
     let allowed = |name: &str, own: u64, any: u64| {
         quotas.and_then(|quotas| quotas.get(name)).map_or(any, |quota| any.min(*quota)).max(own)

@@ -108,7 +108,7 @@ mod tests {
     const SILENCE_MAX: Duration = Duration::from_millis(1_000);
 
     fn handshake(incarnation: u64) -> Handshake {
-        Handshake { node: NodeId(3), directory: DirectoryId(7), cluster: None, max_level: Level::READ, incarnation }
+        Handshake { node: NodeId(3), directory: DirectoryId(7), cluster: None, max_level: Level::SUPPORTED_MAX, incarnation }
     }
 
     /// Returns the admission for each contact, given as `(incarnation, time in milliseconds)`.

@@ -2,7 +2,7 @@
 //! merged and the buffer is bounded, so a flood uses little memory and a bounded part of the log.
 
 use quorate_consensus::Now;
-use quorate_types::Refusal;
+use quorate_types::LocalAuditRecord;
 use std::{collections::BTreeMap, time::Duration};
 
 /// Identical refusals within this window are merged into one record with a count.
@@ -14,7 +14,7 @@ const PENDING_MAX: usize = 500;
 #[derive(Debug, Default)]
 pub struct RefusalBuffer {
     /// Keyed by the refusal with its time and count set to zero.
-    pending: BTreeMap<Refusal, Occurrences>,
+    pending: BTreeMap<LocalAuditRecord, Occurrences>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -27,8 +27,8 @@ struct Occurrences {
 impl RefusalBuffer {
     /// Records a refusal that has just happened. Returns false if the buffer is full and the refusal was
     /// dropped.
-    pub fn record(&mut self, now: Now, refusal: Refusal) -> bool {
-        let refusal = Refusal { time_ms: 0, count: 0, ..refusal };
+    pub fn record(&mut self, now: Now, refusal: LocalAuditRecord) -> bool {
+        let refusal = LocalAuditRecord { time_ms: 0, count: 0, ..refusal };
         if let Some(merged) = self.pending.get_mut(&refusal) {
             merged.count += 1;
             return true;
@@ -42,7 +42,7 @@ impl RefusalBuffer {
     }
 
     /// Removes and returns the refusals whose merge window has ended, oldest first.
-    pub fn take_due(&mut self, now: Duration) -> Vec<Refusal> {
+    pub fn take_due(&mut self, now: Duration) -> Vec<LocalAuditRecord> {
         let is_due = |merged: &Occurrences| now.saturating_sub(merged.first_seen) >= MERGE_WINDOW;
         let due = self.pending.extract_if(.., |_, merged| is_due(merged));
         sorted_by_time(due)
@@ -50,14 +50,14 @@ impl RefusalBuffer {
 
     /// Returns the buffered refusals, oldest first.
     #[must_use]
-    pub fn pending(&self) -> Vec<Refusal> {
+    pub fn pending(&self) -> Vec<LocalAuditRecord> {
         sorted_by_time(self.pending.iter().map(|(refusal, merged)| (refusal.clone(), *merged)))
     }
 }
 
-fn sorted_by_time(refusals: impl Iterator<Item = (Refusal, Occurrences)>) -> Vec<Refusal> {
-    let with_occurrences = |(refusal, Occurrences { time_ms, count, .. })| Refusal { time_ms, count, ..refusal };
-    let mut refusals: Vec<Refusal> = refusals.map(with_occurrences).collect();
+fn sorted_by_time(refusals: impl Iterator<Item = (LocalAuditRecord, Occurrences)>) -> Vec<LocalAuditRecord> {
+    let with_occurrences = |(refusal, Occurrences { time_ms, count, .. })| LocalAuditRecord { time_ms, count, ..refusal };
+    let mut refusals: Vec<LocalAuditRecord> = refusals.map(with_occurrences).collect();
     refusals.sort_by_key(|refusal| refusal.time_ms);
     refusals
 }
@@ -70,8 +70,8 @@ mod tests {
         Now { monotonic: Duration::from_secs(seconds), wall_ms: seconds * 1_000 }
     }
 
-    fn from(from: &str) -> Refusal {
-        Refusal { from: from.to_owned(), method: "M".to_owned(), ..Refusal::default() }
+    fn from(from: &str) -> LocalAuditRecord {
+        LocalAuditRecord { client_ip: from.to_owned(), method: "M".to_owned(), ..LocalAuditRecord::default() }
     }
 
     #[test]
@@ -79,8 +79,8 @@ mod tests {
         let mut refusals = RefusalBuffer::default();
         assert!(refusals.record(at(1), from("b")) && refusals.record(at(2), from("a")));
         assert!(refusals.record(at(9), from("b")));
-        let summarize = |refusals: Vec<Refusal>| -> Vec<_> {
-            refusals.into_iter().map(|refusal| (refusal.from, refusal.time_ms, refusal.count)).collect()
+        let summarize = |refusals: Vec<LocalAuditRecord>| -> Vec<_> {
+            refusals.into_iter().map(|refusal| (refusal.client_ip, refusal.time_ms, refusal.count)).collect()
         };
         assert_eq!(summarize(refusals.pending()), [("b".to_owned(), 1_000, 2), ("a".to_owned(), 2_000, 1)]);
         assert_eq!(summarize(refusals.take_due(Duration::from_secs(11))), [("b".to_owned(), 1_000, 2)]);

@@ -136,7 +136,7 @@ impl PeerIdentity {
             address: self.address.clone(),
             client_address: self.client_address.clone(),
             cluster_id: cluster_id_to_wire(self.cluster_id()),
-            reads: Level::READ.to_wire(),
+            reads: Level::SUPPORTED_MAX.to_wire(),
             run: self.incarnation,
         }
     }
@@ -148,7 +148,7 @@ impl PeerIdentity {
             folder: self.directory.0,
             places: Vec::new(),
             cluster_id: cluster_id_to_wire(self.cluster_id()),
-            reads: Level::READ.to_wire(),
+            reads: Level::SUPPORTED_MAX.to_wire(),
             run: self.incarnation,
         }
     }
@@ -303,7 +303,7 @@ mod tests {
             node: NodeId(1),
             directory: DirectoryId(101),
             cluster: Some(id),
-            max_level: Level::READ,
+            max_level: Level::SUPPORTED_MAX,
             incarnation: 201,
         };
         assert_eq!(handshake, expected);

@@ -14,20 +14,20 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// The cluster has an ID, nodes can be removed, several nodes can have had the same address, and a plugin
     /// upgrade migrates the state atomically.
-    pub const NAMED: Self = Self(2);
+    pub const CLUSTER_ID: Self = Self(2);
     /// Adds tenants, tokens and quotas.
     pub const TENANTS: Self = Self(3);
     /// Tenants can have rate limits (quotas per second).
-    pub const RATES: Self = Self(4);
+    pub const RATE_LIMITS: Self = Self(4);
     /// Tenants have weights and storage quotas, and groups can be marked as full.
-    pub const FULL: Self = Self(5);
+    pub const STORAGE_QUOTAS: Self = Self(5);
     /// A token's role can be changed, nodes record on disk that tokens may become required, and a catalog
     /// change without a token is attributed to the client's address.
-    pub const NOTED: Self = Self(6);
+    pub const ROLE_CHANGES: Self = Self(6);
     /// Tenants have quotas on the resources that they hold on each node.
-    pub const PER_NODE: Self = Self(7);
+    pub const PER_NODE_QUOTAS: Self = Self(7);
     /// The per-node quotas include plugin memory.
-    pub const MEMORY: Self = Self(8);
+    pub const MEMORY_QUOTAS: Self = Self(8);
     /// Groups have execution versions, and are reconfigured by log entries.
     pub const EXECUTION: Self = Self(9);
     /// Session IDs are scoped to their group, trapped timers can be retried, quotas limit memory machines, and the
@@ -48,10 +48,10 @@ impl Level {
     /// Every feature of release 0.4.0. Levels 9 to 16 belong to release 0.3.0, which finalizes directly to 16.
     pub const RELEASE_0_4: Self = Self(17);
     /// The highest level that this release supports.
-    pub const READ: Self = Self::RELEASE_0_4;
+    pub const SUPPORTED_MAX: Self = Self::RELEASE_0_4;
     /// The highest level that an existing cluster reaches automatically. Higher levels require
     /// `quorate cluster finalize`.
-    pub const AUTOMATIC_MAX: Self = Self::MEMORY;
+    pub const AUTOMATIC_MAX: Self = Self::MEMORY_QUOTAS;
 
     /// Decodes a level from a message. An unset field (0) means the first level.
     #[must_use]

@@ -28,7 +28,7 @@ pub mod placement_limits;
 mod position;
 mod range;
 mod range_state;
-mod refusal;
+mod audit;
 mod report;
 mod security;
 mod session;
@@ -71,12 +71,12 @@ pub use range::{
 pub use range_state::{
     RangeRefusal, RangeState, Redirect, ReshardingFailure, ReshardingProgress, Slice, SliceId, Verdict,
 };
-pub use refusal::Refusal;
+pub use audit::LocalAuditRecord;
 pub use report::{
     GroupReport, LeaderTransfer, NodeReport, NodeVitals, REPORT_CHANGES_MAX, RangeReport, ReportSequence,
     Survey,
 };
-pub use security::{Security, SecurityStep, SecurityStepError};
+pub use security::{SecurityState, SecurityStep, SecurityStepError};
 pub use session::{SessionId, SessionIdError};
 pub use settings::{GroupSettings, SettingsEdit, UnknownLimit};
 pub use token::{Secret, SecretDigest, TokenError, TokenText, mask_tokens};

@@ -179,22 +179,22 @@ impl GroupLimits {
     /// Returns these limits with the key size, value size and timer count raised to their upper bounds. An
     /// existing state can exceed those three limits, because lowering them removes no data.
     #[must_use]
-    pub fn admitting_any_state(&self) -> Self {
+    pub fn relaxed_for_existing_state(&self) -> Self {
         let mut limits = self.clone();
-        for (name, bounds) in Self::BOUNDS.iter().filter(|(name, _)| Self::OF_STATE.contains(name)) {
+        for (name, bounds) in Self::BOUNDS.iter().filter(|(name, _)| Self::STATE_LIMITS.contains(name)) {
             limits.get_mut(name).into_iter().for_each(|limit| *limit = *bounds.end());
         }
         limits
     }
 
-    const OF_STATE: [&str; 3] = ["key_bytes_max", "value_bytes_max", "timers_max"];
+    const STATE_LIMITS: [&str; 3] = ["key_bytes_max", "value_bytes_max", "timers_max"];
 
     /// The default of `timer_retry_ms_max` for a plugin that requests timer retries.
     pub const REQUESTED_TIMER_RETRY_MS: u64 = 60_000;
 
     /// Returns the level that a node needs to understand the limit `name`.
     #[must_use]
-    pub fn level_of(name: &str) -> Level {
+    pub fn required_level(name: &str) -> Level {
         match name {
             "timer_retry_ms_max" => Level::SAFEGUARDS,
             "event_retention_ms"
@@ -211,7 +211,7 @@ impl GroupLimits {
     pub fn level(&self) -> Level {
         let defaults = Self::default();
         let changed = Self::BOUNDS.iter().filter(|(name, _)| self.get(name) != defaults.get(name));
-        changed.map(|(name, _)| Self::level_of(name)).fold(Level::FIRST, Level::max)
+        changed.map(|(name, _)| Self::required_level(name)).fold(Level::FIRST, Level::max)
     }
 }
 
@@ -223,26 +223,26 @@ mod tests {
     const TABLE_HEAD: &str =
         "| Name | Description | Default | Minimum | Maximum |\n| --- | --- | ---: | ---: | ---: |\n";
 
-    fn grouped(number: u64) -> String {
+    fn with_separators(number: u64) -> String {
         match number {
             0..1_000 => number.to_string(),
-            _ => format!("{},{:03}", grouped(number / 1_000), number % 1_000),
+            _ => format!("{},{:03}", with_separators(number / 1_000), number % 1_000),
         }
     }
 
     /// Formats a limit's value for the documentation, such as `4 MiB` or `60,000`.
-    fn shown(name: &str, number: u64) -> String {
+    fn format_value(name: &str, number: u64) -> String {
         let units = [(GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")];
         let unit = units.into_iter().find(|(size, _)| number >= *size && number.is_multiple_of(*size));
         match unit.filter(|_| name.contains("bytes")) {
             Some((size, unit)) => format!("{} {unit}", number / size),
-            None => grouped(number),
+            None => with_separators(number),
         }
     }
 
-    fn row(LimitRow { name, meaning, min, default, max }: &LimitRow) -> String {
+    fn format_row(LimitRow { name, meaning, min, default, max }: &LimitRow) -> String {
         let meaning = meaning.trim_end_matches('.');
-        let [default, min, max] = [default, min, max].map(|number| shown(name, *number));
+        let [default, min, max] = [default, min, max].map(|number| format_value(name, *number));
         format!("| `{name}` | {meaning} | {default} | {min} | {max} |\n")
     }
 
@@ -251,9 +251,9 @@ mod tests {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/limits.md");
         let page = fs::read_to_string(&path).expect("the page exists");
         let (before, rest) = page.split_once(TABLE_HEAD).expect("the page has the table");
-        let behind = rest.split_once("\n\n").map_or("", |(_, behind)| behind);
-        let rows: String = ROWS.iter().map(row).collect();
-        let expected = format!("{before}{TABLE_HEAD}{rows}\n{behind}");
+        let after = rest.split_once("\n\n").map_or("", |(_, after)| after);
+        let rows: String = ROWS.iter().map(format_row).collect();
+        let expected = format!("{before}{TABLE_HEAD}{rows}\n{after}");
         if env::var_os("QUORATE_WRITE_DOCS").is_some() {
             fs::write(&path, &expected).expect("the page can be written");
         } else {
@@ -266,12 +266,12 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_allowed() {
+    fn defaults_are_valid() {
         assert_eq!(GroupLimits::default().validate(), Ok(()));
     }
 
     #[test]
-    fn a_limit_past_the_ceiling_is_named() {
+    fn out_of_range_limit_is_named_in_the_error() {
         let limits = GroupLimits { memory_bytes_max: 5 * GIB, ..GroupLimits::default() };
         let error = limits.validate().expect_err("more than a component can address");
         assert_eq!((error.name, error.value, error.max), ("memory_bytes_max", 5 * GIB, 4 * GIB));

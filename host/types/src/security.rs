@@ -51,8 +51,8 @@ impl fmt::Display for SecurityStep {
 /// A cluster's current `SecurityStep`, with a version. Values are ordered by version, so the greater one is
 /// newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Security {
+pub struct SecurityState {
     /// The number of times that the step has been changed.
-    pub changes: u64,
+    pub version: u64,
     pub step: SecurityStep,
 }

@@ -53,7 +53,7 @@ impl SettingsEdit {
     /// The level that a node needs to apply the edit.
     #[must_use]
     pub fn level(&self) -> Level {
-        self.limits.keys().map(|name| GroupLimits::level_of(name)).fold(Level::EXECUTION, Level::max)
+        self.limits.keys().map(|name| GroupLimits::required_level(name)).fold(Level::EXECUTION, Level::max)
     }
 
     /// Returns whether the edit changes nothing.

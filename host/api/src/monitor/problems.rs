@@ -25,7 +25,7 @@ pub(super) async fn list(
 
     let mut conditions = Vec::new();
     conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.local_node())));
-    conditions.extend((sees_cluster && state.level() < Level::READ).then_some(Condition::Unfinalized));
+    conditions.extend((sees_cluster && state.level() < Level::SUPPORTED_MAX).then_some(Condition::Unfinalized));
     let scopes = backups::visible(&state, &request.tenant).map(|record| &record.scope);
     conditions.extend(
         scopes.filter(|scope| state.is_backup_overdue(scope, coverage.time_ms)).map(Condition::BackupOverdue),

@@ -2,7 +2,7 @@
 
 use super::{Action, Grant, Requirement};
 use crate::CatalogState;
-use quorate_types::{GroupName, PluginReference, Security, SecurityStep, TenantName, TokenId};
+use quorate_types::{GroupName, PluginReference, SecurityState, SecurityStep, TenantName, TokenId};
 use std::net::SocketAddr;
 
 /// The authenticated identity behind a request.
@@ -31,7 +31,7 @@ pub struct AuthContext {
     pub time_ms: u64,
     /// The cluster's security setting as persisted on this node. It may be newer than the node's copy of the
     /// catalog.
-    pub persisted_security: Security,
+    pub persisted_security: SecurityState,
 }
 
 /// The owner of the resource that an action accesses.
@@ -145,7 +145,7 @@ impl CatalogState {
     /// Returns the policy for clients without a token: the newer of the catalog's and the one persisted on
     /// this node.
     #[must_use]
-    pub fn security(&self, context: &AuthContext) -> Security {
+    pub fn security(&self, context: &AuthContext) -> SecurityState {
         self.access().security().max(context.persisted_security)
     }
 

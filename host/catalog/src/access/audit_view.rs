@@ -4,7 +4,7 @@
 
 use super::{AccessState, Tenant, Principal};
 use crate::{AuditRecord, CatalogState};
-use quorate_types::{Position, Refusal, TenantName};
+use quorate_types::{Position, LocalAuditRecord, TenantName};
 
 /// The text of the record that starts a tenant's history. It is replicated state and must not change.
 pub(crate) fn tenant_created_text(name: &TenantName) -> String {
@@ -70,7 +70,7 @@ impl AuditView<'_> {
     /// Such a record has no log position. Unless it names a current token of the tenant, its timestamp decides, so the
     /// boundary is as exact as the nodes' clocks.
     #[must_use]
-    pub fn is_refusal_visible(&self, refusal: &Refusal) -> bool {
+    pub fn is_refusal_visible(&self, refusal: &LocalAuditRecord) -> bool {
         let Scope::Tenant { tenant, access, .. } = self.0 else { return matches!(self.0, Scope::Everything) };
         let token = refusal.token.and_then(|id| access.token(id));
         let is_own_token = token.is_some_and(|token| token.grant.tenant() == Some(&tenant.name));

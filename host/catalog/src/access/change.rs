@@ -65,20 +65,20 @@ impl AccessChange {
             Self::ImportTokens(_)
             | Self::CreateToken(NewToken { grant: Grant::Backup { .. }, .. })
             | Self::ChangeToken { grant: Grant::Backup { .. }, .. } => return Level::BACKUPS,
-            Self::ChangeToken { .. } | Self::RecordSecurityPersisted { .. } => return Level::NOTED,
+            Self::ChangeToken { .. } | Self::RecordSecurityPersisted { .. } => return Level::ROLE_CHANGES,
             _ => return Level::TENANTS,
         };
-        let limits_level = quotas.limits_max.keys().map(|name| GroupLimits::level_of(name)).max();
-        if let Some(level) = limits_level.filter(|level| *level > Level::MEMORY) {
+        let limits_level = quotas.limits_max.keys().map(|name| GroupLimits::required_level(name)).max();
+        if let Some(level) = limits_level.filter(|level| *level > Level::MEMORY_QUOTAS) {
             level
         } else if quotas.per_node_max.memory_bytes.is_some() {
-            Level::MEMORY
+            Level::MEMORY_QUOTAS
         } else if quotas.per_node_max != PerNode::default() {
-            Level::PER_NODE
+            Level::PER_NODE_QUOTAS
         } else if quotas.stored_bytes_max.is_some() || quotas.weight.is_some() {
-            Level::FULL
+            Level::STORAGE_QUOTAS
         } else if quotas.rates_max != Rates::default() {
-            Level::RATES
+            Level::RATE_LIMITS
         } else {
             Level::TENANTS
         }

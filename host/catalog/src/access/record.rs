@@ -1,6 +1,6 @@
 //! The catalog's records of tenants and tokens.
 
-use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, Security, TenantName, TokenId};
+use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, SecurityState, TenantName, TokenId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -148,7 +148,7 @@ pub struct AccessState {
     pub(crate) last_token_id: u64,
     pub(crate) tenants: BTreeMap<TenantName, Tenant>,
     pub(crate) tokens: BTreeMap<TokenId, Token>,
-    pub(crate) security: Security,
+    pub(crate) security: SecurityState,
     pub(crate) paused_groups: BTreeSet<GroupId>,
     pub(crate) security_persisted_by: BTreeSet<NodeId>,
 }
@@ -177,7 +177,7 @@ impl AccessState {
 
     /// Returns the policy for clients without a token.
     #[must_use]
-    pub fn security(&self) -> Security {
+    pub fn security(&self) -> SecurityState {
         self.security
     }
 

@@ -245,7 +245,7 @@ impl CatalogState {
             return Ok((CatalogReply::Security(before), None));
         }
         let security = &mut Arc::make_mut(&mut self.access).security;
-        (security.changes, security.step) = (before.changes.saturating_add(1), step);
+        (security.version, security.step) = (before.version.saturating_add(1), step);
         let audit_text = format!("clients without a token: {step}, and before {}", before.step);
         Ok((CatalogReply::Security(*security), Some(audit_text)))
     }

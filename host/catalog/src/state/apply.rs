@@ -134,7 +134,7 @@ impl CatalogState {
         // From `Level::NAMED` on, nodes may swap addresses or take over that of a dead node, because their
         // data directories identify them.
         let is_taken = |node: &&Node| node.address == address && node.id != id;
-        if let Some(other) = self.nodes().find(is_taken).filter(|_| self.level() < Level::NAMED) {
+        if let Some(other) = self.nodes().find(is_taken).filter(|_| self.level() < Level::CLUSTER_ID) {
             return Err(CatalogError::AddressTaken { address: address.to_owned(), node: other.id });
         }
         let before = self.node(id);

@@ -9,7 +9,7 @@ use crate::{
     Change, Denied, Grant, Requirement, NewToken, Quotas, Requester, TenantRole, Principal, limits::TENANT_TOKENS_MAX,
 };
 use quorate_types::{
-    GroupName, Level, NodeId, PerNode, Position, Rates, Secret, Security, SecurityStep, TenantName, TokenId,
+    GroupName, Level, NodeId, PerNode, Position, Rates, Secret, SecurityState, SecurityStep, TenantName, TokenId,
 };
 
 fn tenant(name: &str) -> TenantName {
@@ -181,12 +181,12 @@ fn newest_security_setting_decides_anonymous_access() {
     };
     let old = state.clone();
     for step in [SecurityStep::Listed, SecurityStep::Required] {
-        assert_eq!(authorize(&state, Security::default()), Ok(()));
+        assert_eq!(authorize(&state, SecurityState::default()), Ok(()));
         apply_all(&mut state, [set_security(step)]);
     }
     let required = state.access().security();
-    assert_eq!(required, Security { changes: 2, step: SecurityStep::Required });
-    assert_eq!(authorize(&state, Security::default()), Err(Denied::TokenMissing));
+    assert_eq!(required, SecurityState { version: 2, step: SecurityStep::Required });
+    assert_eq!(authorize(&state, SecurityState::default()), Err(Denied::TokenMissing));
     assert_eq!(authorize(&old, required), Err(Denied::TokenMissing), "a node that starts from an old snapshot");
     apply_all(&mut state, [set_security(SecurityStep::Open)]);
     assert_eq!(authorize(&state, required), Ok(()), "the persisted setting is older than the catalog's");
@@ -200,7 +200,7 @@ fn newest_security_setting_decides_anonymous_access() {
 fn catalog_tracks_nodes_that_persisted_the_security_setting() {
     let mut state = with_tokens();
     let record_persisted = |node| access_change(AccessChange::RecordSecurityPersisted { node: NodeId(node) });
-    assert_eq!(record_persisted(4).level(), Level::NOTED);
+    assert_eq!(record_persisted(4).level(), Level::ROLE_CHANGES);
     let audit = state.audit().count();
     apply_all(&mut state, [record_persisted(4), record_persisted(4)]);
     assert!(state.access().is_security_persisted_by(NodeId(4)) && !state.access().is_security_persisted_by(NodeId(3)));
@@ -292,12 +292,12 @@ fn quotas_refuse_growth_but_keep_existing_resources() {
 fn each_quota_requires_its_protocol_level() {
     let with_rates = |rates_max| change_tenant(None, None, Some(Quotas { rates_max, ..Quotas::default() }));
     assert_eq!(with_rates(Rates::default()).level(), Level::TENANTS);
-    assert_eq!(with_rates(Rates { commands: None, fuel: Some(1) }).level(), Level::RATES);
+    assert_eq!(with_rates(Rates { commands: None, fuel: Some(1) }).level(), Level::RATE_LIMITS);
     let stored = Quotas { stored_bytes_max: Some(1), ..Quotas::default() };
-    assert_eq!(change_tenant(None, None, Some(stored.clone())).level(), Level::FULL);
+    assert_eq!(change_tenant(None, None, Some(stored.clone())).level(), Level::STORAGE_QUOTAS);
     let per_node = |per_node_max| change_tenant(None, None, Some(Quotas { per_node_max, ..stored.clone() })).level();
-    assert_eq!(per_node(PerNode { connections: Some(0), ..PerNode::default() }), Level::PER_NODE);
-    assert_eq!(per_node(PerNode { memory_bytes: Some(0), ..PerNode::default() }), Level::MEMORY);
+    assert_eq!(per_node(PerNode { connections: Some(0), ..PerNode::default() }), Level::PER_NODE_QUOTAS);
+    assert_eq!(per_node(PerNode { memory_bytes: Some(0), ..PerNode::default() }), Level::MEMORY_QUOTAS);
 }
 
 #[test]

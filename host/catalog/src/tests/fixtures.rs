@@ -142,7 +142,7 @@ pub(super) fn remove_node(node: u64) -> Change {
 /// Raises the level to the highest that this release supports, on behalf of these nodes.
 pub(super) fn raise_level(supported_by: &[u64]) -> Change {
     Change::RaiseLevel {
-        level: Level::READ,
+        level: Level::SUPPORTED_MAX,
         cluster: cluster_id(7),
         supported_by: node_ids(supported_by),
         is_new_cluster: false,

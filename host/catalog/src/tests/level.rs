@@ -19,10 +19,10 @@ fn two_nodes() -> CatalogState {
 fn level_is_raised_and_first_cluster_id_is_kept() {
     let mut state = two_nodes();
     assert_eq!((state.level(), state.cluster_id()), (Level::FIRST, None));
-    assert_eq!(try_apply(&mut state, raise_level(&[1, 2])), Ok(CatalogReply::Level(Level::READ)));
-    assert_eq!((state.level(), state.cluster_id()), (Level::READ, Some(cluster_id(7))));
+    assert_eq!(try_apply(&mut state, raise_level(&[1, 2])), Ok(CatalogReply::Level(Level::SUPPORTED_MAX)));
+    assert_eq!((state.level(), state.cluster_id()), (Level::SUPPORTED_MAX, Some(cluster_id(7))));
     let raised = state.clone();
-    let level = Level(Level::READ.0 + 1);
+    let level = Level(Level::SUPPORTED_MAX.0 + 1);
     apply_all(&mut state, [raise_level(&[1, 2])]);
     assert_eq!(state, raised);
     apply_all(

@@ -33,7 +33,7 @@ pub(super) fn names(state: &CatalogState) -> Vec<String> {
 pub(super) fn new_cluster() -> CatalogState {
     let mut state = sample_catalog();
     let raise = Change::RaiseLevel {
-        level: Level::READ,
+        level: Level::SUPPORTED_MAX,
         cluster: cluster_id(7),
         supported_by: node_ids(&[1, 2, 3, 4]),
         is_new_cluster: true,

@@ -130,7 +130,7 @@ fn replies_round_trip() {
         CatalogReply::PluginRemoved("acme/kv@1".parse().expect("a reference")),
         CatalogReply::Group(group(&state, "acme/a")),
         CatalogReply::GroupDeleted(later.tombstones().next().expect("one tombstone").clone()),
-        CatalogReply::Level(Level::READ),
+        CatalogReply::Level(Level::SUPPORTED_MAX),
         CatalogReply::NodeRemoved(NodeId(3)),
     ] {
         assert_eq!(CatalogReply::from_outcome(&Outcome::Reply(reply.encode())), Ok(reply));

@@ -5,7 +5,7 @@ use crate::{
     AccessState, AccessChange, CatalogError, Grant, NewToken, Quotas, Requester, Tenant, TenantRole, Token,
 };
 use quorate_proto::catalog::v1;
-use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, Security, SecurityStep, TokenId};
+use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, SecurityState, SecurityStep, TokenId};
 
 fn nonzero(number: u64) -> Option<u64> {
     Some(number).filter(|number| *number > 0)
@@ -171,12 +171,12 @@ impl TryFrom<v1::Token> for Token {
     }
 }
 
-pub(super) fn wire_security(security: Security) -> v1::Security {
-    v1::Security { changes: security.changes, step: wire_step(security.step) }
+pub(super) fn wire_security(security: SecurityState) -> v1::Security {
+    v1::Security { changes: security.version, step: wire_step(security.step) }
 }
 
-pub(super) fn security(security: &v1::Security) -> Security {
-    Security { changes: security.changes, step: step(security.step()) }
+pub(super) fn security(security: &v1::Security) -> SecurityState {
+    SecurityState { version: security.changes, step: step(security.step()) }
 }
 
 impl From<&AccessState> for v1::Access {

@@ -62,7 +62,7 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, p
     // back to.
     let is_new = view.cluster.is_some() && catalog.cluster_id().is_none();
     let waits_for_operator = !(is_new || pass.policy.finalizes_upgrades || planted!(FinalizeUnasked));
-    let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::READ };
+    let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::SUPPORTED_MAX };
     if catalog.level() >= highest || !own.members.iter().all(is_registered) {
         return;
     }

@@ -74,7 +74,7 @@ impl Node {
             leading: Vec::new(),
             statuses: BTreeMap::new(),
             reachable: (1..=4).map(NodeId).collect(),
-            supported_levels: (1..=4).map(|node| (NodeId(node), Level::READ)).collect(),
+            supported_levels: (1..=4).map(|node| (NodeId(node), Level::SUPPORTED_MAX)).collect(),
             cluster: None,
             stored_level: Level::AUTOMATIC_MAX,
         };
@@ -414,7 +414,7 @@ fn a_recovered_range_repeats_an_upgrade_that_it_lost() {
     let (name, next) = (node.catalog.group(GROUP).unwrap().name.clone(), plugin(2));
     node.change(crate::finalization::raise_level(
         &node.catalog,
-        Level::READ,
+        Level::SUPPORTED_MAX,
         None,
         "test",
         PlacementMode::Advise,
@@ -643,15 +643,15 @@ fn level_is_raised_and_cluster_id_and_level_are_stored() {
 
     node.change(crate::finalization::raise_level(
         &node.catalog,
-        Level::READ,
+        Level::SUPPORTED_MAX,
         node.cluster,
         "test",
         PlacementMode::Act,
     ));
-    assert!(node.decide(false).contains(&ControlEffect::StoreLevel(Level::READ)));
+    assert!(node.decide(false).contains(&ControlEffect::StoreLevel(Level::SUPPORTED_MAX)));
     node.controller.handle(node.now, ControlInput::ClusterStored { is_stored: true });
-    node.stored_level = Level::READ;
-    assert!(!node.decide(false).contains(&ControlEffect::StoreLevel(Level::READ)));
+    node.stored_level = Level::SUPPORTED_MAX;
+    assert!(!node.decide(false).contains(&ControlEffect::StoreLevel(Level::SUPPORTED_MAX)));
 }
 
 #[test]
@@ -659,7 +659,7 @@ fn a_new_cluster_needs_no_finalization() {
     let mut node = Node::new(1);
     node.cluster = Some(ClusterId::derive("test", &BTreeMap::new()));
     node.lead_catalog(&[1, 2, 3, 4]);
-    assert!(matches!(node.apply_cluster_change(), Some(Change::RaiseLevel { level: Level::READ, .. })));
+    assert!(matches!(node.apply_cluster_change(), Some(Change::RaiseLevel { level: Level::SUPPORTED_MAX, .. })));
 }
 
 #[test]
@@ -706,7 +706,7 @@ fn adding_nodes_to_the_configuration_does_not_pin_the_voters() {
     let mut node = Node::new(1);
     node.change(crate::finalization::raise_level(
         &node.catalog,
-        Level::READ,
+        Level::SUPPORTED_MAX,
         None,
         "test",
         PlacementMode::Advise,
@@ -725,7 +725,7 @@ fn labels_are_registered_after_finalization_and_on_change() {
     assert_eq!(node.apply_cluster_change(), None);
     node.change(crate::finalization::raise_level(
         &node.catalog,
-        Level::READ,
+        Level::SUPPORTED_MAX,
         None,
         "test",
         PlacementMode::Advise,

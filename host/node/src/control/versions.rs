@@ -89,7 +89,7 @@ impl Upgrades {
             pass.notice(Notice::Activating { group: id, number, target: upgrade.target() });
             let activation = Activation { number, plugin: upgrade.digest };
             // Older nodes do not support `Order::ActivateWhole`, and would misinterpret it.
-            let is_supported = view.catalog.level() >= Level::NAMED;
+            let is_supported = view.catalog.level() >= Level::CLUSTER_ID;
             let order = match &upgrade.edit {
                 Some(edit) => Order::Reconfigure { number, edit: edit.clone() },
                 None if is_supported => Order::ActivateWhole(activation),

@@ -39,7 +39,7 @@ impl FullnessDecision {
 #[must_use]
 pub fn can_be_full(kind: MachineKind, level: Level) -> bool {
     match kind {
-        MachineKind::Store => level >= Level::FULL,
+        MachineKind::Store => level >= Level::STORAGE_QUOTAS,
         MachineKind::Memory => level >= Level::SAFEGUARDS,
     }
 }

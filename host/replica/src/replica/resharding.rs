@@ -105,12 +105,12 @@ impl Replica {
 fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) -> GroupLimits {
     // The timer limit still applies to the target, because exceeding it would prevent the target from setting
     // other timers.
-    let without_size_limits = || GroupLimits { timers_max: limits.timers_max, ..limits.admitting_any_state() };
+    let without_size_limits = || GroupLimits { timers_max: limits.timers_max, ..limits.relaxed_for_existing_state() };
     match order {
-        RangeOrder::Release(release) if release.is_exempt => limits.admitting_any_state(),
+        RangeOrder::Release(release) if release.is_exempt => limits.relaxed_for_existing_state(),
         RangeOrder::Adopt(part) if part.slice.is_exempt_from_limits => without_size_limits(),
         RangeOrder::Settle { .. } if range.outgoing.as_ref().is_some_and(|slice| slice.is_exempt_from_limits) => {
-            limits.admitting_any_state()
+            limits.relaxed_for_existing_state()
         }
         _ => limits.clone(),
     }

@@ -9,7 +9,7 @@ use quorate_catalog::{Action, Caller, CatalogState, Denied, ResourceScope, Princ
 use quorate_node::RefusalBuffer;
 use quorate_proto::reason;
 use quorate_storage::{DataDirectory, AuditCategory};
-use quorate_types::Refusal;
+use quorate_types::LocalAuditRecord;
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
@@ -36,7 +36,7 @@ pub struct AuditLog {
     denied_without_token: Mutex<RefusalBuffer>,
     allowed: Mutex<RefusalBuffer>,
     /// Broadcasts each flushed record to the subscribers.
-    subscribers: broadcast::Sender<Refusal>,
+    subscribers: broadcast::Sender<LocalAuditRecord>,
     /// Allows one write at a time, so that no further write starts while one hangs.
     write_permit: Arc<Semaphore>,
     /// Held during a flush and while listing, because records that are being flushed are neither in memory
@@ -48,7 +48,7 @@ pub struct AuditLog {
 /// action ends.
 pub struct PendingAuditRecord {
     audit_log: Arc<AuditLog>,
-    record: Option<Refusal>,
+    record: Option<LocalAuditRecord>,
     is_in_catalog: bool,
 }
 
@@ -104,18 +104,18 @@ impl AuditLog {
             return;
         }
         let reason = RequestError::from(denied.clone()).reason().to_owned();
-        let refusal = Refusal { reason, ..new_record(state, caller, action, target) };
+        let refusal = LocalAuditRecord { reason, ..new_record(state, caller, action, target) };
         self.add(if refusal.token.is_some() { AuditCategory::Authenticated } else { AuditCategory::Unauthenticated }, refusal);
     }
 
     /// Records a login with an invalid token.
     pub(super) fn record_failed_login(&self, from: Option<SocketAddr>, action: Action, error: &RequestError) {
         if let RequestError::Denied(_) = error {
-            let refusal = Refusal {
-                from: address(from),
+            let refusal = LocalAuditRecord {
+                client_ip: address(from),
                 method: action.method().to_owned(),
                 reason: error.reason().to_owned(),
-                ..Refusal::default()
+                ..LocalAuditRecord::default()
             };
             self.add(AuditCategory::Unauthenticated, refusal);
         }
@@ -131,11 +131,11 @@ impl AuditLog {
     ) -> PendingAuditRecord {
         // The default, unless `PendingAuditRecord::finish` reports the outcome.
         let reason = reason::OUTCOME_UNKNOWN.to_owned();
-        let action = Refusal { reason, tenant: tenant_of(target), ..new_record(state, caller, action, target) };
+        let action = LocalAuditRecord { reason, tenant: tenant_of(target), ..new_record(state, caller, action, target) };
         PendingAuditRecord { audit_log: self.clone(), record: Some(action), is_in_catalog: false }
     }
 
-    fn add(&self, category: AuditCategory, refusal: Refusal) {
+    fn add(&self, category: AuditCategory, refusal: LocalAuditRecord) {
         let mut buffered = self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner);
         if !buffered.record(clock::now(), refusal) {
             self.metrics.audit_records_lost.add(1);
@@ -181,11 +181,11 @@ impl AuditLog {
 
     /// Subscribes to the records that are flushed from now on.
     #[must_use]
-    pub fn subscribe(&self) -> broadcast::Receiver<Refusal> {
+    pub fn subscribe(&self) -> broadcast::Receiver<LocalAuditRecord> {
         self.subscribers.subscribe()
     }
 
-    async fn append(&self, category: AuditCategory, due: Vec<Refusal>) -> Result<(), String> {
+    async fn append(&self, category: AuditCategory, due: Vec<LocalAuditRecord>) -> Result<(), String> {
         let (directory, write_permit) = (self.directory.clone(), self.write_permit.clone());
         let write = async move {
             // At shutdown, an earlier write may still be in progress, and will finish shortly.
@@ -203,7 +203,7 @@ impl AuditLog {
     ///
     /// # Errors
     /// If the disk cannot be read.
-    pub async fn list(&self) -> Result<Vec<Refusal>, RequestError> {
+    pub async fn list(&self) -> Result<Vec<LocalAuditRecord>, RequestError> {
         let _guard = self.flush_lock.lock().await;
         let directory = self.directory.clone();
         let read = run_blocking(move || {
@@ -220,19 +220,19 @@ impl AuditLog {
 }
 
 /// Builds a record with the caller, the action and its target.
-fn new_record(state: &CatalogState, caller: &Caller, action: Action, target: ResourceScope<'_>) -> Refusal {
+fn new_record(state: &CatalogState, caller: &Caller, action: Action, target: ResourceScope<'_>) -> LocalAuditRecord {
     let token = match caller.principal {
         Principal::Token(id) => state.access().token(id),
         Principal::Anonymous | Principal::Local => None,
     };
-    Refusal {
+    LocalAuditRecord {
         actor: token.map(|token| token.name.clone()).unwrap_or_default(),
         token: token.map(|token| token.id),
-        from: address(caller.address),
+        client_ip: address(caller.address),
         tenant: token.and_then(|token| token.grant.tenant()).map(ToString::to_string).unwrap_or_default(),
         method: action.method().to_owned(),
-        on: describe_target(target),
-        ..Refusal::default()
+        target: describe_target(target),
+        ..LocalAuditRecord::default()
     }
 }
 

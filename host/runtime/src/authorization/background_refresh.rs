@@ -33,8 +33,8 @@ impl Authorizer {
     /// Records in the catalog that this node has persisted the fact that tokens may become required.
     async fn acknowledge_security(&self) {
         let (state, node) = (self.state(), self.cluster.node());
-        let should_acknowledge = self.persisted_security().is_some_and(|persisted| persisted.changes > 0)
-            && state.level() >= Level::NOTED
+        let should_acknowledge = self.persisted_security().is_some_and(|persisted| persisted.version > 0)
+            && state.level() >= Level::ROLE_CHANGES
             && state.node(node).is_some()
             && !state.access().is_security_persisted_by(node);
         if should_acknowledge {

@@ -17,7 +17,7 @@ use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster};
 use freshness::{CONFIRM_TIMEOUT, CatalogFreshness};
 use quorate_catalog::{Action, Allowed, AnyResource, AuthContext, Caller, CatalogState, Denied, Scoped, Token, Principal};
 use quorate_storage::DataDirectory;
-use quorate_types::{PluginReference, Security, SecurityStep, TenantName, TokenText};
+use quorate_types::{PluginReference, SecurityState, SecurityStep, TenantName, TokenText};
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
@@ -34,7 +34,7 @@ pub struct Authorizer {
     catalog: Arc<Catalog>,
     directory: Arc<DataDirectory>,
     /// The authentication mode that is stored in the data directory. `None` until the node has learned it.
-    persisted_security: Mutex<Option<Security>>,
+    persisted_security: Mutex<Option<SecurityState>>,
     freshness: CatalogFreshness,
     anonymous_clients: AnonymousClients,
     /// The audit log of this node.
@@ -57,7 +57,7 @@ impl Authorizer {
         catalog: Arc<Catalog>,
         directory: Arc<DataDirectory>,
         audit_log: Arc<AuditLog>,
-        persisted_security: Option<Security>,
+        persisted_security: Option<SecurityState>,
     ) -> Self {
         Self {
             cluster,
@@ -70,7 +70,7 @@ impl Authorizer {
         }
     }
 
-    fn persisted_security(&self) -> Option<Security> {
+    fn persisted_security(&self) -> Option<SecurityState> {
         *self.persisted_security.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -137,7 +137,7 @@ impl Authorizer {
     /// Ensures that this node knows whether clients must authenticate. The mode on its disk may be outdated.
     async fn ensure_security_known(&self, action: Action, deadline: Deadline) -> Result<(), RequestError> {
         let persisted_security = self.persisted_security();
-        let never_required_tokens = persisted_security == Some(Security::default());
+        let never_required_tokens = persisted_security == Some(SecurityState::default());
         let requires_tokens = persisted_security.is_some_and(|persisted_security| persisted_security.step == SecurityStep::Required);
         // Before the node is in a cluster, these calls reveal nothing but the node itself.
         let is_node_level_action = matches!(
@@ -158,7 +158,7 @@ impl Authorizer {
     }
 
     /// Returns the authentication mode, which determines how this node treats clients without a token.
-    pub fn security(&self) -> Security {
+    pub fn security(&self) -> SecurityState {
         self.state().security(&self.access_context(Principal::Anonymous))
     }
 

@@ -143,7 +143,7 @@ impl Tenants {
         let wait_deadline = deadline.at_most(ACKNOWLEDGMENT_TIMEOUT);
         let mut state = self.state(deadline).await?;
         // Nodes of older releases do not acknowledge.
-        while state.level() >= Level::NOTED {
+        while state.level() >= Level::ROLE_CHANGES {
             let has_acknowledged = |node: &NodeId| state.access().is_security_persisted_by(*node);
             let nodes = state.nodes().map(|node| node.id);
             let missing: Vec<String> = nodes
@@ -190,9 +190,9 @@ impl Tenants {
         }
         let feature_name = match level {
             Level::TENANTS => "tenants and tokens",
-            Level::RATES => "tenant rate limits",
-            Level::FULL => "tenant weights and storage quotas",
-            Level::NOTED => "changing a token's role",
+            Level::RATE_LIMITS => "tenant rate limits",
+            Level::STORAGE_QUOTAS => "tenant weights and storage quotas",
+            Level::ROLE_CHANGES => "changing a token's role",
             _ => "per-node tenant quotas",
         };
         self.catalog.wait_for_level(level, feature_name, deadline).await?;

@@ -118,7 +118,7 @@ impl Catalog {
     pub(crate) fn command_for(&self, change: Change) -> CatalogCommand {
         let (state, node) = (self.cluster.catalog_state(), self.cluster.node());
         // Older nodes would mistake an unauthenticated requester for a node's local user.
-        let is_supported = |who: Principal| who != Principal::Anonymous || state.level() >= Level::NOTED;
+        let is_supported = |who: Principal| who != Principal::Anonymous || state.level() >= Level::ROLE_CHANGES;
         let requester = current_requester().filter(|requester| is_supported(requester.principal()));
         let actor = match requester.as_ref().map(Requester::principal) {
             None => format!("node {node}"),

@@ -128,7 +128,7 @@ impl Cluster {
     pub(crate) fn readable_levels(&self) -> BTreeMap<NodeId, Level> {
         let peers = self.peers.status();
         let connected = peers.iter().filter(|peer| peer.is_connected()).map(|peer| (peer.node, peer.max_level));
-        connected.chain([(self.node(), Level::READ)]).collect()
+        connected.chain([(self.node(), Level::SUPPORTED_MAX)]).collect()
     }
 
     /// Returns all known nodes: those in the catalog, and configured initial nodes that may still register.

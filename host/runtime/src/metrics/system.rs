@@ -82,7 +82,7 @@ impl NodeMetrics {
                 "quorate_upgrade_unfinalized",
                 "1 if the node runs a newer release and the cluster's upgrade to it is not finalized, \
                  otherwise 0.",
-                u64::from(self.views.directory.level() < Level::READ),
+                u64::from(self.views.directory.level() < Level::SUPPORTED_MAX),
             ),
             Family::gauge(
                 "quorate_plugin_instances",

@@ -22,7 +22,7 @@ impl ClusterVersion {
     /// Whether the cluster uses everything that this release supports.
     #[must_use]
     pub fn is_finalized(&self) -> bool {
-        self.level >= Level::READ
+        self.level >= Level::SUPPORTED_MAX
     }
 }
 
@@ -58,7 +58,7 @@ impl Nodes {
         loop {
             self.requests.barrier(GroupId::CATALOG, deadline).await?;
             let catalog = self.cluster.catalog_state();
-            if catalog.level() >= Level::READ {
+            if catalog.level() >= Level::SUPPORTED_MAX {
                 return Ok(catalog.level());
             }
             // The known nodes include every node of `catalog`, which was read earlier.
@@ -69,13 +69,13 @@ impl Nodes {
             }
             let change = raise_level(
                 &catalog,
-                Level::READ,
+                Level::SUPPORTED_MAX,
                 self.cluster.id(),
                 &self.config.cluster,
                 self.config.initial_placement_mode,
             );
             match self.catalog.change(change, deadline).await? {
-                CatalogReply::Level(level) if level >= Level::READ => {
+                CatalogReply::Level(level) if level >= Level::SUPPORTED_MAX => {
                     tracing::info!(%level, "the upgrade is finalized");
                     return Ok(level);
                 }

@@ -24,13 +24,13 @@ impl Nodes {
         if let Some(group) = catalog_if_voter.or_else(|| state.any_group_on(node).map(|group| group.name.clone())) {
             return Err(RequestError::NodeInUse { node, group });
         }
-        if state.level() < Level::NAMED {
+        if state.level() < Level::CLUSTER_ID {
             // The cluster does not wait for a draining node to report its level, so the removal works even if
             // the node is down.
             if record.status != NodeStatus::Draining {
                 self.set_status(node, NodeStatus::Draining, deadline).await?;
             }
-            self.catalog.wait_for_level(Level::NAMED, "node removal", deadline).await?;
+            self.catalog.wait_for_level(Level::CLUSTER_ID, "node removal", deadline).await?;
         }
         match self.catalog.change(Change::RemoveNode { node }, deadline).await? {
             CatalogReply::NodeRemoved(_) => {

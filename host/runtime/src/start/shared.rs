@@ -22,7 +22,7 @@ use quorate_node::placement::Reporter;
 use quorate_storage::{DataDirectory, StorageError};
 use quorate_tls::Certificates;
 use quorate_transport::{Background, PeerIdentity, PeerServer, PeersHandle};
-use quorate_types::Security;
+use quorate_types::SecurityState;
 use std::sync::Arc;
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -51,7 +51,7 @@ pub(super) struct SharedHandles {
     /// The limit on client and peer connections combined.
     pub(super) connections_max: usize,
     /// The authentication mode that is stored in the data directory, if any.
-    pub(super) security: Option<Security>,
+    pub(super) security: Option<SecurityState>,
     pub(super) certificates: Option<Arc<Certificates>>,
     /// Cancelled to stop the node's tasks.
     pub(super) stopping: CancellationToken,

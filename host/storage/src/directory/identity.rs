@@ -12,7 +12,7 @@ use std::{
 };
 
 /// The newest format of the data directory that this release reads. A directory gets it when the cluster is finalized.
-pub const DIRECTORY_FORMAT: u32 = format_at(Level::READ);
+pub const DIRECTORY_FORMAT: u32 = format_at(Level::SUPPORTED_MAX);
 
 /// The format before the first finalization. Format 2 differs only in having no log segments.
 const FORMAT_UNFINALIZED: u32 = 3;

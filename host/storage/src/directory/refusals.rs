@@ -6,7 +6,7 @@ use super::DataDirectory;
 use crate::{StorageError, disk::create_directory};
 use prost::Message;
 use quorate_proto::storage::v1 as wire;
-use quorate_types::{Refusal, TokenId};
+use quorate_types::{LocalAuditRecord, TokenId};
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
@@ -50,7 +50,7 @@ impl DataDirectory {
     ///
     /// # Errors
     /// If the records cannot be written.
-    pub fn append_refusals(&self, category: AuditCategory, refusals: &[Refusal]) -> Result<(), StorageError> {
+    pub fn append_refusals(&self, category: AuditCategory, refusals: &[LocalAuditRecord]) -> Result<(), StorageError> {
         create_directory(&self.path.join(REFUSALS_DIRECTORY))?;
         let [old, current] = self.refusal_files(category);
         let mut bytes = Vec::new();
@@ -71,7 +71,7 @@ impl DataDirectory {
     ///
     /// # Errors
     /// If the files cannot be read.
-    pub fn refusals(&self, category: AuditCategory) -> Result<Vec<Refusal>, StorageError> {
+    pub fn refusals(&self, category: AuditCategory) -> Result<Vec<LocalAuditRecord>, StorageError> {
         let mut refusals = Vec::new();
         for path in self.refusal_files(category) {
             refusals.extend(read(&path)?.0);
@@ -110,7 +110,7 @@ fn append(file: &mut File, write: impl FnOnce(&mut File) -> io::Result<()>) -> i
 }
 
 /// Returns the valid records at the start of a file, and their total length in bytes.
-fn read(path: &Path) -> Result<(Vec<Refusal>, u64), StorageError> {
+fn read(path: &Path) -> Result<(Vec<LocalAuditRecord>, u64), StorageError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((Vec::new(), 0)),
         read => read.map_err(StorageError::io("read", path))?,
@@ -130,16 +130,16 @@ fn read(path: &Path) -> Result<(Vec<Refusal>, u64), StorageError> {
     Ok((refusals, length))
 }
 
-fn to_wire(refusal: &Refusal) -> wire::Refusal {
-    let Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } = refusal.clone();
+fn to_wire(refusal: &LocalAuditRecord) -> wire::Refusal {
+    let LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count } = refusal.clone();
     let token = token.map_or(0, |token| token.0);
     wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count }
 }
 
-fn from_wire(refusal: wire::Refusal) -> Refusal {
+fn from_wire(refusal: wire::Refusal) -> LocalAuditRecord {
     let wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } = refusal;
     let token = (token > 0).then_some(TokenId(token));
-    Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count }
+    LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count }
 }
 
 #[cfg(test)]
@@ -147,14 +147,14 @@ mod tests {
     use super::*;
     use crate::testing::Disk;
 
-    fn refusal(number: u64) -> Refusal {
-        Refusal {
+    fn refusal(number: u64) -> LocalAuditRecord {
+        LocalAuditRecord {
             token: Some(TokenId(number)),
             method: "M".to_owned(),
-            on: "x".repeat(1_000),
+            target: "x".repeat(1_000),
             time_ms: number,
             count: 1,
-            ..Refusal::default()
+            ..LocalAuditRecord::default()
         }
     }
 
@@ -168,7 +168,7 @@ mod tests {
         let directory = disk.open();
         directory.append_refusals(AuditCategory::Authenticated, &[refusal(1)]).unwrap();
         assert_eq!(directory.refusals(AuditCategory::Authenticated).unwrap(), [refusal(1)]);
-        let flood: Vec<Refusal> = (1..=1_000).map(refusal).collect();
+        let flood: Vec<LocalAuditRecord> = (1..=1_000).map(refusal).collect();
         for _ in 0..12 {
             directory.append_refusals(AuditCategory::Unauthenticated, &flood).unwrap();
         }

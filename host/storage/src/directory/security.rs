@@ -3,7 +3,7 @@
 
 use super::DataDirectory;
 use crate::{StorageError, disk::write_file_atomically};
-use quorate_types::Security;
+use quorate_types::SecurityState;
 use std::{fs, io};
 
 const SECURITY_FILE: &str = "security";
@@ -16,17 +16,17 @@ impl DataDirectory {
     ///
     /// # Errors
     /// If the file cannot be read or is invalid.
-    pub fn security(&self) -> Result<Option<Security>, StorageError> {
+    pub fn security(&self) -> Result<Option<SecurityState>, StorageError> {
         let path = self.path.join(SECURITY_FILE);
         let text = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Some(Security::default())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Some(SecurityState::default())),
             read => read.map_err(StorageError::io("read", &path))?,
         };
         if text.trim_end() == UNKNOWN_POLICY {
             return Ok(None);
         }
         let read = text.trim_end().split_once(' ').and_then(|(changes, step)| {
-            Some(Security { changes: changes.parse().ok()?, step: step.parse().ok()? })
+            Some(SecurityState { version: changes.parse().ok()?, step: step.parse().ok()? })
         });
         let reason = "the policy for clients without a token is missing or invalid".to_owned();
         read.map(Some).ok_or(StorageError::DamagedIdentity { path, reason })
@@ -36,9 +36,9 @@ impl DataDirectory {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn save_security(&self, security: Option<Security>) -> Result<(), StorageError> {
+    pub fn save_security(&self, security: Option<SecurityState>) -> Result<(), StorageError> {
         let text = match security {
-            Some(Security { changes: version, step }) => format!("{version} {step}\n"),
+            Some(SecurityState { version, step }) => format!("{version} {step}\n"),
             None => format!("{UNKNOWN_POLICY}\n"),
         };
         write_file_atomically(&self.path.join(SECURITY_FILE), text.as_bytes())

@@ -88,5 +88,5 @@ async fn handshake_reports_the_peer_level() {
     let (peers, _one) = start_peers(config(), &server.address);
     assert_eq!(peers.status()[0].max_level, Level::FIRST, "the level before the first handshake");
     assert!(with_timeout("connected", peers.wait_connected(NODE_2)).await);
-    assert_eq!(peers.status()[0].max_level, Level::READ);
+    assert_eq!(peers.status()[0].max_level, Level::SUPPORTED_MAX);
 }

@@ -56,7 +56,7 @@ impl Simulation {
             return;
         }
         let catalog = self.catalog();
-        let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| catalog.level() >= Level::NOTED)
+        let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| catalog.level() >= Level::ROLE_CHANGES)
         else {
             return;
         };

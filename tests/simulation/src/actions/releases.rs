@@ -14,9 +14,9 @@ const FINALIZED_PER_MILLE: u64 = 15;
 impl Simulation {
     /// Decides which release a node starts with.
     pub(crate) fn choose_release(&mut self, id: NodeId) {
-        if self.nodes[&id].reads < Level::READ {
+        if self.nodes[&id].reads < Level::SUPPORTED_MAX {
             if self.healing || self.random.levels.chance(UPGRADED_PER_MILLE) {
-                self.node(id).reads = Level::READ;
+                self.node(id).reads = Level::SUPPORTED_MAX;
                 self.coverage.nodes_upgraded += 1;
             }
         } else if !self.healing && self.may_roll_back && self.random.settings.chance(ROLLED_BACK_PER_MILLE) {
@@ -38,7 +38,7 @@ impl Simulation {
             self.coverage.finalizations += 1;
             self.change_catalog(raise_level(
                 &catalog,
-                Level::READ,
+                Level::SUPPORTED_MAX,
                 self.nodes[&leader].cluster,
                 "simulated",
                 PlacementMode::Act,

@@ -39,7 +39,7 @@ impl Simulation {
         if now.iter().filter(votes).any(|member| member.node == id) {
             return;
         }
-        self.change_catalog(if catalog.level() < Level::NAMED {
+        self.change_catalog(if catalog.level() < Level::CLUSTER_ID {
             Change::SetNodeStatus { node: id, status: NodeStatus::Draining }
         } else {
             Change::RemoveNode { node: id }

@@ -18,7 +18,7 @@ impl Simulation {
         let node = &self.nodes[&by];
         // The first release does not check its peers' levels. If the node is down, its messages were sent
         // before it crashed.
-        let Some(running) = node.running.as_ref().filter(|_| node.reads >= Level::NAMED) else {
+        let Some(running) = node.running.as_ref().filter(|_| node.reads >= Level::CLUSTER_ID) else {
             return Admission::Accepted;
         };
         let own = node.cluster.map(|id| ClusterIdentity { id, initial_nodes: BTreeMap::new() });
@@ -38,7 +38,7 @@ impl Simulation {
     /// ID, peers treat it as unknown, unless it is in the catalog.
     pub(crate) fn learn_cluster(&mut self, id: NodeId) {
         let node = &self.nodes[&id];
-        if node.cluster.is_some() || node.reads < Level::NAMED || self.known_catalog(id).node(id).is_some() {
+        if node.cluster.is_some() || node.reads < Level::CLUSTER_ID || self.known_catalog(id).node(id).is_some() {
             return;
         }
         let hears = |other: &NodeId| self.network.hears(id, *other) && self.network.hears(*other, id);

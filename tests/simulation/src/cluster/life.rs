@@ -46,7 +46,7 @@ impl Simulation {
                 disk,
                 stalled_until: Duration::ZERO,
                 cluster: None,
-                reads: if is_old { Level::FIRST } else { Level::READ },
+                reads: if is_old { Level::FIRST } else { Level::SUPPORTED_MAX },
                 stored_level: Level::FIRST,
                 snapshot_settings: draw_snapshot_settings(&mut self.random.states),
                 plugins,

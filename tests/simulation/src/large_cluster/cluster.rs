@@ -79,8 +79,8 @@ impl Cluster {
             engine_fingerprint: ENGINE.into(),
             directory: DirectoryId(node.0),
         })?;
-        if self.catalog.level() < Level::READ {
-            self.apply(raise_level(&self.catalog, Level::READ, None, "simulated", PlacementMode::Act))?;
+        if self.catalog.level() < Level::SUPPORTED_MAX {
+            self.apply(raise_level(&self.catalog, Level::SUPPORTED_MAX, None, "simulated", PlacementMode::Act))?;
         }
         let role = if node.0 <= CATALOG_VOTERS { MemberRole::Voter } else { MemberRole::Learner };
         self.catalog_members.push(Member { replica: ReplicaId(node.0), node, role });

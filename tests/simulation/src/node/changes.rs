@@ -17,7 +17,7 @@ impl Simulation {
     pub(super) fn check_changes(&mut self, id: NodeId, group: GroupId, body: &EntryBody) {
         let changes = if group.is_catalog() { changes(body) } else { Vec::new() };
         let needed = match body {
-            EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::NAMED,
+            EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::CLUSTER_ID,
             EntryBody::Order { order: Order::Reconfigure { .. }, .. } => Level::EXECUTION,
             EntryBody::Commands { commands, .. }
                 if commands.iter().any(|command| command.caller().is_some()) =>

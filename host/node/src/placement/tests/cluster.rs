@@ -91,7 +91,7 @@ impl Cluster {
             health_changes: Vec::new(),
         };
         (1..=nodes).for_each(|node| cluster.add_node(node));
-        cluster.apply(raise_level(&cluster.catalog, Level::READ, None, "test", PlacementMode::Advise));
+        cluster.apply(raise_level(&cluster.catalog, Level::SUPPORTED_MAX, None, "test", PlacementMode::Advise));
         cluster.apply(Change::ChangeCatalogVoters { voters: (1..=3).map(NodeId).collect(), changes: 0 });
         cluster.set_mode(PlacementMode::Act);
         cluster.apply(Change::PublishPlugin(PluginToPublish {
