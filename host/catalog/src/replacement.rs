@@ -20,7 +20,7 @@ pub enum ReplacementPlan {
 
 /// Whether the healthy voters form a majority, and at least one of them stores data.
 fn has_healthy_quorum(members: &[Member], is_broken: impl Fn(ReplicaId) -> bool) -> bool {
-    let voters = || members.iter().filter(|member| member.role.votes());
+    let voters = || members.iter().filter(|member| member.role.is_voting());
     let healthy = || voters().filter(|voter| !is_broken(voter.replica));
     healthy().count() * 2 > voters().count() && healthy().any(|voter| voter.role == MemberRole::Voter)
 }
@@ -39,7 +39,7 @@ impl Group {
         let is_in = |members: &[Member]| members.iter().any(|member| member.replica == replica);
         let can_remove = has_healthy_quorum(&self.members, is_broken);
         let votes = |members: &[Member]| {
-            members.iter().any(|member| member.replica == replica && member.role.votes())
+            members.iter().any(|member| member.replica == replica && member.role.is_voting())
         };
         match &self.pending_change {
             None if can_remove => ReplacementPlan::ReplaceMember,

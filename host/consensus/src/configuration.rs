@@ -70,7 +70,7 @@ pub(crate) fn next(
             ));
         }
     }
-    if !members.iter().any(|member| member.role.votes()) {
+    if !members.iter().any(|member| member.role.is_voting()) {
         return Err("the group would have no voters".into());
     }
     if !members.iter().any(|member| member.role == MemberRole::Voter) {
@@ -88,7 +88,7 @@ pub(crate) fn next(
         // A single change needs no joint configuration.
         1 => {}
         _ => {
-            target.outgoing = current.members.iter().filter(|member| member.role.votes()).copied().collect();
+            target.outgoing = current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
         }
     }
     Ok(target)
@@ -193,7 +193,7 @@ fn diff_members(current: &Configuration, next: &Configuration) -> Vec<ConfChange
     for member in &next.members {
         if role(&current.members, member.replica) != Some(member.role) {
             changes.push(match member.role {
-                role if role.votes() => single_change(member.replica, ConfChangeType::AddNode),
+                role if role.is_voting() => single_change(member.replica, ConfChangeType::AddNode),
                 _ => single_change(member.replica, ConfChangeType::AddLearnerNode),
             });
         }

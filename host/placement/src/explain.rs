@@ -191,7 +191,7 @@ fn member_to_move(model: &Model<'_>, targets: &mut Targets, group: usize) -> Opt
 fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> Vec<Problem> {
     let (facts, assignments) = (model.groups[group].facts, model.assignments(group));
     let voters: Vec<_> =
-        assignments.iter().filter(|assignment| assignment.role.votes()).map(|assignment| &*model.nodes[assignment.node].facts).collect();
+        assignments.iter().filter(|assignment| assignment.role.is_voting()).map(|assignment| &*model.nodes[assignment.node].facts).collect();
     // Five voters in three zones must share zones, but still survive the loss of any one zone.
     let is_at_risk = assignments.iter().any(|assignment| spread::voters_in_domain(model, group, *assignment) * 2 >= voters.len());
     let mut problems = Vec::new();

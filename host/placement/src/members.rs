@@ -119,14 +119,14 @@ pub fn members_step(
     }
     let new_members = wanted.iter().filter(|member| !contains_replica(&members, member.replica));
     let new_members: Vec<Member> =
-        new_members.map(|member| Member { role: member.role.before_it_votes(), ..*member }).collect();
+        new_members.map(|member| Member { role: member.role.as_learner(), ..*member }).collect();
     if !new_members.is_empty() {
         return MembersStep::Propose(members.into_iter().chain(new_members).collect());
     }
     let voters: Vec<&MemberFacts> = current
         .iter()
         .filter(|facts| {
-            let votes = |member: &&Member| member.role.votes();
+            let votes = |member: &&Member| member.role.is_voting();
             wanted.iter().filter(votes).any(|member| member.replica == facts.member.replica)
         })
         .collect();
@@ -135,7 +135,7 @@ pub fn members_step(
         chosen.map(|facts| facts.member.node).collect()
     };
     let is_ready = |facts: &MemberFacts| facts.is_live && facts.is_caught_up && !facts.is_apply_lagging;
-    let behind = nodes(&|facts| !(facts.member.role.votes() || is_ready(facts)));
+    let behind = nodes(&|facts| !(facts.member.role.is_voting() || is_ready(facts)));
     if !behind.is_empty() {
         return MembersStep::Wait(MembersWait::CatchUp(behind));
     }

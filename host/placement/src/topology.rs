@@ -47,7 +47,7 @@ impl Peers {
     pub(crate) fn new(role: MemberRole, others: impl IntoIterator<Item = (usize, MemberRole)>) -> Self {
         let mut peers = Self::default();
         for (node, other) in others {
-            if role.votes() && other.votes() && peers.count < PEERS_MAX {
+            if role.is_voting() && other.is_voting() && peers.count < PEERS_MAX {
                 peers.nodes[peers.count] = node;
                 peers.costs[peers.count] = 0x100 + u16::from(!role.is_witness() && !other.is_witness());
                 peers.count += 1;

@@ -23,11 +23,11 @@ pub fn placement_warnings<'a>(
     let mut usable: Vec<_> = nodes.into_iter().filter(is_usable).collect();
     usable.sort_by_key(|node| node.id);
     let voters: Vec<_> =
-        usable.iter().copied().filter(|node| role(node).is_some_and(MemberRole::votes)).collect();
+        usable.iter().copied().filter(|node| role(node).is_some_and(MemberRole::is_voting)).collect();
     let mut problems = spread_warnings(
         &usable,
         &voters,
-        members.iter().filter(|member| member.role.votes()).count(),
+        members.iter().filter(|member| member.role.is_voting()).count(),
         placement,
     );
     let mut unmet = Vec::new();

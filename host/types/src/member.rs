@@ -22,7 +22,7 @@ pub enum MemberRole {
 impl MemberRole {
     /// Returns whether the role counts toward the quorum.
     #[must_use]
-    pub fn votes(self) -> bool {
+    pub fn is_voting(self) -> bool {
         matches!(self, Self::Voter | Self::Witness)
     }
 
@@ -34,7 +34,7 @@ impl MemberRole {
 
     /// Returns the non-voting role in which a replica catches up before it takes this role.
     #[must_use]
-    pub fn before_it_votes(self) -> Self {
+    pub fn as_learner(self) -> Self {
         match self {
             Self::Voter | Self::Learner => Self::Learner,
             Self::Witness | Self::WitnessLearner => Self::WitnessLearner,

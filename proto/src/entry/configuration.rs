@@ -68,13 +68,13 @@ impl Configuration {
 
     /// Returns the voters of the incoming configuration, including witnesses.
     pub fn voters(&self) -> impl Iterator<Item = ReplicaId> {
-        self.members.iter().filter(|member| member.role.votes()).map(|member| member.replica)
+        self.members.iter().filter(|member| member.role.is_voting()).map(|member| member.replica)
     }
 
     /// Returns whether the incoming configuration has a voter on `node`.
     #[must_use]
     pub fn has_voter_on(&self, node: NodeId) -> bool {
-        self.members.iter().any(|member| member.node == node && member.role.votes())
+        self.members.iter().any(|member| member.node == node && member.role.is_voting())
     }
 }
 

@@ -71,7 +71,7 @@ impl CatalogState {
     pub fn desired_catalog_members(&self, current: &[Member]) -> Vec<Member> {
         let CatalogMembers { voters, lost, .. } = self.catalog_members();
         // Initial nodes are members even if they have not registered yet.
-        let initial_voters = current.iter().filter(|member| voters.is_empty() && member.role.votes());
+        let initial_voters = current.iter().filter(|member| voters.is_empty() && member.role.is_voting());
         let initial_voters = initial_voters.map(|member| member.node);
         let voters: BTreeSet<NodeId> = voters.iter().copied().chain(initial_voters).collect();
         let registered = self.nodes().map(|node| node.id).filter(|id| !lost.contains(id));

@@ -279,7 +279,7 @@ impl CatalogState {
 /// Whether an import has its state and all its voters.
 fn is_complete(group: &Group) -> bool {
     let Phase::Importing(import) = &group.phase else { return false };
-    let voters = group.members.iter().filter(|member| member.role.votes()).count();
+    let voters = group.members.iter().filter(|member| member.role.is_voting()).count();
     import.has_state && group.pending_change.is_none() && voters >= import.nodes.len() + import.witnesses.len()
 }
 

@@ -186,7 +186,7 @@ impl CatalogState {
         let mut group = group.clone();
         if self.level >= Level::RELEASE_0_4 && !group.placement.is_pinned {
             // The driver regrows the group. It adds no witnesses, so voters with data take the place of lost ones.
-            let voters = group.desired_members().iter().filter(|member| member.role.votes()).count();
+            let voters = group.desired_members().iter().filter(|member| member.role.is_voting()).count();
             let witnesses = survivors.iter().filter(|member| member.role.is_witness()).count();
             let replicas = u32::try_from(voters.saturating_sub(witnesses)).ok();
             group.placement.replicas = group.placement.replicas.max(replicas);

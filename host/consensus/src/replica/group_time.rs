@@ -127,7 +127,7 @@ impl Replica {
     /// Returns the lower median of the known wall clocks of the group's voters.
     fn median_wall_clock(&self, peers: &Peers) -> Duration {
         let own = Duration::from_millis(self.wall_ms);
-        let voters = self.configuration.members.iter().filter(|member| member.role.votes());
+        let voters = self.configuration.members.iter().filter(|member| member.role.is_voting());
         let readings = voters.filter_map(|voter| match voter.replica == self.replica {
             true => Some(own),
             false => peers.wall_clock(voter.node, self.now),

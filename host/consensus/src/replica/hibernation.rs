@@ -101,7 +101,7 @@ impl Replica {
         Some(HibernatedGroup {
             leader,
             other_nodes: others().map(|member| member.node).collect(),
-            learner_nodes: others().filter(|member| !member.role.votes()).map(|member| member.node).collect(),
+            learner_nodes: others().filter(|member| !member.role.is_voting()).map(|member| member.node).collect(),
             absent_nodes: others().filter(|member| !has_agreed(member)).map(|member| member.node).collect(),
         })
     }

@@ -20,7 +20,7 @@ impl Replica {
         // This replica may have learned of commits in earlier terms before it was elected.
         let is_current_term = || self.raw_node.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw_node.raft.term);
         if committed > before && self.is_leader() && is_current_term() {
-            let incoming = self.configuration.members.iter().filter(|member| member.role.votes());
+            let incoming = self.configuration.members.iter().filter(|member| member.role.is_voting());
             let is_replicated = self.has_majority(incoming, committed)
                 && self.has_majority(self.configuration.outgoing.iter(), committed);
             assert!(is_replicated, "entry {committed} is committed, and no majority has it on disk");

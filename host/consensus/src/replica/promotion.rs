@@ -40,7 +40,7 @@ impl Replica {
         // Replicas that are not members yet become learners first.
         let is_non_member = |member: &&Member| self.configuration.member(member.replica).is_none();
         let learners = next.members.iter().filter(is_non_member);
-        let learners = learners.map(|member| Member { role: member.role.before_it_votes(), ..*member });
+        let learners = learners.map(|member| Member { role: member.role.as_learner(), ..*member });
         let current = self.configuration.members.iter().copied();
         let interim_members: Vec<Member> = current.chain(learners).collect();
         if interim_members.len() > self.configuration.members.len() {

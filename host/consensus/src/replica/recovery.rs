@@ -130,7 +130,7 @@ impl Replica {
             let alive = voters.iter().filter(|member| !member.role.is_witness() && is_alive(member)).count();
             alive > voters.len() / 2 || voters.is_empty()
         };
-        let voters = self.configuration.members.iter().filter(|member| member.role.votes());
+        let voters = self.configuration.members.iter().filter(|member| member.role.is_voting());
         majority(voters.collect()) && majority(self.configuration.outgoing.iter().collect())
     }
 

@@ -17,7 +17,7 @@ impl Replica {
         self.proposals.tick();
         self.apply_lag.tick(ticks, election_ticks(&self.config), self.apply_progress.applied);
         if self.is_leader() {
-            let voters = self.configuration.members.iter().filter(|member| member.role.votes());
+            let voters = self.configuration.members.iter().filter(|member| member.role.is_voting());
             self.proposals.round_trip =
                 peers.round_trips.to_quorum(self.config.node, voters.map(|member| member.node));
         }

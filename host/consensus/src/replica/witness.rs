@@ -163,7 +163,7 @@ impl Replica {
         let log = self.raw_node.store();
         let enough = |configuration: &Configuration| {
             let halves = [&configuration.members, &configuration.outgoing];
-            let halves = halves.into_iter().filter(|half| half.iter().any(|member| member.role.votes()));
+            let halves = halves.into_iter().filter(|half| half.iter().any(|member| member.role.is_voting()));
             halves.map(|half| self.data_quorum_index_of(half)).min().unwrap_or(u64::MAX)
         };
         let current = enough(&self.configuration);
@@ -175,7 +175,7 @@ impl Replica {
     }
 
     fn data_quorum_index_of(&self, members: &[Member]) -> u64 {
-        let voters = members.iter().filter(|member| member.role.votes());
+        let voters = members.iter().filter(|member| member.role.is_voting());
         let (witnesses, data): (Vec<&Member>, Vec<&Member>) =
             voters.partition(|voter| voter.role.is_witness());
         let majority = (witnesses.len() + data.len()) / 2 + 1;

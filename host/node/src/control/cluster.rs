@@ -98,7 +98,7 @@ fn add_configured_voters(
 ) {
     let (configuration, changes) = (&catalog.applied.configuration, view.catalog.catalog_members().changes);
     let is_available = |node: &NodeId| view.catalog.node(*node).is_some() && view.reachable.contains(node);
-    let voters = configuration.members.iter().filter(|member| member.role.votes());
+    let voters = configuration.members.iter().filter(|member| member.role.is_voting());
     let has_grown = identity.configured_nodes.iter().any(|node| !configuration.has_voter_on(*node))
         && voters.map(|member| member.node).all(|node| identity.configured_nodes.contains(&node));
     if changes == 0

@@ -228,6 +228,6 @@ pub fn member_facts(status: &ReplicaStatus, reachable: &BTreeSet<NodeId>, lag_ma
 
 /// Returns whether a majority of voters knows that `index` is committed.
 fn majority_knows_commit(progress: &[MemberProgress], index: u64) -> bool {
-    let voters = || progress.iter().filter(|progress| progress.member.role.votes());
+    let voters = || progress.iter().filter(|progress| progress.member.role.is_voting());
     voters().filter(|progress| progress.committed >= index).count() * 2 > voters().count()
 }

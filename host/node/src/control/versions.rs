@@ -160,7 +160,7 @@ fn nodes_to_wait_for(view: &View<'_>, group: &Group, upgrade: &Upgrade) -> Optio
     if waiting.is_empty() || upgrade.has_succeeded() || planted!(ActivateUnprepared) {
         return None;
     }
-    let voters = || group.members.iter().filter(|member| member.role.votes());
+    let voters = || group.members.iter().filter(|member| member.role.is_voting());
     // A witness has nothing to compile, and counts toward the majority that can make progress.
     let ready = voters().filter(|member| member.role.is_witness() || is_ready(member.node)).count();
     let is_unreachable = |node: &NodeId| !view.reachable.contains(node);

@@ -231,7 +231,7 @@ impl Observations {
             None => ReplicaRunState::Running,
         };
         let is_alive = |member: &&Member| run_state(member) != ReplicaRunState::Failed;
-        let mut voters = members.iter().filter(|member| member.role.votes());
+        let mut voters = members.iter().filter(|member| member.role.is_voting());
         if members.iter().filter(is_alive).all(|member| member.role.is_witness()) {
             HealthIssue::NoReplica
         } else if voters.clone().filter(is_alive).count() * 2 <= voters.clone().count() {

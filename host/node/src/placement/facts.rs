@@ -168,7 +168,7 @@ pub(super) fn registered_facts(node: &Node, health: NodeHealth) -> NodeFacts {
 
 fn catalog_facts(driver: NodeId, view: &DriverView<'_>) -> CatalogFacts {
     let catalog_members = view.catalog.catalog_members();
-    let voter = |member: &Member| member.role.votes().then_some(member.node);
+    let voter = |member: &Member| member.role.is_voting().then_some(member.node);
     let mut voters: Vec<NodeId> = view.catalog_members.iter().filter_map(voter).collect();
     voters.sort_unstable();
     CatalogFacts {

@@ -108,7 +108,7 @@ impl Liveness {
     /// Returns whether a majority of the catalog's voters reports. If not, the driver itself is probably
     /// partitioned.
     pub(super) fn has_quorum(&self, catalog_members: &[Member]) -> bool {
-        let voters = || catalog_members.iter().filter(|member| member.role.votes());
+        let voters = || catalog_members.iter().filter(|member| member.role.is_voting());
         voters().filter(|voter| self.is_live(voter.node)).count() * 2 > voters().count()
     }
 

@@ -223,7 +223,7 @@ impl<'a> Planner<'a> {
         let is_live =
             |node| self.facts.nodes.iter().any(|facts| facts.id == node && facts.health == NodeHealth::Live);
         let members = self.catalog.group(range).into_iter().flat_map(|group| &group.members);
-        let voters = members.filter(|member| member.role.votes());
+        let voters = members.filter(|member| member.role.is_voting());
         voters.clone().filter(|member| is_live(member.node)).count() * 2 > voters.count()
     }
 

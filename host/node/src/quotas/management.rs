@@ -61,7 +61,7 @@ impl<T> ManagementQueue<T> {
         self.now = self.now.max(now);
         self.active_until.retain(|_, until| now < *until);
         self.tenants.retain(|_, (index, waited_at)| {
-            if self.calls.waits(*index) {
+            if self.calls.has_items(*index) {
                 *waited_at = now;
             }
             let is_retained = now < *waited_at + POSITION_RETENTION;

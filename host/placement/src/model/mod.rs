@@ -198,7 +198,7 @@ impl Model<'_> {
         group: usize,
         matches: impl Fn(&NodeFacts, MemberRole) -> bool,
     ) -> usize {
-        let counts = |assignment: &Assignment| assignment.role.votes() && matches(&self.nodes[assignment.node].facts, assignment.role);
+        let counts = |assignment: &Assignment| assignment.role.is_voting() && matches(&self.nodes[assignment.node].facts, assignment.role);
         if !self.groups[group].is_changing {
             return self.assignments(group).iter().filter(|assignment| counts(assignment)).count();
         }

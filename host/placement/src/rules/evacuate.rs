@@ -48,7 +48,7 @@ pub(crate) fn repair(planner: &mut Planner<'_>) {
         // replaced first.
         let is_blocking = |assignment: &Assignment| {
             group.facts.change.is_some()
-                && assignment.role.votes()
+                && assignment.role.is_voting()
                 && group.facts.members.iter().all(|member| member.node != model.id(assignment.node))
         };
         let is_blocked = dead().any(is_blocking);
@@ -114,7 +114,7 @@ pub(crate) fn urgency(model: &Model<'_>, group: usize, assignment: Assignment) -
     let spare_voters = model.count_voters(group, |node, _| node.is_live()).saturating_sub(quorum);
     let copies = model.count_voters(group, |node, role| node.is_live() && role == MemberRole::Voter);
     let is_deleted = model.groups[group].facts.phase == GroupPhase::Deleted;
-    (is_deleted, !assignment.role.votes(), spare_voters, copies, assignment.role.is_witness())
+    (is_deleted, !assignment.role.is_voting(), spare_voters, copies, assignment.role.is_witness())
 }
 
 /// Empties the nodes whose drain an operator requested.

@@ -41,7 +41,7 @@ pub(crate) fn voters_in_domain(model: &Model<'_>, group: usize, assignment: Assi
     model
         .assignments(group)
         .iter()
-        .filter(|other| other.role.votes() && topology.share_domain(assignment.node, other.node))
+        .filter(|other| other.role.is_voting() && topology.share_domain(assignment.node, other.node))
         .count()
 }
 
@@ -85,7 +85,7 @@ fn spread_reason(model: &Model<'_>, tier: &TargetTier) -> String {
     let (group, node) = (tier.replica.group, tier.replica.assignment.node);
     let topology = model.pools.topology(tier.replica.pool);
     let key = topology.differing_key(model.crowding(&tier.replica, node), tier.crowding).unwrap_or_default();
-    let voters: Vec<_> = model.assignments(group).iter().filter(|assignment| assignment.role.votes()).collect();
+    let voters: Vec<_> = model.assignments(group).iter().filter(|assignment| assignment.role.is_voting()).collect();
     let labels = voters.iter().map(|assignment| model.nodes[assignment.node].facts.label(key).unwrap_or("(none)"));
     format!(
         "the {} voters have the {key} labels {}; replacing the one on node {} spreads them better",

@@ -103,7 +103,7 @@ impl Cluster {
     pub(super) fn zone_pairs(&self, members: &[Member]) -> usize {
         let voters = members
             .iter()
-            .filter(|member| member.role.votes())
+            .filter(|member| member.role.is_voting())
             .map(|member| &self.facts.nodes[node_index(member.node.0)]);
         let zones: Vec<_> = voters
             .filter(|node| !node.is_dead() && !node.is_draining())

@@ -67,7 +67,7 @@ fn assert_no_move_remains(cluster: &Cluster, seed: u64) {
         let voters: Vec<_> = group
             .members
             .iter()
-            .filter(|member| member.role.votes())
+            .filter(|member| member.role.is_voting())
             .map(|member| node(member.node))
             .collect();
         if voters.iter().filter(|node| node.is_live()).count() * 2 <= voters.len() {

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::counters::DurationHistogram;
 use quorate_consensus::{GroupInput, Input};
-use quorate_types::shares::SharedRoom;
+use quorate_types::shares::SharedCapacity;
 use std::{
     collections::BTreeMap,
     mem,
@@ -37,7 +37,7 @@ struct QueueState {
     calls: Vec<RaftWorkerCall>,
     requests: usize,
     /// The number of requests that each tenant has added since the queue became half full.
-    shares: SharedRoom,
+    shares: SharedCapacity,
     keep_alives: usize,
     /// When the oldest queued request arrived.
     first_request_at: Option<Instant>,
@@ -63,13 +63,13 @@ impl RaftWorkerQueue {
     pub(super) fn push_request(&self, tenant: &str, input: Input, requests_max: usize) -> Result<(), InboxError> {
         let (count, half) = (request_count(&input), requests_max / 2);
         let mut state = self.lock_if_running()?;
-        if state.requests >= requests_max && !state.shares.is_below_its_part(tenant, half) {
+        if state.requests >= requests_max && !state.shares.is_below_fair_share(tenant, half) {
             return Err(InboxError::Full);
         }
         state.requests += count;
         // Per-tenant accounting starts only when the queue is more than half full.
         if state.requests > half {
-            state.shares.take(tenant, count);
+            state.shares.acquire(tenant, count);
         }
         self.admit(state, input);
         Ok(())

@@ -27,7 +27,7 @@ impl Members {
         let before: BTreeSet<NodeId> = state
             .desired_catalog_members(&current.members)
             .iter()
-            .filter(|member| member.role.votes())
+            .filter(|member| member.role.is_voting())
             .map(|member| member.node)
             .collect();
         let after = edit_voters(&before, edit)?;

@@ -58,7 +58,7 @@ impl Members {
     fn voters_after(&self, change: &Change) -> Option<BTreeSet<NodeId>> {
         let command = self.catalog.command_for(change.clone());
         let Ok(CatalogReply::Group(group)) = self.catalog.dry_run(&command) else { return None };
-        let voters = group.desired_members().iter().filter(|member| member.role.votes());
+        let voters = group.desired_members().iter().filter(|member| member.role.is_voting());
         Some(voters.map(|member| member.node).collect())
     }
 

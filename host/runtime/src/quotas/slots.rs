@@ -1,7 +1,7 @@
 //! Limits the per-node resources that tenants may hold indefinitely, such as watches and connections.
 
 use crate::RequestError;
-use quorate_types::shares::SharedRoom;
+use quorate_types::shares::SharedCapacity;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -18,7 +18,7 @@ pub(super) struct SlotPool {
     /// The name of the pool, for the error when it is exhausted.
     name: &'static str,
     max: AtomicUsize,
-    usage: Mutex<SharedRoom>,
+    usage: Mutex<SharedCapacity>,
 }
 
 impl SlotPool {
@@ -31,7 +31,7 @@ impl SlotPool {
         self.max.store(max, Ordering::Relaxed);
     }
 
-    fn usage(&self) -> MutexGuard<'_, SharedRoom> {
+    fn usage(&self) -> MutexGuard<'_, SharedCapacity> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -49,30 +49,30 @@ impl SlotPool {
         quota: Option<u64>,
     ) -> Result<SlotGuard, RequestError> {
         let mut usage = self.usage();
-        if let Some(max) = quota.filter(|max| to_u64(usage.taken_by(key)) >= *max) {
+        if let Some(max) = quota.filter(|max| to_u64(usage.used_by(key)) >= *max) {
             let quota_name = self.quota_name;
             let why =
                 format!("tenant {tenant} has reached its per-node quota of {max} for {quota_name} on this node");
             return Err(RequestError::QuotaExceeded { quota: quota_name.to_owned(), max: Some(max), why });
         }
         let max = self.max.load(Ordering::Relaxed);
-        if usage.taken() >= max && !usage.is_below_its_part(key, max) {
+        if usage.used() >= max && !usage.is_below_fair_share(key, max) {
             return Err(RequestError::Overloaded { queue: self.name });
         }
-        usage.take(key, 1);
-        let ordinal = usage.taken_by(key);
+        usage.acquire(key, 1);
+        let ordinal = usage.used_by(key);
         drop(usage);
         Ok(SlotGuard { pool: self.clone(), tenant: key.to_owned(), ordinal })
     }
 
     /// Returns the number of slots that a tenant holds.
     pub(super) fn held_by(&self, tenant: &str) -> u64 {
-        to_u64(self.usage().taken_by(tenant))
+        to_u64(self.usage().used_by(tenant))
     }
 
     /// Returns the number of slots that all tenants hold.
     pub(super) fn total_held(&self) -> usize {
-        self.usage().taken()
+        self.usage().used()
     }
 
     /// Sets the tenants' weights; unlisted tenants get the default.
@@ -96,7 +96,7 @@ pub struct SlotGuard {
 
 impl Drop for SlotGuard {
     fn drop(&mut self) {
-        self.pool.usage().give_back(&self.tenant, 1);
+        self.pool.usage().release(&self.tenant, 1);
     }
 }
 

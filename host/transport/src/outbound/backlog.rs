@@ -24,7 +24,7 @@ impl FairBacklog {
 
     /// Returns whether `group` has a queued message.
     pub(super) fn has_messages(&self, group: u64) -> bool {
-        self.group_indexes.get(&group).is_some_and(|index| self.queue.waits(*index))
+        self.group_indexes.get(&group).is_some_and(|index| self.queue.has_items(*index))
     }
 
     pub(super) fn push(&mut self, message: RaftMessage, bytes: usize) {

@@ -24,10 +24,10 @@ pub(crate) const VOTERS_MIN: usize = 3;
 /// Returns whether the group stays available and loses no data without `replica`. Data would be lost if
 /// `replica` and the witnesses alone can form a quorum.
 pub(super) fn can_spare(members: &[Member], replica: ReplicaId) -> bool {
-    let voters = members.iter().filter(|member| member.role.votes()).count();
+    let voters = members.iter().filter(|member| member.role.is_voting()).count();
     let witnesses = members.iter().filter(|member| member.role == MemberRole::Witness).count();
     let Some(member) = members.iter().find(|member| member.replica == replica) else { return false };
-    let others = voters - usize::from(member.role.votes());
+    let others = voters - usize::from(member.role.is_voting());
     let is_alone = voters / 2 < witnesses + usize::from(member.role == MemberRole::Voter);
     others * 2 > voters && !is_alone
 }
@@ -106,7 +106,7 @@ impl Simulation {
         }
         let is_member = |member: &Member| wanted.members.iter().any(|known| known.replica == member.replica);
         let votes =
-            |member: &Member| current.member(member.replica).is_some_and(|member| member.role.votes());
+            |member: &Member| current.member(member.replica).is_some_and(|member| member.role.is_voting());
         let newcomers = wanted.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
         let newcomers: Vec<Member> =
             newcomers.filter(|member| can_spare(wanted.desired_members(), member.replica)).copied().collect();
@@ -223,7 +223,7 @@ impl Simulation {
         let members = current.members.iter().copied();
         let (lost, survivors): (Vec<Member>, Vec<Member>) =
             members.partition(|member| self.has_stopped(member.node, group, member.replica));
-        let votes = |members: &[Member]| members.iter().filter(|member| member.role.votes()).count();
+        let votes = |members: &[Member]| members.iter().filter(|member| member.role.is_voting()).count();
         let has_data = survivors.iter().any(|member| !member.role.is_witness());
         if votes(&survivors) > votes(&current.members) / 2 || !has_data {
             return;

@@ -172,7 +172,7 @@ impl Simulation {
     /// Returns whether a majority of the voters has durably committed the configuration `current`. Until
     /// then, the vote of a removed replica may still be needed.
     fn is_known_to_most(&self, group: GroupId, current: &Configuration) -> bool {
-        let voters: Vec<_> = current.members.iter().filter(|member| member.role.votes()).collect();
+        let voters: Vec<_> = current.members.iter().filter(|member| member.role.is_voting()).collect();
         let knows = |member: &&&Member| self.knows(member, group, current);
         voters.iter().filter(knows).count() > voters.len() / 2
     }

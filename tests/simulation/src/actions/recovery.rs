@@ -86,7 +86,7 @@ impl Simulation {
         let is_free = is_settled && self.disaster.is_none() && !self.is_hurt(group);
         let Some(current) = current.filter(|_| is_free) else { return };
         let mut voters: Vec<Member> =
-            current.members.iter().filter(|member| member.role.votes()).copied().collect();
+            current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
         let able = |member: &&Member| member.role == MemberRole::Voter && self.knows(member, group, &current);
         let able: Vec<Member> = voters.iter().filter(able).copied().collect();
         let Some(first) = self.random.upsets.pick(&able) else { return };
@@ -105,7 +105,7 @@ impl Simulation {
         if survivors.len() > half {
             return;
         }
-        for learner in current.members.iter().filter(|member| !member.role.votes()) {
+        for learner in current.members.iter().filter(|member| !member.role.is_voting()) {
             let spared = self.random.upsets.chance(500);
             if spared && self.knows(learner, group, &current) {
                 survivors.push(*learner);
@@ -114,7 +114,7 @@ impl Simulation {
         let comes_back = self.random.upsets.chance(500).then(|| self.random.upsets.pick(&lost)).flatten();
         // A returning replica with an outdated configuration could consider itself a quorum.
         let comes_back = comes_back.filter(|back| {
-            current.voters().count() > 2 && back.role.votes() && self.knows(back, group, &current)
+            current.voters().count() > 2 && back.role.is_voting() && self.knows(back, group, &current)
         });
         let down: BTreeSet<NodeId> = lost.iter().map(|member| member.node).collect();
         if !self.catalog_serves_without(&down) || !self.survivors_have_plugin(group, &survivors, &down) {
@@ -152,7 +152,7 @@ impl Simulation {
         let voters: Vec<NodeId> = committed.map_or_else(
             || self.plan.founder_ids().collect(),
             |current| {
-                let voters = current.members.iter().filter(|member| member.role.votes());
+                let voters = current.members.iter().filter(|member| member.role.is_voting());
                 voters.map(|member| member.node).collect()
             },
         );

@@ -28,7 +28,7 @@ impl Simulation {
             || self.plan.founder_ids().map(founder).collect(),
             |now| now.members.into_iter().chain(now.outgoing).collect::<Vec<Member>>(),
         );
-        let votes = |member: &&Member| member.role.votes();
+        let votes = |member: &&Member| member.role.is_voting();
         let wanted = catalog.desired_catalog_members(&now);
         let voters: BTreeSet<NodeId> = wanted.iter().filter(votes).map(|member| member.node).collect();
         if voters.contains(&id) {

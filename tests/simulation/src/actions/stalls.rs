@@ -61,7 +61,7 @@ impl Simulation {
         let Some(local) = self.local(leader, group) else { return false };
         let configuration = local.applied().configuration.clone();
         let clocks = self.running(leader).map(|running| running.clocks.clone()).unwrap_or_default();
-        let voters = configuration.members.iter().filter(|member| member.role.votes()).count();
+        let voters = configuration.members.iter().filter(|member| member.role.is_voting()).count();
         let may_lead = configuration.members.iter().any(|member| {
             member.role == MemberRole::Voter
                 && member.node != leader

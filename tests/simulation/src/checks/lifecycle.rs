@@ -121,7 +121,7 @@ impl Simulation {
             .and_then(|checks| Some((checks.reference.start()?, checks.requested_voters)));
         let (start, requested) =
             known.ok_or_else(|| (Invariant::WholeGroup, "it has no state".to_owned()))?;
-        let voters = group.members.iter().filter(|member| member.role.votes()).count();
+        let voters = group.members.iter().filter(|member| member.role.is_voting()).count();
         if voters < requested {
             return Err((Invariant::WholeGroup, format!("it has {voters} of {requested} voters")));
         }

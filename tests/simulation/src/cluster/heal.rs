@@ -230,7 +230,7 @@ impl Simulation {
             None => self.catalog().group(group)?.members.clone(),
         };
         // Two voters cannot determine which of their clocks is wrong.
-        if members.iter().filter(|member| member.role.votes()).count() < 3 {
+        if members.iter().filter(|member| member.role.is_voting()).count() < 3 {
             return None;
         }
         let voters = members.iter().filter(|member| member.role == MemberRole::Voter);

@@ -17,7 +17,7 @@ impl Simulation {
             }
             _ => return,
         };
-        let voters = || known.members.iter().filter(|member| member.role.votes());
+        let voters = || known.members.iter().filter(|member| member.role.is_voting());
         let is_ready = |member: &&Member| {
             member.role.is_witness() || self.nodes[&member.node].has_compiled.contains(&plugin)
         };
@@ -36,7 +36,7 @@ impl Simulation {
         for member in members.iter().filter(|member| member.role == MemberRole::Voter) {
             let now = status.configuration.member(member.replica);
             let disk = &self.nodes[&member.node].disk;
-            if now.is_some_and(|now| now.role.votes()) || disk.has_lost(group, member.replica) {
+            if now.is_some_and(|now| now.role.is_voting()) || disk.has_lost(group, member.replica) {
                 continue;
             }
             let log = disk.log(group).map(|log| lock(log)).filter(|log| log.replica == member.replica);
@@ -56,7 +56,7 @@ impl Simulation {
     pub(super) fn check_completion(&mut self, id: NodeId, group: GroupId) {
         let Some(current) = self.status(id, group).map(|status| status.configuration) else { return };
         let voters: Vec<Member> =
-            current.members.iter().filter(|member| member.role.votes()).copied().collect();
+            current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
         let knowing = voters.iter().filter(|voter| self.knows(voter, group, &current)).count();
         if knowing * 2 <= voters.len() {
             let what = format!("group {group}: {knowing} of {} voters know that they are", voters.len());

@@ -369,7 +369,7 @@ impl Simulation {
                 self.checks.undecided(group);
                 let voters = self.local(id, group).map_or(0, |local| {
                     let members = &local.applied().configuration.members;
-                    members.iter().filter(|member| member.role.votes() && !member.role.is_witness()).count()
+                    members.iter().filter(|member| member.role.is_voting() && !member.role.is_witness()).count()
                 });
                 if voters >= crate::actions::VOTERS_MIN {
                     // Only one replica is corrupted at a time, so the others must agree.

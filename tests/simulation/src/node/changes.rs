@@ -71,7 +71,7 @@ impl Simulation {
         }
         let now = self.checks.configuration(GroupId::CATALOG);
         let mut members = now.into_iter().flat_map(|now| now.members.iter().chain(&now.outgoing));
-        if members.any(|member| member.node == node && member.role.votes()) {
+        if members.any(|member| member.node == node && member.role.is_voting()) {
             self.checks
                 .violate(Invariant::Removed, format!("node {node} is removed, and votes in the catalog"));
         }

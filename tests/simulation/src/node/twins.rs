@@ -63,7 +63,7 @@ impl Simulation {
             let start = RaftState { applied, ..lock(&log).load(group, applied, None) };
             let term = start.hard_state.term.max(status.last.term);
             let others = status.configuration.members.iter().filter(|member| member.node != id);
-            let voters: Vec<Member> = others.filter(|member| member.role.votes()).copied().collect();
+            let voters: Vec<Member> = others.filter(|member| member.role.is_voting()).copied().collect();
             let said = |from: &Member, kind: RaftMessageType, term: u64| {
                 let mut message = RaftMessage {
                     group: group.0,

@@ -135,7 +135,7 @@ impl Simulation {
 /// Whether two voters of an unpinned group share a zone, although an open node in an unused zone could take one.
 fn can_use_another_zone(catalog: &CatalogState, group: &Group) -> bool {
     let zone = |id: NodeId| catalog.node(id)?.labels().get("zone").map(str::to_owned);
-    let voters = || group.members.iter().filter(|member| member.role.votes());
+    let voters = || group.members.iter().filter(|member| member.role.is_voting());
     let Some(used) = voters().map(|voter| zone(voter.node)).collect::<Option<BTreeSet<_>>>() else {
         return false;
     };

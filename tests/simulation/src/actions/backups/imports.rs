@@ -182,7 +182,7 @@ impl Simulation {
         let replaces = group.origin.as_ref().and_then(|origin| origin.replaces);
         let is_name_taken =
             catalog.group_named(&group.name.base()).is_some_and(|holder| Some(holder.id) != replaces);
-        let voters = group.desired_members().iter().filter(|member| member.role.votes()).count();
+        let voters = group.desired_members().iter().filter(|member| member.role.is_voting()).count();
         !is_name_taken && voters >= import.voters
     }
 }
