@@ -196,7 +196,7 @@ impl Client {
     /// ```
     #[must_use]
     pub fn in_trace(&self, traceparent: &str, tracestate: &str) -> Self {
-        Self { trace: TraceContext::read(traceparent, tracestate), ..self.clone() }
+        Self { trace: TraceContext::parse(traceparent, tracestate), ..self.clone() }
     }
 
     pub(crate) fn trace(&self) -> Option<&TraceContext> {

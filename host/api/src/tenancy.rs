@@ -6,7 +6,7 @@ use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::{NodeHandle, RequestError, AnonymousClient, TokenSpec};
 use quorate_tls::TlsSettings;
-use quorate_types::{PerNode, Rates, LocalAuditRecord, SecurityStep, TenantName, TenantShare, TokenId};
+use quorate_types::{PerNodeResources, Rates, LocalAuditRecord, SecurityStep, TenantName, TenantShare, TokenId};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
 /// The valid range of a tenant's weight.
@@ -100,9 +100,9 @@ pub(super) fn tenant(
         commands_per_second: share.map(|share| share.used.commands),
         fuel_per_second: share.map(|share| share.used.fuel),
         stored_bytes: share.map(|share| share.stored.measured),
-        watches: share.map(|share| share.held.watches),
-        connections: share.map(|share| share.held.connections),
-        plugin_memory_bytes: share.map(|share| share.held.memory_bytes),
+        watches: share.map(|share| share.peak_resources.watches),
+        connections: share.map(|share| share.peak_resources.connections),
+        plugin_memory_bytes: share.map(|share| share.peak_resources.memory_bytes),
     }
 }
 
@@ -137,7 +137,7 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
         stored_bytes_max: quotas.stored_bytes_max,
         rates_max,
         weight: quotas.weight,
-        per_node_max: PerNode {
+        per_node_max: PerNodeResources {
             watches: quotas.watches_max,
             connections: quotas.connections_max,
             memory_bytes: quotas.plugin_memory_bytes_max,

@@ -9,13 +9,13 @@ use tonic::{
 /// Returns the trace context in the metadata of a gRPC call, if it has a valid one.
 pub(super) fn from_metadata(metadata: &MetadataMap) -> Option<TraceContext> {
     let value = |name: &'static str| metadata.get(name).and_then(|value| value.to_str().ok());
-    TraceContext::read(value(TRACEPARENT)?, value(TRACESTATE).unwrap_or_default())
+    TraceContext::parse(value(TRACEPARENT)?, value(TRACESTATE).unwrap_or_default())
 }
 
 /// Returns the trace context in the headers of an HTTP request, if it has a valid one.
 pub(super) fn from_headers(headers: &HeaderMap) -> Option<TraceContext> {
     let value = |name: &'static str| headers.get(name).and_then(|value| value.to_str().ok());
-    TraceContext::read(value(TRACEPARENT)?, value(TRACESTATE).unwrap_or_default())
+    TraceContext::parse(value(TRACEPARENT)?, value(TRACESTATE).unwrap_or_default())
 }
 
 /// Replaces the trace headers of a request with `context`.

@@ -116,7 +116,7 @@ pub fn place_witnesses(
 }
 
 fn is_preferred(candidate: &Candidate, requirements: Requirements<'_>) -> bool {
-    requirements.placement.lead.as_ref().is_some_and(|label| candidate.node.has_label(label))
+    requirements.placement.leader_label.as_ref().is_some_and(|label| candidate.node.has_label(label))
 }
 
 fn choose<'a>(

@@ -199,7 +199,7 @@ fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> 
     {
         problems = shared_domains(&voters, &spread_keys(&facts.placement));
     }
-    let Some(label) = facts.placement.lead.clone() else { return problems };
+    let Some(label) = facts.placement.leader_label.clone() else { return problems };
     let Some(leader) = model.groups[group].leader.filter(|leader| !model.is_preferred(group, *leader)) else {
         return problems;
     };

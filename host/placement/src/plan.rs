@@ -111,7 +111,7 @@ impl<'a> Planner<'a> {
         let group = &mut self.model.groups[group];
         (group.is_decided, group.is_movable) = (true, false);
         let (group, membership_changes) = (group.facts.id, group.facts.changes);
-        self.plan.decisions.push(PlacementDecision { group, changes: membership_changes, action, rule, reason });
+        self.plan.decisions.push(PlacementDecision { group, membership_changes, action, rule, reason });
     }
 
     pub(crate) fn start_move(&mut self, replica: &Replica, to: usize, rule: PlacementRule, reason: String) {

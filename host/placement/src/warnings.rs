@@ -34,7 +34,7 @@ pub fn placement_warnings<'a>(
     if placement.spread.is_some() {
         unmet = shared_domains(&voters, &spread_keys(placement));
     }
-    if let Some(label) = &placement.lead {
+    if let Some(label) = &placement.leader_label {
         let labelled: Vec<_> =
             usable.iter().filter(|node| node.has_label(label)).map(|node| role(node)).collect();
         if labelled.is_empty() {

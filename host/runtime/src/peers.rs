@@ -26,7 +26,7 @@ use quorate_transport::{
 };
 use quorate_types::{
     RegistrationStatus, Admission, Attestation, Handshake, GroupId, DiscoveryReply, NodeId, NodeReport, PluginDigest,
-    ReplicaId, Survey, TenantShares, TenantUses,
+    ReplicaId, Survey, TenantShares, UsageByTenant,
 };
 use std::{
     sync::{Arc, OnceLock, Weak},
@@ -272,7 +272,7 @@ impl PeerInbound for InboundHandle {
         }
     }
 
-    fn share_quotas(&self, from: NodeId, usage: Option<TenantUses>) -> Option<TenantShares> {
+    fn share_quotas(&self, from: NodeId, usage: Option<UsageByTenant>) -> Option<TenantShares> {
         self.receiver()?.quotas.shares_for_node(from, usage)
     }
 

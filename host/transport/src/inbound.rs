@@ -7,7 +7,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_proto::peer::v1::{RaftMessage, RangeReply, RangeRequest};
 use quorate_types::{
-    Admission, Attestation, Handshake, DiscoveryReply, NodeId, NodeReport, PluginDigest, Survey, TenantShares, TenantUses,
+    Admission, Attestation, Handshake, DiscoveryReply, NodeId, NodeReport, PluginDigest, Survey, TenantShares, UsageByTenant,
 };
 
 /// A plugin that a peer has pushed. Its bytes have been verified against the digest.
@@ -139,7 +139,7 @@ pub trait PeerInbound: Send + Sync + 'static {
 
     /// Records the tenants' usage on node `from`, if given, and returns their quota shares for that node.
     /// Returns `None` if this node is not the catalog leader. Must not block.
-    fn share_quotas(&self, from: NodeId, usage: Option<TenantUses>) -> Option<TenantShares> {
+    fn share_quotas(&self, from: NodeId, usage: Option<UsageByTenant>) -> Option<TenantShares> {
         let _ = (from, usage);
         None
     }

@@ -7,8 +7,8 @@ use crate::{
 };
 use quorate_proto::peer::v1::{self, ShareQuotasReply, ShareQuotasRequest};
 use quorate_types::{
-    NodeId, PerNode, RateUse, Rates, StoredBytes, TenantName, TenantShare, TenantShares, TenantUse,
-    TenantUses,
+    NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, TenantShares, TenantUsage,
+    UsageByTenant,
 };
 use std::{sync::PoisonError, time::Duration};
 
@@ -21,7 +21,7 @@ impl PeersHandle {
     pub async fn share_quotas(
         &self,
         node: NodeId,
-        usage: Option<&TenantUses>,
+        usage: Option<&UsageByTenant>,
         timeout: Duration,
     ) -> Result<TenantShares, CallError> {
         let target = self.inner.target(node)?;
@@ -65,14 +65,14 @@ impl PeersInner {
     }
 }
 
-fn encode_usage(tenant: &str, TenantUse { rates, stored, held: resources }: &TenantUse) -> v1::TenantUse {
-    let rate = |rate: RateUse| Some(v1::RateUse { used: rate.used, is_short: rate.is_short });
+fn encode_usage(tenant: &str, TenantUsage { rates, stored, resources }: &TenantUsage) -> v1::TenantUse {
+    let rate = |rate: RateUsage| Some(v1::RateUse { used: rate.used, is_short: rate.was_limited });
     v1::TenantUse {
         tenant: tenant.to_owned(),
         commands: rate(rates.commands),
         fuel: rate(rates.fuel),
         stored_bytes: stored.measured,
-        bytes_since: stored.since,
+        bytes_since: stored.since_measured,
         watches: resources.watches,
         connections: resources.connections,
         plugin_memory_bytes: resources.memory_bytes,
@@ -81,20 +81,20 @@ fn encode_usage(tenant: &str, TenantUse { rates, stored, held: resources }: &Ten
 
 /// Decodes the usage that a node reports, skipping invalid tenant names. Returns `None` if the request is
 /// only a query.
-pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<TenantUses> {
+pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<UsageByTenant> {
     let rate = |rate: Option<v1::RateUse>| {
         let v1::RateUse { used, is_short: was_limited } = rate.unwrap_or_default();
-        RateUse { used, is_short: was_limited }
+        RateUsage { used, was_limited }
     };
     let usage = request.uses.into_iter().filter_map(|usage| {
         let rates = Rates { commands: rate(usage.commands), fuel: rate(usage.fuel) };
-        let stored = StoredBytes { measured: usage.stored_bytes, since: usage.bytes_since };
-        let resources = PerNode {
+        let stored = StoredBytes { measured: usage.stored_bytes, since_measured: usage.bytes_since };
+        let resources = PerNodeResources {
             watches: usage.watches,
             connections: usage.connections,
             memory_bytes: usage.plugin_memory_bytes,
         };
-        Some((usage.tenant.parse().ok()?, TenantUse { rates, stored, held: resources }))
+        Some((usage.tenant.parse().ok()?, TenantUsage { rates, stored, resources }))
     });
     (!request.is_question).then(|| usage.collect())
 }
@@ -104,13 +104,13 @@ pub(crate) fn encode_shares(shares: TenantShares) -> ShareQuotasReply {
         tenant: tenant.to_string(),
         commands: share.used.commands,
         fuel: share.used.fuel,
-        commands_part: share.parts.commands,
-        fuel_part: share.parts.fuel,
+        commands_part: share.local_shares.commands,
+        fuel_part: share.local_shares.fuel,
         stored_bytes: share.stored.measured,
-        bytes_since: share.stored.since,
-        watches: share.held.watches,
-        connections: share.held.connections,
-        plugin_memory_bytes: share.held.memory_bytes,
+        bytes_since: share.stored.since_measured,
+        watches: share.peak_resources.watches,
+        connections: share.peak_resources.connections,
+        plugin_memory_bytes: share.peak_resources.memory_bytes,
     };
     ShareQuotasReply { shares: shares.into_iter().map(share).collect() }
 }
@@ -119,13 +119,13 @@ fn decode_shares(reply: ShareQuotasReply) -> TenantShares {
     let shares = reply.shares.into_iter().filter_map(|share| {
         let used = Rates { commands: share.commands, fuel: share.fuel };
         let local_shares = Rates { commands: share.commands_part, fuel: share.fuel_part };
-        let stored = StoredBytes { measured: share.stored_bytes, since: share.bytes_since };
-        let peak_resources = PerNode {
+        let stored = StoredBytes { measured: share.stored_bytes, since_measured: share.bytes_since };
+        let peak_resources = PerNodeResources {
             watches: share.watches,
             connections: share.connections,
             memory_bytes: share.plugin_memory_bytes,
         };
-        Some((share.tenant.parse().ok()?, TenantShare { used, stored, held: peak_resources, parts: local_shares }))
+        Some((share.tenant.parse().ok()?, TenantShare { used, stored, peak_resources, local_shares }))
     });
     shares.collect()
 }
@@ -137,10 +137,10 @@ mod tests {
     #[test]
     fn usage_and_shares_round_trip() {
         let acme = || "acme".parse().expect("a name");
-        let stored = StoredBytes { measured: 5, since: 6 };
-        let rates = Rates { commands: RateUse { used: 7, is_short: true }, fuel: RateUse::default() };
-        let held = PerNode { watches: 3, connections: 4, memory_bytes: 5 };
-        let expected = TenantUse { rates, stored, held };
+        let stored = StoredBytes { measured: 5, since_measured: 6 };
+        let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, fuel: RateUsage::default() };
+        let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
+        let expected = TenantUsage { rates, stored, resources: held };
         let request = ShareQuotasRequest {
             uses: vec![encode_usage("acme", &expected), encode_usage("-", &expected)],
             ..ShareQuotasRequest::default()
@@ -151,8 +151,8 @@ mod tests {
         let share = TenantShare {
             used: Rates { commands: 9, fuel: 1 },
             stored,
-            held,
-            parts: Rates { commands: Some(0), fuel: None },
+            peak_resources: held,
+            local_shares: Rates { commands: Some(0), fuel: None },
         };
         let expected: TenantShares = [(acme(), share)].into();
         assert_eq!(decode_shares(encode_shares(expected.clone())), expected);

@@ -81,4 +81,4 @@ pub use session::{SessionId, SessionIdError};
 pub use settings::{GroupSettings, SettingsEdit, UnknownLimit};
 pub use token::{Secret, SecretDigest, TokenError, TokenText, mask_tokens};
 pub use trace::{TRACEPARENT, TRACESTATE, TraceContext};
-pub use usage::{PerNode, RateUse, Rates, StoredBytes, TenantShare, TenantShares, TenantUse, TenantUses};
+pub use usage::{PerNodeResources, RateUsage, Rates, StoredBytes, TenantShare, TenantShares, TenantUsage, UsageByTenant};

@@ -73,7 +73,7 @@ pub struct GroupPlacement {
     /// The labels over which voters are spread, the widest failure domain first. `None` means `zone`, then `rack`.
     pub spread: Option<Vec<LabelKey>>,
     /// The label that the leader's node should have.
-    pub lead: Option<Label>,
+    pub leader_label: Option<Label>,
     /// An operator chose the nodes, so replicas move only for repair or a drain.
     pub is_pinned: bool,
     /// The number of voting data replicas that the driver maintains. `None` keeps the current number.
@@ -177,7 +177,7 @@ pub struct PlacementDecision {
     pub group: GroupId,
     /// The number of membership changes that the group had when the driver planned. The catalog rejects the decision
     /// if there have been more.
-    pub changes: u64,
+    pub membership_changes: u64,
     pub action: PlacementAction,
     pub rule: PlacementRule,
     /// A sentence with the measurements that triggered the rule. It names no other group.

@@ -97,7 +97,7 @@ pub struct GroupPlacementEdit {
     /// An empty list disables spreading.
     pub spread: Option<Vec<LabelKey>>,
     /// `Some(None)` removes the preference.
-    pub lead: Option<Option<Label>>,
+    pub leader_label: Option<Option<Label>>,
     pub is_pinned: Option<bool>,
     pub replicas: Option<u32>,
 }
@@ -107,7 +107,7 @@ impl GroupPlacementEdit {
     pub fn applied_to(&self, before: &GroupPlacement) -> Result<GroupPlacement, InvalidPlacement> {
         let after = GroupPlacement {
             spread: self.spread.as_ref().or(before.spread.as_ref()).cloned(),
-            lead: self.lead.as_ref().unwrap_or(&before.lead).clone(),
+            leader_label: self.leader_label.as_ref().unwrap_or(&before.leader_label).clone(),
             is_pinned: self.is_pinned.unwrap_or(before.is_pinned),
             replicas: self.replicas.or(before.replicas),
         };
@@ -122,7 +122,7 @@ impl fmt::Display for GroupPlacementEdit {
             [] => "no spread".to_owned(),
             _ => format!("spread {}", keys.iter().map(LabelKey::as_str).collect::<Vec<_>>().join(",")),
         });
-        let lead = self.lead.as_ref().map(|lead| match lead {
+        let lead = self.leader_label.as_ref().map(|lead| match lead {
             Some(label) => format!("lead {label}"),
             None => "no leader preference".to_owned(),
         });

@@ -20,7 +20,7 @@ pub const PERCENT: RangeInclusive<u64> = 1..=100;
 /// The duration of a pause.
 pub const PAUSE_MS: RangeInclusive<u64> = 1..=7 * DAY_MS;
 /// The limit on concurrent moves from a draining node.
-pub const DRAIN_AT_ONCE: RangeInclusive<u64> = 1..=64;
+pub const DRAIN_CONCURRENCY: RangeInclusive<u64> = 1..=64;
 /// The number of label keys over which a group can be spread.
 pub const SPREAD_KEYS_MAX: usize = 4;
 

@@ -14,7 +14,7 @@ pub struct Rates<T> {
 
 /// One value for each resource that a tenant holds on a node for an indefinite time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PerNode<T> {
+pub struct PerNodeResources<T> {
     /// Open watches of the tenant's groups.
     pub watches: T,
     /// Connections that use the tenant's tokens.
@@ -25,11 +25,11 @@ pub struct PerNode<T> {
 
 /// A tenant's usage of one rate-limited resource on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RateUse {
+pub struct RateUsage {
     /// The usage per second.
     pub used: u64,
     /// Whether the rate limit has refused any request.
-    pub is_short: bool,
+    pub was_limited: bool,
 }
 
 /// The storage usage of a set of groups.
@@ -39,18 +39,18 @@ pub struct StoredBytes {
     pub measured: u64,
     /// An estimate of the change since that measurement: the size of the applied commands, plus the change in
     /// retained events and idempotency keys.
-    pub since: u64,
+    pub since_measured: u64,
 }
 
 /// A tenant's usage on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TenantUse {
+pub struct TenantUsage {
     /// The rates in the groups that the node leads.
-    pub rates: Rates<RateUse>,
+    pub rates: Rates<RateUsage>,
     /// The storage of the groups that the node leads.
     pub stored: StoredBytes,
     /// The resources that the tenant holds on the node.
-    pub held: PerNode<u64>,
+    pub resources: PerNodeResources<u64>,
 }
 
 /// A tenant's cluster-wide usage and local rate limits, as the catalog leader sends them to one node.
@@ -61,13 +61,13 @@ pub struct TenantShare {
     /// The storage of all the tenant's groups.
     pub stored: StoredBytes,
     /// For each resource, the most that the tenant holds on any one node.
-    pub held: PerNode<u64>,
+    pub peak_resources: PerNodeResources<u64>,
     /// The tenant's rate limits on the receiving node. `None` means unlimited.
-    pub parts: Rates<Option<u64>>,
+    pub local_shares: Rates<Option<u64>>,
 }
 
 /// The usage of each tenant on one node.
-pub type TenantUses = BTreeMap<TenantName, TenantUse>;
+pub type UsageByTenant = BTreeMap<TenantName, TenantUsage>;
 
 /// The share of each tenant, as sent to one node.
 pub type TenantShares = BTreeMap<TenantName, TenantShare>;

@@ -185,7 +185,7 @@ impl BatchStream {
 
     /// Starts a span for one request, if the request belongs to a trace.
     fn start_span(&self, action: Action, traceparent: &str, tracestate: &str) -> Option<Span> {
-        self.node.traces.start_server_span(|| action.method().to_owned(), TraceContext::read(traceparent, tracestate))
+        self.node.traces.start_server_span(|| action.method().to_owned(), TraceContext::parse(traceparent, tracestate))
     }
 
     fn timeout(&self, timeout_ms: u32) -> Duration {

@@ -99,7 +99,7 @@ pub(super) fn label_edit(request: &v1::SetNodeLabelsRequest) -> Result<Option<Pl
 pub(crate) fn preferences(request: &v1::CreateGroupRequest) -> Result<GroupPlacement, ApiError> {
     let placement = GroupPlacement {
         spread: spread(request.spread.as_ref())?,
-        lead: lead(&request.lead)?,
+        leader_label: lead(&request.lead)?,
         ..GroupPlacement::default()
     };
     placement.validate().map_err(|error| invalid("spread", error.to_string()))?;
@@ -109,7 +109,7 @@ pub(crate) fn preferences(request: &v1::CreateGroupRequest) -> Result<GroupPlace
 pub(super) fn group_edit(request: &v1::SetGroupPlacementRequest) -> Result<GroupPlacementEdit, ApiError> {
     Ok(GroupPlacementEdit {
         spread: spread(request.spread.as_ref())?,
-        lead: request.lead.as_deref().map(lead).transpose()?,
+        leader_label: request.lead.as_deref().map(lead).transpose()?,
         is_pinned: request.pinned,
         replicas: request.replicas,
     })

@@ -2,7 +2,7 @@
 
 use super::{Grant, Quotas, Token, Principal};
 use quorate_types::{
-    GroupLimits, GroupName, Level, NodeId, PerNode, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
+    GroupLimits, GroupName, Level, NodeId, PerNodeResources, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
 };
 
 /// The client on whose behalf a change is proposed.
@@ -73,7 +73,7 @@ impl AccessChange {
             level
         } else if quotas.per_node_max.memory_bytes.is_some() {
             Level::MEMORY_QUOTAS
-        } else if quotas.per_node_max != PerNode::default() {
+        } else if quotas.per_node_max != PerNodeResources::default() {
             Level::PER_NODE_QUOTAS
         } else if quotas.stored_bytes_max.is_some() || quotas.weight.is_some() {
             Level::STORAGE_QUOTAS

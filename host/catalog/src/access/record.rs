@@ -1,6 +1,6 @@
 //! The catalog's records of tenants and tokens.
 
-use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, SecurityState, TenantName, TokenId};
+use quorate_types::{GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, TenantName, TokenId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -105,7 +105,7 @@ pub struct Quotas {
     /// The tenant's relative share of a busy node. The default is 100.
     pub weight: Option<u32>,
     /// The resource limits that apply on each node separately.
-    pub per_node_max: PerNode<Option<u64>>,
+    pub per_node_max: PerNodeResources<Option<u64>>,
 }
 
 /// A namespace with its own groups, plugins and tokens. Its name is the prefix of its group and plugin names.

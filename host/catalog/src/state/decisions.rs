@@ -54,7 +54,7 @@ impl CatalogState {
         if decision.group.is_catalog() {
             return Some((catalog_group().name, self.set_catalog_voters(decision)?));
         }
-        let group = self.group(decision.group).filter(|group| group.membership_changes == decision.changes)?.clone();
+        let group = self.group(decision.group).filter(|group| group.membership_changes == decision.membership_changes)?.clone();
         let action = match decision.action {
             PlacementAction::Move { from, to } => {
                 self.start_move(&group, DrivenMove { from, to, rule: decision.rule }, time_ms)
@@ -210,7 +210,7 @@ impl CatalogState {
         if !is_allowed {
             return None;
         }
-        let (_, changed) = self.change_catalog_voters(voters, decision.changes).ok()?;
+        let (_, changed) = self.change_catalog_voters(voters, decision.membership_changes).ok()?;
         let nodes: Vec<String> = self.catalog_members.voters.iter().map(NodeId::to_string).collect();
         changed.map(|_| format!("set the voters to nodes {}", nodes.join(", ")))
     }

@@ -8,7 +8,7 @@ use crate::{
 use quorate_types::{
     GroupName, GroupPlacementEdit, LabelKey, Labels, Level, MemberRole, NodeId, PlacementMode,
     PlacementSettings, PlacementSettingsEdit, Position,
-    placement_limits::{DRAIN_AT_ONCE, PAUSE_MS, check},
+    placement_limits::{DRAIN_CONCURRENCY, PAUSE_MS, check},
 };
 use std::{fmt::Display, mem, sync::Arc};
 
@@ -112,7 +112,7 @@ impl CatalogState {
     }
 
     fn request_drain(&mut self, id: NodeId, concurrent_moves_max: u32) -> ChangeResult {
-        check("at_once", concurrent_moves_max.into(), &DRAIN_AT_ONCE).map_err(invalid_placement)?;
+        check("at_once", concurrent_moves_max.into(), &DRAIN_CONCURRENCY).map_err(invalid_placement)?;
         let node = Node {
             status: NodeStatus::Draining,
             drain: Some(Drain { concurrent_moves_max }),
@@ -142,7 +142,7 @@ impl CatalogState {
     }
 
     fn edit_catalog_placement(&mut self, edit: &GroupPlacementEdit) -> ChangeResult {
-        if edit.spread.is_some() || edit.lead.is_some() {
+        if edit.spread.is_some() || edit.leader_label.is_some() {
             return Err(invalid_placement(
                 "the catalog takes no spread or leader preference; it can only be pinned or unpinned",
             ));

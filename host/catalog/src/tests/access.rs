@@ -9,7 +9,7 @@ use crate::{
     Change, Denied, Grant, Requirement, NewToken, Quotas, Requester, TenantRole, Principal, limits::TENANT_TOKENS_MAX,
 };
 use quorate_types::{
-    GroupName, Level, NodeId, PerNode, Position, Rates, Secret, SecurityState, SecurityStep, TenantName, TokenId,
+    GroupName, Level, NodeId, PerNodeResources, Position, Rates, Secret, SecurityState, SecurityStep, TenantName, TokenId,
 };
 
 fn tenant(name: &str) -> TenantName {
@@ -296,8 +296,8 @@ fn each_quota_requires_its_protocol_level() {
     let stored = Quotas { stored_bytes_max: Some(1), ..Quotas::default() };
     assert_eq!(change_tenant(None, None, Some(stored.clone())).level(), Level::STORAGE_QUOTAS);
     let per_node = |per_node_max| change_tenant(None, None, Some(Quotas { per_node_max, ..stored.clone() })).level();
-    assert_eq!(per_node(PerNode { connections: Some(0), ..PerNode::default() }), Level::PER_NODE_QUOTAS);
-    assert_eq!(per_node(PerNode { memory_bytes: Some(0), ..PerNode::default() }), Level::MEMORY_QUOTAS);
+    assert_eq!(per_node(PerNodeResources { connections: Some(0), ..PerNodeResources::default() }), Level::PER_NODE_QUOTAS);
+    assert_eq!(per_node(PerNodeResources { memory_bytes: Some(0), ..PerNodeResources::default() }), Level::MEMORY_QUOTAS);
 }
 
 #[test]
@@ -384,7 +384,7 @@ fn access_state_round_trips_and_is_omitted_when_empty() {
         stored_bytes_max: Some(7),
         rates_max,
         weight: Some(50),
-        per_node_max: PerNode { watches: Some(8), connections: Some(9), memory_bytes: Some(10) },
+        per_node_max: PerNodeResources { watches: Some(8), connections: Some(9), memory_bytes: Some(10) },
     };
     let changes = [
         create_tenant("acme"),

@@ -5,7 +5,7 @@ use crate::{
     AccessState, AccessChange, CatalogError, Grant, NewToken, Quotas, Requester, Tenant, TenantRole, Token,
 };
 use quorate_proto::catalog::v1;
-use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, SecurityState, SecurityStep, TokenId};
+use quorate_types::{GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, SecurityStep, TokenId};
 
 fn nonzero(number: u64) -> Option<u64> {
     Some(number).filter(|number| *number > 0)
@@ -104,7 +104,7 @@ impl From<v1::Quotas> for Quotas {
             stored_bytes_max: quotas.stored_bytes_max,
             weight: quotas.weight,
             rates_max: Rates { commands: quotas.commands_per_second_max, fuel: quotas.fuel_per_second_max },
-            per_node_max: PerNode {
+            per_node_max: PerNodeResources {
                 watches: quotas.watches_max,
                 connections: quotas.connections_max,
                 memory_bytes: quotas.plugin_memory_bytes_max,

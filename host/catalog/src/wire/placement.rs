@@ -37,7 +37,7 @@ fn lead(text: &str) -> Result<Option<Label>, CatalogError> {
 pub(super) fn wire_preferences(placement: &GroupPlacement) -> Option<v1::GroupPlacement> {
     (*placement != GroupPlacement::default()).then(|| v1::GroupPlacement {
         spread: placement.spread.as_deref().map(wire_keys),
-        lead: wire_lead(placement.lead.as_ref()),
+        lead: wire_lead(placement.leader_label.as_ref()),
         is_pinned: placement.is_pinned,
         replicas: placement.replicas,
     })
@@ -47,7 +47,7 @@ pub(super) fn preferences(wire: Option<v1::GroupPlacement>) -> Result<GroupPlace
     let wire = wire.unwrap_or_default();
     Ok(GroupPlacement {
         spread: wire.spread.as_ref().map(keys).transpose()?,
-        lead: lead(&wire.lead)?,
+        leader_label: lead(&wire.lead)?,
         is_pinned: wire.is_pinned,
         replicas: wire.replicas,
     })
@@ -116,7 +116,7 @@ fn wire_decision(decision: &PlacementDecision) -> v1::PlacementDecision {
     };
     v1::PlacementDecision {
         group: decision.group.0,
-        changes: decision.changes,
+        changes: decision.membership_changes,
         rule: decision.rule.to_string(),
         reason: decision.reason.clone(),
         action: Some(action),
@@ -148,7 +148,7 @@ fn decision(wire: v1::PlacementDecision) -> Result<PlacementDecision, CatalogErr
     };
     Ok(PlacementDecision {
         group: GroupId(wire.group),
-        changes: wire.changes,
+        membership_changes: wire.changes,
         action,
         rule: rule(&wire.rule)?,
         reason: wire.reason,
@@ -208,7 +208,7 @@ impl From<&PlacementChange> for v1::ChangePlacement {
             PlacementChange::EditGroup { name, edit } => Wire::EditGroup(v1::EditGroupPlacement {
                 name: name.to_string(),
                 spread: edit.spread.as_deref().map(wire_keys),
-                lead: edit.lead.as_ref().map(|lead| wire_lead(lead.as_ref())),
+                lead: edit.leader_label.as_ref().map(|lead| wire_lead(lead.as_ref())),
                 is_pinned: edit.is_pinned,
                 replicas: edit.replicas,
             }),
@@ -246,7 +246,7 @@ impl TryFrom<v1::ChangePlacement> for PlacementChange {
                 name: parse(&wire.name)?,
                 edit: GroupPlacementEdit {
                     spread: wire.spread.as_ref().map(keys).transpose()?,
-                    lead: wire.lead.as_deref().map(lead).transpose()?,
+                    leader_label: wire.lead.as_deref().map(lead).transpose()?,
                     is_pinned: wire.is_pinned,
                     replicas: wire.replicas,
                 },

@@ -186,9 +186,9 @@ pub fn quota_conditions<'a>(
         ("stored_bytes", share.stored.measured, quotas.stored_bytes_max),
         ("commands_per_second", share.used.commands, quotas.rates_max.commands),
         ("fuel_per_second", share.used.fuel, quotas.rates_max.fuel),
-        ("watches", share.held.watches, quotas.per_node_max.watches),
-        ("connections", share.held.connections, quotas.per_node_max.connections),
-        ("plugin_memory_bytes", share.held.memory_bytes, quotas.per_node_max.memory_bytes),
+        ("watches", share.peak_resources.watches, quotas.per_node_max.watches),
+        ("connections", share.peak_resources.connections, quotas.per_node_max.connections),
+        ("plugin_memory_bytes", share.peak_resources.memory_bytes, quotas.per_node_max.memory_bytes),
     ];
     usage.into_iter().filter_map(move |(quota, used, max)| {
         max.filter(|max| is_nearly_full(used, *max)).map(|max| Condition::Quota { tenant, quota, used, max })

@@ -333,7 +333,7 @@ impl<'a> Planner<'a> {
     fn decide(&mut self, facts: &GroupFacts, action: PlacementAction, rule: PlacementRule, reason: String) {
         let (group, membership_changes) = (facts.id, facts.changes);
         self.claimed.insert(group);
-        self.plan.decisions.push(PlacementDecision { group, changes: membership_changes, action, rule, reason });
+        self.plan.decisions.push(PlacementDecision { group, membership_changes, action, rule, reason });
     }
 
     fn has_disk_space(&self, node: NodeId, bytes: u64) -> bool {

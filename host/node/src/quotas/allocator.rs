@@ -1,7 +1,7 @@
 //! Sums up the tenants' usage over all nodes, and divides each rate limit among the nodes by max-min
 //! fairness.
 
-use quorate_types::{NodeId, PerNode, RateUse, Rates, StoredBytes, TenantName, TenantShare, TenantUses};
+use quorate_types::{NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, UsageByTenant};
 use std::{collections::BTreeMap, time::Duration};
 
 /// A node's usage report expires after this time, and the node then counts as using nothing.
@@ -22,12 +22,12 @@ pub struct QuotaAllocator {
 #[derive(Debug)]
 struct UsageReport {
     received_at: Duration,
-    usage: TenantUses,
+    usage: UsageByTenant,
 }
 
 impl QuotaAllocator {
     /// Records a node's usage for all tenants, replacing its previous report.
-    pub fn record_report(&mut self, now: Duration, node: NodeId, usage: TenantUses) {
+    pub fn record_report(&mut self, now: Duration, node: NodeId, usage: UsageByTenant) {
         self.reports.retain(|_, report| now.saturating_sub(report.received_at) <= REPORT_TTL);
         self.reports.insert(node, UsageReport { received_at: now, usage });
     }
@@ -50,7 +50,7 @@ impl QuotaAllocator {
         tenant: &TenantName,
         max: Rates<Option<u64>>,
     ) -> TenantShare {
-        let usage_by_node = |item: fn(&Rates<RateUse>) -> RateUse| {
+        let usage_by_node = |item: fn(&Rates<RateUsage>) -> RateUsage| {
             let uses =
                 self.current_reports(now).filter_map(|(node, report)| Some((*node, item(&report.usage.get(tenant)?.rates))));
             uses.collect::<BTreeMap<_, _>>()
@@ -59,19 +59,19 @@ impl QuotaAllocator {
         let uses = || self.current_reports(now).filter_map(move |(_, report)| report.usage.get(tenant));
         let stored = uses().map(|uses| uses.stored);
         let max_over_nodes =
-            |item: fn(&PerNode<u64>) -> u64| uses().map(|uses| item(&uses.held)).max().unwrap_or_default();
+            |item: fn(&PerNodeResources<u64>) -> u64| uses().map(|uses| item(&uses.resources)).max().unwrap_or_default();
         TenantShare {
-            held: PerNode {
+            peak_resources: PerNodeResources {
                 watches: max_over_nodes(|held| held.watches),
                 connections: max_over_nodes(|held| held.connections),
                 memory_bytes: max_over_nodes(|held| held.memory_bytes),
             },
             stored: stored.fold(StoredBytes::default(), |sum, item| StoredBytes {
                 measured: sum.measured.saturating_add(item.measured),
-                since: sum.since.saturating_add(item.since),
+                since_measured: sum.since_measured.saturating_add(item.since_measured),
             }),
             used: Rates { commands: sum(&commands), fuel: sum(&fuel) },
-            parts: Rates {
+            local_shares: Rates {
                 commands: max.commands.map(|max| node_share(max, node, &commands)),
                 fuel: max.fuel.map(|max| node_share(max, node, &fuel)),
             },
@@ -83,19 +83,19 @@ impl QuotaAllocator {
     }
 }
 
-fn sum(uses: &BTreeMap<NodeId, RateUse>) -> u64 {
+fn sum(uses: &BTreeMap<NodeId, RateUsage>) -> u64 {
     uses.values().fold(0, |sum, usage| sum.saturating_add(usage.used))
 }
 
-fn demand(usage: RateUse) -> u64 {
-    if usage.is_short { u64::MAX } else { usage.used.saturating_add(usage.used / HEADROOM_DIVISOR) }
+fn demand(usage: RateUsage) -> u64 {
+    if usage.was_limited { u64::MAX } else { usage.used.saturating_add(usage.used / HEADROOM_DIVISOR) }
 }
 
 /// Returns the share of the rate limit `max` for `node`, by max-min fairness.
 ///
 /// A node whose demand is below an equal share gets its demand, and the other nodes split the rest. Spare
 /// capacity is offered to every node in full: a node that starts to use it reports that within a second.
-fn node_share(max: u64, node: NodeId, uses: &BTreeMap<NodeId, RateUse>) -> u64 {
+fn node_share(max: u64, node: NodeId, uses: &BTreeMap<NodeId, RateUsage>) -> u64 {
     let own_demand = uses.get(&node).copied().map_or(0, demand);
     let mut demands: Vec<u64> = uses.values().copied().map(demand).collect();
     demands.sort_unstable();
@@ -123,14 +123,14 @@ fn to_u64_saturating(number: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::{super::Meter, *};
-    use quorate_types::TenantUse;
+    use quorate_types::TenantUsage;
 
     fn acme() -> TenantName {
         "acme".parse().expect("a valid name")
     }
 
     fn node_shares(max: u64, uses: &[(u64, bool)]) -> Vec<u64> {
-        let uses = (1..).map(NodeId).zip(uses.iter().map(|&(used, was_limited)| RateUse { used, is_short: was_limited }));
+        let uses = (1..).map(NodeId).zip(uses.iter().map(|&(used, was_limited)| RateUsage { used, was_limited }));
         let uses: BTreeMap<_, _> = uses.collect();
         uses.keys().map(|node| node_share(max, *node, &uses)).collect()
     }
@@ -147,20 +147,20 @@ mod tests {
     #[test]
     fn expired_reports_are_ignored() {
         let (mut allocator, second) = (QuotaAllocator::default(), Duration::from_secs(1));
-        let rates = Rates { commands: RateUse { used: 7, is_short: true }, ..Rates::default() };
-        let stored = StoredBytes { measured: 100, since: 1 };
-        let held = PerNode { watches: 3, connections: 4, memory_bytes: 5 };
-        let uses = TenantUse { rates, stored, held };
+        let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, ..Rates::default() };
+        let stored = StoredBytes { measured: 100, since_measured: 1 };
+        let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
+        let uses = TenantUsage { rates, stored, resources: held };
         let max = Rates { commands: Some(10), fuel: None };
         allocator.record_report(second, NodeId(1), [(acme(), uses)].into());
         allocator.record_report(second * 3, NodeId(2), [(acme(), uses)].into());
         let shares = |now, node| allocator.shares(now, NodeId(node), &acme(), max);
         assert_eq!(shares(second * 3, 1).used.commands, 14);
-        assert_eq!(shares(second * 3, 1).stored, StoredBytes { measured: 200, since: 2 });
-        assert_eq!(shares(second * 3, 1).held, held, "per-node resources report the maximum, not the sum");
-        assert_eq!(shares(second * 3, 1).parts, Rates { commands: Some(5), fuel: None });
+        assert_eq!(shares(second * 3, 1).stored, StoredBytes { measured: 200, since_measured: 2 });
+        assert_eq!(shares(second * 3, 1).peak_resources, held, "per-node resources report the maximum, not the sum");
+        assert_eq!(shares(second * 3, 1).local_shares, Rates { commands: Some(5), fuel: None });
         assert_eq!(shares(second * 5, 2).used.commands, 7);
-        assert_eq!(shares(second * 5, 2).parts.commands, Some(10));
+        assert_eq!(shares(second * 5, 2).local_shares.commands, Some(10));
         assert!(allocator.tenants(second * 7).is_empty());
     }
 
@@ -187,9 +187,9 @@ mod tests {
             let now = Duration::from_secs(1_000 + second + 1);
             for (node, meter) in &meters {
                 let rates = meter.take_usage(Duration::from_secs(1));
-                let uses = TenantUse { rates, ..TenantUse::default() };
+                let uses = TenantUsage { rates, ..TenantUsage::default() };
                 allocator.record_report(now, *node, [(acme(), uses)].into());
-                meter.set_rate_limits(max, allocator.shares(now, *node, &acme(), max).parts);
+                meter.set_rate_limits(max, allocator.shares(now, *node, &acme(), max).local_shares);
             }
         }
         for (second, admitted) in by_second.iter().enumerate().skip(5) {

@@ -62,7 +62,7 @@ impl FullnessTracker {
         let low_watermark = u64::try_from(u128::from(max) * u128::from(LOW_WATERMARK_PERCENT) / 100).unwrap_or(max);
         let is_full =
             if self.checks_over_quota >= CHECKS_OVER_QUOTA_MIN { Some(true) } else { (stored.measured <= low_watermark).then_some(false) };
-        FullnessDecision { is_full, should_measure: stored.measured.saturating_add(stored.since) > low_watermark }
+        FullnessDecision { is_full, should_measure: stored.measured.saturating_add(stored.since_measured) > low_watermark }
     }
 }
 
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     fn stored(measured: u64, since_measured: u64) -> StoredBytes {
-        StoredBytes { measured, since: since_measured }
+        StoredBytes { measured, since_measured }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Caches this node's shares of the tenants' rate limits, with a fallback for when the catalog's leader does
 //! not answer.
 
-use quorate_types::{Rates, TenantName, TenantShares, TenantUse, TenantUses};
+use quorate_types::{Rates, TenantName, TenantShares, TenantUsage, UsageByTenant};
 use std::time::Duration;
 
 /// How long a node keeps using the shares that it last received.
@@ -19,8 +19,8 @@ pub struct LocalShares {
 impl LocalShares {
     /// Returns whether to report `uses`, the usage since the last call, and request new shares. Resets the
     /// shares if there is no usage.
-    pub fn should_report(&mut self, now: Duration, uses: &TenantUses) -> bool {
-        let is_used = uses.values().any(|uses| *uses != TenantUse::default());
+    pub fn should_report(&mut self, now: Duration, uses: &UsageByTenant) -> bool {
+        let is_used = uses.values().any(|uses| *uses != TenantUsage::default());
         // Report once more after the usage drops to zero, so that other nodes can take over this node's
         // share.
         let is_due = is_used || self.updated_at.is_some();
@@ -64,22 +64,22 @@ impl LocalShares {
             let is_fresh = now.saturating_sub(updated_at) <= SHARES_TTL;
             max.map(|max| if is_fresh { assigned.unwrap_or(max).min(max) } else { max / nodes })
         };
-        Rates { commands: local_limit(max.commands, shares.parts.commands), fuel: local_limit(max.fuel, shares.parts.fuel) }
+        Rates { commands: local_limit(max.commands, shares.local_shares.commands), fuel: local_limit(max.fuel, shares.local_shares.fuel) }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_types::{RateUse, TenantShare};
+    use quorate_types::{RateUsage, TenantShare};
 
     #[test]
     fn shares_are_requested_while_in_use_and_expire_to_equal_split() {
         let acme: TenantName = "acme".parse().expect("a valid name");
         let (at, max) = (Duration::from_secs, Rates { commands: Some(90), fuel: None });
-        let idle = TenantUses::from([(acme.clone(), TenantUse::default())]);
-        let rates = Rates { commands: RateUse { used: 1, is_short: false }, ..Rates::default() };
-        let busy = TenantUses::from([(acme.clone(), TenantUse { rates, ..TenantUse::default() })]);
+        let idle = UsageByTenant::from([(acme.clone(), TenantUsage::default())]);
+        let rates = Rates { commands: RateUsage { used: 1, was_limited: false }, ..Rates::default() };
+        let busy = UsageByTenant::from([(acme.clone(), TenantUsage { rates, ..TenantUsage::default() })]);
         let mut local_shares = LocalShares::default();
         let command_limit = |local_shares: &LocalShares, now| local_shares.rate_limits(now, &acme, max, 3).commands;
         assert!(!local_shares.should_report(at(1), &idle));
@@ -87,7 +87,7 @@ mod tests {
         assert!(local_shares.should_report(at(2), &busy));
         assert_eq!((command_limit(&local_shares, at(2)), command_limit(&local_shares, at(13))), (Some(90), Some(30)));
         let shares =
-            TenantShare { parts: Rates { commands: Some(40), fuel: None }, ..TenantShare::default() };
+            TenantShare { local_shares: Rates { commands: Some(40), fuel: None }, ..TenantShare::default() };
         local_shares.update(at(3), [(acme.clone(), shares)].into());
         assert!(local_shares.should_report(at(9), &busy), "reports continue without a response");
         assert_eq!((command_limit(&local_shares, at(13)), command_limit(&local_shares, at(14))), (Some(40), Some(30)));

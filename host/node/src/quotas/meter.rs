@@ -1,7 +1,7 @@
 //! Meters one tenant's usage on this node, and enforces its rate limits and its memory quota.
 
 use super::{Load, token_bucket::TokenBucket};
-use quorate_types::{RateUse, Rates};
+use quorate_types::{RateUsage, Rates};
 use std::{
     sync::{
         Arc,
@@ -143,7 +143,7 @@ impl Meter {
     }
 
     /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
-    pub fn take_usage(&self, elapsed: Duration) -> Rates<RateUse> {
+    pub fn take_usage(&self, elapsed: Duration) -> Rates<RateUsage> {
         let Rates { commands, fuel } = &self.buckets;
         Rates { commands: commands.take_usage(elapsed), fuel: fuel.take_usage(elapsed) }
     }
@@ -171,7 +171,7 @@ mod tests {
         let refused = meter.check_fuel(|| SECOND).expect_err("the fuel rate is exhausted");
         let expected = RateExceeded { quota: "fuel_per_second", max: 900, retry_after: SECOND };
         assert_eq!(refused, expected);
-        let RateUse { used, is_short: was_limited } = meter.take_usage(SECOND).fuel;
+        let RateUsage { used, was_limited } = meter.take_usage(SECOND).fuel;
         assert_eq!((used, was_limited), (600, true));
     }
 

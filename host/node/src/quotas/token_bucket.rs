@@ -1,6 +1,6 @@
 //! A lock-free token bucket that enforces one rate limit on one node.
 
-use quorate_types::RateUse;
+use quorate_types::RateUsage;
 use std::{
     sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed},
     time::Duration,
@@ -85,11 +85,11 @@ impl TokenBucket {
     }
 
     /// Returns and resets the usage since the last call, as a per-second rate over `elapsed`.
-    pub(super) fn take_usage(&self, elapsed: Duration) -> RateUse {
+    pub(super) fn take_usage(&self, elapsed: Duration) -> RateUsage {
         let used = u128::from(self.used.swap(0, Relaxed)) * 1_000 / elapsed.as_millis().max(1);
-        RateUse {
+        RateUsage {
             used: u64::try_from(used).unwrap_or(u64::MAX),
-            is_short: self.was_limited.swap(false, Relaxed),
+            was_limited: self.was_limited.swap(false, Relaxed),
         }
     }
 
@@ -178,7 +178,7 @@ mod tests {
         bucket.record_usage(9);
         bucket.charge(u64::MAX);
         assert_eq!(bucket.check(|| panic!("the clock must not be read")), Ok(()));
-        assert_eq!(bucket.take_usage(Duration::from_secs(3)), RateUse { used: 3, is_short: false });
+        assert_eq!(bucket.take_usage(Duration::from_secs(3)), RateUsage { used: 3, was_limited: false });
         bucket.set_rate(Some(5));
         assert_eq!(bucket.check(at(0)), Ok(()), "charges from before the limit do not count");
     }

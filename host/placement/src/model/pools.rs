@@ -48,7 +48,7 @@ impl<'a> Pools<'a> {
         let engine = group.engine_fingerprint.as_deref().map_or(Filter::ANY, |engine| {
             *self.engines.entry(engine).or_insert_with(|| add(&|node| node.engine_fingerprint == engine))
         });
-        let lead = group.placement.lead.as_ref().map_or(Filter::ANY, |label| {
+        let lead = group.placement.leader_label.as_ref().map_or(Filter::ANY, |label| {
             *self.leads.entry(label).or_insert_with(|| add(&|node| node.has_label(label)))
         });
         Pool { topology, engine, lead }

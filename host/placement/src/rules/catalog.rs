@@ -34,7 +34,7 @@ pub(crate) fn plan(planner: &mut Planner<'_>, is_stable: bool) {
             PlacementAction::SetCatalogVoters(nodes.into_iter().map(|node| model.id(node)).collect());
         planner.plan.decisions.push(PlacementDecision {
             group: GroupId::CATALOG,
-            changes: catalog.changes,
+            membership_changes: catalog.changes,
             action,
             rule,
             reason,

@@ -90,7 +90,7 @@ pub(crate) fn apply_preferences(planner: &mut Planner<'_>) {
     for group in 0..planner.model.groups.len() {
         let model = &planner.model;
         if model.groups[group].leader.is_some_and(|leader| !model.is_preferred(group, leader))
-            && let Some(label) = &model.groups[group].facts.placement.lead
+            && let Some(label) = &model.groups[group].facts.placement.leader_label
             && let Some(from) = replaceable_leader(model, group)
             && let Some(to) = preferred_successor(model, group, from)
         {

@@ -129,7 +129,7 @@ pub(crate) fn move_to_preferred_nodes(planner: &mut Planner<'_>) {
         }
         if planner.model.groups[group].is_movable
             && let Some(tier) = preferred_move(&planner.model, &mut planner.targets, group)
-            && let Some(label) = &planner.model.groups[group].facts.placement.lead
+            && let Some(label) = &planner.model.groups[group].facts.placement.leader_label
         {
             planner.try_move(&tier, PlacementRule::LeaderPreference, |_| {
                 format!("the leader should have the label {label}, and no voter has it")

@@ -161,7 +161,7 @@ impl Cluster {
                 assert!(
                     group
                         .placement
-                        .lead
+                        .leader_label
                         .iter()
                         .all(|label| target.has_label(label) || !source.has_label(label))
                 );
@@ -174,7 +174,7 @@ impl Cluster {
     fn start_move(&mut self, decision: &PlacementDecision, from: NodeId, to: NodeId) {
         let (group, target, rule) =
             (&self.facts.groups[node_index(decision.group.0)], &self.facts.nodes[node_index(to.0)], decision.rule);
-        assert!(group.change.is_none() && group.changes == decision.changes, "{decision:?}");
+        assert!(group.change.is_none() && group.changes == decision.membership_changes, "{decision:?}");
         assert!(
             target.accepts_replicas() && group.members.iter().all(|member| member.node != to),
             "{decision:?}"

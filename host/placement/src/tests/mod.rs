@@ -56,7 +56,7 @@ fn disk(used_percent: u64) -> Option<DiskFacts> {
 }
 
 fn lead(label: &str) -> GroupPlacement {
-    GroupPlacement { lead: Some(label.parse().unwrap()), ..GroupPlacement::default() }
+    GroupPlacement { leader_label: Some(label.parse().unwrap()), ..GroupPlacement::default() }
 }
 
 fn spread_over(keys: &[&str]) -> GroupPlacement {

@@ -355,7 +355,7 @@ fn matches_request(group: &Group, request: &CreateGroup) -> bool {
     }
     group.plugin == request.plugin
         && group.placement.spread == request.placement.spread
-        && group.placement.lead == request.placement.lead
+        && group.placement.leader_label == request.placement.leader_label
         && group.limits == limits
         && group.checkpoints == request.checkpoints
         && group.freeze_after_traps == request.freeze_after_traps

@@ -19,9 +19,9 @@ fn quotas(
         ("stored_bytes", share.stored.measured, max.stored_bytes_max),
         ("commands_per_second", share.used.commands, max.rates_max.commands),
         ("fuel_per_second", share.used.fuel, max.rates_max.fuel),
-        ("watches", share.held.watches, max.per_node_max.watches),
-        ("connections", share.held.connections, max.per_node_max.connections),
-        ("plugin_memory_bytes", share.held.memory_bytes, max.per_node_max.memory_bytes),
+        ("watches", share.peak_resources.watches, max.per_node_max.watches),
+        ("connections", share.peak_resources.connections, max.per_node_max.connections),
+        ("plugin_memory_bytes", share.peak_resources.memory_bytes, max.per_node_max.memory_bytes),
     ]
 }
 

@@ -9,7 +9,7 @@ use quorate_node::{
     quotas::{Eviction, FullnessTracker, MeasurementSchedule, Meter, LocalShares, can_be_full},
 };
 use quorate_types::{
-    GroupName, MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses, shares::WEIGHT_DEFAULT,
+    GroupName, MachineKind, PerNodeResources, StoredBytes, TenantName, TenantUsage, UsageByTenant, shares::WEIGHT_DEFAULT,
 };
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
@@ -73,21 +73,21 @@ impl TenantQuotas {
 
     /// Adds the watch and connection counts of tenants that have a catalog record, even if they have no local
     /// replica.
-    fn add_held_slots(&self, state: &CatalogState, usage: &mut TenantUses) {
+    fn add_held_slots(&self, state: &CatalogState, usage: &mut UsageByTenant) {
         for tenant in state.access().tenants() {
             let name = tenant.name.as_str();
             let (watches, connections) =
                 (self.watches.held_by(name), self.connections.held_by(&connections_key(state, name)));
             if watches > 0 || connections > 0 {
-                let held = &mut usage.entry(tenant.name.clone()).or_default().held;
-                *held = PerNode { watches, connections, ..*held };
+                let held = &mut usage.entry(tenant.name.clone()).or_default().resources;
+                *held = PerNodeResources { watches, connections, ..*held };
             }
         }
     }
 
     /// Counts full memory machines even while they have no instance. A refused command discards the instance, which
     /// would otherwise lift the quota.
-    fn add_full_memory(&self, state: &CatalogState, usage: &mut TenantUses) {
+    fn add_full_memory(&self, state: &CatalogState, usage: &mut UsageByTenant) {
         if state.access().tenants().all(|tenant| tenant.quotas.per_node_max.memory_bytes.is_none()) {
             return;
         }
@@ -100,7 +100,7 @@ impl TenantQuotas {
         }
         for (tenant, bytes) in sums {
             if let Some(used) = usage.get_mut(tenant) {
-                used.held.memory_bytes = used.held.memory_bytes.max(bytes);
+                used.resources.memory_bytes = used.resources.memory_bytes.max(bytes);
             }
         }
     }
@@ -138,19 +138,19 @@ fn usage(
     meters: &[(String, Arc<Meter>)],
     leaders: &LeadersByTenant,
     elapsed: Duration,
-) -> TenantUses {
-    let mut usage = TenantUses::new();
+) -> UsageByTenant {
+    let mut usage = UsageByTenant::new();
     for (tenant, meter) in meters {
         let rates = meter.take_usage(elapsed);
         if let Some(tenant) = state.access().tenant(tenant) {
             let mut sum = StoredBytes::default();
             for replica in leaders.get(&tenant.name).into_iter().flatten() {
-                let StoredBytes { measured, since: since_measured } = stored_bytes(replica);
+                let StoredBytes { measured, since_measured } = stored_bytes(replica);
                 sum.measured = sum.measured.saturating_add(measured);
-                sum.since = sum.since.saturating_add(since_measured);
+                sum.since_measured = sum.since_measured.saturating_add(since_measured);
             }
-            let resources = PerNode { memory_bytes: meter.memory_bytes(), ..PerNode::default() };
-            let used = TenantUse { rates, stored: sum, held: resources };
+            let resources = PerNodeResources { memory_bytes: meter.memory_bytes(), ..PerNodeResources::default() };
+            let used = TenantUsage { rates, stored: sum, resources };
             usage.insert(tenant.name.clone(), used);
         }
     }
@@ -163,7 +163,7 @@ fn stored_bytes(replica: &LocalReplica) -> StoredBytes {
     let retained = progress.applied.tables.retained_bytes();
     StoredBytes {
         measured: progress.remaining_bytes().max(retained),
-        since: progress.bytes_since_measurement.saturating_add(progress.retained_change),
+        since_measured: progress.bytes_since_measurement.saturating_add(progress.retained_change),
     }
 }
 
@@ -203,7 +203,7 @@ fn update_full_groups(
         let (Some(share), Some(record)) = (shares.get(tenant), record) else { continue };
         let (storage_fullness, memory_fullness, eviction) = enforcement.fullness.entry(tenant.clone()).or_default();
         let storage = storage_fullness.check(share.stored, record.quotas.stored_bytes_max);
-        let in_memory = StoredBytes { measured: share.held.memory_bytes, since: 0 };
+        let in_memory = StoredBytes { measured: share.peak_resources.memory_bytes, since_measured: 0 };
         let memory = memory_fullness.check(in_memory, record.quotas.per_node_max.memory_bytes);
         // Full groups stay full until the tenant is somewhat below its quota.
         let has_full_group = groups.iter().any(|group| {
@@ -230,7 +230,7 @@ fn update_full_groups(
             if storage.should_measure && needs_expiry(state, group) {
                 inbox.push_feedback([Input::group(group.shared.group, GroupInput::ProposeTimers)]);
             }
-            let StoredBytes { measured, since: since_measured } = stored_bytes(group);
+            let StoredBytes { measured, since_measured } = stored_bytes(group);
             if step.should_measure && since_measured > 0 && enforcement.measurement_schedule.is_due(now, group.shared.group, measured) {
                 group.apply(ApplyInput::MeasurementDue);
             }

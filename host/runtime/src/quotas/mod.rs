@@ -21,7 +21,7 @@ use quorate_catalog::CatalogState;
 use quorate_node::quotas::QuotaAllocator;
 use quorate_tls::ConnectionInfo;
 use quorate_transport::Background;
-use quorate_types::{NodeId, PerNode, Rates, TenantName, TenantShares, TenantUses};
+use quorate_types::{NodeId, PerNodeResources, Rates, TenantName, TenantShares, UsageByTenant};
 use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -101,7 +101,7 @@ impl TenantQuotas {
     }
 
     /// Returns a tenant's per-node quotas.
-    fn per_node_max(&self, tenant: &str) -> PerNode<Option<u64>> {
+    fn per_node_max(&self, tenant: &str) -> PerNodeResources<Option<u64>> {
         let state = self.cluster.catalog_state();
         state.access().tenant(tenant).map(|tenant| tenant.quotas.per_node_max).unwrap_or_default()
     }
@@ -182,7 +182,7 @@ impl TenantQuotas {
     ) -> Result<(), RequestError> {
         let Some(max) = self.per_node_max(tenant).memory_bytes else { return Ok(()) };
         let shares = self.cluster_usage(deadline).await.unwrap_or_default();
-        let bytes = shares.get(tenant).map_or(0, |share| share.held.memory_bytes);
+        let bytes = shares.get(tenant).map_or(0, |share| share.peak_resources.memory_bytes);
         if bytes < max {
             return Ok(());
         }
@@ -201,7 +201,7 @@ impl TenantQuotas {
 
     /// Requests the quota shares from the catalog's leader, and reports the local `usage`, if given. Returns
     /// `None` if no leader responds.
-    async fn request_shares(&self, usage: Option<TenantUses>, deadline: Deadline) -> Option<TenantShares> {
+    async fn request_shares(&self, usage: Option<UsageByTenant>, deadline: Deadline) -> Option<TenantShares> {
         let leader = self.catalog.leader()?;
         if leader == self.cluster.node() {
             return self.shares_for_node(leader, usage);
@@ -212,7 +212,7 @@ impl TenantQuotas {
 
     /// Records the `usage` that `node` reports, if any, and returns that node's quota shares. Returns `None`
     /// if this node does not lead the catalog.
-    pub(crate) fn shares_for_node(&self, node: NodeId, usage: Option<TenantUses>) -> Option<TenantShares> {
+    pub(crate) fn shares_for_node(&self, node: NodeId, usage: Option<UsageByTenant>) -> Option<TenantShares> {
         if self.catalog.leader() != Some(self.cluster.node()) {
             return None;
         }

@@ -103,8 +103,8 @@ impl PluginLog {
         lines.iter().for_each(|line| recent.push(time_ms, index, Some(line.level), &line.message));
         drop(recent);
         let (group, tenant) = (&self.group.name, self.group.name.tenant());
-        let trace_id = trace.map(|trace| format!("{:032x}", trace.trace()));
-        let span_id = trace.map(|trace| format!("{:016x}", trace.span()));
+        let trace_id = trace.map(|trace| format!("{:032x}", trace.trace_id()));
+        let span_id = trace.map(|trace| format!("{:016x}", trace.span_id()));
         let (trace_id, span_id) = (trace_id.as_deref(), span_id.as_deref());
         let max = self.config.current().plugin_log_lines_per_second_max;
         self.budget().per_second = f64::from(max);

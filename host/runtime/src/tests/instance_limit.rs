@@ -7,7 +7,7 @@ use super::{
 use crate::{Consistency, ReplicaState};
 use quorate_catalog::{AccessChange, Quotas};
 use quorate_replica::ports::{GroupInfo, GroupLimits, Outcome, Plugin};
-use quorate_types::{GroupId, PerNode};
+use quorate_types::{GroupId, PerNodeResources};
 use std::time::Duration;
 
 const INSTANCES_MAX: u32 = 16;
@@ -80,7 +80,7 @@ async fn waking_machine_waits_for_a_free_instance() {
     // A tenant over its memory quota keeps its instances, but retains no additional instance just for
     // queries.
     let acme = || "acme".parse().expect("a name");
-    let per_node_max = PerNode { memory_bytes: Some(1), ..PerNode::default() };
+    let per_node_max = PerNodeResources { memory_bytes: Some(1), ..PerNodeResources::default() };
     let quotas = Some(Quotas { per_node_max, ..Quotas::default() });
     for change in [
         AccessChange::CreateTenant { name: acme() },

@@ -112,7 +112,7 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
     assert_eq!(first_members.len(), 4);
 
     let placement =
-        GroupPlacement { lead: Some("zone=none".parse().expect("a label")), ..Default::default() };
+        GroupPlacement { leader_label: Some("zone=none".parse().expect("a label")), ..Default::default() };
     let named = CreateGroup { nodes: vec![NodeId(1)], placement, ..create_request("acme/named", &plugin) };
     let group = node.groups.create(named.clone(), test_deadline()).await.expect("created");
     assert!(group.placement.is_pinned && node.placement.warnings(&group).len() == 1);
@@ -132,7 +132,7 @@ async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
     labelled(&cluster).await;
     let plugin = cluster.create_group("acme/first", counter()).await.plugin;
     let placement =
-        GroupPlacement { lead: Some("tier=fast".parse().expect("a label")), ..Default::default() };
+        GroupPlacement { leader_label: Some("tier=fast".parse().expect("a label")), ..Default::default() };
     let request = CreateGroup { placement, ..create_request("acme/led", &plugin) };
     let node = cluster.node(1);
     let group =

@@ -75,7 +75,7 @@ impl Traces {
         let is_recorded = self.sender.is_some();
         let (context, parent) = match parent {
             Some(parent) if is_recorded && parent.is_sampled() => {
-                (parent.at(span::random_id()?), Some(parent.span()))
+                (parent.with_span(span::random_id()?), Some(parent.span_id()))
             }
             // Propagate the context unchanged.
             Some(parent) => return Some(Span::unrecorded(self.clone(), parent)),

@@ -33,7 +33,7 @@ pub(super) fn random_id() -> Option<u64> {
 /// Creates the root context of a new trace.
 pub(super) fn new_root_context() -> Option<TraceContext> {
     let trace = u128::from(random_id()?) << u64::BITS | u128::from(random_id()?);
-    Some(TraceContext::first(trace, random_id()?))
+    Some(TraceContext::root(trace, random_id()?))
 }
 
 fn unix_nanos(time: SystemTime) -> u64 {
@@ -63,8 +63,8 @@ impl Span {
     ) -> Self {
         let id = |span: u64| Bytes::copy_from_slice(&span.to_be_bytes());
         let recorded = wire::Span {
-            trace_id: Bytes::copy_from_slice(&context.trace().to_be_bytes()),
-            span_id: id(context.span()),
+            trace_id: Bytes::copy_from_slice(&context.trace_id().to_be_bytes()),
+            span_id: id(context.span_id()),
             trace_state: context.state().to_owned(),
             parent_span_id: parent.map(id).unwrap_or_default(),
             name,

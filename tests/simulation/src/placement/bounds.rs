@@ -59,7 +59,7 @@ fn admit(
     } else {
         catalog.group(group).map(|group| group.membership_changes)
     };
-    if changes != Some(decision.changes) {
+    if changes != Some(decision.membership_changes) {
         return Err(format!("the group has had {changes:?} membership changes"));
     }
     match decision.action {

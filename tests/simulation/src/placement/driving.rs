@@ -121,7 +121,7 @@ impl Simulation {
                 if self.settings.bug == Some(Bug::StaleDriver) {
                     let catalog = self.known_catalog(id);
                     for decision in &mut decisions {
-                        decision.changes = catalog
+                        decision.membership_changes = catalog
                             .group(decision.group)
                             .map_or(catalog.catalog_members().changes, |group| group.membership_changes);
                     }

@@ -65,7 +65,7 @@ impl Simulation {
             79..88 if has(FaultKind::Labels) => {
                 let edit = GroupPlacementEdit {
                     spread: None,
-                    lead: Some(Some(zone)),
+                    leader_label: Some(Some(zone)),
                     is_pinned: Some(random.chance(200)),
                     replicas: None,
                 };

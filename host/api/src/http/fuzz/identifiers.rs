@@ -40,9 +40,9 @@ pub fn run(input: &[u8]) -> bool {
     let input = String::from_utf8_lossy(input);
     let mut lines = input.split('\n');
     let (text, second) = (lines.next().unwrap_or_default(), lines.next());
-    let trace = TraceContext::read(text, second.unwrap_or_default());
+    let trace = TraceContext::parse(text, second.unwrap_or_default());
     if let Some(trace) = &trace {
-        assert_eq!(TraceContext::read(&trace.to_string(), trace.state()).as_ref(), Some(trace));
+        assert_eq!(TraceContext::parse(&trace.to_string(), trace.state()).as_ref(), Some(trace));
     }
     trace.is_some()
         | check_headers(text, second).unwrap_or(false)

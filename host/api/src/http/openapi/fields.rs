@@ -94,7 +94,7 @@ fn label_value_pattern() -> String {
 
 fn placement_constraints(message: &str, field: &str) -> Constraints {
     use placement_limits::{
-        DEAD_AFTER_MS, DELAY_MS, DRAIN_AT_ONCE, MOVES, PAUSE_MS, PERCENT, SPREAD_KEYS_MAX,
+        DEAD_AFTER_MS, DELAY_MS, DRAIN_CONCURRENCY, MOVES, PAUSE_MS, PERCENT, SPREAD_KEYS_MAX,
         TRANSFERS_PER_SECOND,
     };
     let text = |pattern: String| json!({ "type": "string", "pattern": format!("^{pattern}$") });
@@ -105,7 +105,7 @@ fn placement_constraints(message: &str, field: &str) -> Constraints {
         ("PlacementSettings", "transfers_per_second_max") => Constraints::range(TRANSFERS_PER_SECOND),
         ("PlacementSettings", _) if field.ends_with("_percent") => Constraints::range(PERCENT),
         ("SetPlacementRequest", "pause_ms") => Constraints::range(0..=*PAUSE_MS.end()),
-        ("DrainNodeRequest", "at_once") => Constraints::range(0..=*DRAIN_AT_ONCE.end()),
+        ("DrainNodeRequest", "at_once") => Constraints::range(0..=*DRAIN_CONCURRENCY.end()),
         ("SetNodeLabelsRequest", "set") => Constraints::from_keywords(json!({
             "propertyNames": text(label_key_pattern()),
             "additionalProperties": text(label_value_pattern()),

@@ -40,7 +40,7 @@ fn edits_are_partial_and_idempotent() {
     let mut catalog = TestCatalog::in_act_mode();
     let expected =
         PlacementSettings { dead_after_ms: 1_000, settle_ms: 0, ..catalog.state.placement_settings() };
-    let lead = |lead| edit_placement("acme/1", GroupPlacementEdit { lead: Some(lead), ..Default::default() });
+    let lead = |lead| edit_placement("acme/1", GroupPlacementEdit { leader_label: Some(lead), ..Default::default() });
     for (change, text) in [
         (
             settings(PlacementSettingsEdit {
@@ -97,7 +97,7 @@ fn invalid_input_is_refused_with_its_cause() {
 fn import_keeps_preferences_and_is_repaired_after_upload() {
     let mut catalog = TestCatalog::in_act_mode();
     let Change::CreateGroup(mut group) = create_group("acme/5", "acme/kv@1", &[1, 2, 3]) else { unreachable!() };
-    group.placement.lead = "zone=a".parse().ok();
+    group.placement.leader_label = "zone=a".parse().ok();
     let (placement, name) = (group.placement.clone(), group.name.detached(GroupId(5)));
     let source = ImportSource {
         cluster: "old".into(),

@@ -65,7 +65,7 @@ impl TestCatalog {
     /// Builds a decision that is based on the current state.
     fn plan(&self, id: u64, rule: PlacementRule, action: PlacementAction) -> PlacementDecision {
         let membership_changes = if id == 0 { self.state.catalog_members().changes } else { self.group(id).membership_changes };
-        PlacementDecision { group: GroupId(id), changes: membership_changes, action, rule, reason: "figures".into() }
+        PlacementDecision { group: GroupId(id), membership_changes, action, rule, reason: "figures".into() }
     }
 
     fn decide(&mut self, decisions: Vec<PlacementDecision>) -> Vec<bool> {

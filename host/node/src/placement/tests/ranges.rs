@@ -160,7 +160,7 @@ fn a_range_is_not_merged_into_one_with_fewer_replicas() {
         let action =
             PlacementAction::Split { generation: 1, at: Some("m".into()), bytes: 0, voters, witnesses };
         let (rule, reason) = (PlacementRule::SplitLoad, String::new());
-        let decision = PlacementDecision { group: FIRST, changes: 0, action, rule, reason };
+        let decision = PlacementDecision { group: FIRST, membership_changes: 0, action, rule, reason };
         cluster.change(PlacementChange::Decide(vec![decision]));
         cluster.finish(None);
         cluster.measure(0);
