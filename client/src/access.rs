@@ -2,7 +2,7 @@
 
 use crate::{
     AuditRecord, ChangeTenantRequest, Client, ClientError, CreateTokenRequest, CreateTokenResponse,
-    GetSecurityResponse, Refusal, SecurityStep, Tenant, Token, TokenRole, attempt::Attempt, retry::Repeat,
+    GetSecurityResponse, Refusal, SecurityStep, Tenant, Token, TokenRole, attempt::Attempt, retry::RetryPolicy,
 };
 use quorate_proto::v1::{
     ChangeTokenRequest, CreateTenantRequest, DeleteTenantRequest, GetCallerRequest, GetSecurityRequest,
@@ -10,7 +10,7 @@ use quorate_proto::v1::{
     RevokeTokenRequest, SetSecurityRequest,
 };
 
-fn no_tenant() -> ClientError {
+fn missing_tenant_error() -> ClientError {
     ClientError::unexpected("the node's response contains no tenant")
 }
 
@@ -24,8 +24,8 @@ impl Client {
             let request = attempt.request(CreateTenantRequest { name: name.to_owned() });
             async move { attempt.access().create_tenant(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
-        response.tenant.ok_or_else(no_tenant)
+        let response = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner();
+        response.tenant.ok_or_else(missing_tenant_error)
     }
 
     /// Lists all tenants sorted by name, or only the tenant `name`. A tenant's token can list only its own tenant.
@@ -38,7 +38,7 @@ impl Client {
             let request = attempt.request(ListTenantsRequest { name });
             async move { attempt.access().list_tenants(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().tenants)
+        Ok(self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner().tenants)
     }
 
     /// Updates a tenant and returns the result. Settings that `request` omits keep their values.
@@ -50,8 +50,8 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.access().change_tenant(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
-        response.tenant.ok_or_else(no_tenant)
+        let response = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner();
+        response.tenant.ok_or_else(missing_tenant_error)
     }
 
     /// Deletes a tenant, including its plugins and tokens. The tenant must have no groups.
@@ -64,7 +64,7 @@ impl Client {
             let request = attempt.request(DeleteTenantRequest { name: name.to_owned() });
             async move { attempt.access().delete_tenant(request).await }
         };
-        self.call(self.anywhere(Repeat::Once), run).await.map(drop)
+        self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await.map(drop)
     }
 
     /// Pauses or resumes a group. A paused group refuses commands and queries, but keeps its sessions.
@@ -76,7 +76,7 @@ impl Client {
             let request = attempt.request(PauseGroupRequest { name: name.to_owned(), paused });
             async move { attempt.access().pause_group(request).await }
         };
-        self.call(self.anywhere(Repeat::Harmless), run).await.map(drop)
+        self.call(self.any_node_call(RetryPolicy::Idempotent), run).await.map(drop)
     }
 
     /// Creates a token. The response contains the only copy of its secret.
@@ -92,7 +92,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.access().create_token(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
 
     /// Lists all tokens, or only those of `tenant`, sorted by ID. Secrets are not included.
@@ -105,7 +105,7 @@ impl Client {
             let request = attempt.request(ListTokensRequest { tenant });
             async move { attempt.access().list_tokens(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().tokens)
+        Ok(self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner().tokens)
     }
 
     /// Describes the token that this client authenticates with. Returns `None` if the client has no token and the
@@ -118,7 +118,7 @@ impl Client {
             let request = attempt.request(GetCallerRequest {});
             async move { attempt.access().get_caller(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().token)
+        Ok(self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner().token)
     }
 
     /// Changes a token's role within its scope (a tenant or the cluster), and returns the updated token.
@@ -131,7 +131,7 @@ impl Client {
             let request = attempt.request(ChangeTokenRequest { id, role: role.into() });
             async move { attempt.access().change_token(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
+        let response = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner();
         response.token.ok_or_else(|| ClientError::unexpected("the node's response contains no token"))
     }
 
@@ -145,7 +145,7 @@ impl Client {
             let request = attempt.request(RevokeTokenRequest { id });
             async move { attempt.access().revoke_token(request).await }
         };
-        self.call(self.anywhere(Repeat::Once), run).await.map(drop)
+        self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await.map(drop)
     }
 
     /// Returns the policy of the node at `address` for unauthenticated clients, and the unauthenticated clients that
@@ -182,7 +182,7 @@ impl Client {
             let request = attempt.request(SetSecurityRequest { step: step.into(), without_nodes });
             async move { attempt.access().set_security(request).await }
         };
-        self.call(self.anywhere(Repeat::Harmless), run).await.map(drop)
+        self.call(self.any_node_call(RetryPolicy::Idempotent), run).await.map(drop)
     }
 
     /// Lists the most recent catalog changes, oldest first.
@@ -202,7 +202,7 @@ impl Client {
             let request = attempt.request(ListAuditRequest { tenant, count });
             async move { attempt.access().list_audit(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().records)
+        Ok(self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner().records)
     }
 
     /// Lists the most recent denied requests and failed logins on the node at `address`, oldest first.

@@ -83,7 +83,7 @@ impl Consistency {
 
 /// Decodes an outcome and its fuel. Returns `None` if it is missing, or of a kind that this client version
 /// does not know.
-fn outcome(outcome: Option<v1::Outcome>) -> Option<(Outcome, u64)> {
+fn decode_outcome(outcome: Option<v1::Outcome>) -> Option<(Outcome, u64)> {
     let v1::Outcome { result, fuel } = outcome?;
     let outcome = match result? {
         outcome::Result::Reply(reply) => Outcome::Reply(reply),
@@ -100,10 +100,10 @@ impl TryFrom<v1::SubmitResponse> for Submitted {
 
     fn try_from(response: v1::SubmitResponse) -> Result<Self, ClientError> {
         // The command was applied even if the response is unreadable, so the error must not invite a retry.
-        let lost =
-            || ClientError::lost("the node's response has no result that this client version recognizes");
-        let position = response.position.ok_or_else(lost)?;
-        let (outcome, fuel) = outcome(response.outcome).ok_or_else(lost)?;
+        let unrecognized =
+            || ClientError::response_lost("the node's response has no result that this client version recognizes");
+        let position = response.position.ok_or_else(unrecognized)?;
+        let (outcome, fuel) = decode_outcome(response.outcome).ok_or_else(unrecognized)?;
         Ok(Self { position, outcome, fuel, repeated: response.repeated })
     }
 }
@@ -112,7 +112,7 @@ impl TryFrom<v1::QueryResponse> for Queried {
     type Error = ClientError;
 
     fn try_from(response: v1::QueryResponse) -> Result<Self, ClientError> {
-        let (outcome, fuel) = outcome(response.outcome).ok_or_else(|| {
+        let (outcome, fuel) = decode_outcome(response.outcome).ok_or_else(|| {
             ClientError::unexpected("the node's response has no result that this client version recognizes")
         })?;
         Ok(Self { applied: response.applied, outcome, fuel })

@@ -2,12 +2,12 @@
 
 use crate::{
     Client, ClientConfig, ClientError,
-    batch::{Asked, Sent},
+    batch::{CommandOrQuery, PendingResponse},
     connections::Connection,
-    credentials::Authorized,
-    failed::{Failed, Failure},
+    credentials::AuthenticatedChannel,
+    attempt_error::{AttemptError, IntoAttemptError},
     reason,
-    retry::{Next, Repeat, Route, waited_to_the_end},
+    retry::{RetryDecision, RetryPolicy, Route, quorum_wait_timed_out},
     seldom::seldom,
 };
 use futures::future::select_all;
@@ -39,18 +39,18 @@ pub(crate) struct Call<'a> {
     pub(crate) group: Option<&'a str>,
     /// Whether only the group's leader can answer.
     pub(crate) leader_only: bool,
-    pub(crate) repeat: Repeat,
+    pub(crate) retry_policy: RetryPolicy,
     pub(crate) deadline: Duration,
     /// Whether a command that did not run because its log entry was full is sent again.
     pub(crate) retries_entry_full: bool,
 }
 
 /// The first attempt of a call, whose request the fast path has already queued for sending.
-pub(crate) struct Begun {
+pub(crate) struct FirstAttempt {
     pub(crate) connection: Arc<Connection>,
     /// The node's index in the client's addresses, or `None` if it was chosen as the cached leader.
-    pub(crate) turn: Option<usize>,
-    pub(crate) sent: Sent,
+    pub(crate) address_index: Option<usize>,
+    pub(crate) pending: PendingResponse,
 }
 
 /// One attempt of a call, at one node.
@@ -61,19 +61,19 @@ pub(crate) struct Attempt {
     config: ClientConfig,
     trace: Option<TraceContext>,
     /// The pending response, if the fast path has already sent the request.
-    sent: Option<Sent>,
+    pending: Option<PendingResponse>,
 }
 
 impl Attempt {
     pub(crate) fn new(connection: Arc<Connection>, time_left: Duration, client: &Client) -> Self {
-        Self { connection, time_left, config: *client.config(), trace: client.trace().cloned(), sent: None }
+        Self { connection, time_left, config: *client.config(), trace: client.trace().cloned(), pending: None }
     }
 
     /// Sends the request on the node's shared batch stream, and waits for the answer. Returns `None` if the
     /// node does not support batching, in which case it has not seen the request and a unary call is needed.
-    pub(crate) async fn together(&mut self, asked: impl Fn() -> Asked) -> Option<Result<Answer, Failed>> {
-        let Self { connection, time_left, config, trace, sent } = self;
-        connection.batches.ask(sent.take(), asked, trace.as_ref(), *time_left, config.attempt_time_min).await
+    pub(crate) async fn send_batched(&mut self, make_request: impl Fn() -> CommandOrQuery) -> Option<Result<Answer, AttemptError>> {
+        let Self { connection, time_left, config, trace, pending } = self;
+        connection.batches.call(pending.take(), make_request, trace.as_ref(), *time_left, config.attempt_time_min).await
     }
 
     /// Returns the node's address.
@@ -102,60 +102,60 @@ impl Attempt {
         request
     }
 
-    pub(crate) fn channel(&self) -> Authorized {
+    pub(crate) fn channel(&self) -> AuthenticatedChannel {
         self.connection.channel.clone()
     }
 
-    pub(crate) fn commands(&self) -> CommandsClient<Authorized> {
+    pub(crate) fn commands(&self) -> CommandsClient<AuthenticatedChannel> {
         CommandsClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn consumers(&self) -> ConsumersClient<Authorized> {
+    pub(crate) fn consumers(&self) -> ConsumersClient<AuthenticatedChannel> {
         ConsumersClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn groups(&self) -> GroupsClient<Authorized> {
+    pub(crate) fn groups(&self) -> GroupsClient<AuthenticatedChannel> {
         GroupsClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn access(&self) -> AccessClient<Authorized> {
+    pub(crate) fn access(&self) -> AccessClient<AuthenticatedChannel> {
         AccessClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn forks(&self) -> ForksClient<Authorized> {
+    pub(crate) fn forks(&self) -> ForksClient<AuthenticatedChannel> {
         ForksClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn monitor(&self) -> MonitorClient<Authorized> {
+    pub(crate) fn monitor(&self) -> MonitorClient<AuthenticatedChannel> {
         MonitorClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn nodes(&self) -> NodesClient<Authorized> {
+    pub(crate) fn nodes(&self) -> NodesClient<AuthenticatedChannel> {
         NodesClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn placement(&self) -> PlacementClient<Authorized> {
+    pub(crate) fn placement(&self) -> PlacementClient<AuthenticatedChannel> {
         PlacementClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
-    pub(crate) fn plugins(&self) -> PluginsClient<Authorized> {
+    pub(crate) fn plugins(&self) -> PluginsClient<AuthenticatedChannel> {
         PluginsClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 }
 
 /// The address of the node that a call is currently waiting for, and when that attempt started.
-struct Asking(Mutex<(String, Instant)>);
+struct CurrentAttempt(Mutex<(String, Instant)>);
 
-impl Asking {
+impl CurrentAttempt {
     fn new(since: Instant) -> Self {
         Self(Mutex::new((String::new(), since)))
     }
@@ -164,18 +164,18 @@ impl Asking {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn turn_to(&self, address: &str, now: Instant) {
+    fn switch_to(&self, address: &str, now: Instant) {
         *self.lock() = (address.to_owned(), now);
     }
 
     /// Waits until a single attempt has been pending for `timeout`, and returns its node's address.
-    async fn silent_for(&self, patience: Duration) -> String {
+    async fn wait_for_silence(&self, timeout: Duration) -> String {
         loop {
             let since = self.lock().1;
-            tokio::time::sleep_until(since + patience).await;
-            let asked = self.lock();
-            if asked.1 == since {
-                return asked.0.clone();
+            tokio::time::sleep_until(since + timeout).await;
+            let current = self.lock();
+            if current.1 == since {
+                return current.0.clone();
             }
         }
     }
@@ -184,196 +184,196 @@ impl Asking {
 impl Client {
     /// Retries until the call succeeds, a retry is unsafe, or the deadline expires. If a node does not
     /// respond to a read, the read is also sent to the other nodes, and the first result wins.
-    pub(crate) async fn call<T, E: Failure, F: Future<Output = Result<T, E>>>(
+    pub(crate) async fn call<T, E: IntoAttemptError, F: Future<Output = Result<T, E>>>(
         &self,
         call: Call<'_>,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
-        self.go_on(call, Instant::now(), None, run).await
+        self.continue_call(call, Instant::now(), None, run).await
     }
 
     /// Like `call`, but continues a call that began at `started` and may already have sent its first attempt.
-    pub(crate) async fn go_on<T, E: Failure, F: Future<Output = Result<T, E>>>(
+    pub(crate) async fn continue_call<T, E: IntoAttemptError, F: Future<Output = Result<T, E>>>(
         &self,
         call: Call<'_>,
         started: Instant,
-        begun: Option<Begun>,
+        first_attempt: Option<FirstAttempt>,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
-        let mut route = Route::new(self, call.group, call.repeat);
-        if let Some(Begun { connection, turn, .. }) = &begun {
-            route.begins_at(connection.batches.address(), *turn);
+        let mut route = Route::new(self, call.group, call.retry_policy);
+        if let Some(FirstAttempt { connection, address_index: position, .. }) = &first_attempt {
+            route.set_first_target(connection.batches.address(), *position);
         }
-        let asked = Asking::new(started);
-        let silence = async {
-            let patience = self.patience(call);
-            let silent = asked.silent_for(patience).await;
+        let current = CurrentAttempt::new(started);
+        let hedging = async {
+            let silence_timeout = self.silence_timeout(call);
+            let silent_address = current.wait_for_silence(silence_timeout).await;
             // Drop the connection and the cached leader, so that later calls do not wait for a node that may
             // be hung.
-            self.connections().forget_silent(&silent, patience);
+            self.connections().evict_if_silent(&silent_address, silence_timeout);
             if let Some(group) = call.group {
-                self.leaders().forget(group, &silent);
+                self.leaders().forget(group, &silent_address);
             }
-            if call.repeat != Repeat::Read || self.addresses().iter().all(|address| *address == silent) {
+            if call.retry_policy != RetryPolicy::Read || self.addresses().iter().all(|address| *address == silent_address) {
                 return std::future::pending().await;
             }
-            let begin = |(turn, route)| {
-                let (asked, run) = (&asked, &run);
+            let start_hedge = |(position, route)| {
+                let (current, run) = (&current, &run);
                 Box::pin(async move {
-                    tokio::time::sleep(patience * turn).await;
-                    self.follow(route, call, started, None, asked, run).await
+                    tokio::time::sleep(silence_timeout * position).await;
+                    self.run_route(route, call, started, None, current, run).await
                 })
             };
-            let others = Route::beside(self, call.group, call.repeat, &silent);
-            select_all((0..).zip(others).map(begin)).await.0
+            let other_routes = Route::for_hedging(self, call.group, call.retry_policy, &silent_address);
+            select_all((0..).zip(other_routes).map(start_hedge)).await.0
         };
         tokio::select! {
             biased;
-            answer = self.follow(route, call, started, begun, &asked, &run) => answer,
-            answer = silence => answer,
+            answer = self.run_route(route, call, started, first_attempt, &current, &run) => answer,
+            answer = hedging => answer,
         }
     }
 
     /// Returns how long a node may take to respond before it counts as unresponsive.
-    pub(crate) fn patience(&self, call: Call<'_>) -> Duration {
+    pub(crate) fn silence_timeout(&self, call: Call<'_>) -> Duration {
         self.config().connect_timeout.min(call.deadline / ATTEMPTS_MIN)
     }
 
     /// Returns the timeout for one attempt, which is at most `time_left`.
-    pub(crate) fn attempt_time(&self, call: Call<'_>, time_left: Duration) -> Duration {
-        match call.repeat {
+    pub(crate) fn attempt_timeout(&self, call: Call<'_>, time_left: Duration) -> Duration {
+        match call.retry_policy {
             // The session deduplicates the command, so it can be resent to another node if this one is slow.
-            Repeat::InSession { .. } => {
-                let fair = call.deadline / ATTEMPTS_MIN;
-                time_left.min(fair.max(self.config().attempt_time_min))
+            RetryPolicy::InSession { .. } => {
+                let share = call.deadline / ATTEMPTS_MIN;
+                time_left.min(share.max(self.config().attempt_time_min))
             }
-            Repeat::Deduplicated | Repeat::Redundant => {
+            RetryPolicy::Deduplicated | RetryPolicy::FastIdempotent => {
                 let grown = call.deadline.saturating_sub(time_left).saturating_mul(ATTEMPT_GROWTH_FACTOR);
                 let shortest = self.config().attempt_time_min.saturating_mul(ATTEMPTS_MIN);
-                time_left.min(grown.max(self.patience(call)).max(shortest))
+                time_left.min(grown.max(self.silence_timeout(call)).max(shortest))
             }
-            Repeat::Once | Repeat::Read | Repeat::Harmless => time_left,
+            RetryPolicy::AtMostOnce | RetryPolicy::Read | RetryPolicy::Idempotent => time_left,
         }
     }
 
     /// Runs the retry loop along one route through the nodes, and records each attempt in `current`.
-    async fn follow<T, E: Failure, F: Future<Output = Result<T, E>>>(
+    async fn run_route<T, E: IntoAttemptError, F: Future<Output = Result<T, E>>>(
         &self,
         mut route: Route<'_>,
         call: Call<'_>,
         started: Instant,
-        mut begun: Option<Begun>,
-        asked: &Asking,
+        mut first_attempt: Option<FirstAttempt>,
+        current: &CurrentAttempt,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
         let time_left = || call.deadline.saturating_sub(started.elapsed());
-        let mut last = None;
+        let mut last_error = None;
         let mut attempts = 0;
         loop {
-            let now = if begun.is_some() { started } else { Instant::now() };
-            let given = call.deadline.saturating_sub(now - started);
+            let now = if first_attempt.is_some() { started } else { Instant::now() };
+            let budget = call.deadline.saturating_sub(now - started);
             // The last error is more informative than a plain timeout.
-            if given < self.config().attempt_time_min {
-                let last = last.map(|last| route.out_of_time(last));
-                let error = last.unwrap_or_else(|| ClientError::too_late(call.deadline));
-                return Err(route.in_the_end(error).after_attempts(attempts, started.elapsed()));
+            if budget < self.config().attempt_time_min {
+                let last_error = last_error.map(|last_error| route.deadline_error(last_error));
+                let error = last_error.unwrap_or_else(|| ClientError::timed_out(call.deadline));
+                return Err(route.final_error(error).after_attempts(attempts, started.elapsed()));
             }
             attempts += 1;
             let address = route.address();
-            asked.turn_to(&address, now);
-            let answered = match begun.take() {
-                Some(Begun { connection, sent, .. }) => {
-                    let time_left = self.attempt_time(call, given).saturating_sub(started.elapsed());
-                    let attempt = Attempt { sent: Some(sent), ..Attempt::new(connection, time_left, self) };
-                    self.carry_out(attempt, call, &run).await
+            current.switch_to(&address, now);
+            let result = match first_attempt.take() {
+                Some(FirstAttempt { connection, pending, .. }) => {
+                    let time_left = self.attempt_timeout(call, budget).saturating_sub(started.elapsed());
+                    let attempt = Attempt { pending: Some(pending), ..Attempt::new(connection, time_left, self) };
+                    self.await_attempt(attempt, call, &run).await
                 }
-                None => self.attempt(&address, call, given, &run).await,
+                None => self.attempt(&address, call, budget, &run).await,
             };
-            let failed = match answered {
+            let failed = match result {
                 Ok(answer) => {
-                    route.succeeded(&address, call.leader_only);
+                    route.on_success(&address, call.leader_only);
                     return Ok(answer);
                 }
                 // The node exhausted this attempt's timeout, but the call still has time for a retry.
-                Err(Failed::Told(error))
+                Err(AttemptError::Reported(error))
                     if error.reason == reason::DEADLINE_EXCEEDED
-                        && matches!(call.repeat, Repeat::Deduplicated | Repeat::Redundant)
-                        && self.attempt_time(call, given) < given.min(now.elapsed() * 2) =>
+                        && matches!(call.retry_policy, RetryPolicy::Deduplicated | RetryPolicy::FastIdempotent)
+                        && self.attempt_timeout(call, budget) < budget.min(now.elapsed() * 2) =>
                 {
-                    Failed::Unsent(error)
+                    AttemptError::Unsent(error)
                 }
                 Err(failed) => failed,
             };
-            let error = failed.clone().error();
+            let error = failed.clone().into_error();
             tracing::debug!(address, reason = error.reason, %error, "attempt failed");
-            let error = match route.after(&address, failed) {
-                Next::GiveUp(error) => error,
-                Next::Retry(_) if waited_to_the_end(&error, given, time_left()) => error,
-                Next::Retry(wait) => {
-                    last = Some(route.more_telling(last, error));
+            let error = match route.on_failure(&address, failed) {
+                RetryDecision::Fail(error) => error,
+                RetryDecision::Retry(_) if quorum_wait_timed_out(&error, budget, time_left()) => error,
+                RetryDecision::Retry(wait) => {
+                    last_error = Some(route.more_informative_error(last_error, error));
                     tokio::time::sleep(wait.min(time_left())).await;
                     continue;
                 }
             };
-            let error = route.out_of_time(route.more_telling(last, error));
-            return Err(route.in_the_end(error).after_attempts(attempts, started.elapsed()));
+            let error = route.deadline_error(route.more_informative_error(last_error, error));
+            return Err(route.final_error(error).after_attempts(attempts, started.elapsed()));
         }
     }
 
     /// Connects to one node, and makes a single attempt there.
-    pub(crate) async fn attempt<T, E: Failure, F: Future<Output = Result<T, E>>>(
+    pub(crate) async fn attempt<T, E: IntoAttemptError, F: Future<Output = Result<T, E>>>(
         &self,
         address: &str,
         call: Call<'_>,
         time_left: Duration,
         run: impl Fn(Attempt) -> F,
-    ) -> Result<T, Failed> {
-        let (started, time_left) = (Instant::now(), self.attempt_time(call, time_left));
-        let connection = self.connect_to(address, time_left).await.map_err(Failed::Unsent)?;
+    ) -> Result<T, AttemptError> {
+        let (started, time_left) = (Instant::now(), self.attempt_timeout(call, time_left));
+        let connection = self.connect_to(address, time_left).await.map_err(AttemptError::Unsent)?;
         let time_left = time_left.saturating_sub(started.elapsed());
         if time_left < self.config().attempt_time_min {
-            return Err(Failed::Unsent(ClientError::too_late(call.deadline)));
+            return Err(AttemptError::Unsent(ClientError::timed_out(call.deadline)));
         }
-        self.carry_out(Attempt::new(connection, time_left, self), call, run).await
+        self.await_attempt(Attempt::new(connection, time_left, self), call, run).await
     }
 
     /// Runs an attempt on its connection until it completes or times out. Drops the connection if it may be
     /// broken.
-    async fn carry_out<T, E: Failure, F: Future<Output = Result<T, E>>>(
+    async fn await_attempt<T, E: IntoAttemptError, F: Future<Output = Result<T, E>>>(
         &self,
         attempt: Attempt,
         call: Call<'_>,
         run: impl Fn(Attempt) -> F,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, AttemptError> {
         let connection = attempt.connection.clone();
         let address = connection.batches.address();
         let answer = tokio::time::timeout(attempt.time_left, run(attempt));
-        let answered = tokio::select! {
+        let result = tokio::select! {
             biased;
-            answered = answer => match answered {
-                Ok(answered) => answered.map_err(|failure| failure.at(address)),
-                Err(_) => Err(Failed::Lost(ClientError::too_late(call.deadline))),
+            result = answer => match result {
+                Ok(result) => result.map_err(|failure| failure.classify(address)),
+                Err(_) => Err(AttemptError::Lost(ClientError::timed_out(call.deadline))),
             },
-            error = seldom(|| self.frozen(address)), if call.repeat == Repeat::Harmless => Err(Failed::Lost(error)),
+            error = seldom(|| self.wait_until_unresponsive(address)), if call.retry_policy == RetryPolicy::Idempotent => Err(AttemptError::Lost(error)),
         };
-        answered.inspect_err(|failed| {
+        result.inspect_err(|failed| {
             // An open stream keeps the token that it was opened with.
             let has_old_token = |error: &ClientError| {
                 error.reason == reason::TOKEN_INVALID && self.connections().credentials().has_source()
             };
-            if !matches!(failed, Failed::Told(error) if !has_old_token(error)) {
-                self.connections().forget(address, &connection);
+            if !matches!(failed, AttemptError::Reported(error) if !has_old_token(error)) {
+                self.connections().evict(address, &connection);
             }
         })
     }
 
     /// Waits until the node fails to respond even on a new connection, which distinguishes a hung node from a
     /// slow request.
-    async fn frozen(&self, address: &str) -> ClientError {
-        let patience = self.config().connect_timeout;
+    async fn wait_until_unresponsive(&self, address: &str) -> ClientError {
+        let probe_interval = self.config().connect_timeout;
         loop {
-            tokio::time::sleep(patience).await;
-            if let Err(error) = self.connections().open(address, self.config(), patience).await {
+            tokio::time::sleep(probe_interval).await;
+            if let Err(error) = self.connections().open(address, self.config(), probe_interval).await {
                 return error;
             }
         }

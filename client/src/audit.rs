@@ -1,6 +1,6 @@
 //! Streams audit events from a node: catalog changes and denied requests.
 
-use crate::{AuditRecord, Client, ClientError, Refusal, attempt::Attempt, failed::Failed};
+use crate::{AuditRecord, Client, ClientError, Refusal, attempt::Attempt, attempt_error::AttemptError};
 use quorate_proto::v1::{WatchAuditRequest, WatchAuditResponse, watch_audit_response::Message};
 use tonic::{Request, Status, Streaming};
 
@@ -65,7 +65,7 @@ impl AuditWatch {
     pub async fn next(&mut self) -> Result<Audited, ClientError> {
         loop {
             let next = self.messages.message().await;
-            let next = next.map_err(|status| Failed::of(&self.address, &status).error())?;
+            let next = next.map_err(|status| AttemptError::from_status(&self.address, &status).into_error())?;
             let next =
                 next.ok_or_else(|| ClientError::unreachable(&self.address, "the node closed the watch"))?;
             match next.message {

@@ -3,8 +3,8 @@
 use crate::{
     Client, ClientError,
     attempt::Attempt,
-    connections::normal,
-    retry::Repeat,
+    connections::normalize_address,
+    retry::RetryPolicy,
     transfer::{ResponseStream, backups},
 };
 use bytes::Bytes;
@@ -74,7 +74,7 @@ impl Client {
         address: &str,
         request: ExportRequest,
     ) -> Result<Export, ClientError> {
-        let address = &normal(address)?;
+        let address = &normalize_address(address)?;
         let channel = self.connections().for_transfers(address, self.config()).await?;
         let run = |attempt: Attempt| {
             let (mut service, request) = (backups(channel.clone()), attempt.request(request.clone()));
@@ -98,7 +98,7 @@ impl Client {
         address: &str,
         request: FollowRequest,
     ) -> Result<ResponseStream<FollowResponse>, ClientError> {
-        let address = &normal(address)?;
+        let address = &normalize_address(address)?;
         let channel = self.connections().for_transfers(address, self.config()).await?;
         let run = |attempt: Attempt| {
             let (mut service, request) = (backups(channel.clone()), attempt.request(request.clone()));
@@ -134,7 +134,7 @@ impl Client {
                 Ok::<_, tonic::Status>(catalog)
             }
         };
-        self.call(self.anywhere(Repeat::Harmless), run).await
+        self.call(self.any_node_call(RetryPolicy::Idempotent), run).await
     }
 
     /// Downloads a plugin from the node at `address`, and verifies it against its SHA-256 `digest`.
@@ -149,7 +149,7 @@ impl Client {
         tenant: &str,
         digest: &[u8],
     ) -> Result<Bytes, ClientError> {
-        self.only(&normal(address)?).download_plugin(tenant, digest).await
+        self.pinned_to(&normalize_address(address)?).download_plugin(tenant, digest).await
     }
 
     /// Like [`Client::download_plugin_at`], but from any node. The deadline applies only to the start.
@@ -166,7 +166,7 @@ impl Client {
                 response.map(|response| ResponseStream::new(attempt.address(), response))
             }
         };
-        let mut responses = self.call(self.anywhere(Repeat::Harmless), run).await?;
+        let mut responses = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?;
         let (mut plugin, mut hash) = (Vec::new(), Sha256::new());
         while let Some(response) = responses.next().await? {
             if plugin.len() + response.chunk.len() > PLUGIN_BYTES_MAX {

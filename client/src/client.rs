@@ -2,7 +2,7 @@
 
 use crate::{
     ClientConfig, ClientError,
-    connections::{Connection, Connections, normal},
+    connections::{Connection, Connections, normalize_address},
     group::SharedSessions,
     leaders::Leaders,
 };
@@ -27,7 +27,7 @@ pub struct Client {
     leaders: Arc<Leaders>,
     sessions: Arc<SharedSessions>,
     /// The index of the address that calls try first.
-    turn: Arc<AtomicUsize>,
+    start_index: Arc<AtomicUsize>,
     /// The trace context that is attached to calls.
     trace: Option<TraceContext>,
 }
@@ -54,7 +54,7 @@ impl Client {
         addresses: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
     ) -> Result<Self, ClientError> {
-        Self::lazy(addresses, config)?.connected().await
+        Self::lazy(addresses, config)?.connect_any().await
     }
 
     /// Like [`Client::connect_with`], but authenticates with `token`, the secret that `quorate token create` prints.
@@ -71,7 +71,7 @@ impl Client {
     ) -> Result<Self, ClientError> {
         let client = Self::lazy(addresses, config)?;
         client.replace_token(token)?;
-        client.connected().await
+        client.connect_any().await
     }
 
     /// Like [`Client::connect_with_token`], but uses TLS, and the token is optional.
@@ -93,7 +93,7 @@ impl Client {
         if let Some(token) = token {
             client.replace_token(token)?;
         }
-        client.connected().await
+        client.connect_any().await
     }
 
     /// Replaces the trusted CA certificates of this client and all its clones, and enables TLS for new connections.
@@ -126,18 +126,18 @@ impl Client {
     }
 
     /// Tries the addresses in order, and returns the client once one node is reachable.
-    async fn connected(self) -> Result<Self, ClientError> {
-        let mut last = None;
-        for (turn, address) in self.addresses().iter().enumerate() {
+    async fn connect_any(self) -> Result<Self, ClientError> {
+        let mut last_error = None;
+        for (address_index, address) in self.addresses().iter().enumerate() {
             match self.connect_to(address, self.config().deadline).await {
                 Ok(_) => {
-                    self.begin_at(turn);
+                    self.set_start_index(address_index);
                     return Ok(self);
                 }
-                Err(error) => last = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        Err(last.unwrap_or_else(|| ClientError::invalid("no node address was given")))
+        Err(last_error.unwrap_or_else(|| ClientError::invalid("no node address was given")))
     }
 
     /// Creates a client that connects on first use.
@@ -148,23 +148,23 @@ impl Client {
         addresses: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
     ) -> Result<Self, ClientError> {
-        let mut known: Vec<String> = Vec::new();
+        let mut unique: Vec<String> = Vec::new();
         for address in addresses {
-            let address = normal(address.as_ref())?;
-            if !known.contains(&address) {
-                known.push(address);
+            let address = normalize_address(address.as_ref())?;
+            if !unique.contains(&address) {
+                unique.push(address);
             }
         }
-        if known.is_empty() {
+        if unique.is_empty() {
             return Err(ClientError::invalid("no node address was given"));
         }
         Ok(Self {
-            addresses: known.into(),
+            addresses: unique.into(),
             config: Arc::new(config),
             connections: Arc::default(),
             leaders: Arc::default(),
             sessions: Arc::default(),
-            turn: Arc::default(),
+            start_index: Arc::default(),
             trace: None,
         })
     }
@@ -204,15 +204,15 @@ impl Client {
     }
 
     /// Returns a clone whose only configured address is `address`.
-    pub(crate) fn only(&self, address: &str) -> Self {
-        Self { addresses: [address.to_owned()].into(), turn: Arc::default(), ..self.clone() }
+    pub(crate) fn pinned_to(&self, address: &str) -> Self {
+        Self { addresses: [address.to_owned()].into(), start_index: Arc::default(), ..self.clone() }
     }
 
     /// Returns a clone that tries the node after `address` first, even if `address` is a known leader.
     pub(crate) fn starting_after(&self, address: &str) -> Self {
         let position = self.addresses.iter().position(|known| known == address);
-        let turn = position.map_or_else(|| self.first_turn(), |position| position + 1);
-        Self { leaders: Arc::default(), turn: Arc::new(turn.into()), ..self.clone() }
+        let start_index = position.map_or_else(|| self.start_index(), |position| position + 1);
+        Self { leaders: Arc::default(), start_index: Arc::new(start_index.into()), ..self.clone() }
     }
 
     /// Returns the node addresses that the client was created with, normalized to `host:port` and deduplicated.
@@ -233,12 +233,12 @@ impl Client {
         address: &str,
         time_left: Duration,
     ) -> Result<Arc<Connection>, ClientError> {
-        let first_word = match self.addresses().len() {
+        let response_timeout = match self.addresses().len() {
             // There is no other node to try, so use all the remaining time.
             1 => time_left,
             _ => self.config().connect_timeout.min(time_left / 2),
         };
-        self.connections().to(address, self.config(), first_word).await
+        self.connections().get_or_connect(address, self.config(), response_timeout).await
     }
 
     pub(crate) fn connections(&self) -> &Connections {
@@ -254,17 +254,17 @@ impl Client {
     }
 
     /// Returns the address at `address_index`, wrapping around at the end of the list.
-    pub(crate) fn address_of(&self, turn: usize) -> &str {
-        &self.addresses[turn % self.addresses.len()]
+    pub(crate) fn address_at(&self, address_index: usize) -> &str {
+        &self.addresses[address_index % self.addresses.len()]
     }
 
     /// Returns the index of the address that a call tries first if any node can answer it.
-    pub(crate) fn first_turn(&self) -> usize {
-        self.turn.load(Ordering::Relaxed)
+    pub(crate) fn start_index(&self) -> usize {
+        self.start_index.load(Ordering::Relaxed)
     }
 
     /// Makes later calls start at this address, which is known to respond.
-    pub(crate) fn begin_at(&self, turn: usize) {
-        self.turn.store(turn, Ordering::Relaxed);
+    pub(crate) fn set_start_index(&self, address_index: usize) {
+        self.start_index.store(address_index, Ordering::Relaxed);
     }
 }

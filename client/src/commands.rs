@@ -1,7 +1,7 @@
 //! The client's basic methods for submitting commands and running queries.
 
 use crate::{
-    Client, ClientError, Consistency, Queried, Submitted, attempt::Call, ranges::wire_route, retry::Repeat,
+    Client, ClientError, Consistency, Queried, Submitted, attempt::Call, ranges::wire_route, retry::RetryPolicy,
 };
 use bytes::Bytes;
 use quorate_proto::v1::{QueryRequest, QueryResponse, SubmitRequest};
@@ -24,7 +24,7 @@ impl Client {
             command: command.clone(),
             ..SubmitRequest::default()
         };
-        self.ask(self.at_leader(group, Repeat::Once), request).await?.try_into()
+        self.send_request(self.leader_call(group, RetryPolicy::AtMostOnce), request).await?.try_into()
     }
 
     /// Runs a read-only query on the state machine of `group` (`tenant/name`), at the given consistency level.
@@ -57,19 +57,19 @@ impl Client {
             max_staleness_ms,
             route: route.map(wire_route),
         };
-        let call = Call { leader_only: false, deadline, ..self.at_leader(group, Repeat::Read) };
-        self.ask(call, request).await
+        let call = Call { leader_only: false, deadline, ..self.leader_call(group, RetryPolicy::Read) };
+        self.send_request(call, request).await
     }
 
-    pub(crate) fn at_leader<'a>(&self, group: &'a str, repeat: Repeat) -> Call<'a> {
-        Call { group: Some(group), leader_only: true, ..self.anywhere(repeat) }
+    pub(crate) fn leader_call<'a>(&self, group: &'a str, retry_policy: RetryPolicy) -> Call<'a> {
+        Call { group: Some(group), leader_only: true, ..self.any_node_call(retry_policy) }
     }
 
-    pub(crate) fn anywhere(&self, repeat: Repeat) -> Call<'static> {
+    pub(crate) fn any_node_call(&self, retry_policy: RetryPolicy) -> Call<'static> {
         Call {
             group: None,
             leader_only: false,
-            repeat,
+            retry_policy,
             deadline: self.config().deadline,
             retries_entry_full: false,
         }

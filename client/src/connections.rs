@@ -2,10 +2,10 @@
 
 use crate::{
     ClientConfig, ClientError,
-    batch::Batches,
-    credentials::{Authorized, Credentials, TokenSource},
-    error::{describe, innermost},
-    heard::Heard,
+    batch::BatchStream,
+    credentials::{AuthenticatedChannel, Credentials, TokenSource},
+    error::{describe, root_cause},
+    last_contact::LastContact,
     key_support::KeySupport,
     seldom::seldom,
 };
@@ -32,15 +32,15 @@ const TRANSFER_FRAME_BYTES_MAX: u32 = 512 * 1024;
 
 /// Serializes the attempts to connect to one node. It holds the start time and error of the last failed
 /// attempt.
-type Turn = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
+type ConnectLock = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
 
 /// A pool with one connection per node, opened on first use.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
-    known: Mutex<FxHashMap<String, Arc<Connection>>>,
-    turns: Mutex<FxHashMap<String, Turn>>,
+    cached: Mutex<FxHashMap<String, Arc<Connection>>>,
+    connect_locks: Mutex<FxHashMap<String, ConnectLock>>,
     /// The connections for bulk transfers.
-    transfers: Mutex<FxHashMap<String, Authorized>>,
+    transfers: Mutex<FxHashMap<String, AuthenticatedChannel>>,
     /// The token that is sent with every call, and the trusted CA certificates.
     credentials: Credentials,
     pub(crate) key_support: KeySupport,
@@ -49,102 +49,102 @@ pub(crate) struct Connections {
 /// A gRPC channel to one node, with its batch stream and the time of its last response.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    pub(crate) channel: Authorized,
+    pub(crate) channel: AuthenticatedChannel,
     /// The stream that batches the commands and queries of all callers.
-    pub(crate) batches: Batches,
-    heard: Arc<Heard>,
+    pub(crate) batches: BatchStream,
+    last_contact: Arc<LastContact>,
 }
 
 impl Connections {
-    fn known(&self) -> MutexGuard<'_, FxHashMap<String, Arc<Connection>>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cached(&self) -> MutexGuard<'_, FxHashMap<String, Arc<Connection>>> {
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn transfers(&self) -> MutexGuard<'_, FxHashMap<String, Authorized>> {
+    fn transfers(&self) -> MutexGuard<'_, FxHashMap<String, AuthenticatedChannel>> {
         self.transfers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn connection(&self, address: &str) -> Option<Arc<Connection>> {
-        self.known().get(address).cloned()
+        self.cached().get(address).cloned()
     }
 
     /// Returns the cached connection to a node, if the node has responded within the keep-alive interval.
-    pub(crate) fn speaking(
+    pub(crate) fn recently_active(
         &self,
         address: &str,
         config: &ClientConfig,
         now: Instant,
     ) -> Option<Arc<Connection>> {
         self.connection(address)
-            .filter(|connection| connection.heard.silence(now) < config.keep_alive_interval)
+            .filter(|connection| connection.last_contact.elapsed_at(now) < config.keep_alive_interval)
     }
 
     /// Returns a connection on which the node has recently responded. A new or idle connection is probed
     /// first, within `response_timeout`. The kernel of a suspended process still accepts connections and
     /// data, so a command sent without a probe would have an unknown outcome.
-    pub(crate) async fn to(
+    pub(crate) async fn get_or_connect(
         &self,
         address: &str,
         config: &ClientConfig,
-        first_word: Duration,
+        response_timeout: Duration,
     ) -> Result<Arc<Connection>, ClientError> {
-        if let Some(connection) = self.speaking(address, config, Instant::now()) {
+        if let Some(connection) = self.recently_active(address, config, Instant::now()) {
             return Ok(connection);
         }
         let connection = match self.connection(address) {
             Some(connection) => {
                 // Only the connection may be broken, not the node, so leave time to open a new one.
-                let patience = config.connect_timeout.min(first_word);
-                let heard = seldom(|| in_time(address, patience, hear(address, &connection.channel))).await;
-                heard.inspect_err(|_| self.forget(address, &connection))?;
+                let timeout = config.connect_timeout.min(response_timeout);
+                let probed = seldom(|| with_timeout(address, timeout, probe(address, &connection.channel))).await;
+                probed.inspect_err(|_| self.evict(address, &connection))?;
                 connection
             }
-            None => return seldom(|| self.connect_in_turn(address, config, first_word)).await,
+            None => return seldom(|| self.connect_coalesced(address, config, response_timeout)).await,
         };
-        self.keep(address, &connection);
+        self.cache(address, &connection);
         Ok(connection)
     }
 
     /// Connects to a node. Among concurrent callers, the first one connects and the others share its result.
     /// Separate connections would cost the node a handshake each, and could exceed the tenant's connection
     /// quota.
-    async fn connect_in_turn(
+    async fn connect_coalesced(
         &self,
         address: &str,
         config: &ClientConfig,
-        first_word: Duration,
+        response_timeout: Duration,
     ) -> Result<Arc<Connection>, ClientError> {
-        let begun = Instant::now();
-        let turn = {
-            let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-            turns.entry(address.to_owned()).or_default().clone()
+        let started = Instant::now();
+        let lock = {
+            let mut connect_locks = self.connect_locks.lock().unwrap_or_else(PoisonError::into_inner);
+            connect_locks.entry(address.to_owned()).or_default().clone()
         };
         // The lock holder may be stuck on a dying connection, so wait for only half the time and then connect
         // anyway.
-        let mut turn = tokio::time::timeout(first_word / 2, turn.lock_owned()).await.ok();
+        let mut lock = tokio::time::timeout(response_timeout / 2, lock.lock_owned()).await.ok();
         if let Some(connection) = self.connection(address) {
             return Ok(connection);
         }
-        if let Some(Some((since, error))) = turn.as_deref()
-            && *since >= begun
+        if let Some(Some((since, error))) = lock.as_deref()
+            && *since >= started
         {
             return Err(error.clone());
         }
-        let (since, left) = (Instant::now(), first_word.saturating_sub(begun.elapsed()));
-        match self.open(address, config, left).await {
+        let (since, time_left) = (Instant::now(), response_timeout.saturating_sub(started.elapsed()));
+        match self.open(address, config, time_left).await {
             Ok(channel) => {
-                let heard = Arc::new(Heard::now());
-                let batches = Batches::new(address, channel.clone(), heard.clone());
-                let connection = Arc::new(Connection { channel, batches, heard });
-                self.keep(address, &connection);
+                let last_contact = Arc::new(LastContact::now());
+                let batches = BatchStream::new(address, channel.clone(), last_contact.clone());
+                let connection = Arc::new(Connection { channel, batches, last_contact });
+                self.cache(address, &connection);
                 Ok(connection)
             }
             Err(error) => {
                 // Do not share a failure that was caused by this caller's own timeout.
-                if let Some(turn) = &mut turn
-                    && since.elapsed() < left
+                if let Some(lock) = &mut lock
+                    && since.elapsed() < time_left
                 {
-                    **turn = Some((since, error.clone()));
+                    **lock = Some((since, error.clone()));
                 }
                 Err(error)
             }
@@ -152,45 +152,45 @@ impl Connections {
     }
 
     /// Caches a connection on which the node has just responded.
-    fn keep(&self, address: &str, connection: &Arc<Connection>) {
-        connection.heard.again();
-        self.known().insert(address.to_owned(), connection.clone());
+    fn cache(&self, address: &str, connection: &Arc<Connection>) {
+        connection.last_contact.record();
+        self.cached().insert(address.to_owned(), connection.clone());
     }
 
     /// Records that the node has responded.
-    pub(crate) fn heard(&self, address: &str) {
-        if let Some(connection) = self.known().get(address) {
-            connection.heard.again();
+    pub(crate) fn record_contact(&self, address: &str) {
+        if let Some(connection) = self.cached().get(address) {
+            connection.last_contact.record();
         }
     }
 
     /// Evicts a failed connection, unless another caller has already replaced it.
-    pub(crate) fn forget(&self, address: &str, failed: &Arc<Connection>) {
-        self.forget_if(address, |known| Arc::ptr_eq(known, failed));
+    pub(crate) fn evict(&self, address: &str, failed: &Arc<Connection>) {
+        self.evict_if(address, |cached| Arc::ptr_eq(cached, failed));
     }
 
     /// Evicts the connection to a node, so that the next call reconnects.
-    pub(crate) fn forget_any(&self, address: &str) {
-        self.forget_if(address, |_| true);
+    pub(crate) fn evict_any(&self, address: &str) {
+        self.evict_if(address, |_| true);
     }
 
     /// Evicts the connection to a node if nothing has been received on it for `timeout`.
-    pub(crate) fn forget_silent(&self, address: &str, patience: Duration) {
-        self.forget_if(address, |known| known.heard.silence(Instant::now()) >= patience);
+    pub(crate) fn evict_if_silent(&self, address: &str, timeout: Duration) {
+        self.evict_if(address, |cached| cached.last_contact.elapsed_at(Instant::now()) >= timeout);
     }
 
-    fn forget_if(&self, address: &str, is_so: impl FnOnce(&Arc<Connection>) -> bool) {
-        let mut known = self.known();
-        if known.get(address).is_some_and(is_so) {
-            known.remove(address);
+    fn evict_if(&self, address: &str, predicate: impl FnOnce(&Arc<Connection>) -> bool) {
+        let mut cached = self.cached();
+        if cached.get(address).is_some_and(predicate) {
+            cached.remove(address);
         }
     }
 
     /// Replaces the token. Also evicts all connections, because their open streams still use the old token.
     pub(crate) fn replace_token(&self, token: &str) -> Result<(), ClientError> {
-        self.credentials.replace(token)?;
+        self.credentials.set_token(token)?;
         self.transfers().clear();
-        self.known().clear();
+        self.cached().clear();
         Ok(())
     }
 
@@ -198,7 +198,7 @@ impl Connections {
     pub(crate) fn set_token_source(&self, source: TokenSource) {
         self.credentials.set_source(source);
         self.transfers().clear();
-        self.known().clear();
+        self.cached().clear();
     }
 
     pub(crate) fn credentials(&self) -> &Credentials {
@@ -207,9 +207,9 @@ impl Connections {
 
     /// Replaces the trusted CA certificates, and evicts all connections so that later calls use TLS.
     pub(crate) fn replace_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
-        self.credentials.believe(authorities)?;
+        self.credentials.set_authorities(authorities)?;
         self.transfers().clear();
-        self.known().clear();
+        self.cached().clear();
         Ok(())
     }
 
@@ -218,10 +218,10 @@ impl Connections {
         &self,
         address: &str,
         config: &ClientConfig,
-        first_word: Duration,
-    ) -> Result<Authorized, ClientError> {
+        response_timeout: Duration,
+    ) -> Result<AuthenticatedChannel, ClientError> {
         let tune = |endpoint: Endpoint| endpoint.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-        self.open_with(address, config, first_word, tune).await
+        self.open_with(address, config, response_timeout, tune).await
     }
 
     /// Returns the connection for bulk transfers to a node. On the ordinary connection, their unread data
@@ -230,10 +230,10 @@ impl Connections {
         &self,
         address: &str,
         config: &ClientConfig,
-    ) -> Result<Authorized, ClientError> {
-        let known = self.transfers().get(address).cloned();
-        if let Some(channel) = known
-            && in_time(address, config.connect_timeout, hear(address, &channel)).await.is_ok()
+    ) -> Result<AuthenticatedChannel, ClientError> {
+        let cached = self.transfers().get(address).cloned();
+        if let Some(channel) = cached
+            && with_timeout(address, config.connect_timeout, probe(address, &channel)).await.is_ok()
         {
             return Ok(channel);
         }
@@ -253,25 +253,25 @@ impl Connections {
         &self,
         address: &str,
         config: &ClientConfig,
-        first_word: Duration,
+        response_timeout: Duration,
         tune: fn(Endpoint) -> Endpoint,
-    ) -> Result<Authorized, ClientError> {
-        let patience = config.connect_timeout.min(first_word);
-        let connecting = connect(address, config, self.credentials.believed(), tune);
-        let channel = in_time(address, patience, connecting).await?;
-        let channel = Authorized::new(channel, self.credentials.clone());
-        in_time(address, first_word, hear(address, &channel)).await?;
+    ) -> Result<AuthenticatedChannel, ClientError> {
+        let timeout = config.connect_timeout.min(response_timeout);
+        let connecting = connect(address, config, self.credentials.authorities(), tune);
+        let channel = with_timeout(address, timeout, connecting).await?;
+        let channel = AuthenticatedChannel::new(channel, self.credentials.clone());
+        with_timeout(address, response_timeout, probe(address, &channel)).await?;
         Ok(channel)
     }
 }
 
-async fn in_time<T>(
+async fn with_timeout<T>(
     address: &str,
-    patience: Duration,
-    answer: impl Future<Output = Result<T, ClientError>>,
+    timeout: Duration,
+    future: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, ClientError> {
-    let silent = |_| ClientError::unreachable(address, &format!("no response within {patience:.1?}"));
-    tokio::time::timeout(patience, answer).await.map_err(silent)?
+    let timed_out = |_| ClientError::unreachable(address, &format!("no response within {timeout:.1?}"));
+    tokio::time::timeout(timeout, future).await.map_err(timed_out)?
 }
 
 async fn connect(
@@ -281,9 +281,9 @@ async fn connect(
     tune: fn(Endpoint) -> Endpoint,
 ) -> Result<Channel, ClientError> {
     let failed = |error: tonic::transport::Error| {
-        let tell =
-            if is_certificate_refused(&error) { ClientError::unproven } else { ClientError::unreachable };
-        tell(address, &innermost(&error))
+        let make_error =
+            if is_certificate_refused(&error) { ClientError::untrusted } else { ClientError::unreachable };
+        make_error(address, &root_cause(&error))
     };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map(tune)
@@ -301,7 +301,7 @@ async fn connect(
 }
 
 /// Sends a health check and waits for any response from the node, even an error.
-async fn hear(address: &str, channel: &Authorized) -> Result<(), ClientError> {
+async fn probe(address: &str, channel: &AuthenticatedChannel) -> Result<(), ClientError> {
     match HealthClient::new(channel.clone()).check(HealthCheckRequest::default()).await {
         // A status has a source only if it is a local transport error, not a response from the node.
         Err(status) if status.source().is_some() => {
@@ -313,11 +313,11 @@ async fn hear(address: &str, channel: &Authorized) -> Result<(), ClientError> {
 
 /// Validates an address, and normalizes it to `host:port` without a scheme, which is how nodes report
 /// addresses.
-pub(crate) fn normal(address: &str) -> Result<String, ClientError> {
+pub(crate) fn normalize_address(address: &str) -> Result<String, ClientError> {
     let bare = address.strip_prefix("http://").unwrap_or(address).trim_end_matches('/');
     let shown: String = address.chars().take(200).collect();
-    let refuse = |why: &str| {
-        ClientError::invalid(format!("invalid node address {shown:?} ({why}): expected HOST:PORT"))
+    let refuse = |problem: &str| {
+        ClientError::invalid(format!("invalid node address {shown:?} ({problem}): expected HOST:PORT"))
     };
     let uri: Uri = format!("http://{bare}").parse().map_err(|_| refuse("malformed address"))?;
     if uri.authority().is_none_or(|authority| authority.as_str() != bare) {
@@ -334,17 +334,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_taken_with_and_without_a_scheme() {
+    fn address_is_accepted_with_or_without_scheme() {
         for address in ["10.0.0.7:7400", "http://10.0.0.7:7400", "http://10.0.0.7:7400/"] {
-            assert_eq!(normal(address), Ok("10.0.0.7:7400".to_owned()));
+            assert_eq!(normalize_address(address), Ok("10.0.0.7:7400".to_owned()));
         }
-        assert_eq!(normal("[::1]:7400"), Ok("[::1]:7400".to_owned()));
+        assert_eq!(normalize_address("[::1]:7400"), Ok("[::1]:7400".to_owned()));
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_a_hint() {
+    fn malformed_address_is_refused_with_hint() {
         for address in ["", "host", "host:0", ":1", "host:99999", "https://host:1", "host:1/path", "a b:1"] {
-            let error = normal(address).expect_err(address);
+            let error = normalize_address(address).expect_err(address);
             assert!(error.message.contains("HOST:PORT"), "{error}");
         }
     }

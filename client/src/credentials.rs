@@ -15,7 +15,7 @@ use tonic::{
 use tonic_types::{ErrorDetails, StatusExt};
 
 /// A channel that attaches the client's token to every call, including streams.
-pub(crate) type Authorized = InterceptedService<Channel, Credentials>;
+pub(crate) type AuthenticatedChannel = InterceptedService<Channel, Credentials>;
 
 /// A callback that returns the current token.
 pub(crate) type TokenSource = Arc<dyn Fn() -> String + Send + Sync>;
@@ -36,33 +36,33 @@ impl fmt::Debug for Token {
 /// clones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
-    shown: Arc<RwLock<Option<Token>>>,
+    token: Arc<RwLock<Option<Token>>>,
     /// The trusted CA certificates, or `None` to connect without TLS.
-    believed: Arc<RwLock<Option<RootCertificates>>>,
+    authorities: Arc<RwLock<Option<RootCertificates>>>,
 }
 
 impl Credentials {
     /// Sets the trusted CA certificates from PEM data, which enables TLS for new connections.
-    pub(crate) fn believe(&self, authorities: &[u8]) -> Result<(), ClientError> {
-        let read =
+    pub(crate) fn set_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
+        let parsed =
             RootCertificates::from_pem(authorities).map_err(|error| ClientError::invalid(error.to_string()))?;
-        *self.believed.write().unwrap_or_else(PoisonError::into_inner) = Some(read);
+        *self.authorities.write().unwrap_or_else(PoisonError::into_inner) = Some(parsed);
         Ok(())
     }
 
     /// Returns the trusted CA certificates, or `None` if TLS is disabled.
-    pub(crate) fn believed(&self) -> Option<RootCertificates> {
-        self.believed.read().unwrap_or_else(PoisonError::into_inner).clone()
+    pub(crate) fn authorities(&self) -> Option<RootCertificates> {
+        self.authorities.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Sets the token for all later calls.
-    pub(crate) fn replace(&self, token: &str) -> Result<(), ClientError> {
-        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(Token::Fixed(bearer(token)?));
+    pub(crate) fn set_token(&self, token: &str) -> Result<(), ClientError> {
+        *self.token.write().unwrap_or_else(PoisonError::into_inner) = Some(Token::Fixed(bearer(token)?));
         Ok(())
     }
 
     pub(crate) fn set_source(&self, source: TokenSource) {
-        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(Token::Source(source));
+        *self.token.write().unwrap_or_else(PoisonError::into_inner) = Some(Token::Source(source));
     }
 
     pub(crate) fn has_source(&self) -> bool {
@@ -79,7 +79,7 @@ impl Credentials {
     }
 
     fn token(&self) -> Option<Token> {
-        self.shown.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.token.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -93,7 +93,7 @@ fn bearer(token: &str) -> Result<MetadataValue<Ascii>, ClientError> {
 }
 
 /// Encodes an error as a node would, because an interceptor can only fail with a status.
-fn refusal(error: ClientError) -> Status {
+fn to_status(error: ClientError) -> Status {
     let metadata =
         [(reason::metadata::CAUSE.to_owned(), error.cause), (reason::metadata::CURE.to_owned(), error.cure)];
     let details = ErrorDetails::with_error_info(error.reason, reason::DOMAIN, metadata);
@@ -102,7 +102,7 @@ fn refusal(error: ClientError) -> Status {
 
 impl Interceptor for Credentials {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(value) = self.header().map_err(refusal)? {
+        if let Some(value) = self.header().map_err(to_status)? {
             request.metadata_mut().insert("authorization", value);
         }
         Ok(request)
@@ -114,19 +114,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_shown_with_each_call_and_printed_by_none() {
+    fn token_is_sent_with_each_call_but_never_printed() {
         let credentials = Credentials::default();
-        let shown = || {
+        let sent_header = || {
             let request = credentials.clone().call(Request::new(())).expect("the interceptor accepts the request");
             request.metadata().get("authorization").map(|value| value.to_str().expect("an ASCII header").to_owned())
         };
-        assert_eq!(shown(), None);
+        assert_eq!(sent_header(), None);
         for token in ["quorate_1\n", "quorate_2"] {
-            credentials.replace(token).expect("a token");
-            assert_eq!(shown(), Some(format!("Bearer {}", token.trim())));
+            credentials.set_token(token).expect("a token");
+            assert_eq!(sent_header(), Some(format!("Bearer {}", token.trim())));
             assert!(!format!("{credentials:?}").contains("quorate"), "{credentials:?}");
         }
-        let error = credentials.replace("quorate\n3").expect_err("two lines");
+        let error = credentials.set_token("quorate\n3").expect_err("two lines");
         assert!(!error.message.contains("quorate"), "{error}");
     }
 }

@@ -1,6 +1,6 @@
 //! Deleting and undeleting groups.
 
-use crate::{Client, ClientError, Group, attempt::Attempt, retry::Repeat};
+use crate::{Client, ClientError, Group, attempt::Attempt, retry::RetryPolicy};
 use quorate_proto::v1::{
     DeleteGroupRequest, DeleteGroupResponse, DeleteRetentionRequest, UndeleteGroupRequest,
 };
@@ -37,7 +37,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.groups().delete(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
 
     /// Returns a deleted group to service, with its ID, state, timers and log.
@@ -50,8 +50,8 @@ impl Client {
             let request = attempt.request(UndeleteGroupRequest { name: name.to_owned() });
             async move { attempt.groups().undelete(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
+        let response = self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner();
+        response.group.ok_or_else(|| ClientError::response_lost("the node's response contains no group"))
     }
 
     /// Returns the period for which the cluster retains deleted groups, after setting it to `new`, if given.
@@ -65,7 +65,7 @@ impl Client {
             async move { attempt.groups().delete_retention(request).await }
         };
         Ok(Duration::from_millis(
-            self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner().retention_ms,
+            self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner().retention_ms,
         ))
     }
 }

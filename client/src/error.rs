@@ -1,6 +1,6 @@
 //! Defines `ClientError`, and builds it from node responses and transport failures.
 
-use crate::retry::{NOT_READY, UNFIT};
+use crate::retry::{NOT_READY_REASONS, NODE_FAULT_REASONS};
 use quorate_proto::{
     errors::{self, ErrorKind},
     reason, v1,
@@ -28,7 +28,7 @@ pub struct ClientError {
     pub metadata: Box<BTreeMap<String, String>>,
     /// Whether the call failed in transit between client and node. The reason alone does not show this,
     /// because a reset stream is `INTERNAL`.
-    pub(crate) is_of_transport: bool,
+    pub(crate) is_transport_error: bool,
     /// Set if the last attempt went to the wrong range, even if an earlier attempt makes the outcome unknown.
     pub(crate) misroute: Option<Misroute>,
 }
@@ -43,7 +43,7 @@ pub(crate) enum Misroute {
 }
 
 impl Misroute {
-    fn of(reason: &str) -> Option<Self> {
+    fn from_reason(reason: &str) -> Option<Self> {
         match reason {
             reason::WRONG_RANGE => Some(Self::WrongRange),
             reason::GROUP_NOT_FOUND | reason::KEY_REQUIRED | reason::RANGE_REQUIRED => {
@@ -77,14 +77,14 @@ impl ClientError {
             reason::RANGE_MOVING,
             reason::SESSION_WINDOW_FULL,
         ];
-        self.is_of_transport
-            || NOT_READY.iter().chain(&UNFIT).chain(&others).any(|reason| self.reason == *reason)
+        self.is_transport_error
+            || NOT_READY_REASONS.iter().chain(&NODE_FAULT_REASONS).chain(&others).any(|reason| self.reason == *reason)
     }
 
     /// Returns the retry delay that the node requested, or zero if it specified none.
     pub(crate) fn retry_after(&self) -> Duration {
-        let told = self.metadata.get(reason::metadata::RETRY_AFTER_MS).and_then(|told| told.parse().ok());
-        told.map_or(Duration::ZERO, Duration::from_millis)
+        let delay_ms = self.metadata.get(reason::metadata::RETRY_AFTER_MS).and_then(|delay_ms| delay_ms.parse().ok());
+        delay_ms.map_or(Duration::ZERO, Duration::from_millis)
     }
 
     fn new(kind: &ErrorKind, message: impl Into<String>) -> Self {
@@ -95,30 +95,30 @@ impl ClientError {
             cause: kind.cause.to_owned(),
             cure: kind.remedy.to_owned(),
             metadata: Box::default(),
-            is_of_transport: false,
+            is_transport_error: false,
             misroute: None,
         }
     }
 
     /// Replaces the generic cause and remedy from the error table with more specific ones.
-    fn explain(self, cause: &str, remedy: &str) -> Self {
+    fn with_explanation(self, cause: &str, remedy: &str) -> Self {
         Self { cause: cause.to_owned(), cure: remedy.to_owned(), ..self }
     }
 
     /// Decodes an error that a node reported. Returns `None` if the status has no Quorate reason, and so came
     /// from gRPC or a proxy.
-    pub(crate) fn told(status: &Status) -> Option<Self> {
+    pub(crate) fn from_node_status(status: &Status) -> Option<Self> {
         let info = status.get_details_error_info().filter(|info| info.domain == reason::DOMAIN)?;
-        Some(Self::said(status.code(), status.message().to_owned(), info.reason, info.metadata))
+        Some(Self::from_parts(status.code(), status.message().to_owned(), info.reason, info.metadata))
     }
 
     /// Decodes the failure that a node reported for one request on a stream.
-    pub(crate) fn of_command(failure: v1::Failure) -> Self {
+    pub(crate) fn from_failure(failure: v1::Failure) -> Self {
         let code = i32::try_from(failure.code).map_or(Code::Unknown, Code::from);
-        Self::said(code, failure.message, failure.reason, failure.metadata)
+        Self::from_parts(code, failure.message, failure.reason, failure.metadata)
     }
 
-    fn said(
+    fn from_parts(
         code: Code,
         message: String,
         reason: String,
@@ -126,14 +126,14 @@ impl ClientError {
     ) -> Self {
         let mut metadata: Box<BTreeMap<_, _>> = Box::new(metadata.into_iter().collect());
         let cause = metadata.remove(reason::metadata::CAUSE).unwrap_or_default();
-        let cure = metadata.remove(reason::metadata::CURE).unwrap_or_default();
-        let misroute = Misroute::of(&reason);
-        Self { code, reason, message, cause, cure, metadata, is_of_transport: false, misroute }
+        let remedy = metadata.remove(reason::metadata::CURE).unwrap_or_default();
+        let misroute = Misroute::from_reason(&reason);
+        Self { code, reason, message, cause, cure: remedy, metadata, is_transport_error: false, misroute }
     }
 
     /// Creates an `OUTCOME_UNKNOWN` error for a request whose response was lost.
-    pub(crate) fn lost(how: &str) -> Self {
-        Self::new(errors::OUTCOME_UNKNOWN, format!("the outcome of the request is unknown: {how}")).explain(
+    pub(crate) fn response_lost(detail: &str) -> Self {
+        Self::new(errors::OUTCOME_UNKNOWN, format!("the outcome of the request is unknown: {detail}")).with_explanation(
             "the connection or the node failed, or was too slow, after the request was sent",
             "check the state before retrying, or make the operation idempotent",
         )
@@ -142,8 +142,8 @@ impl ClientError {
     /// Creates an `OUTCOME_UNKNOWN` error for a session command whose response was lost, and whose retry
     /// failed with `last`.
     pub(crate) fn unresolved(last: &Self) -> Self {
-        let how = format!("the retry failed: {}", last.message);
-        Self { metadata: last.metadata.clone(), misroute: last.misroute, ..Self::lost(&how) }.explain(
+        let detail = format!("the retry failed: {}", last.message);
+        Self { metadata: last.metadata.clone(), misroute: last.misroute, ..Self::response_lost(&detail) }.with_explanation(
             "a response was lost, and no node could report the command's outcome in time",
             "retry with the same sequence number while the session is open; after it has ended, check \
              the state",
@@ -151,7 +151,7 @@ impl ClientError {
     }
 
     /// Replaces the remedy if the outcome is unknown.
-    pub(crate) fn if_unknown(self, remedy: &str) -> Self {
+    pub(crate) fn with_remedy_if_unknown(self, remedy: &str) -> Self {
         if self.outcome_unknown() { Self { cure: remedy.to_owned(), ..self } } else { self }
     }
 
@@ -165,14 +165,14 @@ impl ClientError {
     }
 
     pub(crate) fn entry_full() -> Self {
-        Self::new(errors::OVERLOADED, "the command did not run, because its log entry was full").explain(
+        Self::new(errors::OVERLOADED, "the command did not run, because its log entry was full").with_explanation(
             "earlier commands in the entry reached the group's `entry_output_bytes_max`",
             "try again, or raise the limit with `quorate group set`",
         )
     }
 
     pub(crate) fn unsupported(address: &str, feature: &str) -> Self {
-        Self::new(errors::NOT_FINALIZED, format!("the node at {address} does not support {feature}")).explain(
+        Self::new(errors::NOT_FINALIZED, format!("the node at {address} does not support {feature}")).with_explanation(
             "the node runs a release before 0.3.0",
             "upgrade all nodes, and then run `quorate cluster finalize`",
         )
@@ -180,16 +180,16 @@ impl ClientError {
 
     pub(crate) fn closed() -> Self {
         Self::invalid("the client is closed")
-            .explain("`close` was called on the client or one of its clones", "create a new client")
+            .with_explanation("`close` was called on the client or one of its clones", "create a new client")
     }
 
-    pub(crate) fn unreachable(address: &str, how: &str) -> Self {
-        Self::new(errors::UNREACHABLE, format!("the node at {address} cannot be reached: {how}"))
+    pub(crate) fn unreachable(address: &str, detail: &str) -> Self {
+        Self::new(errors::UNREACHABLE, format!("the node at {address} cannot be reached: {detail}"))
     }
 
     /// Creates the error for a server whose certificate cannot be verified.
-    pub(crate) fn unproven(address: &str, how: &str) -> Self {
-        Self::unreachable(address, how).explain(
+    pub(crate) fn untrusted(address: &str, detail: &str) -> Self {
+        Self::unreachable(address, detail).with_explanation(
             "the server's certificate is not signed by a trusted CA, or is not valid for this address",
             "use this cluster's `authorities.pem`, and an address or name that is in the node's certificate",
         )
@@ -199,14 +199,14 @@ impl ClientError {
     /// effect.
     pub(crate) fn no_leader(group: &str, last: Self) -> Self {
         let message = format!("group {group} has no leader; last error: {}", last.message);
-        Self { metadata: last.metadata, ..Self::new(errors::NO_QUORUM, message) }.explain(
+        Self { metadata: last.metadata, ..Self::new(errors::NO_QUORUM, message) }.with_explanation(
             "half or more of the group's nodes are down or unreachable, or an election is in progress",
             "bring back a majority of the group's nodes: `quorate node list` shows which are missing; \
              during an election, allow more time",
         )
     }
 
-    pub(crate) fn too_late(waited: Duration) -> Self {
+    pub(crate) fn timed_out(waited: Duration) -> Self {
         Self::new(errors::DEADLINE_EXCEEDED, format!("no response within {waited:.1?}"))
     }
 
@@ -214,32 +214,32 @@ impl ClientError {
         Self::new(errors::NOT_FINALIZED, "the cluster does not support placement preferences yet")
     }
 
-    pub(crate) fn unexpected(what: &str) -> Self {
-        Self::new(errors::INTERNAL, what).explain(
+    pub(crate) fn unexpected(message: &str) -> Self {
+        Self::new(errors::INTERNAL, message).with_explanation(
             "the server is not a Quorate node of this version, or has a bug",
             "check the address, and that the client and the nodes are from the same release",
         )
     }
 
-    pub(crate) fn invalid(what: impl Into<String>) -> Self {
-        Self::new(errors::INVALID_ARGUMENT, what)
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(errors::INVALID_ARGUMENT, message)
     }
 
     pub(crate) fn behind_failure() -> Self {
         Self::new(errors::BEHIND_FAILURE, "the command was not submitted, because an earlier command failed")
-            .explain(
+            .with_explanation(
                 "the commands of a pipeline are applied in the order in which they were submitted",
                 "open a new pipeline, and resume from the first command that failed",
             )
     }
 
     /// Converts a status without a Quorate reason, which the client's or the server's gRPC layer generated.
-    pub(crate) fn of_grpc(address: &str, status: &Status) -> Self {
+    pub(crate) fn from_grpc(address: &str, status: &Status) -> Self {
         match status.code() {
             // Tonic reports an expired timeout as `Cancelled`, both in the client and in the node.
             Code::Cancelled if status.message() == TimeoutExpired(()).to_string() => Self {
                 message: format!("the node at {address} did not respond in time"),
-                ..Self::unreachable(address, "").explain(
+                ..Self::unreachable(address, "").with_explanation(
                     "the node is slow or busy, the network is dropping responses, or the timeout is \
                      too short",
                     "try again, or increase the timeout (`--timeout`)",
@@ -250,11 +250,11 @@ impl ClientError {
             }
             Code::Unimplemented => Self::unexpected("the server does not implement this method"),
             code => {
-                let is_of_transport = matches!(
+                let is_transport_error = matches!(
                     code,
                     Code::Internal | Code::DeadlineExceeded | Code::Aborted | Code::ResourceExhausted
                 );
-                Self { code, is_of_transport, ..Self::unexpected(&describe(status)) }
+                Self { code, is_transport_error, ..Self::unexpected(&describe(status)) }
             }
         }
     }
@@ -279,14 +279,14 @@ impl Error for ClientError {}
 /// Returns the root cause of a status if it has a source, and otherwise its message.
 pub(crate) fn describe(status: &Status) -> String {
     match status.source() {
-        Some(source) => innermost(source),
+        Some(source) => root_cause(source),
         None => status.message().to_owned(),
     }
 }
 
 /// Returns the message of the innermost source. The outer errors from tonic and hyper only name the layer
 /// that failed.
-pub(crate) fn innermost(error: &dyn Error) -> String {
+pub(crate) fn root_cause(error: &dyn Error) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
         error = source;
@@ -299,27 +299,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_takes_too_long_is_not_said_to_be_away() {
+    fn slow_node_is_reported_as_timeout() {
         // The status that tonic creates for its own timer, and the one that a node sends.
         let timer = Status::from_error(Box::new(TimeoutExpired(())));
         for status in [timer, Status::cancelled("Timeout expired")] {
-            let error = ClientError::of_grpc("a:1", &status);
+            let error = ClientError::from_grpc("a:1", &status);
             assert_eq!(error.message, "the node at a:1 did not respond in time");
             assert_eq!(error.reason, reason::UNREACHABLE, "programs match on the reason");
         }
-        let error = ClientError::of_grpc("a:1", &Status::cancelled("?"));
+        let error = ClientError::from_grpc("a:1", &Status::cancelled("?"));
         assert_eq!(error.message, "the node at a:1 cannot be reached: ?");
     }
 
     #[test]
-    fn a_time_is_told_as_people_say_it() {
-        let message = |micros| ClientError::too_late(Duration::from_micros(micros)).message;
+    fn timeout_message_rounds_the_duration() {
+        let message = |micros| ClientError::timed_out(Duration::from_micros(micros)).message;
         assert_eq!(message(14_344), "no response within 14.3ms");
         assert_eq!(message(10_000_000), "no response within 10.0s");
     }
 
     #[test]
-    fn an_error_after_more_than_one_attempt_says_so() {
+    fn message_includes_attempt_count_after_retries() {
         let error = ClientError::unreachable("a:1", "refused");
         assert_eq!(error.clone().after_attempts(1, Duration::from_secs(3)), error);
         let after = error.clone().after_attempts(4, Duration::from_secs(3));

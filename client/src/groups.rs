@@ -2,8 +2,8 @@
 
 use crate::{
     ChangeMembersRequest, Client, ClientError, CreateGroupRequest, DescribeGroupResponse, Group,
-    PlacementNote, SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt, connections::normal,
-    retry::Repeat,
+    PlacementNote, SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt, connections::normalize_address,
+    retry::RetryPolicy,
 };
 use quorate_proto::v1::{
     CancelUpgradeRequest, CheckpointMode, CreateGroupResponse, DescribeGroupRequest, ListGroupsRequest,
@@ -47,8 +47,8 @@ impl Client {
             async move { attempt.groups().create(request).await }
         };
         let CreateGroupResponse { group, warnings } =
-            self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        Ok((group.ok_or_else(|| ClientError::lost("the node's response contains no group"))?, warnings))
+            self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner();
+        Ok((group.ok_or_else(|| ClientError::response_lost("the node's response contains no group"))?, warnings))
     }
 
     /// Lists all groups, or only those of `tenant`, sorted by name.
@@ -104,7 +104,7 @@ impl Client {
                 let request = attempt.request(request.clone());
                 async move { attempt.groups().list(request).await }
             };
-            let page = self.call(self.anywhere(Repeat::Read), run).await?.into_inner();
+            let page = self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner();
             groups.extend(page.groups);
             // Stop if the page token repeats, which would otherwise loop forever.
             if page.next_page_token.is_empty() || page.next_page_token == page_token {
@@ -124,7 +124,7 @@ impl Client {
         address: &str,
         tenant: Option<&str>,
     ) -> Result<Vec<Group>, ClientError> {
-        self.only(&normal(address)?).list_groups(tenant).await
+        self.pinned_to(&normalize_address(address)?).list_groups(tenant).await
     }
 
     /// Describes a group, and its replica on the responding node if that node holds one.
@@ -136,7 +136,7 @@ impl Client {
             let request = attempt.request(DescribeGroupRequest { name: name.to_owned() });
             async move { attempt.groups().describe(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner())
     }
 
     /// Describes a group, and its replica on the node at `address` if that node holds one.
@@ -164,7 +164,7 @@ impl Client {
             let request = attempt.request(SnapshotGroupRequest { name: name.to_owned() });
             async move { attempt.groups().snapshot(request).await }
         };
-        Ok(self.call(self.at_leader(name, Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.leader_call(name, RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Requests a membership change. Returns the group, including the change, once the request is recorded.
@@ -178,7 +178,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.groups().change_members(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
+        let response = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner();
         response.group.ok_or_else(|| ClientError::unexpected("the node's response contains no group"))
     }
 
@@ -196,7 +196,7 @@ impl Client {
             let request = attempt.request(UpgradeGroupRequest { name, plugin });
             async move { attempt.groups().upgrade(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
+        let response = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner();
         response.group.ok_or_else(|| ClientError::unexpected("the node's response contains no group"))
     }
 
@@ -217,7 +217,7 @@ impl Client {
             let request = attempt.request(VerifyUpgradeRequest { name, plugin });
             async move { attempt.groups().verify_upgrade(request).await }
         };
-        Ok(self.call(self.at_leader(name, Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.leader_call(name, RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Requests a rollback to the plugin version that a group ran before its last upgrade, not counting upgrades that
@@ -233,8 +233,8 @@ impl Client {
             let request = attempt.request(RollbackGroupRequest { name: name.to_owned() });
             async move { attempt.groups().rollback(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
+        let response = self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner();
+        response.group.ok_or_else(|| ClientError::response_lost("the node's response contains no group"))
     }
 
     /// Cancels an upgrade that is not yet in the group's log, and returns the group.
@@ -247,8 +247,8 @@ impl Client {
             let request = attempt.request(CancelUpgradeRequest { name: name.to_owned() });
             async move { attempt.groups().cancel_upgrade(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
+        let response = self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner();
+        response.group.ok_or_else(|| ClientError::response_lost("the node's response contains no group"))
     }
 
     /// Unfreezes a group and waits until it accepts commands again. A group that is not frozen is left unchanged.
@@ -260,7 +260,7 @@ impl Client {
             let request = attempt.request(UnfreezeGroupRequest { name: name.to_owned() });
             async move { attempt.groups().unfreeze(request).await }
         };
-        self.call(self.at_leader(name, Repeat::Harmless), run).await?;
+        self.call(self.leader_call(name, RetryPolicy::Idempotent), run).await?;
         Ok(())
     }
 
@@ -279,7 +279,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.groups().reconfigure(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Sets the mode for future checkpoints of a group that runs a memory machine, and returns the group.
@@ -292,8 +292,8 @@ impl Client {
             let request = attempt.request(SetCheckpointsRequest { name, checkpoints });
             async move { attempt.groups().set_checkpoints(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
+        let response = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner();
+        response.group.ok_or_else(|| ClientError::response_lost("the node's response contains no group"))
     }
 
     /// Sets the number of consecutive traps that freezes a group, and waits until the setting is replicated.
@@ -308,7 +308,7 @@ impl Client {
             let request = attempt.request(SetPoisonPolicyRequest { name, freeze_after_traps });
             async move { attempt.groups().set_poison_policy(request).await }
         };
-        self.call(self.at_leader(name, Repeat::Harmless), run).await?;
+        self.call(self.leader_call(name, RetryPolicy::Idempotent), run).await?;
         Ok(())
     }
 
@@ -327,14 +327,14 @@ impl Client {
     ) -> Result<TransferGroupResponse, ClientError> {
         let to_node = to_node.unwrap_or_default();
         // Without an explicit target, a retry could transfer the leadership back.
-        let repeat = if to_node == 0 { Repeat::Once } else { Repeat::Harmless };
+        let retry_policy = if to_node == 0 { RetryPolicy::AtMostOnce } else { RetryPolicy::Idempotent };
         let run = |attempt: Attempt| {
             let request = attempt.request(TransferGroupRequest { name: name.to_owned(), to_node });
             async move { attempt.groups().transfer(request).await }
         };
-        let moved = self.call(self.at_leader(name, repeat), run).await?.into_inner();
+        let response = self.call(self.leader_call(name, retry_policy), run).await?.into_inner();
         self.leaders().forget_group(name);
-        Ok(moved)
+        Ok(response)
     }
 
     /// Sets the leader priority of a group's replica on `node`, and waits until the setting is replicated.
@@ -350,7 +350,7 @@ impl Client {
             let request = attempt.request(SetPriorityRequest { name: name.to_owned(), node, priority });
             async move { attempt.groups().set_priority(request).await }
         };
-        self.call(self.at_leader(name, Repeat::Harmless), run).await?;
+        self.call(self.leader_call(name, RetryPolicy::Idempotent), run).await?;
         Ok(())
     }
 }

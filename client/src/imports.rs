@@ -1,7 +1,7 @@
 //! The `Imports` service, which creates groups from exported states.
 
 use crate::{
-    Client, ClientError, attempt::Attempt, connections::normal, failed::Failed, retry::Repeat,
+    Client, ClientError, attempt::Attempt, connections::normalize_address, attempt_error::AttemptError, retry::RetryPolicy,
     transfer::IDLE_TIMEOUT,
 };
 use bytes::Bytes;
@@ -54,7 +54,7 @@ impl StateUpload {
     pub async fn finish(mut self) -> Result<(), ClientError> {
         self.send_part(Part::End(self.sent_bytes)).await?;
         drop(self.parts);
-        result_of(&mut self.call).await
+        call_result(&mut self.call).await
     }
 
     async fn send_chunks(&mut self, mut bytes: Bytes, part: fn(Bytes) -> Part) -> Result<(), ClientError> {
@@ -67,7 +67,7 @@ impl StateUpload {
     async fn send_part(&mut self, part: Part) -> Result<(), ClientError> {
         tokio::select! {
             biased;
-            result = result_of(&mut self.call) => {
+            result = call_result(&mut self.call) => {
                 result.and(Err(ClientError::unexpected("the node confirmed an incomplete upload")))
             }
             // If the queue is closed, the call is about to return the reason.
@@ -76,11 +76,11 @@ impl StateUpload {
     }
 }
 
-async fn result_of(call: &mut JoinSet<Result<(), ClientError>>) -> Result<(), ClientError> {
+async fn call_result(call: &mut JoinSet<Result<(), ClientError>>) -> Result<(), ClientError> {
     match timeout(IDLE_TIMEOUT, call.join_next()).await {
         Ok(Some(Ok(result))) => result,
         Ok(Some(Err(_)) | None) => Err(ClientError::invalid("the upload has already failed")),
-        Err(_) => Err(ClientError::too_late(IDLE_TIMEOUT)),
+        Err(_) => Err(ClientError::timed_out(IDLE_TIMEOUT)),
     }
 }
 
@@ -97,7 +97,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { ImportsClient::new(attempt.channel()).begin(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Starts the import of a sharded group. Upload and finish each range, and then finish the group.
@@ -112,7 +112,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { ImportsClient::new(attempt.channel()).begin_sharded(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Starts to upload a state to the node that [`Client::begin_import`] named, at `address`.
@@ -126,13 +126,13 @@ impl Client {
         address: &str,
         header: UploadStateHeader,
     ) -> Result<StateUpload, ClientError> {
-        let address = normal(address)?;
+        let address = normalize_address(address)?;
         let channel = self.connections().for_transfers(&address, self.config()).await?;
         let (parts, queued) = mpsc::channel(QUEUED_CHUNKS_MAX);
         let mut call = JoinSet::new();
         call.spawn(async move {
             let response = ImportsClient::new(channel).upload(ReceiverStream::new(queued)).await;
-            response.map(drop).map_err(|status| Failed::of(&address, &status).error())
+            response.map(drop).map_err(|status| AttemptError::from_status(&address, &status).into_error())
         });
         let mut upload = StateUpload { parts, call, sent_bytes: 0 };
         upload.send_part(Part::Header(header)).await?;
@@ -153,7 +153,7 @@ impl Client {
             let request = attempt.request(FinishImportRequest { name: name.to_owned() });
             async move { ImportsClient::new(attempt.channel()).finish(request).await }
         };
-        Ok(self.only(&normal(address)?).call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.pinned_to(&normalize_address(address)?).call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Restores tokens with their IDs and secrets. Repeating the call has no effect.
@@ -165,7 +165,7 @@ impl Client {
             let request = attempt.request(ImportTokensRequest { tokens: tokens.clone() });
             async move { ImportsClient::new(attempt.channel()).import_tokens(request).await }
         };
-        self.call(self.anywhere(Repeat::Harmless), run).await?;
+        self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?;
         Ok(())
     }
 }

@@ -9,9 +9,9 @@ use std::{
 };
 
 /// A boxed stream that is dropped, with its gRPC call, as soon as it ends. The mutex only makes it `Sync`.
-pub(crate) struct Items<T>(Mutex<Option<BoxStream<'static, Result<T, ClientError>>>>);
+pub(crate) struct ItemStream<T>(Mutex<Option<BoxStream<'static, Result<T, ClientError>>>>);
 
-impl<T> Items<T> {
+impl<T> ItemStream<T> {
     pub(crate) fn new(items: impl Stream<Item = Result<T, ClientError>> + Send + 'static) -> Self {
         Self(Mutex::new(Some(items.boxed())))
     }
@@ -27,7 +27,7 @@ impl<T> Items<T> {
     }
 }
 
-impl<T> fmt::Debug for Items<T> {
+impl<T> fmt::Debug for ItemStream<T> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Items").finish_non_exhaustive()
     }

@@ -1,7 +1,7 @@
 //! Avoids sending idempotency keys to nodes before release 0.3.0, which ignore them and would apply every
 //! retry.
 
-use crate::{ClientError, attempt::Attempt, failed::Failed};
+use crate::{ClientError, attempt::Attempt, attempt_error::AttemptError};
 use quorate_proto::v1::consumers_server::SERVICE_NAME;
 use std::{
     error::Error,
@@ -27,14 +27,14 @@ impl KeySupport {
 
 /// Fails if the node lacks the `Consumers` service, which was released together with idempotency keys. Uses a
 /// health check, which requires no permissions.
-pub(crate) async fn check(attempt: &Attempt) -> Result<(), Failed> {
+pub(crate) async fn check(attempt: &Attempt) -> Result<(), AttemptError> {
     let request = HealthCheckRequest { service: SERVICE_NAME.to_owned() };
     match HealthClient::new(attempt.channel()).check(request).await {
         Err(status) if status.code() == Code::NotFound => {
-            Err(Failed::Told(ClientError::unsupported(attempt.address(), "idempotency keys")))
+            Err(AttemptError::Reported(ClientError::unsupported(attempt.address(), "idempotency keys")))
         }
         Err(status) if status.source().is_some() || status.code() == Code::Unavailable => {
-            Err(Failed::Unsent(ClientError::of_grpc(attempt.address(), &status)))
+            Err(AttemptError::Unsent(ClientError::from_grpc(attempt.address(), &status)))
         }
         // A proxy may not route health checks at all.
         Ok(_) | Err(_) => Ok(()),

@@ -1,6 +1,6 @@
 //! Cluster-wide status through any one node.
 
-use crate::{Client, ClientError, attempt::Attempt, failed::Failed, retry::Repeat, v1};
+use crate::{Client, ClientError, attempt::Attempt, attempt_error::AttemptError, retry::RetryPolicy, v1};
 
 /// The calls of the `Monitor` service. Created by [`Client::monitor`].
 ///
@@ -29,10 +29,10 @@ macro_rules! methods {
                     let request = attempt.request(request.clone());
                     async move {
                         let response = attempt.monitor().$name(request).await;
-                        response.map_err(|status| Failed::of_feature(attempt.address(), &status, "monitoring"))
+                        response.map_err(|status| AttemptError::from_feature_status(attempt.address(), &status, "monitoring"))
                     }
                 };
-                Ok(self.0.call(self.0.anywhere(Repeat::$repeat), run).await?.into_inner())
+                Ok(self.0.call(self.0.any_node_call(RetryPolicy::$repeat), run).await?.into_inner())
             }
         )+}
     };
@@ -58,7 +58,7 @@ methods! {
     /// Lists the latest backup of each scope.
     backups(ListBackupsRequest) -> ListBackupsResponse, Read;
     /// Records that a backup has completed, or removes such a record.
-    record_backup(RecordBackupRequest) -> RecordBackupResponse, Harmless;
+    record_backup(RecordBackupRequest) -> RecordBackupResponse, Idempotent;
     /// Searches published plugins.
     plugins(SearchPluginsRequest) -> SearchPluginsResponse, Read;
     /// Searches tenants.

@@ -1,8 +1,8 @@
 //! Client calls that list, inspect and manage nodes.
 
 use crate::{
-    Client, ClientError, ListNodesResponse, NodeStatusResponse, attempt::Attempt, connections::normal,
-    groups::PAGE_SIZE, retry::Repeat,
+    Client, ClientError, ListNodesResponse, NodeStatusResponse, attempt::Attempt, connections::normalize_address,
+    groups::PAGE_SIZE, retry::RetryPolicy,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_proto::v1::{
@@ -14,11 +14,11 @@ use tonic::{Response, Status};
 
 /// Returns whether the list contains a participating node. The list from a node that the cluster has excluded
 /// contains none.
-fn knows_who_takes_part(listed: &ListNodesResponse) -> bool {
+fn has_participating_node(listed: &ListNodesResponse) -> bool {
     listed.nodes.iter().any(|node| node.reachable && node.failure.is_none())
 }
 
-fn first_page() -> NodeStatusRequest {
+fn first_page_request() -> NodeStatusRequest {
     NodeStatusRequest { page_size: PAGE_SIZE, ..NodeStatusRequest::default() }
 }
 
@@ -35,17 +35,17 @@ impl Client {
             let request = attempt.request(ListNodesRequest {});
             async move { attempt.nodes().list(request).await }
         };
-        let call = self.anywhere(Repeat::Read);
+        let call = self.any_node_call(RetryPolicy::Read);
         let first = self.call(call, run).await?.into_inner();
-        if knows_who_takes_part(&first) {
+        if has_participating_node(&first) {
             return Ok(first);
         }
-        let patience = self.config().connect_timeout.min(call.deadline);
-        let all = self.addresses().iter().map(|address| self.attempt(address, call, patience, &run));
-        let mut answers: FuturesUnordered<_> = all.collect();
-        while let Some(answer) = answers.next().await {
-            if let Ok(listed) = answer.map(Response::into_inner)
-                && knows_who_takes_part(&listed)
+        let timeout = self.config().connect_timeout.min(call.deadline);
+        let attempts = self.addresses().iter().map(|address| self.attempt(address, call, timeout, &run));
+        let mut responses: FuturesUnordered<_> = attempts.collect();
+        while let Some(response) = responses.next().await {
+            if let Ok(listed) = response.map(Response::into_inner)
+                && has_participating_node(&listed)
             {
                 return Ok(listed);
             }
@@ -62,7 +62,7 @@ impl Client {
             let request = attempt.request(SetNodeUseRequest { node, r#use: wanted.into() });
             async move { attempt.nodes().set_use(request).await }
         };
-        self.call(self.anywhere(Repeat::Harmless), run).await?;
+        self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?;
         Ok(())
     }
 
@@ -75,7 +75,7 @@ impl Client {
             let request = attempt.request(RemoveNodeRequest { node });
             async move { attempt.nodes().remove(request).await }
         };
-        self.call(self.anywhere(Repeat::Harmless), run).await?;
+        self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?;
         Ok(())
     }
 
@@ -85,12 +85,12 @@ impl Client {
     /// Fails if no node can respond before the deadline.
     pub async fn node_status(&self) -> Result<NodeStatusResponse, ClientError> {
         let run = |attempt: Attempt| {
-            let request = attempt.request(first_page());
+            let request = attempt.request(first_page_request());
             async move { attempt.nodes().status(request).await }
         };
-        let first = self.call(self.anywhere(Repeat::Read), run).await?.into_inner();
+        let first = self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner();
         let address = first.address.clone();
-        self.with_other_pages(&address, first).await
+        self.fetch_remaining_pages(&address, first).await
     }
 
     /// Returns the status of the node at `address`, including all its replicas.
@@ -98,8 +98,8 @@ impl Client {
     /// # Errors
     /// Fails if the node does not respond before the deadline.
     pub async fn node_status_at(&self, address: &str) -> Result<NodeStatusResponse, ClientError> {
-        let first = self.page_of_status(address, first_page()).await?;
-        self.with_other_pages(address, first).await
+        let first = self.fetch_status_page(address, first_page_request()).await?;
+        self.fetch_remaining_pages(address, first).await
     }
 
     /// Reloads the configuration of the node at `address`. The node applies either all changes or none.
@@ -114,19 +114,19 @@ impl Client {
             async move { attempt.nodes().reload(request).await }
         };
         // A second reload would report that nothing changed.
-        Ok(self.only(&normal(address)?).call(self.anywhere(Repeat::Once), run).await?.into_inner())
+        Ok(self.pinned_to(&normalize_address(address)?).call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
 
     /// Fetches the remaining pages of a node's status, and appends their replicas.
-    async fn with_other_pages(
+    async fn fetch_remaining_pages(
         &self,
         address: &str,
         mut status: NodeStatusResponse,
     ) -> Result<NodeStatusResponse, ClientError> {
         while !status.next_page_token.is_empty() {
             let page_token = mem::take(&mut status.next_page_token);
-            let request = NodeStatusRequest { page_token: page_token.clone(), ..first_page() };
-            let page = self.page_of_status(address, request).await?;
+            let request = NodeStatusRequest { page_token: page_token.clone(), ..first_page_request() };
+            let page = self.fetch_status_page(address, request).await?;
             status.replicas.extend(page.replicas);
             // Stop if the page token repeats, which would otherwise loop forever.
             if page.next_page_token != page_token {
@@ -136,7 +136,7 @@ impl Client {
         Ok(status)
     }
 
-    async fn page_of_status(
+    async fn fetch_status_page(
         &self,
         address: &str,
         request: NodeStatusRequest,
@@ -154,6 +154,6 @@ impl Client {
         address: &str,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
-        self.only(&normal(address)?).call(self.anywhere(Repeat::Read), run).await
+        self.pinned_to(&normalize_address(address)?).call(self.any_node_call(RetryPolicy::Read), run).await
     }
 }

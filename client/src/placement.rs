@@ -1,6 +1,6 @@
 //! Calls for the placement driver, node labels and placement preferences.
 
-use crate::{Client, ClientError, attempt::Attempt, reason, retry::Repeat};
+use crate::{Client, ClientError, attempt::Attempt, reason, retry::RetryPolicy};
 use quorate_proto::v1::{
     ClusterPlan, DrainNodeRequest, DrainPlan, ExplainPlacementRequest, ExplainPlacementResponse,
     PlacementDecision, PlacementHistoryRequest, PlacementSettings, PlacementStatus, PlanPlacementRequest,
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The name of the catalog group, on whose leader the placement driver runs.
 const CATALOG: &str = "quorate/catalog";
 
-fn no_plan() -> ClientError {
+fn missing_plan_error() -> ClientError {
     ClientError::unexpected("the node's response contains no plan")
 }
 
@@ -23,7 +23,7 @@ impl Client {
     /// Returns `NOT_FINALIZED` before the cluster is finalized, as do all placement calls. Also fails if the catalog
     /// has no leader before the deadline.
     pub async fn placement_plan(&self) -> Result<ClusterPlan, ClientError> {
-        self.plan(PlanPlacementRequest::default()).await?.cluster.ok_or_else(no_plan)
+        self.plan(PlanPlacementRequest::default()).await?.cluster.ok_or_else(missing_plan_error)
     }
 
     /// Returns the moves that remain to empty `node`, without changing anything.
@@ -32,7 +32,7 @@ impl Client {
     /// Fails if the node does not exist, or the catalog has no leader before the deadline.
     pub async fn plan_drain(&self, node: u64) -> Result<DrainPlan, ClientError> {
         let request = PlanPlacementRequest { drain_node: Some(node), rebalance: None };
-        self.plan(request).await?.drain.ok_or_else(no_plan)
+        self.plan(request).await?.drain.ok_or_else(missing_plan_error)
     }
 
     /// Returns the transfers that would distribute leaders evenly. Execute them with [`Client::transfer_group`].
@@ -41,7 +41,7 @@ impl Client {
     /// Fails if the catalog has no leader before the deadline.
     pub async fn plan_rebalance(&self, scope: RebalanceScope) -> Result<RebalancePlan, ClientError> {
         let request = PlanPlacementRequest { drain_node: None, rebalance: Some(scope) };
-        self.plan(request).await?.rebalance.ok_or_else(no_plan)
+        self.plan(request).await?.rebalance.ok_or_else(missing_plan_error)
     }
 
     async fn plan(&self, request: PlanPlacementRequest) -> Result<PlanPlacementResponse, ClientError> {
@@ -49,7 +49,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.placement().plan(request).await }
         };
-        Ok(self.call(self.at_leader(CATALOG, Repeat::Read), run).await?.into_inner())
+        Ok(self.call(self.leader_call(CATALOG, RetryPolicy::Read), run).await?.into_inner())
     }
 
     /// Explains a group's placement: what it lacks, what happens next, and why each other node was not chosen.
@@ -61,7 +61,7 @@ impl Client {
             let request = attempt.request(ExplainPlacementRequest { name: name.to_owned() });
             async move { attempt.placement().explain(request).await }
         };
-        Ok(self.call(self.at_leader(CATALOG, Repeat::Read), run).await?.into_inner())
+        Ok(self.call(self.leader_call(CATALOG, RetryPolicy::Read), run).await?.into_inner())
     }
 
     /// Returns the driver's last `count` decisions, oldest first, optionally for one group. A `count` of 0 selects 100.
@@ -78,7 +78,7 @@ impl Client {
             let request = attempt.request(PlacementHistoryRequest { group, count });
             async move { attempt.placement().history(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().decisions)
+        Ok(self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner().decisions)
     }
 
     /// Changes the driver's settings, and returns all of them. Absent fields keep their values.
@@ -113,7 +113,7 @@ impl Client {
             let request = attempt.request(request);
             async move { attempt.placement().set(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
+        let response = self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner();
         response.status.ok_or_else(|| ClientError::unexpected("the node's response contains no status"))
     }
 
@@ -142,7 +142,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.groups().set_placement(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Sets and removes a node's labels, and returns the labels in effect.
@@ -157,7 +157,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.nodes().set_labels(request).await }
         };
-        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Asks the driver to move all replicas off `node`, at most `at_once` at a time. Returns once that is recorded.
@@ -171,7 +171,7 @@ impl Client {
             let request = attempt.request(DrainNodeRequest { node, at_once });
             async move { attempt.nodes().drain(request).await }
         };
-        self.call(self.anywhere(Repeat::Harmless), run).await?;
+        self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?;
         Ok(())
     }
 }

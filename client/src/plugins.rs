@@ -4,7 +4,7 @@ use crate::{
     Client, ClientError, Plugin,
     attempt::{Attempt, Call},
     groups::PAGE_SIZE,
-    retry::Repeat,
+    retry::RetryPolicy,
 };
 use bytes::Bytes;
 use quorate_proto::v1::{
@@ -53,7 +53,7 @@ impl Client {
             .map_err(|error| ClientError::unexpected(&format!("failed to hash the plugin: {error}")))?;
         let header = UploadPluginHeader {
             reference: reference.to_owned(),
-            size_bytes: length(&plugin),
+            size_bytes: len_u64(&plugin),
             digest: Bytes::copy_from_slice(&digest),
         };
         let on_progress: OnProgress = Arc::new(on_progress);
@@ -62,7 +62,7 @@ impl Client {
             let request = attempt.request(futures::stream::iter(parts));
             async move { attempt.plugins().upload(request).await }
         };
-        let call = Call { deadline: self.config().upload_deadline, ..self.anywhere(Repeat::Harmless) };
+        let call = Call { deadline: self.config().upload_deadline, ..self.any_node_call(RetryPolicy::Idempotent) };
         let response = self.call(call, run).await?.into_inner();
         response.plugin.ok_or_else(|| ClientError::unexpected("the node's response contains no plugin"))
     }
@@ -78,7 +78,7 @@ impl Client {
             let request = attempt.request(RemovePluginRequest { reference: reference.to_owned() });
             async move { attempt.plugins().remove(request).await }
         };
-        self.call(self.anywhere(Repeat::Once), run).await?;
+        self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?;
         Ok(())
     }
 
@@ -98,7 +98,7 @@ impl Client {
                 let request = attempt.request(request.clone());
                 async move { attempt.plugins().list(request).await }
             };
-            let page = self.call(self.anywhere(Repeat::Read), run).await?.into_inner();
+            let page = self.call(self.any_node_call(RetryPolicy::Read), run).await?.into_inner();
             plugins.extend(page.plugins);
             // Stop if the page token repeats, which would otherwise loop forever.
             if page.next_page_token.is_empty() || page.next_page_token == page_token {
@@ -109,7 +109,7 @@ impl Client {
     }
 }
 
-fn length(bytes: &Bytes) -> u64 {
+fn len_u64(bytes: &Bytes) -> u64 {
     u64::try_from(bytes.len()).unwrap_or(u64::MAX)
 }
 
@@ -119,11 +119,11 @@ fn parts(
     plugin: Bytes,
     on_progress: OnProgress,
 ) -> impl Iterator<Item = UploadPluginRequest> + Send + 'static {
-    let total_bytes = length(&plugin);
+    let total_bytes = len_u64(&plugin);
     let mut sent_bytes = 0;
     let chunks = (0..plugin.len()).step_by(CHUNK_BYTES).map(move |start| {
         let chunk = plugin.slice(start..plugin.len().min(start.saturating_add(CHUNK_BYTES)));
-        sent_bytes += length(&chunk);
+        sent_bytes += len_u64(&chunk);
         on_progress(UploadProgress { sent_bytes, total_bytes });
         Part::Chunk(chunk)
     });

@@ -1,7 +1,7 @@
 //! The client call that recovers a group after quorum loss.
 
 use crate::{
-    Client, ClientError, RecoverGroupResponse, attempt::Attempt, connections::normal, retry::Repeat,
+    Client, ClientError, RecoverGroupResponse, attempt::Attempt, connections::normalize_address, retry::RetryPolicy,
 };
 use quorate_proto::v1::RecoverGroupRequest;
 
@@ -29,7 +29,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.groups().recover(request).await }
         };
-        let only = self.only(&normal(address)?);
-        Ok(only.call(self.anywhere(Repeat::Once), run).await?.into_inner())
+        let node_client = self.pinned_to(&normalize_address(address)?);
+        Ok(node_client.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     Client, ClientError, Submitted,
     attempt::Attempt,
-    retry::Repeat,
+    retry::RetryPolicy,
     window::{Sequence, Window},
 };
 use bytes::Bytes;
@@ -22,11 +22,11 @@ use std::{sync::Arc, time::Duration};
 /// command with an unanswered earlier attempt fails with `OUTCOME_UNKNOWN` instead.
 #[derive(Debug)]
 pub struct Session {
-    shared: Arc<Shared>,
+    shared: Arc<SessionState>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct SessionState {
     client: Client,
     group: String,
     timeout: Duration,
@@ -38,10 +38,10 @@ struct Shared {
 /// Dropping it before then abandons the result, but does not cancel an attempt in flight.
 #[derive(Debug)]
 pub struct OnceCommand {
-    shared: Arc<Shared>,
+    shared: Arc<SessionState>,
     sequence: Sequence,
     command: Bytes,
-    may_be_done: bool,
+    may_be_applied: bool,
 }
 
 impl Client {
@@ -53,9 +53,9 @@ impl Client {
     /// Fails if the group has reached its session limit, or no session can be opened before the deadline.
     pub async fn open_session(&self, group: &str, timeout: Duration) -> Result<Session, ClientError> {
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX).max(1);
-        let (window, timeout) = self.open_window(group, timeout_ms, Repeat::Harmless).await?;
+        let (window, timeout) = self.open_window(group, timeout_ms, RetryPolicy::Idempotent).await?;
         Ok(Session {
-            shared: Arc::new(Shared { client: self.clone(), group: group.to_owned(), timeout, window }),
+            shared: Arc::new(SessionState { client: self.clone(), group: group.to_owned(), timeout, window }),
         })
     }
 
@@ -64,7 +64,7 @@ impl Client {
         &self,
         group: &str,
         timeout_ms: u64,
-        repeat: Repeat,
+        retry_policy: RetryPolicy,
     ) -> Result<(Arc<Window>, Duration), ClientError> {
         let request = OpenSessionRequest { group: group.to_owned(), timeout_ms };
         let run = |attempt: Attempt| {
@@ -72,9 +72,9 @@ impl Client {
             async move { attempt.commands().open_session(request).await }
         };
         // Retrying is safe: a session opened by an attempt whose response was lost simply expires.
-        let opened = self.call(self.at_leader(group, repeat), run).await?.into_inner();
-        let nothing = || ClientError::unexpected("the node's response contains no session ID");
-        let window = Window::new(opened.session.ok_or_else(nothing)?, opened.commands_max);
+        let opened = self.call(self.leader_call(group, retry_policy), run).await?.into_inner();
+        let missing_id_error = || ClientError::unexpected("the node's response contains no session ID");
+        let window = Window::new(opened.session.ok_or_else(missing_id_error)?, opened.commands_max);
         Ok((window, Duration::from_millis(opened.timeout_ms)))
     }
 
@@ -84,7 +84,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.commands().close_session(request).await }
         };
-        self.call(self.at_leader(group, Repeat::Harmless), run).await.map(drop)
+        self.call(self.leader_call(group, RetryPolicy::Idempotent), run).await.map(drop)
     }
 }
 
@@ -106,7 +106,7 @@ impl Session {
     /// starts at the oldest [`OnceCommand`] that has not been dropped.
     pub async fn command(&self, command: impl Into<Bytes>) -> OnceCommand {
         let sequence = self.shared.window.take().await;
-        OnceCommand { shared: self.shared.clone(), sequence, command: command.into(), may_be_done: false }
+        OnceCommand { shared: self.shared.clone(), sequence, command: command.into(), may_be_applied: false }
     }
 
     /// Resets the session's idle timer without submitting a command. Every command also resets the timer.
@@ -114,7 +114,7 @@ impl Session {
     /// # Errors
     /// Fails if the session has ended, or the leader does not respond before the deadline.
     pub async fn keep_alive(&self) -> Result<(), ClientError> {
-        let Shared { client, group, window, .. } = &*self.shared;
+        let SessionState { client, group, window, .. } = &*self.shared;
         let answered_below = window.answered_below();
         let request =
             KeepSessionRequest { group: group.clone(), session: Some(window.session), answered_below };
@@ -122,7 +122,7 @@ impl Session {
             let request = attempt.request(request.clone());
             async move { attempt.commands().keep_session(request).await }
         };
-        client.call(client.at_leader(group, Repeat::Harmless), run).await.map(drop)
+        client.call(client.leader_call(group, RetryPolicy::Idempotent), run).await.map(drop)
     }
 
     /// Closes the session. Commands in flight are still applied if they reach the log first.
@@ -130,7 +130,7 @@ impl Session {
     /// # Errors
     /// Fails if the leader does not respond before the deadline. The session then expires after its timeout.
     pub async fn close(self) -> Result<(), ClientError> {
-        let Shared { client, group, window, .. } = &*self.shared;
+        let SessionState { client, group, window, .. } = &*self.shared;
         client.close_session(group, window.session).await
     }
 
@@ -163,19 +163,19 @@ impl OnceCommand {
     /// [`ClientError::outcome_unknown`] returns `true` if the outcome could not be determined before the deadline or
     /// the end of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&mut self) -> Result<Submitted, ClientError> {
-        let Shared { client, group, .. } = &*self.shared;
+        let SessionState { client, group, .. } = &*self.shared;
         let request = || SubmitRequest {
             group: group.clone(),
             command: self.command.clone(),
             ticket: Some(self.sequence.ticket()),
             ..SubmitRequest::default()
         };
-        let repeat = Repeat::InSession { may_be_done: self.may_be_done };
+        let retry_policy = RetryPolicy::InSession { may_be_applied: self.may_be_applied };
         // Set the flag first: if the caller drops this future in flight, the outcome is unknown.
-        self.may_be_done = true;
-        let answered = client.ask(client.at_leader(group, repeat), request).await;
-        let answered = answered.and_then(Submitted::try_from);
-        self.may_be_done = answered.as_ref().is_err_and(ClientError::outcome_unknown);
-        answered
+        self.may_be_applied = true;
+        let result = client.send_request(client.leader_call(group, retry_policy), request).await;
+        let result = result.and_then(Submitted::try_from);
+        self.may_be_applied = result.as_ref().is_err_and(ClientError::outcome_unknown);
+        result
     }
 }

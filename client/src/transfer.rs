@@ -1,6 +1,6 @@
 //! Streams that carry a group's state or log, and so can outlast any call deadline.
 
-use crate::{ClientError, credentials::Authorized, failed::Failed};
+use crate::{ClientError, credentials::AuthenticatedChannel, attempt_error::AttemptError};
 use quorate_proto::v1::backups_client::BackupsClient;
 use std::time::Duration;
 use tonic::{Response, Streaming};
@@ -10,7 +10,7 @@ pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The maximum size of a response, in bytes. A log entry is never split, and can exceed `answer_bytes_max`.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-pub(crate) fn backups(channel: Authorized) -> BackupsClient<Authorized> {
+pub(crate) fn backups(channel: AuthenticatedChannel) -> BackupsClient<AuthenticatedChannel> {
     BackupsClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
@@ -32,7 +32,7 @@ impl<T> ResponseStream<T> {
     /// Fails if the node reports an error, the connection breaks, or nothing arrives for five minutes.
     pub async fn next(&mut self) -> Result<Option<T>, ClientError> {
         let message = tokio::time::timeout(IDLE_TIMEOUT, self.messages.message()).await;
-        let message = message.map_err(|_| ClientError::too_late(IDLE_TIMEOUT))?;
-        message.map_err(|status| Failed::of(&self.address, &status).error())
+        let message = message.map_err(|_| ClientError::timed_out(IDLE_TIMEOUT))?;
+        message.map_err(|status| AttemptError::from_status(&self.address, &status).into_error())
     }
 }

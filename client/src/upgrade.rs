@@ -2,7 +2,7 @@
 
 use crate::{
     CatchUpResponse, Client, ClientError, ClusterVersionResponse, FinalizeClusterResponse, attempt::Attempt,
-    connections::normal, retry::Repeat,
+    connections::normalize_address, retry::RetryPolicy,
 };
 use quorate_proto::v1::{CatchUpRequest, ClusterVersionRequest, FinalizeClusterRequest};
 
@@ -33,7 +33,7 @@ impl Client {
             let request = attempt.request(FinalizeClusterRequest {});
             async move { attempt.nodes().finalize(request).await }
         };
-        Ok(self.only(&normal(address)?).call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.pinned_to(&normalize_address(address)?).call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Reports whether the replicas on the node at `address` have caught up with their leaders since the node started.

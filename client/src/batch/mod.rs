@@ -6,10 +6,10 @@
 
 mod outgoing;
 mod reminders;
-mod unanswered;
-mod unsent;
+mod in_flight;
+mod send_queue;
 
-use crate::{ClientError, credentials::Authorized, failed::Failed, heard::Heard};
+use crate::{ClientError, credentials::AuthenticatedChannel, attempt_error::AttemptError, last_contact::LastContact};
 use quorate_proto::{
     batch::UNANSWERED_MAX,
     v1::{QueryRequest, SubmitRequest, batched_answer, commands_client::CommandsClient},
@@ -29,8 +29,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tonic::{Code, Status};
-use unanswered::{Ending, NotAnswered, Told, Unanswered, Word};
-use unsent::{Requests, Unsent};
+use in_flight::{RequestResult, NoAnswer, Responder, InFlight, Notification};
+use send_queue::{RequestSender, SendQueue};
 
 /// The maximum payload of a batched request. A larger request is sent as a unary call, so that it does not
 /// delay others.
@@ -38,53 +38,53 @@ pub(crate) const REQUEST_BYTES_MAX: usize = 64 * 1024;
 
 /// A request that can be sent on the batch stream.
 #[derive(Debug)]
-pub(crate) enum Asked {
+pub(crate) enum CommandOrQuery {
     Submit(SubmitRequest),
     Query(QueryRequest),
 }
 
 /// A request in the send queue, with the channel to its caller.
 #[derive(Debug)]
-struct Waiting {
-    asked: Asked,
+struct QueuedRequest {
+    request: CommandOrQuery,
     trace: Option<TraceContext>,
     /// The time that the node may spend on the request.
     timeout: Duration,
-    told: Told,
+    responder: Responder,
 }
 
 #[cfg(test)]
-impl Waiting {
+impl QueuedRequest {
     /// Returns a command for this group, and the receiver of its caller's notifications.
-    fn of_group(group: usize) -> (Self, oneshot::Receiver<Word>) {
-        let (reply, word) = oneshot::channel();
-        let asked = Asked::Submit(SubmitRequest { group: group.to_string(), ..SubmitRequest::default() });
-        (Self { asked, trace: None, timeout: Duration::ZERO, told: Told::new(reply) }, word)
+    fn for_group(group: usize) -> (Self, oneshot::Receiver<Notification>) {
+        let (sender, receiver) = oneshot::channel();
+        let request = CommandOrQuery::Submit(SubmitRequest { group: group.to_string(), ..SubmitRequest::default() });
+        (Self { request, trace: None, timeout: Duration::ZERO, responder: Responder::new(sender) }, receiver)
     }
 }
 
 /// The caller's handle to a request that is queued or in flight.
 #[derive(Debug)]
-pub(crate) struct Sent {
-    word: oneshot::Receiver<Word>,
-    room: OwnedSemaphorePermit,
+pub(crate) struct PendingResponse {
+    receiver: oneshot::Receiver<Notification>,
+    permit: OwnedSemaphorePermit,
 }
 
-impl Sent {
+impl PendingResponse {
     /// Waits for the answer. Returns `None` on a reminder, after which the caller must set its own timer. A
     /// reminder may arrive earlier than the caller requested.
-    pub(crate) async fn answer_unless_reminded(&mut self) -> Option<Ending> {
-        match (&mut self.word).await {
-            Ok(Word::Answer(answer)) => Some(answer),
-            Ok(Word::Reminder(next)) => {
-                self.word = next;
+    pub(crate) async fn answer_unless_reminded(&mut self) -> Option<RequestResult> {
+        match (&mut self.receiver).await {
+            Ok(Notification::Answer(answer)) => Some(answer),
+            Ok(Notification::Reminder(next)) => {
+                self.receiver = next;
                 None
             }
-            Err(_) => Some(Err(NotAnswered::Lost)),
+            Err(_) => Some(Err(NoAnswer::Lost)),
         }
     }
 
-    async fn answer(&mut self) -> Ending {
+    async fn answer(&mut self) -> RequestResult {
         loop {
             if let Some(answer) = self.answer_unless_reminded().await {
                 return answer;
@@ -93,44 +93,44 @@ impl Sent {
     }
 
     /// Puts back an answer that was already received, so that the next wait returns it again.
-    pub(crate) fn put_back(&mut self, answer: Ending) {
-        let reply;
-        (reply, self.word) = oneshot::channel();
+    pub(crate) fn put_back(&mut self, answer: RequestResult) {
+        let sender;
+        (sender, self.receiver) = oneshot::channel();
         // This cannot fail, because `self` owns the receiver.
-        let _ = reply.send(Word::Answer(answer));
+        let _ = sender.send(Notification::Answer(answer));
     }
 }
 
 /// The callers' side of an open stream.
 #[derive(Debug)]
-struct Open {
-    requests: Requests,
+struct OpenStream {
+    requests: RequestSender,
     reminders: Arc<Reminders>,
 }
 
 /// The batch stream to one node. The first request opens it, and the next request reopens it after it has
 /// ended.
 #[derive(Debug)]
-pub(crate) struct Batches {
+pub(crate) struct BatchStream {
     address: String,
-    channel: Authorized,
-    stream: Mutex<Option<Open>>,
-    heard: Arc<Heard>,
+    channel: AuthenticatedChannel,
+    stream: Mutex<Option<OpenStream>>,
+    last_contact: Arc<LastContact>,
     /// Set once the node has reported that it does not implement the `Batch` method.
-    is_missing: Arc<AtomicBool>,
+    is_unsupported: Arc<AtomicBool>,
     /// Limits the unanswered requests to the number that the node accepts.
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
-impl Batches {
-    pub(crate) fn new(address: &str, channel: Authorized, heard: Arc<Heard>) -> Self {
+impl BatchStream {
+    pub(crate) fn new(address: &str, channel: AuthenticatedChannel, last_contact: Arc<LastContact>) -> Self {
         Self {
             address: address.to_owned(),
             channel,
             stream: Mutex::default(),
-            heard,
-            is_missing: Arc::default(),
-            room: Arc::new(Semaphore::new(UNANSWERED_MAX)),
+            last_contact,
+            is_unsupported: Arc::default(),
+            permits: Arc::new(Semaphore::new(UNANSWERED_MAX)),
         }
     }
 
@@ -142,109 +142,109 @@ impl Batches {
     /// Queues a request without waiting. Returns `None` if too many requests are unanswered, or the node does
     /// not support batching. A caller without its own timer passes `remind_by`, and is
     /// [reminded](PendingResponse::answer_unless_reminded) no later than that.
-    pub(crate) fn send_at_once(
+    pub(crate) fn try_send(
         &self,
-        asked: Asked,
+        request: CommandOrQuery,
         trace: Option<&TraceContext>,
         timeout: Duration,
         remind_by: Option<Instant>,
-    ) -> Option<Sent> {
-        let room = self.room.clone().try_acquire_owned().ok().filter(|_| !self.is_missing())?;
-        Some(self.send_in(room, asked, trace, timeout, remind_by))
+    ) -> Option<PendingResponse> {
+        let permit = self.permits.clone().try_acquire_owned().ok().filter(|_| !self.is_unsupported())?;
+        Some(self.send_with_permit(permit, request, trace, timeout, remind_by))
     }
 
     /// Sends a request, unless it is already `pending`, and waits for the answer. Returns `None` if the node
     /// does not support batching, in which case it has not seen the request.
-    pub(crate) async fn ask(
+    pub(crate) async fn call(
         &self,
-        sent: Option<Sent>,
-        asked: impl Fn() -> Asked,
+        pending: Option<PendingResponse>,
+        make_request: impl Fn() -> CommandOrQuery,
         trace: Option<&TraceContext>,
         mut time_left: Duration,
         time_min: Duration,
-    ) -> Option<Result<batched_answer::Result, Failed>> {
-        let mut sent = match sent.or_else(|| self.send_at_once(asked(), trace, time_left, None)) {
-            Some(sent) => sent,
-            None if self.is_missing() => return None,
+    ) -> Option<Result<batched_answer::Result, AttemptError>> {
+        let mut pending = match pending.or_else(|| self.try_send(make_request(), trace, time_left, None)) {
+            Some(pending) => pending,
+            None if self.is_unsupported() => return None,
             None => {
-                let (begun, patience) = (Instant::now(), time_left.saturating_sub(time_min));
-                let Ok(Ok(room)) = timeout(patience, self.room.clone().acquire_owned()).await else {
-                    return Some(Err(Failed::Told(ClientError::too_late(patience))));
+                let (started, wait_max) = (Instant::now(), time_left.saturating_sub(time_min));
+                let Ok(Ok(permit)) = timeout(wait_max, self.permits.clone().acquire_owned()).await else {
+                    return Some(Err(AttemptError::Reported(ClientError::timed_out(wait_max))));
                 };
-                time_left = time_left.saturating_sub(begun.elapsed());
-                self.send_in(room, asked(), trace, time_left, None)
+                time_left = time_left.saturating_sub(started.elapsed());
+                self.send_with_permit(permit, make_request(), trace, time_left, None)
             }
         };
-        let mut answer = sent.answer().await;
-        if matches!(answer, Err(NotAnswered::Unsent)) && !self.is_missing() {
+        let mut answer = pending.answer().await;
+        if matches!(answer, Err(NoAnswer::Unsent)) && !self.is_unsupported() {
             // The stream ended before the request was sent, so retry once on a new stream.
-            answer = self.send_in(sent.room, asked(), trace, time_left, None).answer().await;
+            answer = self.send_with_permit(pending.permit, make_request(), trace, time_left, None).answer().await;
         }
         let failed = match answer {
-            Ok(batched_answer::Result::Failure(failure)) => Failed::Told(ClientError::of_command(failure)),
+            Ok(batched_answer::Result::Failure(failure)) => AttemptError::Reported(ClientError::from_failure(failure)),
             Ok(answer) => return Some(Ok(answer)),
-            Err(NotAnswered::Unsent) if self.is_missing() => return None,
-            Err(NotAnswered::Unsent) => {
-                Failed::Unsent(ClientError::unreachable(&self.address, "the stream was closed"))
+            Err(NoAnswer::Unsent) if self.is_unsupported() => return None,
+            Err(NoAnswer::Unsent) => {
+                AttemptError::Unsent(ClientError::unreachable(&self.address, "the stream was closed"))
             }
-            Err(NotAnswered::Lost) => {
-                Failed::Lost(ClientError::unreachable(&self.address, "the client's runtime has stopped"))
+            Err(NoAnswer::Lost) => {
+                AttemptError::Lost(ClientError::unreachable(&self.address, "the client's runtime has stopped"))
             }
-            Err(NotAnswered::Failed(failed)) => failed,
+            Err(NoAnswer::StreamFailed(failed)) => failed,
         };
         Some(Err(failed))
     }
 
-    fn send_in(
+    fn send_with_permit(
         &self,
-        room: OwnedSemaphorePermit,
-        asked: Asked,
+        permit: OwnedSemaphorePermit,
+        request: CommandOrQuery,
         trace: Option<&TraceContext>,
         timeout: Duration,
         remind_by: Option<Instant>,
-    ) -> Sent {
-        let (reply, word) = oneshot::channel();
-        let waiting = Waiting { asked, trace: trace.cloned(), timeout, told: Told::new(reply) };
+    ) -> PendingResponse {
+        let (sender, receiver) = oneshot::channel();
+        let queued = QueuedRequest { request, trace: trace.cloned(), timeout, responder: Responder::new(sender) };
         let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
-        let refused = match &*stream {
-            None => Some(waiting),
-            Some(open) => open.requests.add(waiting),
+        let returned = match &*stream {
+            None => Some(queued),
+            Some(open) => open.requests.add(queued),
         };
-        if let Some(first) = refused {
+        if let Some(first) = returned {
             *stream = Some(self.open(first));
         }
-        if let Some((open, by)) = stream.as_ref().zip(remind_by) {
-            open.reminders.remind_by(by);
+        if let Some((open, deadline)) = stream.as_ref().zip(remind_by) {
+            open.reminders.remind_by(deadline);
         }
-        Sent { word, room }
+        PendingResponse { receiver, permit }
     }
 
-    fn is_missing(&self) -> bool {
-        self.is_missing.load(Ordering::Relaxed)
+    fn is_unsupported(&self) -> bool {
+        self.is_unsupported.load(Ordering::Relaxed)
     }
 
-    fn open(&self, first: Waiting) -> Open {
-        let (unsent, unanswered) = (Arc::<Unsent>::default(), Arc::default());
-        unsent.with_all(|waiting| waiting.push_back(first));
-        let open = Open { requests: Requests::of(&unsent), reminders: Reminders::new(&unsent, &unanswered) };
+    fn open(&self, first: QueuedRequest) -> OpenStream {
+        let (send_queue, in_flight) = (Arc::<SendQueue>::default(), Arc::default());
+        send_queue.with_all(|queued| queued.push_back(first));
+        let open = OpenStream { requests: RequestSender::new(&send_queue), reminders: Reminders::new(&send_queue, &in_flight) };
         // The task must not capture `self`, so that the stream ends when the connection is dropped.
         let (address, channel) = (self.address.clone(), self.channel.clone());
-        let (heard, is_missing) = (self.heard.clone(), self.is_missing.clone());
-        tokio::spawn(exchange(address, channel, unsent, unanswered, heard, is_missing));
+        let (last_contact, is_unsupported) = (self.last_contact.clone(), self.is_unsupported.clone());
+        tokio::spawn(run_stream(address, channel, send_queue, in_flight, last_contact, is_unsupported));
         open
     }
 }
 
 /// Opens a stream, and delivers its answers to the callers until it ends.
-async fn exchange(
+async fn run_stream(
     address: String,
-    channel: Authorized,
-    unsent: Arc<Unsent>,
-    unanswered: Arc<Unanswered>,
-    heard: Arc<Heard>,
-    is_missing: Arc<AtomicBool>,
+    channel: AuthenticatedChannel,
+    send_queue: Arc<SendQueue>,
+    in_flight: Arc<InFlight>,
+    last_contact: Arc<LastContact>,
+    is_unsupported: Arc<AtomicBool>,
 ) {
-    let messages = outgoing::messages(unsent, unanswered.clone());
+    let messages = outgoing::messages(send_queue, in_flight.clone());
     // The response size limit is checked for each answer, not for the whole message.
     let mut client = CommandsClient::new(channel).max_decoding_message_size(usize::MAX);
     let failed = match client.batch(messages).await {
@@ -253,33 +253,33 @@ async fn exchange(
             loop {
                 match answers.message().await {
                     Ok(Some(message)) => {
-                        heard.again();
-                        unanswered.tell(message.answers);
+                        last_contact.record();
+                        in_flight.deliver(message.answers);
                     }
                     Ok(None) => {
-                        let how = "the node closed the stream before responding";
-                        break Failed::Lost(ClientError::unreachable(&address, how));
+                        let detail = "the node closed the stream before responding";
+                        break AttemptError::Lost(ClientError::unreachable(&address, detail));
                     }
                     // A node that ends the stream with a reason has answered every request that it started,
                     // so the rest are not lost.
                     Err(status) => {
-                        break ClientError::told(&status).map_or_else(
-                            || Failed::Lost(ClientError::of_grpc(&address, &status)),
-                            Failed::Told,
+                        break ClientError::from_node_status(&status).map_or_else(
+                            || AttemptError::Lost(ClientError::from_grpc(&address, &status)),
+                            AttemptError::Reported,
                         );
                     }
                 }
             }
         }
-        Err(status) if lacks_method(&status) => {
-            is_missing.store(true, Ordering::Relaxed);
-            return unanswered.end(&NotAnswered::Unsent);
+        Err(status) if is_unimplemented(&status) => {
+            is_unsupported.store(true, Ordering::Relaxed);
+            return in_flight.fail_all(&NoAnswer::Unsent);
         }
-        Err(status) => Failed::of(&address, &status),
+        Err(status) => AttemptError::from_status(&address, &status),
     };
-    unanswered.end(&NotAnswered::Failed(failed));
+    in_flight.fail_all(&NoAnswer::StreamFailed(failed));
 }
 
-fn lacks_method(status: &Status) -> bool {
+fn is_unimplemented(status: &Status) -> bool {
     status.code() == Code::Unimplemented && status.source().is_none()
 }

@@ -1,9 +1,9 @@
 //! Packs queued requests into the outgoing messages of a batch stream.
 
 use super::{
-    Asked, Waiting,
-    unanswered::{Told, Unanswered},
-    unsent::Unsent,
+    CommandOrQuery, QueuedRequest,
+    in_flight::{Responder, InFlight},
+    send_queue::SendQueue,
 };
 use futures::{Stream, stream};
 use quorate_proto::{
@@ -24,43 +24,43 @@ const YIELDS_MAX: usize = 4;
 /// Returns the stream of outgoing messages. Each message is built only when the connection is ready to send
 /// it.
 pub(super) fn messages(
-    unsent: Arc<Unsent>,
-    unanswered: Arc<Unanswered>,
+    send_queue: Arc<SendQueue>,
+    in_flight: Arc<InFlight>,
 ) -> impl Stream<Item = BatchRequest> + Send + 'static {
-    let outgoing = Outgoing { unsent, unanswered, numbering: Numbering::default(), has_left_some: false };
+    let outgoing = Outgoing { send_queue, in_flight, builder: MessageBuilder::default(), has_backlog: false };
     let next = async |mut outgoing: Outgoing| outgoing.next().await.map(|message| (message, outgoing));
     stream::unfold(outgoing, next)
 }
 
 struct Outgoing {
-    unsent: Arc<Unsent>,
-    unanswered: Arc<Unanswered>,
-    numbering: Numbering,
+    send_queue: Arc<SendQueue>,
+    in_flight: Arc<InFlight>,
+    builder: MessageBuilder,
     /// Whether the previous message was full, so that requests remain in the queue.
-    has_left_some: bool,
+    has_backlog: bool,
 }
 
 impl Outgoing {
     async fn next(&mut self) -> Option<BatchRequest> {
         loop {
-            if !self.has_left_some {
-                self.unsent.any().await?;
-                self.unanswered.tell_the_rest();
+            if !self.has_backlog {
+                self.send_queue.wait_nonempty().await?;
+                self.in_flight.deliver_remaining();
                 // Skip the yield for a single caller: it would batch nothing, but still wake the runtime's
                 // other threads.
-                if !self.unanswered.take_was_alone() || self.unsent.count() > 1 {
-                    self.let_others_go_first().await;
+                if !self.in_flight.take_single_caller_hint() || self.send_queue.count() > 1 {
+                    self.yield_to_callers().await;
                 }
             }
             // Move the callers under the queue's lock, so that a reminder finds each one either queued or in
             // flight.
-            let made = self.unsent.with_all(|waiting| {
-                let (message, callers) = self.numbering.message(waiting);
-                self.has_left_some = !waiting.is_empty();
+            let built = self.send_queue.with_all(|queued| {
+                let (message, responders) = self.builder.build(queued);
+                self.has_backlog = !queued.is_empty();
                 // All callers may have cancelled their requests.
-                (!callers.is_empty()).then(|| self.unanswered.sent(callers).then_some(message))
+                (!responders.is_empty()).then(|| self.in_flight.register(responders).then_some(message))
             });
-            if let Some(message) = made {
+            if let Some(message) = built {
                 return message;
             }
         }
@@ -68,11 +68,11 @@ impl Outgoing {
 
     /// Yields so that other ready callers can queue their requests. The runtime may resume this task after a
     /// few dozen others, before it has run them all, so this yields again as long as the queue grows.
-    async fn let_others_go_first(&self) {
+    async fn yield_to_callers(&self) {
         for _ in 0..YIELDS_MAX {
-            let before = self.unsent.count();
+            let before = self.send_queue.count();
             tokio::task::yield_now().await;
-            if self.unsent.count() == before {
+            if self.send_queue.count() == before {
                 return;
             }
         }
@@ -81,39 +81,39 @@ impl Outgoing {
 
 /// Builds messages, and assigns the stream's sequence numbers and group numbers.
 #[derive(Default)]
-struct Numbering {
-    groups: Groups,
+struct MessageBuilder {
+    groups: GroupNumbers,
     sequence: u64,
 }
 
-impl Numbering {
+impl MessageBuilder {
     /// Moves as many queued requests as fit into a message. Also returns their responders, with their
     /// sequence numbers.
-    fn message(&mut self, waiting: &mut VecDeque<Waiting>) -> (BatchRequest, Vec<(u64, Told)>) {
-        let (mut message, mut callers) = (BatchRequest::default(), Vec::with_capacity(waiting.len()));
-        self.groups.make_room();
+    fn build(&mut self, queued: &mut VecDeque<QueuedRequest>) -> (BatchRequest, Vec<(u64, Responder)>) {
+        let (mut message, mut responders) = (BatchRequest::default(), Vec::with_capacity(queued.len()));
+        self.groups.clear_if_half_full();
         let mut bytes = 0;
-        while let Some(next) = waiting.front() {
-            let size = next.asked.size();
+        while let Some(next) = queued.front() {
+            let size = next.request.size();
             if bytes > 0 && bytes + size > MESSAGE_BYTES_MAX {
                 break;
             }
-            let Some(Waiting { asked, trace, timeout, told }) = waiting.pop_front() else { break };
-            if told.is_gone() {
+            let Some(QueuedRequest { request, trace, timeout, responder }) = queued.pop_front() else { break };
+            if responder.is_closed() {
                 continue;
             }
             bytes += size;
             self.sequence += 1;
-            callers.push((self.sequence, told));
-            self.add(&mut message, asked, trace.as_ref(), timeout);
+            responders.push((self.sequence, responder));
+            self.add(&mut message, request, trace.as_ref(), timeout);
         }
-        (message, callers)
+        (message, responders)
     }
 
     fn add(
         &mut self,
         message: &mut BatchRequest,
-        asked: Asked,
+        command_or_query: CommandOrQuery,
         trace: Option<&TraceContext>,
         timeout: Duration,
     ) {
@@ -121,8 +121,8 @@ impl Numbering {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
         let traceparent = trace.map(ToString::to_string).unwrap_or_default();
         let tracestate = trace.map(|trace| trace.state().to_owned()).unwrap_or_default();
-        match asked {
-            Asked::Submit(SubmitRequest { group, command, ticket, idempotency_key, route }) => {
+        match command_or_query {
+            CommandOrQuery::Submit(SubmitRequest { group, command, ticket, idempotency_key, route }) => {
                 let group = self.groups.number(group, &mut message.groups);
                 message.commands.push(BatchedCommand {
                     sequence,
@@ -136,7 +136,7 @@ impl Numbering {
                     idempotency_key,
                 });
             }
-            Asked::Query(QueryRequest { group, request, consistency, max_staleness_ms, route }) => {
+            CommandOrQuery::Query(QueryRequest { group, request, consistency, max_staleness_ms, route }) => {
                 let group = self.groups.number(group, &mut message.groups);
                 message.queries.push(BatchedQuery {
                     sequence,
@@ -154,7 +154,7 @@ impl Numbering {
     }
 }
 
-impl Asked {
+impl CommandOrQuery {
     fn size(&self) -> usize {
         let (group, route, bytes) = match self {
             Self::Submit(SubmitRequest { group, command, idempotency_key, route, .. }) => {
@@ -168,14 +168,14 @@ impl Asked {
 
 /// The numbers that stand for group names on this stream.
 #[derive(Default)]
-struct Groups {
+struct GroupNumbers {
     numbers: FxHashMap<String, u32>,
 }
 
-impl Groups {
+impl GroupNumbers {
     /// Clears the table if the next message could overflow it. Call this only between messages, because a
     /// number must identify one group throughout a message.
-    fn make_room(&mut self) {
+    fn clear_if_half_full(&mut self) {
         if self.numbers.len() > GROUPS_MAX / 2 {
             // Sending a group's name again is cheap.
             self.numbers.clear();
@@ -183,12 +183,12 @@ impl Groups {
     }
 
     /// Returns the group's number. A new number is also added to `announced`, which the message carries.
-    fn number(&mut self, group: String, named: &mut Vec<NumberedGroup>) -> u32 {
+    fn number(&mut self, group: String, announced: &mut Vec<NumberedGroup>) -> u32 {
         if let Some(number) = self.numbers.get(&group) {
             return *number;
         }
         let number = u32::try_from(self.numbers.len()).unwrap_or(u32::MAX);
-        named.push(NumberedGroup { number, name: group.clone() });
+        announced.push(NumberedGroup { number, name: group.clone() });
         self.numbers.insert(group, number);
         number
     }
@@ -197,7 +197,7 @@ impl Groups {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::unsent::Requests;
+    use crate::batch::send_queue::RequestSender;
     use futures::{FutureExt, StreamExt};
     use quorate_proto::v1::BatchedAnswer;
     use std::{
@@ -207,40 +207,40 @@ mod tests {
     use tokio::sync::oneshot;
 
     /// A waker that runs a closure immediately, to simulate another runtime thread preempting the waking one.
-    struct Preempting(Mutex<Option<Box<dyn FnOnce() + Send>>>);
+    struct PreemptingWaker(Mutex<Option<Box<dyn FnOnce() + Send>>>);
 
-    impl Wake for Preempting {
+    impl Wake for PreemptingWaker {
         fn wake(self: Arc<Self>) {
             self.0.lock().expect("no panic").take().expect("woken only once")();
         }
     }
 
     #[test]
-    fn all_callers_that_a_message_answers_are_told_before_the_first_sends_again() {
-        let (unsent, unanswered) = (Arc::default(), Arc::<Unanswered>::default());
+    fn whole_batch_is_delivered_before_first_caller_sends_again() {
+        let (send_queue, in_flight) = (Arc::default(), Arc::<InFlight>::default());
         let (requests, mut messages) =
-            (Requests::of(&unsent), Box::pin(messages(unsent, unanswered.clone())));
+            (RequestSender::new(&send_queue), Box::pin(messages(send_queue, in_flight.clone())));
         let [(first, mut first_answer), (second, mut second_answer)] = [(); 2].map(|()| oneshot::channel());
-        assert!(unanswered.sent(vec![(1, Told::new(first)), (2, Told::new(second))]));
-        let (tell, is_second_told) = std::sync::mpsc::channel();
-        let asks_again = move || {
-            assert!(requests.add(Waiting::of_group(0).0).is_none());
+        assert!(in_flight.register(vec![(1, Responder::new(first)), (2, Responder::new(second))]));
+        let (result_sender, is_second_answered) = std::sync::mpsc::channel();
+        let send_again = move || {
+            assert!(requests.add(QueuedRequest::for_group(0).0).is_none());
             messages.next().now_or_never();
-            tell.send(second_answer.try_recv().is_ok()).expect("the test holds the receiver");
+            result_sender.send(second_answer.try_recv().is_ok()).expect("the test holds the receiver");
         };
-        let waker = Arc::new(Preempting(Mutex::new(Some(Box::new(asks_again))))).into();
+        let waker = Arc::new(PreemptingWaker(Mutex::new(Some(Box::new(send_again))))).into();
         assert!(first_answer.poll_unpin(&mut Context::from_waker(&waker)).is_pending());
-        unanswered.tell([1, 2].map(|sequence| BatchedAnswer { sequence, result: None }).into());
-        assert_eq!(is_second_told.try_recv(), Ok(true));
+        in_flight.deliver([1, 2].map(|sequence| BatchedAnswer { sequence, result: None }).into());
+        assert_eq!(is_second_answered.try_recv(), Ok(true));
     }
 
     #[test]
-    fn a_number_stands_for_one_group_in_a_message_and_never_passes_the_limit() {
-        let (mut numbering, mut known) = (Numbering::default(), FxHashMap::default());
+    fn group_numbers_are_unambiguous_and_bounded() {
+        let (mut builder, mut known) = (MessageBuilder::default(), FxHashMap::default());
         for round in 0..4 {
             let groups = round * GROUPS_MAX..(round + 1) * GROUPS_MAX;
-            let (mut waiting, _words): (_, Vec<_>) = groups.map(Waiting::of_group).unzip();
-            let mut message = numbering.message(&mut waiting).0;
+            let (mut queued, _receivers): (_, Vec<_>) = groups.map(QueuedRequest::for_group).unzip();
+            let mut message = builder.build(&mut queued).0;
             while !message.commands.is_empty() {
                 for NumberedGroup { number, name } in message.groups {
                     assert!(usize::try_from(number).expect("fits in usize") < GROUPS_MAX);
@@ -249,7 +249,7 @@ mod tests {
                 for command in message.commands {
                     assert_eq!(known[&command.group], (command.sequence - 1).to_string());
                 }
-                message = numbering.message(&mut waiting).0;
+                message = builder.build(&mut queued).0;
             }
         }
     }

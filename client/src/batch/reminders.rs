@@ -4,7 +4,7 @@
 //! almost never fire. So the first caller sets one, and later callers rely on it. When it fires, every
 //! waiting caller gets a reminder to set its own timer.
 
-use super::{unanswered::Unanswered, unsent::Unsent};
+use super::{in_flight::InFlight, send_queue::SendQueue};
 use rustc_hash::FxHashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::{
@@ -16,17 +16,17 @@ use tokio::{
 /// after the stream has ended.
 #[derive(Debug)]
 pub(super) struct Reminders {
-    unsent: Weak<Unsent>,
-    unanswered: Weak<Unanswered>,
+    send_queue: Weak<SendQueue>,
+    in_flight: Weak<InFlight>,
     /// The next reminder time for each runtime. Callers rely only on their own runtime's timer, because
     /// another runtime may not be driven.
     due: Mutex<FxHashMap<runtime::Id, Instant>>,
 }
 
 impl Reminders {
-    pub(super) fn new(unsent: &Arc<Unsent>, unanswered: &Arc<Unanswered>) -> Arc<Self> {
-        let (unsent, unanswered) = (Arc::downgrade(unsent), Arc::downgrade(unanswered));
-        Arc::new(Self { unsent, unanswered, due: Mutex::default() })
+    pub(super) fn new(send_queue: &Arc<SendQueue>, in_flight: &Arc<InFlight>) -> Arc<Self> {
+        let (send_queue, in_flight) = (Arc::downgrade(send_queue), Arc::downgrade(in_flight));
+        Arc::new(Self { send_queue, in_flight, due: Mutex::default() })
     }
 
     fn due(&self) -> MutexGuard<'_, FxHashMap<runtime::Id, Instant>> {
@@ -41,7 +41,7 @@ impl Reminders {
         }
         due.insert(runtime, at);
         drop(due);
-        let reminder = Reminder { of: self.clone(), runtime, at };
+        let reminder = Reminder { reminders: self.clone(), runtime, at };
         tokio::spawn(async move {
             sleep_until(at).await;
             drop(reminder);
@@ -52,14 +52,14 @@ impl Reminders {
 /// A guard that sends the reminders when dropped: when its timer fires, or when its runtime shuts down
 /// earlier.
 struct Reminder {
-    of: Arc<Reminders>,
+    reminders: Arc<Reminders>,
     runtime: runtime::Id,
     at: Instant,
 }
 
 impl Drop for Reminder {
     fn drop(&mut self) {
-        let mut due = self.of.due();
+        let mut due = self.reminders.due();
         // An earlier timer has replaced this one, and covers its callers.
         if due.get(&self.runtime) != Some(&self.at) {
             return;
@@ -69,11 +69,11 @@ impl Drop for Reminder {
         drop(due);
         // Visit the queues in the order in which requests move through them, so that none is missed in
         // between.
-        if let Some(unsent) = self.of.unsent.upgrade() {
-            unsent.with_all(|all| all.iter_mut().for_each(|waiting| waiting.told.remind()));
+        if let Some(send_queue) = self.reminders.send_queue.upgrade() {
+            send_queue.with_all(|queued| queued.iter_mut().for_each(|request| request.responder.remind()));
         }
-        if let Some(unanswered) = self.of.unanswered.upgrade() {
-            unanswered.remind();
+        if let Some(in_flight) = self.reminders.in_flight.upgrade() {
+            in_flight.remind();
         }
     }
 }
@@ -82,8 +82,8 @@ impl Drop for Reminder {
 mod tests {
     use super::*;
     use crate::batch::{
-        Waiting,
-        unanswered::{Told, Word},
+        QueuedRequest,
+        in_flight::{Responder, Notification},
     };
     use quorate_proto::v1::BatchedAnswer;
     use std::time::Duration;
@@ -94,81 +94,81 @@ mod tests {
     };
 
     /// A generous timeout that only keeps a broken test from hanging.
-    const GUARD: Duration = Duration::from_secs(60);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
     struct Stream {
-        unsent: Arc<Unsent>,
-        unanswered: Arc<Unanswered>,
+        send_queue: Arc<SendQueue>,
+        in_flight: Arc<InFlight>,
         reminders: Arc<Reminders>,
     }
 
     impl Stream {
         fn new() -> Self {
-            let (unsent, unanswered) = (Arc::default(), Arc::default());
-            Self { reminders: Reminders::new(&unsent, &unanswered), unsent, unanswered }
+            let (send_queue, in_flight) = (Arc::default(), Arc::default());
+            Self { reminders: Reminders::new(&send_queue, &in_flight), send_queue, in_flight }
         }
 
         /// Queues a request that is never sent, and returns its caller's receiver.
-        fn ask(&self, remind_by: Instant) -> oneshot::Receiver<Word> {
-            let (waiting, word) = Waiting::of_group(0);
-            self.unsent.with_all(|all| all.push_back(waiting));
+        fn enqueue(&self, remind_by: Instant) -> oneshot::Receiver<Notification> {
+            let (request, receiver) = QueuedRequest::for_group(0);
+            self.send_queue.with_all(|queued| queued.push_back(request));
             self.reminders.remind_by(remind_by);
-            word
+            receiver
         }
     }
 
     /// Returns a time that is never reached during a test.
     fn never() -> Instant {
-        Instant::now() + 100 * GUARD
+        Instant::now() + 100 * TEST_TIMEOUT
     }
 
     fn runtime() -> Runtime {
         Builder::new_current_thread().enable_time().build().expect("a runtime")
     }
 
-    fn within<T>(runtime: &Runtime, work: impl FnOnce() -> T) -> T {
+    fn in_runtime<T>(runtime: &Runtime, work: impl FnOnce() -> T) -> T {
         let _entered = runtime.enter();
         work()
     }
 
     /// Waits for a reminder, and returns the receiver on which the answer will arrive.
-    async fn reminded(word: oneshot::Receiver<Word>) -> oneshot::Receiver<Word> {
-        match timeout(GUARD, word).await {
-            Ok(Ok(Word::Reminder(next))) => next,
+    async fn expect_reminder(receiver: oneshot::Receiver<Notification>) -> oneshot::Receiver<Notification> {
+        match timeout(TEST_TIMEOUT, receiver).await {
+            Ok(Ok(Notification::Reminder(next))) => next,
             other => panic!("no reminder: {other:?}"),
         }
     }
 
     #[tokio::test]
-    async fn callers_that_ask_one_after_the_other_have_one_timer() {
+    async fn consecutive_callers_share_one_timer() {
         let stream = Stream::new();
-        let _words = [(); 100].map(|()| stream.ask(never()));
+        let _receivers = [(); 100].map(|()| stream.enqueue(never()));
         assert_eq!(Handle::current().metrics().num_alive_tasks(), 1);
     }
 
     #[tokio::test]
-    async fn all_are_reminded_once_by_the_time_of_the_least_patient_and_still_answered() {
-        let (stream, (reply, sent)) = (Stream::new(), oneshot::channel());
-        assert!(stream.unanswered.sent(vec![(1, Told::new(reply))]));
-        let (patient, hurried) = (stream.ask(never()), stream.ask(Instant::now()));
-        let (_, _, mut sent) = tokio::join!(reminded(patient), reminded(hurried), reminded(sent));
+    async fn earliest_deadline_reminds_all_callers_once() {
+        let (stream, (sender, sent)) = (Stream::new(), oneshot::channel());
+        assert!(stream.in_flight.register(vec![(1, Responder::new(sender))]));
+        let (late_deadline, early_deadline) = (stream.enqueue(never()), stream.enqueue(Instant::now()));
+        let (_, _, mut sent) = tokio::join!(expect_reminder(late_deadline), expect_reminder(early_deadline), expect_reminder(sent));
         // After the timer has fired, a new caller needs a new timer.
-        reminded(stream.ask(Instant::now())).await;
-        stream.unanswered.tell(vec![BatchedAnswer { sequence: 1, result: None }]);
-        assert!(matches!(sent.try_recv(), Ok(Word::Answer(_))));
+        expect_reminder(stream.enqueue(Instant::now())).await;
+        stream.in_flight.deliver(vec![BatchedAnswer { sequence: 1, result: None }]);
+        assert!(matches!(sent.try_recv(), Ok(Notification::Answer(_))));
     }
 
     #[test]
-    fn nobody_relies_on_the_timer_of_a_runtime_that_is_not_driven() {
+    fn callers_do_not_rely_on_another_runtimes_timer() {
         let (stream, runtimes) = (Stream::new(), [runtime(), runtime()]);
-        let [_, word] = runtimes.each_ref().map(|runtime| within(runtime, || stream.ask(Instant::now())));
-        runtimes[1].block_on(reminded(word));
+        let [_, receiver] = runtimes.each_ref().map(|runtime| in_runtime(runtime, || stream.enqueue(Instant::now())));
+        runtimes[1].block_on(expect_reminder(receiver));
     }
 
     #[test]
-    fn a_runtime_that_stops_reminds_those_who_rely_on_its_timer() {
+    fn runtime_shutdown_sends_reminders() {
         let stream = Stream::new();
-        let mut word = within(&runtime(), || stream.ask(never()));
-        assert!(matches!(word.try_recv(), Ok(Word::Reminder(_))));
+        let mut receiver = in_runtime(&runtime(), || stream.enqueue(never()));
+        assert!(matches!(receiver.try_recv(), Ok(Notification::Reminder(_))));
     }
 }

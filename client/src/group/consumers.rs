@@ -4,7 +4,7 @@ use super::GroupHandle;
 use crate::{
     ClientError, ListConsumersResponse,
     attempt::{Attempt, Call},
-    retry::Repeat,
+    retry::RetryPolicy,
 };
 use quorate_proto::v1::{
     AcknowledgeRequest, CreateConsumerRequest, DeleteConsumerRequest, ListConsumersRequest,
@@ -37,7 +37,7 @@ impl GroupHandle {
             let request = attempt.request(ListConsumersRequest { group: self.name().to_owned() });
             async move { attempt.consumers().list(request).await }
         };
-        let call = Call { leader_only: false, ..self.client.at_leader(self.name(), Repeat::Read) };
+        let call = Call { leader_only: false, ..self.client.leader_call(self.name(), RetryPolicy::Read) };
         Ok(self.open_client()?.call(call, run).await?.into_inner())
     }
 
@@ -72,6 +72,6 @@ impl GroupHandle {
     }
 
     fn consumer_change(&self) -> Call<'_> {
-        self.client.at_leader(self.name(), Repeat::Redundant)
+        self.client.leader_call(self.name(), RetryPolicy::FastIdempotent)
     }
 }

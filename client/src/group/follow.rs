@@ -3,7 +3,7 @@
 use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
 use crate::{
     Client, ClientError, Consistency, Event, EventStream, Queried, WatchItem, WatchOptions, WatchStart,
-    items::Items, ranges::range_id, reason,
+    items::ItemStream, ranges::range_id, reason,
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
@@ -30,7 +30,7 @@ pub enum FollowItem {
 /// Wherever events may have been lost, the stream yields a new snapshot. It ends after a permanent error, or when the
 /// client is closed.
 #[derive(Debug)]
-pub struct Follow(Items<FollowItem>);
+pub struct Follow(ItemStream<FollowItem>);
 
 impl GroupHandle {
     /// Runs a linearizable query, and streams its answer and all later events on `topics`, or on all topics if `topics`
@@ -75,7 +75,7 @@ impl GroupHandle {
         let rest = stream::try_unfold(follower, |mut follower| async move {
             Ok(follower.next().await?.map(|item| (item, follower)))
         });
-        Ok(Follow(Items::new(
+        Ok(Follow(ItemStream::new(
             stream::iter([Ok(first)]).chain(rest).take_until(Client::clone(&self.client).closed()),
         )))
     }
@@ -106,14 +106,14 @@ impl Follower {
                 client.query_at(&range.group, route, query, Consistency::Linearizable, deadline).await?;
             Ok((events, answer.range.or(range_id(&range.group)), Queried::try_from(answer)?))
         };
-        let (events, range, answer) = group.routed(Deduplication::None, open).await?;
+        let (events, range, answer) = group.send_routed(Deduplication::None, open).await?;
         (self.events, self.range, self.applied) = (Some(events), range, answer.applied);
         Ok(FollowItem::Snapshot(answer))
     }
 
     fn is_in_snapshot(&self, event: &Event) -> bool {
         (event.range.is_none() || event.range == self.range)
-            && event.position.is_some_and(|at| at.index <= self.applied)
+            && event.position.is_some_and(|position| position.index <= self.applied)
     }
 
     async fn next(&mut self) -> Result<Option<FollowItem>, ClientError> {
@@ -134,7 +134,7 @@ impl Follower {
         loop {
             sleep(self.backoff.next_delay()).await;
             match self.snapshot().await {
-                Err(error) if error.is_transient() && !self.options.gives_up => {
+                Err(error) if error.is_transient() && !self.options.fails_at_deadline => {
                     tracing::warn!(group = self.group.name(), %error, "failed to query a new snapshot; retrying");
                 }
                 result => return result.map(Some),

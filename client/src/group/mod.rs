@@ -31,7 +31,7 @@ impl Client {
     /// Returns a handle for the group `name` (`tenant/name`), without contacting the cluster.
     #[must_use]
     pub fn group(&self, name: &str) -> GroupHandle {
-        GroupHandle { client: Arc::new(self.clone()), session: self.sessions().of(name), route: None }
+        GroupHandle { client: Arc::new(self.clone()), session: self.sessions().get_or_create(name), route: None }
     }
 }
 
@@ -67,7 +67,7 @@ impl GroupHandle {
         let send = |range: Arc<SharedSession>, deadline| async move {
             self.client.query_at(&range.group, self.route.as_ref(), request, consistency, deadline).await
         };
-        self.routed(Deduplication::None, send).await?.try_into()
+        self.send_routed(Deduplication::None, send).await?.try_into()
     }
 
     /// Opens a watch that resumes on another node after a failure. Returns once the watch has started.

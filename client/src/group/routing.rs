@@ -82,12 +82,12 @@ impl GroupHandle {
         seldom(|| cache.load(client, self.name(), not_before, deadline)).await
     }
 
-    fn owner(&self, map: &RangeMap, route: &Route) -> Arc<SharedSession> {
-        self.client.sessions().of(map.owner(&map.locate(route)))
+    fn owner_session(&self, map: &RangeMap, route: &Route) -> Arc<SharedSession> {
+        self.client.sessions().get_or_create(map.owner(&map.locate(route)))
     }
 
     /// Calls `send` with the range that owns the routing key and the remaining time, until a range accepts the key.
-    pub(super) async fn routed<T, F: Future<Output = Result<T, ClientError>>>(
+    pub(super) async fn send_routed<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
         deduplication: Deduplication,
         send: impl Fn(Arc<SharedSession>, Duration) -> F,
@@ -100,7 +100,7 @@ impl GroupHandle {
             )));
         }
         let started = Instant::now();
-        let cached = self.session.ranges.current().as_ref().map(|map| self.owner(map, route));
+        let cached = self.session.ranges.current().as_ref().map(|map| self.owner_session(map, route));
         let refusal = match cached {
             None => None,
             Some(range) => match send(range.clone(), deadline).await {
@@ -108,13 +108,13 @@ impl GroupHandle {
                 result => return result,
             },
         };
-        let search = Search { group: self, route, deduplication, started, may_be_applied: false };
+        let search = RangeSearch { group: self, route, deduplication, started, may_be_applied: false };
         seldom(|| search.run(refusal, send)).await
     }
 }
 
 /// Searches for the range that owns a call's routing key, when the cached map is missing or stale.
-struct Search<'a> {
+struct RangeSearch<'a> {
     group: &'a GroupHandle,
     route: &'a Route,
     deduplication: Deduplication,
@@ -123,7 +123,7 @@ struct Search<'a> {
     may_be_applied: bool,
 }
 
-impl Search<'_> {
+impl RangeSearch<'_> {
     async fn run<T, F: Future<Output = Result<T, ClientError>>>(
         mut self,
         mut refusal: Option<(Arc<SharedSession>, ClientError)>,
@@ -134,21 +134,21 @@ impl Search<'_> {
             let mut not_before = None;
             if let Some((range, error)) = refusal {
                 refusals += 1;
-                let pause = if refusals < REFUSALS_PER_FETCH { Duration::ZERO } else { backoff.next_delay() };
-                if !self.may_leave(&error)
-                    || self.time_left() <= pause + group.client.config().attempt_time_min
+                let delay = if refusals < REFUSALS_PER_FETCH { Duration::ZERO } else { backoff.next_delay() };
+                if !self.may_try_other_range(&error)
+                    || self.time_left() <= delay + group.client.config().attempt_time_min
                 {
                     break error;
                 }
-                if !pause.is_zero() {
-                    sleep(pause).await;
+                if !delay.is_zero() {
+                    sleep(delay).await;
                 }
                 let is_redirected = group.session.ranges.redirect(self.route, &range.group, &error);
                 not_before =
                     (!is_redirected || refusals.is_multiple_of(REFUSALS_PER_FETCH)).then(Instant::now);
             }
             let range = match group.load_map(not_before, self.time_left()).await {
-                Ok(map) => group.owner(&map, self.route),
+                Ok(map) => group.owner_session(&map, self.route),
                 Err(error) => break error,
             };
             match send(range.clone(), self.time_left()).await {
@@ -168,7 +168,7 @@ impl Search<'_> {
     }
 
     /// Returns whether the request may go to another range after this error, without being applied twice.
-    fn may_leave(&mut self, error: &ClientError) -> bool {
+    fn may_try_other_range(&mut self, error: &ClientError) -> bool {
         if error.misroute.is_none() || range_id(self.group.name()).is_some() {
             return false;
         }

@@ -3,7 +3,7 @@
 use crate::{
     Client, ClientError,
     ranges::RangeCache,
-    retry::Repeat,
+    retry::RetryPolicy,
     window::{Sequence, Window},
 };
 use futures::future::join_all;
@@ -45,7 +45,7 @@ pub(super) struct SharedSession {
 }
 
 impl SharedSessions {
-    pub(super) fn of(&self, group: &str) -> Arc<SharedSession> {
+    pub(super) fn get_or_create(&self, group: &str) -> Arc<SharedSession> {
         let mut groups = lock(&self.groups);
         if let Some(session) = groups.get(group) {
             return session.clone();
@@ -65,33 +65,33 @@ impl SharedSessions {
 
 impl SharedSession {
     /// Assigns a sequence number, unless that requires waiting.
-    pub(super) fn try_take(&self) -> Option<Sequence> {
+    pub(super) fn try_acquire_sequence(&self) -> Option<Sequence> {
         lock(&self.current).as_ref()?.try_take()
     }
 
     /// Assigns a sequence number. Opens the session if necessary, and waits at most `deadline` for capacity
     /// in its window.
-    pub(super) async fn take(&self, client: &Client, deadline: Duration) -> Result<Sequence, ClientError> {
+    pub(super) async fn acquire_sequence(&self, client: &Client, deadline: Duration) -> Result<Sequence, ClientError> {
         let started = Instant::now();
         let time_left = || deadline.saturating_sub(started.elapsed());
-        let too_late = |_| ClientError::too_late(deadline);
-        let opening = timeout(time_left(), self.opening.lock()).await.map_err(too_late)?;
+        let timed_out = |_| ClientError::timed_out(deadline);
+        let opening = timeout(time_left(), self.opening.lock()).await.map_err(timed_out)?;
         let current = lock(&self.current).clone();
         let window = match current {
             Some(window) => window,
             None => {
                 let client = client.with_deadline(time_left());
-                let opened = client.open_window(&self.group, DEFAULT_TIMEOUT_MS, Repeat::Redundant).await;
+                let opened = client.open_window(&self.group, DEFAULT_TIMEOUT_MS, RetryPolicy::FastIdempotent).await;
                 let (window, _) = opened.map_err(ClientError::before_submission)?;
                 lock(&self.current).insert(window).clone()
             }
         };
         drop(opening);
-        timeout(time_left(), window.take()).await.map_err(too_late)
+        timeout(time_left(), window.take()).await.map_err(timed_out)
     }
 
     /// Makes the next command open a new session, unless `expired` has already been replaced.
-    pub(super) fn forget(&self, expired: &Arc<Window>) {
+    pub(super) fn invalidate(&self, expired: &Arc<Window>) {
         lock(&self.current).take_if(|current| Arc::ptr_eq(current, expired));
     }
 

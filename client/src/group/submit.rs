@@ -2,7 +2,7 @@
 
 use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
 use crate::{
-    ClientError, Submitted, attempt::Call, ranges::wire_route, reason, retry::Repeat, seldom::seldom,
+    ClientError, Submitted, attempt::Call, ranges::wire_route, reason, retry::RetryPolicy, seldom::seldom,
 };
 use bytes::Bytes;
 use quorate_proto::v1::SubmitRequest;
@@ -21,10 +21,10 @@ impl GroupHandle {
     /// deadline or the expiry of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         let command = command.into();
-        self.routed(Deduplication::Session, |range, deadline| self.submit_in(range, &command, deadline)).await
+        self.send_routed(Deduplication::Session, |range, deadline| self.submit_in_session(range, &command, deadline)).await
     }
 
-    async fn submit_in(
+    async fn submit_in_session(
         &self,
         session: Arc<SharedSession>,
         command: &Bytes,
@@ -35,29 +35,29 @@ impl GroupHandle {
         let mut backoff = Backoff::new(config.backoff_min, config.backoff_max);
         loop {
             let client = self.open_client()?;
-            let sequence = match session.try_take() {
+            let sequence = match session.try_acquire_sequence() {
                 Some(sequence) => sequence,
-                None => seldom(|| session.take(client, time_left())).await?,
+                None => seldom(|| session.acquire_sequence(client, time_left())).await?,
             };
             let request =
                 || SubmitRequest { ticket: Some(sequence.ticket()), ..self.request(&session, command) };
-            let call = self.call(&session, Repeat::Deduplicated, time_left());
-            let error = match client.ask(call, request).await {
+            let call = self.call(&session, RetryPolicy::Deduplicated, time_left());
+            let error = match client.send_request(call, request).await {
                 Ok(response) => return response.try_into(),
                 Err(error) => error,
             };
             // After an ambiguous attempt the reason is OUTCOME_UNKNOWN, so a new ticket cannot cause a duplicate.
             match error.reason.as_str() {
-                reason::SESSION_EXPIRED => session.forget(&sequence.window),
+                reason::SESSION_EXPIRED => session.invalidate(&sequence.window),
                 reason::SESSION_WINDOW_FULL => {}
-                _ => return Err(error.if_unknown("query the state before submitting the command again")),
+                _ => return Err(error.with_remedy_if_unknown("query the state before submitting the command again")),
             }
             drop(sequence);
-            let pause = backoff.next_delay();
-            if time_left().saturating_sub(pause) <= config.attempt_time_min {
+            let delay = backoff.next_delay();
+            if time_left().saturating_sub(delay) <= config.attempt_time_min {
                 return Err(error);
             }
-            seldom(|| sleep(pause)).await;
+            seldom(|| sleep(delay)).await;
         }
     }
 
@@ -80,10 +80,10 @@ impl GroupHandle {
         let send = |range: Arc<SharedSession>, deadline| async move {
             let request =
                 || SubmitRequest { idempotency_key: key.to_owned(), ..self.request(&range, command) };
-            client.ask(self.call(&range, Repeat::Deduplicated, deadline), request).await
+            client.send_request(self.call(&range, RetryPolicy::Deduplicated, deadline), request).await
         };
-        let response = self.routed(Deduplication::IdempotencyKey, send).await;
-        let response = response.map_err(|error| error.if_unknown("retry with the same idempotency key"))?;
+        let response = self.send_routed(Deduplication::IdempotencyKey, send).await;
+        let response = response.map_err(|error| error.with_remedy_if_unknown("retry with the same idempotency key"))?;
         client.connections().key_support.confirm();
         response.try_into()
     }
@@ -96,9 +96,9 @@ impl GroupHandle {
     pub async fn submit_at_most_once(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         let command = &command.into();
         let send = |range: Arc<SharedSession>, deadline| async move {
-            self.client.ask(self.call(&range, Repeat::Once, deadline), || self.request(&range, command)).await
+            self.client.send_request(self.call(&range, RetryPolicy::AtMostOnce, deadline), || self.request(&range, command)).await
         };
-        self.routed(Deduplication::None, send).await?.try_into()
+        self.send_routed(Deduplication::None, send).await?.try_into()
     }
 
     fn request(&self, range: &SharedSession, command: &Bytes) -> SubmitRequest {
@@ -110,7 +110,7 @@ impl GroupHandle {
         }
     }
 
-    fn call<'a>(&self, range: &'a SharedSession, repeat: Repeat, deadline: Duration) -> Call<'a> {
-        Call { deadline, retries_entry_full: true, ..self.client.at_leader(&range.group, repeat) }
+    fn call<'a>(&self, range: &'a SharedSession, retry_policy: RetryPolicy, deadline: Duration) -> Call<'a> {
+        Call { deadline, retries_entry_full: true, ..self.client.leader_call(&range.group, retry_policy) }
     }
 }

@@ -23,25 +23,25 @@ impl Batch {
 
     /// Requires the key to have this value, or with `None`, to be missing.
     pub fn require(self, key: impl AsRef<[u8]>, value: Option<&[u8]>) -> Self {
-        self.with("expect", &[&[key.as_ref()], value.as_slice()].concat())
+        self.with_command("expect", &[&[key.as_ref()], value.as_slice()].concat())
     }
 
     /// Sets the value, and removes the key's expiry.
     pub fn put(self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
-        self.with("put", &[key.as_ref(), value.as_ref()])
+        self.with_command("put", &[key.as_ref(), value.as_ref()])
     }
 
     /// Sets the value. The key is deleted after `ttl`.
     pub fn put_expiring(self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>, ttl: Duration) -> Self {
-        self.with("put-expiring", &[key.as_ref(), value.as_ref(), &milliseconds(ttl)])
+        self.with_command("put-expiring", &[key.as_ref(), value.as_ref(), &milliseconds(ttl)])
     }
 
     /// Deletes the key if it exists.
     pub fn delete(self, key: impl AsRef<[u8]>) -> Self {
-        self.with("delete", &[key.as_ref()])
+        self.with_command("delete", &[key.as_ref()])
     }
 
-    pub(super) fn with(mut self, verb: &str, arguments: &[&[u8]]) -> Self {
+    pub(super) fn with_command(mut self, verb: &str, arguments: &[&[u8]]) -> Self {
         if self.commands.is_empty() {
             self.key = arguments[0].to_vec();
         }
@@ -69,10 +69,10 @@ impl Kv {
         if batch.commands.is_empty() {
             return Ok(true);
         }
-        match submit(&self.at(&batch.key), encode("batch", &batch.commands)).await {
+        match submit(&self.group_for_key(&batch.key), encode("batch", &batch.commands)).await {
             Ok(_) => Ok(true),
             Err(error) if error.is_mismatch() => Ok(false),
-            Err(error) => Err(error::of_batch(error)),
+            Err(error) => Err(error::classify_batch_error(error)),
         }
     }
 }

@@ -66,7 +66,7 @@ pub(super) fn reply(outcome: Outcome) -> Result<Bytes> {
 
 /// Maps a batch's rejection to `BatchCrossesRanges` if it starts with that code. Only for a batch is a
 /// leading code unambiguous, because other rejections can start with a key.
-pub(super) fn of_batch(error: Error) -> Error {
+pub(super) fn classify_batch_error(error: Error) -> Error {
     match error {
         Error::Rejected(message) if message.starts_with(reason::BATCH_CROSSES_RANGES) => {
             Error::BatchCrossesRanges(message)

@@ -26,13 +26,13 @@ pub(super) struct Grant {
 impl Grant {
     /// Returns the start time of the lease, renewing it first if necessary. Returns `None` if the lease may
     /// have ended.
-    pub(super) async fn confirm(&self, sent: Instant, is_queued: bool) -> Result<Option<Instant>> {
-        if !is_queued && sent.elapsed() < self.lease / RENEWALS_PER_LEASE {
-            return Ok(Some(sent));
+    pub(super) async fn confirm(&self, sent_at: Instant, is_queued: bool) -> Result<Option<Instant>> {
+        if !is_queued && sent_at.elapsed() < self.lease / RENEWALS_PER_LEASE {
+            return Ok(Some(sent_at));
         }
         // A waiter's lease began at an unknown time, and a slow request may have used up the lease.
-        let sent = Instant::now();
-        Ok((self.renew().await? && sent.elapsed() < self.lease).then_some(sent))
+        let sent_at = Instant::now();
+        Ok((self.renew().await? && sent_at.elapsed() < self.lease).then_some(sent_at))
     }
 
     /// Returns `false` if the token no longer holds the lock.
@@ -50,17 +50,17 @@ impl Grant {
 
     /// Renews the lease if `auto_renew` is set, and returns when the lock is lost. A lease is measured from
     /// the time its request was sent, which is before the group starts it.
-    async fn keep(&self, mut sent: Instant, valid_until: &watch::Sender<Instant>, renews: bool) {
-        let mut end = sent + self.lease;
+    async fn maintain(&self, mut sent_at: Instant, valid_until: &watch::Sender<Instant>, auto_renew: bool) {
+        let mut end = sent_at + self.lease;
         loop {
-            sleep_until(if renews { end.min(sent + self.lease / RENEWALS_PER_LEASE) } else { end }).await;
-            sent = Instant::now();
-            if sent >= end {
+            sleep_until(if auto_renew { end.min(sent_at + self.lease / RENEWALS_PER_LEASE) } else { end }).await;
+            sent_at = Instant::now();
+            if sent_at >= end {
                 return;
             }
             match timeout_at(end, self.renew()).await {
                 Ok(Ok(true)) if Instant::now() < end => {
-                    end = sent + self.lease;
+                    end = sent_at + self.lease;
                     valid_until.send_replace(end);
                 }
                 Ok(Err(error)) => tracing::debug!(%error, "failed to renew a lock"),
@@ -80,12 +80,12 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    pub(super) fn start(grant: Grant, sent: Instant, renews: bool) -> Arc<Self> {
-        let (token, (sender, valid_until)) = (grant.token, watch::channel(sent + grant.lease));
+    pub(super) fn start(grant: Grant, sent_at: Instant, auto_renew: bool) -> Arc<Self> {
+        let (token, (sender, valid_until)) = (grant.token, watch::channel(sent_at + grant.lease));
         let task = tokio::spawn(async move {
             tokio::select! {
                 biased;
-                () = grant.keep(sent, &sender, renews) => return Err(Error::LockLost),
+                () = grant.maintain(sent_at, &sender, auto_renew) => return Err(Error::LockLost),
                 () = sender.closed() => {}
             }
             if grant.send("release", &[]).await? { Ok(()) } else { Err(Error::LockLost) }

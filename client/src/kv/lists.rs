@@ -48,7 +48,7 @@ enum Mode {
 
 /// The reply lines of the completed items by index, and the failures.
 #[derive(Default)]
-struct Progress {
+struct FanOutResult {
     lines: BTreeMap<usize, Bytes>,
     errors: Vec<Error>,
 }
@@ -56,9 +56,9 @@ struct Progress {
 impl Kv {
     /// Returns the value of each key, in the order of `keys`. The result is not a snapshot across ranges.
     pub async fn multi_get(&self, keys: &[impl AsRef<[u8]>]) -> Result<Vec<Option<Bytes>>> {
-        let items: Vec<_> = keys.iter().map(|key| Batch::new().with("get", &[key.as_ref()])).collect();
-        let Progress { lines, mut errors } = self.fan_out(&items, Mode::Read).await?;
-        errors.pop().map_or_else(|| lines.values().map(words::optional).collect(), Err)
+        let items: Vec<_> = keys.iter().map(|key| Batch::new().with_command("get", &[key.as_ref()])).collect();
+        let FanOutResult { lines, mut errors } = self.fan_out(&items, Mode::Read).await?;
+        errors.pop().map_or_else(|| lines.values().map(words::parse_optional).collect(), Err)
     }
 
     /// Sets the values. If a key is repeated, its last value wins.
@@ -88,7 +88,7 @@ impl Kv {
     }
 
     async fn write_all(&self, items: Vec<Batch>, mode: Mode) -> Result<Vec<bool>> {
-        let Progress { lines, errors } = self.fan_out(&items, mode).await?;
+        let FanOutResult { lines, errors } = self.fan_out(&items, mode).await?;
         let applied = (0..items.len()).map(|index| lines.contains_key(&index)).collect();
         match errors.into_iter().filter(|error| !error.is_mismatch()).max_by_key(Error::outcome_unknown) {
             Some(cause) => Err(Error::Partial { applied, cause: Box::new(cause) }),
@@ -96,7 +96,7 @@ impl Kv {
         }
     }
 
-    async fn fan_out(&self, items: &[Batch], mode: Mode) -> Result<Progress> {
+    async fn fan_out(&self, items: &[Batch], mode: Mode) -> Result<FanOutResult> {
         // For conditional writes, the range map determines which items fail together, so it must be recent.
         if mode == Mode::Conditional {
             self.group.refresh_range_map().await?;
@@ -112,12 +112,12 @@ impl Kv {
             let result = self.send_part(items, &part, mode, &mut lines).await;
             (lines, result)
         });
-        let (mut parts, mut progress) = (parts.buffer_unordered(RANGES_IN_FLIGHT), Progress::default());
+        let (mut parts, mut combined) = (parts.buffer_unordered(RANGES_IN_FLIGHT), FanOutResult::default());
         while let Some((lines, result)) = parts.next().await {
-            progress.lines.extend(lines);
-            progress.errors.extend(result.err());
+            combined.lines.extend(lines);
+            combined.errors.extend(result.err());
         }
-        Ok(progress)
+        Ok(combined)
     }
 
     /// Sends the items with these indexes, one request at a time, which keeps the writes of a key in order.
@@ -145,7 +145,7 @@ impl Kv {
     /// Sends one request, and returns one reply line for each item. The first item selects the range, so it
     /// is never skipped.
     async fn send(&self, items: &[&Batch], mode: Mode) -> Result<Vec<Bytes>> {
-        let range = self.at(&items[0].key);
+        let range = self.group_for_key(&items[0].key);
         let reply = if mode == Mode::Read {
             let keys: Vec<_> = items.iter().map(|item| item.key.as_slice()).collect();
             query(&range, words::line("local-get", &keys), self.consistency).await?

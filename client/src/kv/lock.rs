@@ -30,7 +30,7 @@ pub struct Lock {
     name: Bytes,
     lease: Duration,
     context: Vec<u8>,
-    renews: bool,
+    auto_renew: bool,
     held: Weak<Lease>,
 }
 
@@ -57,7 +57,7 @@ impl Lock {
             name,
             lease,
             context: Vec::new(),
-            renews: true,
+            auto_renew: true,
             held: Weak::new(),
         }
     }
@@ -71,7 +71,7 @@ impl Lock {
     /// Disables renewal, so that the lock is lost when its first lease ends.
     #[must_use]
     pub fn without_renewal(self) -> Self {
-        Self { renews: false, ..self }
+        Self { auto_renew: false, ..self }
     }
 
     /// Acquires the lock, or returns `None` if another contender holds it, or if the group responds too slowly to
@@ -87,10 +87,10 @@ impl Lock {
         if let Some(guard) = self.held.upgrade().map(LockGuard).filter(LockGuard::is_held) {
             return Ok(Some(guard));
         }
-        let (owner, began) = (self.new_owner(), Instant::now());
-        let (mut is_queued, mut pause) = (false, WAIT_MIN);
+        let (owner, started) = (self.new_owner(), Instant::now());
+        let (mut is_queued, mut delay) = (false, WAIT_MIN);
         loop {
-            let remaining = Some(wait.saturating_sub(began.elapsed())).filter(|time| *time >= WAIT_MIN);
+            let remaining = Some(wait.saturating_sub(started.elapsed())).filter(|time| *time >= WAIT_MIN);
             if is_queued && remaining.is_none() {
                 // A rejection means that the wait has ended, possibly with a grant. The last request finds out.
                 match submit(&self.group, line("give-up", &[&self.name, &owner])).await {
@@ -98,17 +98,17 @@ impl Lock {
                     Err(error) => return Err(error),
                 }
             }
-            let sent = Instant::now();
+            let sent_at = Instant::now();
             if let Some(grant) = self.request(&owner, remaining).await?
-                && let Some(sent) = grant.confirm(sent, is_queued).await?
+                && let Some(sent_at) = grant.confirm(sent_at, is_queued).await?
             {
-                let lease = Lease::start(grant, sent, self.renews);
+                let lease = Lease::start(grant, sent_at, self.auto_renew);
                 self.held = Arc::downgrade(&lease);
                 return Ok(Some(LockGuard(lease)));
             }
             let Some(remaining) = remaining else { return Ok(None) };
-            sleep(pause.min(remaining).min(self.lease / 3)).await;
-            (is_queued, pause) = (true, POLL_INTERVAL_MAX.min(pause * 2));
+            sleep(delay.min(remaining).min(self.lease / 3)).await;
+            (is_queued, delay) = (true, POLL_INTERVAL_MAX.min(delay * 2));
         }
     }
 
@@ -118,7 +118,7 @@ impl Lock {
             Err(Error::Rejected(message)) if message.ends_with(" is free") => return Ok(None),
             reply => reply?,
         };
-        let [owner, token, until_ms] = words::exactly(&reply)?;
+        let [owner, token, until_ms] = words::parse_exact(&reply)?;
         let has_id = owner.get(OWNER_ID_DIGITS) == Some(&b':');
         let context = if has_id { owner.slice(OWNER_ID_DIGITS + 1..) } else { owner };
         Ok(Some(Holder { context, token: words::parse(&token)?, until_ms: words::parse(&until_ms)? }))
@@ -143,7 +143,7 @@ impl Lock {
             Ok(reply) if reply.starts_with(b"waiting ") => return Ok(None),
             reply => reply?,
         };
-        let [_, token, _] = words::exactly(&reply)?;
+        let [_, token, _] = words::parse_exact(&reply)?;
         let token = words::parse(&token)?;
         Ok(Some(Grant { group: self.group.clone(), name: self.name.clone(), token, lease: self.lease }))
     }

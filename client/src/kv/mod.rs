@@ -97,12 +97,12 @@ impl Kv {
     /// Returns when the key expires, in milliseconds since the Unix epoch, or `None` if it is missing or permanent.
     pub async fn expires_at_ms(&self, key: impl AsRef<[u8]>) -> Result<Option<u64>> {
         let reply = self.read("deadline", key.as_ref()).await?;
-        words::optional(&reply)?.map(|time| words::parse(&time)).transpose()
+        words::parse_optional(&reply)?.map(|time| words::parse(&time)).transpose()
     }
 
     /// Sets the value, and returns the previous one.
     pub async fn get_and_put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<Option<Bytes>> {
-        words::optional(&self.write("swap", &[key.as_ref(), value.as_ref()]).await?)
+        words::parse_optional(&self.write("swap", &[key.as_ref(), value.as_ref()]).await?)
     }
 
     /// Sets the value if the key is missing. Otherwise, returns the existing value.
@@ -111,7 +111,7 @@ impl Kv {
         key: impl AsRef<[u8]>,
         value: impl AsRef<[u8]>,
     ) -> Result<Option<Bytes>> {
-        words::optional(&self.write("put-if-absent", &[key.as_ref(), value.as_ref()]).await?)
+        words::parse_optional(&self.write("put-if-absent", &[key.as_ref(), value.as_ref()]).await?)
     }
 
     /// Replaces `expected` with `update`, and returns whether it did. `None` stands for a missing key in both.
@@ -137,7 +137,7 @@ impl Kv {
     /// Reserves the next `count` numbers of a sequence, at least one. Sequences start at 1, and are separate from keys.
     pub async fn allocate(&self, sequence: impl AsRef<[u8]>, count: u64) -> Result<RangeInclusive<u64>> {
         let reply = self.write("allocate", &[sequence.as_ref(), count.to_string().as_bytes()]).await?;
-        let [first, last] = words::exactly(&reply)?;
+        let [first, last] = words::parse_exact(&reply)?;
         Ok(words::parse(&first)?..=words::parse(&last)?)
     }
 
@@ -151,17 +151,17 @@ impl Kv {
         self.write("reset", &[sequence.as_ref()]).await.map(drop)
     }
 
-    fn at(&self, key: &[u8]) -> GroupHandle {
+    fn group_for_key(&self, key: &[u8]) -> GroupHandle {
         self.group.for_key(Bytes::copy_from_slice(key))
     }
 
     async fn read(&self, verb: &str, key: &[u8]) -> Result<Bytes> {
-        query(&self.at(key), line(verb, &[key]), self.consistency).await
+        query(&self.group_for_key(key), line(verb, &[key]), self.consistency).await
     }
 
     /// Submits a command whose first argument is the routing key.
     async fn write(&self, verb: &str, arguments: &[&[u8]]) -> Result<Bytes> {
-        submit(&self.at(arguments[0]), line(verb, arguments)).await
+        submit(&self.group_for_key(arguments[0]), line(verb, arguments)).await
     }
 }
 

@@ -83,7 +83,7 @@ impl Kv {
         let mut next = Some(Bytes::copy_from_slice(start.as_ref()));
         while let Some(resume_at) = next {
             let reply = self.write("local-delete-range", &[&resume_at, end.as_ref()]).await;
-            next = words::continuation(
+            next = words::parse_continuation(
                 &reply.map_err(|cause| Error::PartialRange { resume_at, cause: cause.into() })?,
             )?;
         }
@@ -105,11 +105,11 @@ impl Kv {
         let reply = query(&range, request, self.consistency).await?;
         let mut pairs = Vec::new();
         for line in words::lines(&reply).filter(|line| !line.is_empty()) {
-            match words::continuation(&line)? {
+            match words::parse_continuation(&line)? {
                 Some(end) if scan.is_reversed => return Ok((pairs, Some(Scan { end, ..scan }))),
                 Some(start) => return Ok((pairs, Some(Scan { start, ..scan }))),
-                None if scan.has_values => pairs.push(words::exactly::<2>(&line)?.into()),
-                None => pairs.push(words::exactly(&line).map(|[key]| (key, Bytes::new()))?),
+                None if scan.has_values => pairs.push(words::parse_exact::<2>(&line)?.into()),
+                None => pairs.push(words::parse_exact(&line).map(|[key]| (key, Bytes::new()))?),
             }
         }
         Ok((pairs, None))

@@ -35,18 +35,18 @@ pub(super) fn lines(reply: &Bytes) -> impl Iterator<Item = Bytes> {
 }
 
 /// Decodes a line of `N` words.
-pub(super) fn exactly<const N: usize>(line: &Bytes) -> Result<[Bytes; N]> {
+pub(super) fn parse_exact<const N: usize>(line: &Bytes) -> Result<[Bytes; N]> {
     split(line).and_then(|words| words.try_into().ok()).ok_or_else(|| Error::UnexpectedReply(line.clone()))
 }
 
 /// Decodes a line that has one word, or is empty.
-pub(super) fn optional(line: &Bytes) -> Result<Option<Bytes>> {
-    if line.is_empty() { Ok(None) } else { exactly(line).map(|[word]| Some(word)) }
+pub(super) fn parse_optional(line: &Bytes) -> Result<Option<Bytes>> {
+    if line.is_empty() { Ok(None) } else { parse_exact(line).map(|[word]| Some(word)) }
 }
 
 /// Decodes the key of a line `# more: KEY`. Returns `None` for any other line.
-pub(super) fn continuation(line: &Bytes) -> Result<Option<Bytes>> {
-    line.strip_prefix(b"# more: ").map_or(Ok(None), |key| optional(&line.slice_ref(key)))
+pub(super) fn parse_continuation(line: &Bytes) -> Result<Option<Bytes>> {
+    line.strip_prefix(b"# more: ").map_or(Ok(None), |key| parse_optional(&line.slice_ref(key)))
 }
 
 pub(super) fn parse<T: FromStr>(word: &Bytes) -> Result<T> {
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn malformed_replies_are_errors() {
         for reply in [r#""open"#, r#""a\"#, r#""\x4""#, r#""\xzz""#, "two words"] {
-            assert!(matches!(optional(&Bytes::from(reply)), Err(Error::UnexpectedReply(_))), "{reply}");
+            assert!(matches!(parse_optional(&Bytes::from(reply)), Err(Error::UnexpectedReply(_))), "{reply}");
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Pipelines commands to one group, with many in flight at a time.
 
 mod keyed;
-mod run;
+mod task;
 mod stream;
 mod waiting;
 
 use crate::{Client, ClientError, Submitted};
 use bytes::Bytes;
 use keyed::KeyQueues;
-use run::Run;
+use task::PipelineTask;
 use std::{
     pin::Pin,
     sync::Arc,
@@ -32,10 +32,10 @@ use waiting::Waiting;
 #[derive(Debug)]
 pub struct Pipeline {
     commands: mpsc::UnboundedSender<Waiting>,
-    room: Arc<Semaphore>,
-    room_bytes: Arc<Semaphore>,
-    room_bytes_max: u32,
-    running: JoinHandle<()>,
+    command_permits: Arc<Semaphore>,
+    byte_permits: Arc<Semaphore>,
+    bytes_max: u32,
+    task: JoinHandle<()>,
     keyed: Arc<KeyQueues>,
 }
 
@@ -43,7 +43,7 @@ pub struct Pipeline {
 #[derive(Debug)]
 #[must_use = "dropping this value discards the command's outcome"]
 pub struct Submission {
-    answer: oneshot::Receiver<Result<Submitted, ClientError>>,
+    result_rx: oneshot::Receiver<Result<Submitted, ClientError>>,
 }
 
 impl Client {
@@ -54,19 +54,19 @@ impl Client {
     #[must_use]
     pub fn pipeline(&self, group: &str) -> Pipeline {
         let config = self.config();
-        let (commands, waiting) = mpsc::unbounded_channel();
-        let room_bytes_max = u32::try_from(config.pipeline_bytes_max).unwrap_or(u32::MAX).max(1);
+        let (commands, receiver) = mpsc::unbounded_channel();
+        let bytes_max = u32::try_from(config.pipeline_bytes_max).unwrap_or(u32::MAX).max(1);
         let bytes =
-            usize::try_from(room_bytes_max).unwrap_or(Semaphore::MAX_PERMITS).min(Semaphore::MAX_PERMITS);
+            usize::try_from(bytes_max).unwrap_or(Semaphore::MAX_PERMITS).min(Semaphore::MAX_PERMITS);
         let commands_max = config.pipeline_commands_max.clamp(1, Semaphore::MAX_PERMITS);
-        let room = Arc::new(Semaphore::new(commands_max));
+        let command_permits = Arc::new(Semaphore::new(commands_max));
         Pipeline {
             commands,
-            keyed: KeyQueues::new(self.group(group), room.clone()),
-            room,
-            room_bytes: Arc::new(Semaphore::new(bytes)),
-            room_bytes_max,
-            running: tokio::spawn(Run::new(self.clone(), group.to_owned(), waiting).run()),
+            keyed: KeyQueues::new(self.group(group), command_permits.clone()),
+            command_permits,
+            byte_permits: Arc::new(Semaphore::new(bytes)),
+            bytes_max,
+            task: tokio::spawn(PipelineTask::new(self.clone(), group.to_owned(), receiver).run()),
         }
     }
 }
@@ -79,8 +79,8 @@ impl Pipeline {
     /// # Errors
     /// Returns `BEHIND_FAILURE` if an earlier failure has ended the pipeline. The command was not submitted.
     pub async fn submit(&mut self, command: impl Into<Bytes>) -> Result<Submission, ClientError> {
-        let (waiting, submission) = self.admit(command.into()).await?;
-        self.commands.send(waiting).map_err(|_| ClientError::behind_failure())?;
+        let (pending, submission) = self.admit(command.into()).await?;
+        self.commands.send(pending).map_err(|_| ClientError::behind_failure())?;
         Ok(submission)
     }
 
@@ -96,35 +96,35 @@ impl Pipeline {
         key: impl Into<Bytes>,
         command: impl Into<Bytes>,
     ) -> Result<Submission, ClientError> {
-        let (waiting, submission) = self.admit(command.into()).await?;
+        let (pending, submission) = self.admit(command.into()).await?;
         if self.commands.is_closed() {
             return Err(ClientError::behind_failure());
         }
-        self.keyed.push(key.into(), waiting);
+        self.keyed.push(key.into(), pending);
         Ok(submission)
     }
 
     async fn admit(&self, command: Bytes) -> Result<(Waiting, Submission), ClientError> {
         // A command that exceeds the byte limit takes all permits, so it waits until no other command is in
         // flight.
-        let bytes = u32::try_from(command.len()).unwrap_or(u32::MAX).min(self.room_bytes_max);
-        let ended = |_| ClientError::behind_failure();
-        let room = self.room.clone().acquire_owned().await.map_err(ended)?;
+        let bytes = u32::try_from(command.len()).unwrap_or(u32::MAX).min(self.bytes_max);
+        let closed_error = |_| ClientError::behind_failure();
+        let command_permit = self.command_permits.clone().acquire_owned().await.map_err(closed_error)?;
         // Avoid an await if possible. Tokio forces a task to yield after a fixed number of awaits, and only
         // the commands submitted until then share one write.
-        let room_bytes = match self.room_bytes.clone().try_acquire_many_owned(bytes) {
-            Ok(room_bytes) => room_bytes,
-            Err(_) => self.room_bytes.clone().acquire_many_owned(bytes).await.map_err(ended)?,
+        let byte_permit = match self.byte_permits.clone().try_acquire_many_owned(bytes) {
+            Ok(byte_permit) => byte_permit,
+            Err(_) => self.byte_permits.clone().acquire_many_owned(bytes).await.map_err(closed_error)?,
         };
-        let (told, answer) = oneshot::channel();
-        Ok((Waiting::new(command, told, [room, room_bytes]), Submission { answer }))
+        let (result_tx, result_rx) = oneshot::channel();
+        Ok((Waiting::new(command, result_tx, [command_permit, byte_permit]), Submission { result_rx }))
     }
 
     /// Closes the pipeline and waits until every command has a result. Each [`Submission`] reports its own error.
     pub async fn finish(self) {
         drop(self.commands);
         // The task ends once every command has a result. If it panicked, the submissions report an error.
-        let _ = self.running.await;
+        let _ = self.task.await;
         self.keyed.drained().await;
     }
 }
@@ -133,8 +133,8 @@ impl Future for Submission {
     type Output = Result<Submitted, ClientError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.answer)
+        Pin::new(&mut self.result_rx)
             .poll(context)
-            .map(|told| told.unwrap_or_else(|_| Err(ClientError::lost("the pipeline's runtime has stopped"))))
+            .map(|result| result.unwrap_or_else(|_| Err(ClientError::response_lost("the pipeline's runtime has stopped"))))
     }
 }

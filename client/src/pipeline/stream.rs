@@ -1,7 +1,7 @@
 //! Exchanges a pipeline's commands and responses over one `SubmitStream` call.
 
 use super::waiting::{Queue, Waiting};
-use crate::{Client, ClientError, Submitted, attempt::Attempt, failed::Failed, retry::Route};
+use crate::{Client, ClientError, Submitted, attempt::Attempt, attempt_error::AttemptError, retry::Route};
 use bytes::Bytes;
 use quorate_proto::v1::{SubmitStreamRequest, SubmitStreamResponse, submit_stream_response};
 use std::{
@@ -26,7 +26,7 @@ pub(super) enum End {
     /// The pipeline is closed, and every command has a result.
     Done,
     /// The pending commands were certainly not applied, so they can be retried.
-    Refused(Failed),
+    Refused(AttemptError),
     /// A command may have been applied after a failure, so a retry is unsafe. Every command in flight has
     /// received its result.
     Broken,
@@ -48,7 +48,7 @@ enum Came {
     Command(Option<Waiting>),
     Answer(SubmitStreamResponse),
     /// The stream ended, with the error if there was one.
-    End(Option<Failed>),
+    End(Option<AttemptError>),
 }
 
 /// Sends commands on the request side of a stream.
@@ -87,9 +87,9 @@ impl CommandStream<'_> {
         }
         let answers = match self.open(outgoing).await {
             Ok(answers) => answers,
-            Err(Failed::Lost(error)) => {
+            Err(AttemptError::Lost(error)) => {
                 self.forget_node();
-                self.queue.tell_all(&ClientError::lost(&error.message));
+                self.queue.tell_all(&ClientError::response_lost(&error.message));
                 return End::Broken;
             }
             Err(refused) => return End::Refused(refused),
@@ -103,17 +103,17 @@ impl CommandStream<'_> {
     async fn open(
         &self,
         outgoing: mpsc::UnboundedReceiver<SubmitStreamRequest>,
-    ) -> Result<Streaming<SubmitStreamResponse>, Failed> {
+    ) -> Result<Streaming<SubmitStreamResponse>, AttemptError> {
         let config = self.client.config();
         let connected = self.client.connect_to(self.address, config.deadline).await;
-        let attempt = Attempt::new(connected.map_err(Failed::Unsent)?, config.deadline, self.client);
+        let attempt = Attempt::new(connected.map_err(AttemptError::Unsent)?, config.deadline, self.client);
         // The call has no deadline, because the stream lives as long as the pipeline.
         let mut commands = attempt.commands();
         let opening = commands.submit_stream(attempt.stream(UnboundedReceiverStream::new(outgoing)));
         match tokio::time::timeout(config.deadline, opening).await {
             Ok(Ok(answers)) => Ok(answers.into_inner()),
-            Ok(Err(status)) => Err(Failed::of(self.address, &status)),
-            Err(_) => Err(Failed::Lost(ClientError::too_late(config.deadline))),
+            Ok(Err(status)) => Err(AttemptError::from_status(self.address, &status)),
+            Err(_) => Err(AttemptError::Lost(ClientError::timed_out(config.deadline))),
         }
     }
 
@@ -149,14 +149,14 @@ impl CommandStream<'_> {
                 Came::Answer(answer) => {
                     let behind = u64::try_from(failed.len()).unwrap_or(u64::MAX);
                     if answer.sequence != self.queue.first() + behind || self.queue.is_empty() {
-                        let error = ClientError::lost("the node answered commands out of order");
+                        let error = ClientError::response_lost("the node answered commands out of order");
                         return self.broken(failed, &error);
                     }
                     let result = result_of(answer);
                     if failed.is_empty() && goes_on_behind(&result) {
                         if result.is_ok() && told.is_none_or(|told| since - told >= TOLD_WITHIN) {
                             (*self.progress, told) = (true, Some(since));
-                            route.succeeded(self.address, true);
+                            route.on_success(self.address, true);
                         }
                         self.queue.tell_first_keeping_room(result);
                     } else {
@@ -203,38 +203,38 @@ impl CommandStream<'_> {
             answer = answers.message() => match answer {
                 Ok(Some(answer)) => Came::Answer(answer),
                 Ok(None) => Came::End(None),
-                Err(status) => Came::End(Some(Failed::of(self.address, &status))),
+                Err(status) => Came::End(Some(AttemptError::from_status(self.address, &status))),
             },
             command = command => Came::Command(command),
-            () = stalled => Came::End(Some(Failed::Lost(ClientError::too_late(waited)))),
+            () = stalled => Came::End(Some(AttemptError::Lost(ClientError::timed_out(waited)))),
         }
     }
 
-    fn ended(&mut self, failed: Vec<Result<Submitted, ClientError>>, ended: Option<Failed>) -> End {
+    fn ended(&mut self, failed: Vec<Result<Submitted, ClientError>>, ended: Option<AttemptError>) -> End {
         let told = u64::try_from(failed.len()).unwrap_or(u64::MAX);
         let unanswered = self.queue.numbered().count() > usize::try_from(told).unwrap_or(usize::MAX);
         let rest_refused = match &ended {
             // A node that ends a stream with an error has already answered every command that it proposed.
-            Some(Failed::Told(error)) => !error.outcome_unknown(),
-            Some(Failed::Unsent(_)) => true,
-            Some(Failed::Lost(_)) | None => false,
+            Some(AttemptError::Reported(error)) => !error.outcome_unknown(),
+            Some(AttemptError::Unsent(_)) => true,
+            Some(AttemptError::Lost(_)) | None => false,
         };
         let none_applied =
             failed.iter().all(|result| result.as_ref().is_err_and(|error| !error.outcome_unknown()));
         if unanswered && !rest_refused || !none_applied {
             let how = ended.map_or_else(
                 || "the node closed the stream before responding".to_owned(),
-                |ended| ended.error().message,
+                |ended| ended.into_error().message,
             );
-            return self.broken(failed, &ClientError::lost(&how));
+            return self.broken(failed, &ClientError::response_lost(&how));
         }
         match (failed.into_iter().next(), ended) {
-            (Some(Err(error)), _) => End::Refused(Failed::Told(error)),
-            (_, Some(Failed::Told(error))) => End::Refused(Failed::Told(error)),
+            (Some(Err(error)), _) => End::Refused(AttemptError::Reported(error)),
+            (_, Some(AttemptError::Reported(error))) => End::Refused(AttemptError::Reported(error)),
             // No command was in flight.
-            (_, Some(Failed::Lost(error) | Failed::Unsent(error))) => End::Refused(Failed::Unsent(error)),
+            (_, Some(AttemptError::Lost(error) | AttemptError::Unsent(error))) => End::Refused(AttemptError::Unsent(error)),
             (_, None) if self.commands.is_closed() && self.commands.is_empty() => End::Done,
-            (_, None) => End::Refused(Failed::Unsent(ClientError::unreachable(
+            (_, None) => End::Refused(AttemptError::Unsent(ClientError::unreachable(
                 self.address,
                 "the node closed the command stream",
             ))),
@@ -245,7 +245,7 @@ impl CommandStream<'_> {
     /// before delivering results: a caller may start a new pipeline immediately, and commands sent on the
     /// dying connection would also have an unknown outcome.
     fn forget_node(&self) {
-        self.client.connections().forget_any(self.address);
+        self.client.connections().evict_any(self.address);
         self.client.leaders().forget(self.group, self.address);
     }
 
@@ -264,9 +264,9 @@ impl CommandStream<'_> {
 fn result_of(answer: SubmitStreamResponse) -> Result<Submitted, ClientError> {
     match answer.result {
         Some(submit_stream_response::Result::Applied(applied)) => applied.try_into(),
-        Some(submit_stream_response::Result::Failure(failure)) => Err(ClientError::of_command(failure)),
+        Some(submit_stream_response::Result::Failure(failure)) => Err(ClientError::from_failure(failure)),
         None => {
-            Err(ClientError::lost("the node's response has no result that this client version recognizes"))
+            Err(ClientError::response_lost("the node's response has no result that this client version recognizes"))
         }
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 pub(crate) struct RangeCache {
     current: Mutex<Option<Arc<RangeMap>>>,
     /// The time at which the last successful fetch began. Held while fetching, so that concurrent calls share a fetch.
-    fetched: tokio::sync::Mutex<Option<Instant>>,
+    fetched_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl RangeCache {
@@ -31,9 +31,9 @@ impl RangeCache {
         deadline: Duration,
     ) -> Result<Arc<RangeMap>, ClientError> {
         let started = Instant::now();
-        let mut fetched =
-            timeout(deadline, self.fetched.lock()).await.map_err(|_| ClientError::too_late(deadline))?;
-        if let Some(map) = self.current().clone().filter(|_| *fetched >= not_before) {
+        let mut fetched_at =
+            timeout(deadline, self.fetched_at.lock()).await.map_err(|_| ClientError::timed_out(deadline))?;
+        if let Some(map) = self.current().clone().filter(|_| *fetched_at >= not_before) {
             return Ok(map);
         }
         let now = Instant::now();
@@ -43,7 +43,7 @@ impl RangeCache {
             let client = client.with_deadline(deadline.saturating_sub(now - started));
             RangeMap::new(group, client.list_ranges(group, false).await?)?
         };
-        *fetched = Some(now);
+        *fetched_at = Some(now);
         Ok(self.current().insert(Arc::new(map)).clone())
     }
 

@@ -3,9 +3,9 @@
 use crate::{
     Client, ClientError,
     attempt::{Attempt, Call},
-    failed::Failed,
+    attempt_error::AttemptError,
     reason,
-    retry::Repeat,
+    retry::RetryPolicy,
 };
 use quorate_proto::v1::{
     ListRangesRequest, ListRangesResponse, MergeRangesRequest, MergeRangesResponse, ReplaceRangeRequest,
@@ -50,10 +50,10 @@ impl Client {
             let request = ListRangesRequest { page_token, ..request.clone() };
             let run = |attempt: Attempt| {
                 let request = attempt.request(request.clone());
-                async move { attempt.groups().ranges(request).await.map_err(|status| failure(&attempt, &status)) }
+                async move { attempt.groups().ranges(request).await.map_err(|status| classify_error(&attempt, &status)) }
             };
             let deadline = self.config().deadline.saturating_sub(started.elapsed());
-            self.call(Call { deadline, ..self.anywhere(Repeat::Read) }, run)
+            self.call(Call { deadline, ..self.any_node_call(RetryPolicy::Read) }, run)
                 .await
                 .map(tonic::Response::into_inner)
         };
@@ -85,9 +85,9 @@ impl Client {
     pub async fn shard_group(&self, request: ShardGroupRequest) -> Result<ShardGroupResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
-            async move { attempt.groups().shard(request).await.map_err(|status| failure(&attempt, &status)) }
+            async move { attempt.groups().shard(request).await.map_err(|status| classify_error(&attempt, &status)) }
         };
-        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Starts to split a range. The split has ended once [`Client::list_ranges`] no longer lists it.
@@ -98,9 +98,9 @@ impl Client {
     pub async fn split_group(&self, request: SplitRangeRequest) -> Result<SplitRangeResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
-            async move { attempt.groups().split(request).await.map_err(|status| failure(&attempt, &status)) }
+            async move { attempt.groups().split(request).await.map_err(|status| classify_error(&attempt, &status)) }
         };
-        Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
 
     /// Starts to merge a range into the next higher one.
@@ -110,9 +110,9 @@ impl Client {
     pub async fn merge_group(&self, request: MergeRangesRequest) -> Result<MergeRangesResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
-            async move { attempt.groups().merge(request).await.map_err(|status| failure(&attempt, &status)) }
+            async move { attempt.groups().merge(request).await.map_err(|status| classify_error(&attempt, &status)) }
         };
-        Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
 
     /// Requests that splits and merges stop at the border that they have reached. Moved keys stay in their new range.
@@ -126,10 +126,10 @@ impl Client {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move {
-                attempt.groups().stop_resharding(request).await.map_err(|status| failure(&attempt, &status))
+                attempt.groups().stop_resharding(request).await.map_err(|status| classify_error(&attempt, &status))
             }
         };
-        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
     /// Replaces a range that has no surviving replica with an empty one. **Its data is lost.**
@@ -144,13 +144,13 @@ impl Client {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move {
-                attempt.groups().replace_range(request).await.map_err(|status| failure(&attempt, &status))
+                attempt.groups().replace_range(request).await.map_err(|status| classify_error(&attempt, &status))
             }
         };
-        Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner())
+        Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
 }
 
-fn failure(attempt: &Attempt, status: &Status) -> Failed {
-    Failed::of_feature(attempt.address(), status, "sharded groups")
+fn classify_error(attempt: &Attempt, status: &Status) -> AttemptError {
+    AttemptError::from_feature_status(attempt.address(), status, "sharded groups")
 }

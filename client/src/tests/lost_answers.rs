@@ -1,7 +1,7 @@
 //! Tests of which calls are retried after a lost response, and which report an unknown outcome.
 
 use super::support::{FakeNode, GROUP, applied, client, config, connected, soon, told};
-use crate::{Client, ClientError, Consistency, CreateGroupRequest, failed::Failed, reason};
+use crate::{Client, ClientError, Consistency, CreateGroupRequest, attempt_error::AttemptError, reason};
 use futures::FutureExt;
 use quorate_proto::v1::{Group, QueryResponse, SubmitResponse};
 use std::{sync::atomic::Ordering, time::Duration};
@@ -153,14 +153,14 @@ async fn a_group_is_created_at_another_node_when_the_first_certainly_did_nothing
 #[tokio::test]
 async fn a_connection_that_did_not_come_about_is_told_from_one_that_broke() {
     let refused = Box::new(ConnectError(Box::new(std::io::Error::other("connection refused"))));
-    let unsent = Failed::of("a:1", &Status::from_error(refused));
+    let unsent = AttemptError::from_status("a:1", &Status::from_error(refused));
     assert!(
-        matches!(&unsent, Failed::Unsent(error) if error.message.contains("connection refused")),
+        matches!(&unsent, AttemptError::Unsent(error) if error.message.contains("connection refused")),
         "{unsent:?}"
     );
     let broken = Box::new(std::io::Error::other("connection reset"));
-    let lost = Failed::of("a:1", &Status::from_error(broken));
-    assert!(matches!(lost, Failed::Lost(_)), "{lost:?}");
+    let lost = AttemptError::from_status("a:1", &Status::from_error(broken));
+    assert!(matches!(lost, AttemptError::Lost(_)), "{lost:?}");
 }
 
 #[tokio::test]
@@ -172,7 +172,7 @@ async fn a_reason_of_another_domain_is_none() {
         [("a".to_owned(), "b".to_owned())],
     );
     let status = Status::with_error_details(Code::Unavailable, "?", details);
-    assert!(matches!(Failed::of("a:1", &status), Failed::Lost(_)));
+    assert!(matches!(AttemptError::from_status("a:1", &status), AttemptError::Lost(_)));
 }
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 use crate::{
     Client, ClientError, Event, Position,
     attempt::{Attempt, Call},
-    failed::Failed,
-    retry::Repeat,
+    attempt_error::AttemptError,
+    retry::RetryPolicy,
 };
 use quorate_proto::v1::{WatchRequest, WatchResponse, WatchStarted, watch_response::Message};
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl WatchCall {
         request: &WatchRequest,
         after: Option<EventId>,
     ) -> Result<Self, ClientError> {
-        let call = Call { leader_only: false, ..client.at_leader(&request.group, Repeat::Read) };
+        let call = Call { leader_only: false, ..client.leader_call(&request.group, RetryPolicy::Read) };
         client.call(call, |attempt| Self::start(attempt, request.clone(), after)).await
     }
 
@@ -94,7 +94,7 @@ impl WatchCall {
         };
         received.and_then(|message| message.ok_or_else(closed)).map_err(|status| {
             self.messages = None;
-            Failed::of(&self.address, &status).error()
+            AttemptError::from_status(&self.address, &status).into_error()
         })
     }
 }

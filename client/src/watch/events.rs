@@ -1,7 +1,7 @@
 //! The watch that resumes after failures, and its options.
 
 use super::reader::{Reader, Resume, Step};
-use crate::{Client, ClientError, Event, items::Items};
+use crate::{Client, ClientError, Event, items::ItemStream};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use quorate_proto::v1::{WatchRequest, watch_request::Start};
@@ -40,7 +40,7 @@ pub struct WatchOptions {
     pub(crate) start: WatchStart,
     pub(crate) progress: bool,
     idle_timeout: Option<Duration>,
-    pub(crate) gives_up: bool,
+    pub(crate) fails_at_deadline: bool,
 }
 
 impl WatchOptions {
@@ -67,7 +67,7 @@ impl WatchOptions {
     /// Ends the stream with the last error if it cannot resume within the client's deadline. By default, it retries
     /// indefinitely.
     pub fn give_up_at_deadline(self) -> Self {
-        Self { gives_up: true, ..self }
+        Self { fails_at_deadline: true, ..self }
     }
 
     /// Sets the time without a message after which the watch reconnects. Nodes send one every 5 s. Default: 15 s.
@@ -98,7 +98,7 @@ pub enum WatchItem {
 /// `CURSOR_UNKNOWN`. Otherwise, [`WatchItem::Gap`] marks every possible loss.
 #[derive(Debug)]
 pub struct EventStream {
-    steps: Items<Step>,
+    steps: ItemStream<Step>,
     cursor: String,
     is_retained: bool,
     yields_progress: bool,
@@ -126,11 +126,11 @@ impl EventStream {
         };
         let resume = Resume::Anywhere {
             idle_timeout: options.idle_timeout.unwrap_or(IDLE_TIMEOUT_DEFAULT),
-            gives_up: options.gives_up,
+            gives_up: options.fails_at_deadline,
         };
         let (reader, started) = Reader::open(client, request, resume).await?;
         Ok(Self {
-            steps: Items::new(reader.steps().take_until(client.clone().closed())),
+            steps: ItemStream::new(reader.steps().take_until(client.clone().closed())),
             cursor: started.cursor,
             is_retained: started.retained,
             yields_progress: options.progress,

@@ -7,7 +7,7 @@ mod reader;
 
 pub use events::{EventStream, WatchItem, WatchOptions, WatchStart};
 
-use crate::{Client, ClientError, Event, items::Items};
+use crate::{Client, ClientError, Event, items::ItemStream};
 use futures::{Stream, StreamExt};
 use quorate_proto::v1::WatchRequest;
 use reader::{Reader, Resume, Step};
@@ -34,7 +34,7 @@ pub enum Watched {
 ///
 /// If its token becomes invalid, the watch resumes with the client's current token: see [`Client::replace_token`].
 #[derive(Debug)]
-pub struct Watch(Items<Step>);
+pub struct Watch(ItemStream<Step>);
 
 impl Client {
     /// Watches the events that a group's plugin emits on `topics`, or on all topics if `topics` is empty.
@@ -52,7 +52,7 @@ impl Client {
         let topics = topics.into_iter().map(Into::into).collect();
         let request = WatchRequest { group: group.to_owned(), topics, ..WatchRequest::default() };
         let (reader, _) = Reader::open(self, request, Resume::ForNewToken).await?;
-        Ok(Watch(Items::new(reader.steps())))
+        Ok(Watch(ItemStream::new(reader.steps())))
     }
 }
 

@@ -6,49 +6,49 @@ use tonic::{Code, ConnectError, Status};
 
 /// The failure of one attempt, classified to decide whether a retry is safe.
 #[derive(Clone, Debug)]
-pub(crate) enum Failed {
+pub(crate) enum AttemptError {
     /// The request never reached the node, so a retry is safe.
     Unsent(ClientError),
     /// The node responded with an error.
-    Told(ClientError),
+    Reported(ClientError),
     /// The response was lost, so the request may have taken effect.
     Lost(ClientError),
 }
 
 /// An error that can be classified as an `AttemptError`.
-pub(crate) trait Failure {
+pub(crate) trait IntoAttemptError {
     /// Classifies this error of an attempt at the node at `address`.
-    fn at(self, address: &str) -> Failed;
+    fn classify(self, address: &str) -> AttemptError;
 }
 
-impl Failure for Status {
-    fn at(self, address: &str) -> Failed {
-        Failed::of(address, &self)
+impl IntoAttemptError for Status {
+    fn classify(self, address: &str) -> AttemptError {
+        AttemptError::from_status(address, &self)
     }
 }
 
-impl Failure for Failed {
-    fn at(self, _: &str) -> Failed {
+impl IntoAttemptError for AttemptError {
+    fn classify(self, _: &str) -> AttemptError {
         self
     }
 }
 
-impl Failed {
-    pub(crate) fn of(address: &str, status: &Status) -> Self {
-        if let Some(told) = ClientError::told(status) {
-            return Self::Told(told);
+impl AttemptError {
+    pub(crate) fn from_status(address: &str, status: &Status) -> Self {
+        if let Some(reported) = ClientError::from_node_status(status) {
+            return Self::Reported(reported);
         }
-        let error = ClientError::of_grpc(address, status);
-        let unsent = match status.code() {
+        let error = ClientError::from_grpc(address, status);
+        let is_unsent = match status.code() {
             // The server's gRPC layer returns these codes before the node sees the request.
             Code::Unimplemented | Code::Unauthenticated | Code::PermissionDenied
                 if status.source().is_none() =>
             {
-                return Self::Told(error);
+                return Self::Reported(error);
             }
             _ => never_processed(status),
         };
-        if unsent {
+        if is_unsent {
             Self::Unsent(ClientError::unreachable(address, &describe(status)))
         } else {
             Self::Lost(error)
@@ -56,18 +56,18 @@ impl Failed {
     }
 
     /// Like [`AttemptError::from_status`], for a method that nodes before release 0.3.0 lack.
-    pub(crate) fn of_feature(address: &str, status: &Status, feature: &str) -> Self {
-        match Self::of(address, status) {
-            Self::Told(_) if status.code() == Code::Unimplemented => {
-                Self::Told(ClientError::unsupported(address, feature))
+    pub(crate) fn from_feature_status(address: &str, status: &Status, feature: &str) -> Self {
+        match Self::from_status(address, status) {
+            Self::Reported(_) if status.code() == Code::Unimplemented => {
+                Self::Reported(ClientError::unsupported(address, feature))
             }
             failed => failed,
         }
     }
 
-    pub(crate) fn error(self) -> ClientError {
+    pub(crate) fn into_error(self) -> ClientError {
         match self {
-            Self::Unsent(error) | Self::Told(error) | Self::Lost(error) => error,
+            Self::Unsent(error) | Self::Reported(error) | Self::Lost(error) => error,
         }
     }
 }
@@ -84,7 +84,7 @@ pub fn never_processed(status: &Status) -> bool {
         if error.is::<ConnectError>()
             // The connection was closed before the request was written.
             || error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled)
-            || error.downcast_ref::<h2::Error>().is_some_and(refused)
+            || error.downcast_ref::<h2::Error>().is_some_and(is_stream_refused)
         {
             return true;
         }
@@ -95,7 +95,7 @@ pub fn never_processed(status: &Status) -> bool {
 
 /// Returns whether the HTTP/2 peer refused the stream, either with `REFUSED_STREAM` or with a `GOAWAY` whose
 /// last stream ID is lower. Streams up to that ID fail with a different error when the connection closes.
-fn refused(error: &h2::Error) -> bool {
+fn is_stream_refused(error: &h2::Error) -> bool {
     error.is_remote()
         && (error.is_go_away() || error.is_reset() && error.reason() == Some(h2::Reason::REFUSED_STREAM))
 }

@@ -6,9 +6,9 @@
 
 use crate::{
     Client, ClientError,
-    attempt::{Attempt, Begun, Call},
-    batch::{Asked, REQUEST_BYTES_MAX},
-    failed::Failed,
+    attempt::{Attempt, FirstAttempt, Call},
+    batch::{CommandOrQuery, REQUEST_BYTES_MAX},
+    attempt_error::AttemptError,
     key_support,
     seldom::seldom,
 };
@@ -20,71 +20,71 @@ use tokio::time::Instant;
 use tonic::Status;
 
 /// A command or a query, which can be sent in a batch or as a unary call.
-pub(crate) trait Request: Sized {
+pub(crate) trait BatchableRequest: Sized {
     type Response;
 
     /// Returns the size of the payload for the plugin, in bytes.
-    fn bytes(&self) -> usize;
+    fn payload_len(&self) -> usize;
 
-    fn has_key(&self) -> bool {
+    fn has_idempotency_key(&self) -> bool {
         false
     }
 
-    fn into_asked(self) -> Asked;
+    fn into_batched(self) -> CommandOrQuery;
 
     /// Extracts the response, or returns `answer` unchanged if it has the wrong type for this request.
-    fn response(answer: Answer) -> Result<Self::Response, Answer>;
+    fn extract_response(answer: Answer) -> Result<Self::Response, Answer>;
 
     /// Sends the request as a unary call instead of in a batch.
-    async fn alone(self, attempt: &Attempt) -> Result<Answer, Status>;
+    async fn send_unary(self, attempt: &Attempt) -> Result<Answer, Status>;
 }
 
-impl Request for SubmitRequest {
+impl BatchableRequest for SubmitRequest {
     type Response = SubmitResponse;
 
-    fn bytes(&self) -> usize {
+    fn payload_len(&self) -> usize {
         self.command.len()
     }
 
-    fn has_key(&self) -> bool {
+    fn has_idempotency_key(&self) -> bool {
         !self.idempotency_key.is_empty()
     }
 
-    fn into_asked(self) -> Asked {
-        Asked::Submit(self)
+    fn into_batched(self) -> CommandOrQuery {
+        CommandOrQuery::Submit(self)
     }
 
-    fn response(answer: Answer) -> Result<SubmitResponse, Answer> {
+    fn extract_response(answer: Answer) -> Result<SubmitResponse, Answer> {
         if let Answer::Applied(applied) = answer { Ok(applied) } else { Err(answer) }
     }
 
-    async fn alone(self, attempt: &Attempt) -> Result<Answer, Status> {
+    async fn send_unary(self, attempt: &Attempt) -> Result<Answer, Status> {
         Ok(Answer::Applied(attempt.commands().submit(attempt.request(self)).await?.into_inner()))
     }
 }
 
-impl Request for QueryRequest {
+impl BatchableRequest for QueryRequest {
     type Response = QueryResponse;
 
-    fn bytes(&self) -> usize {
+    fn payload_len(&self) -> usize {
         self.request.len()
     }
 
-    fn into_asked(self) -> Asked {
-        Asked::Query(self)
+    fn into_batched(self) -> CommandOrQuery {
+        CommandOrQuery::Query(self)
     }
 
-    fn response(answer: Answer) -> Result<QueryResponse, Answer> {
+    fn extract_response(answer: Answer) -> Result<QueryResponse, Answer> {
         if let Answer::Queried(queried) = answer { Ok(queried) } else { Err(answer) }
     }
 
-    async fn alone(self, attempt: &Attempt) -> Result<Answer, Status> {
+    async fn send_unary(self, attempt: &Attempt) -> Result<Answer, Status> {
         Ok(Answer::Queried(attempt.commands().query(attempt.request(self)).await?.into_inner()))
     }
 }
 
 /// Returns the size of the plugin's reply or rejection, in bytes.
-fn said_bytes(answer: &Answer) -> usize {
+fn reply_len(answer: &Answer) -> usize {
     let outcome = match answer {
         Answer::Applied(applied) => &applied.outcome,
         Answer::Queried(queried) => &queried.outcome,
@@ -92,9 +92,9 @@ fn said_bytes(answer: &Answer) -> usize {
     };
     match outcome {
         Some(Outcome {
-            result: Some(outcome::Result::Reply(said) | outcome::Result::Rejection(said)),
+            result: Some(outcome::Result::Reply(payload) | outcome::Result::Rejection(payload)),
             ..
-        }) => said.len(),
+        }) => payload.len(),
         _ => 0,
     }
 }
@@ -110,99 +110,99 @@ fn needs_next_entry(call: Call<'_>, answer: &Answer) -> bool {
 
 impl Client {
     /// Sends a command or query, with retries. `request` builds the request for each attempt.
-    pub(crate) async fn ask<R: Request>(
+    pub(crate) async fn send_request<R: BatchableRequest>(
         &self,
         call: Call<'_>,
         request: impl Fn() -> R,
     ) -> Result<R::Response, ClientError> {
         let started = Instant::now();
-        let mut begun = self.begin(call, request(), started);
-        if let Some(Begun { sent, .. }) = &mut begun
-            && let Some(answer) = sent.answer_unless_reminded().await
+        let mut first_attempt = self.try_send_now(call, request(), started);
+        if let Some(FirstAttempt { pending, .. }) = &mut first_attempt
+            && let Some(answer) = pending.answer_unless_reminded().await
         {
             let other = match answer {
                 Ok(answer)
-                    if said_bytes(&answer) <= self.config().answer_bytes_max
+                    if reply_len(&answer) <= self.config().answer_bytes_max
                         && !needs_next_entry(call, &answer) =>
                 {
-                    match R::response(answer) {
+                    match R::extract_response(answer) {
                         Ok(response) => return Ok(response),
                         Err(other) => Ok(other),
                     }
                 }
                 other => other,
             };
-            sent.put_back(other);
+            pending.put_back(other);
         }
-        seldom(|| self.go_on(call, started, begun, |attempt| self.attempt_with(call, attempt, &request)))
+        seldom(|| self.continue_call(call, started, first_attempt, |attempt| self.run_attempt(call, attempt, &request)))
             .await
     }
 
     /// Sends the first attempt immediately. Returns `None` if it would first have to find the leader,
     /// connect, or wait.
-    fn begin(&self, call: Call<'_>, request: impl Request, now: Instant) -> Option<Begun> {
-        if !self.travels_together(&request)
+    fn try_send_now(&self, call: Call<'_>, request: impl BatchableRequest, now: Instant) -> Option<FirstAttempt> {
+        if !self.can_batch(&request)
             || self.needs_key_check(&request)
             || call.deadline < self.config().attempt_time_min
         {
             return None;
         }
-        let speaking = |address: &str| self.connections().speaking(address, self.config(), now);
-        let (connection, turn) = match self.leaders().with(call.group?, speaking) {
+        let live_connection = |address: &str| self.connections().recently_active(address, self.config(), now);
+        let (connection, address_index) = match self.leaders().with(call.group?, live_connection) {
             Some(connection) => (connection?, None),
             None if call.leader_only => return None,
             None => {
-                let turn = self.first_turn();
-                (speaking(self.address_of(turn))?, Some(turn))
+                let address_index = self.start_index();
+                (live_connection(self.address_at(address_index))?, Some(address_index))
             }
         };
         let (time_left, remind_by) =
-            (self.attempt_time(call, call.deadline), Some(now + self.patience(call)));
-        let sent =
-            connection.batches.send_at_once(request.into_asked(), self.trace(), time_left, remind_by)?;
-        Some(Begun { connection, turn, sent })
+            (self.attempt_timeout(call, call.deadline), Some(now + self.silence_timeout(call)));
+        let pending =
+            connection.batches.try_send(request.into_batched(), self.trace(), time_left, remind_by)?;
+        Some(FirstAttempt { connection, address_index, pending })
     }
 
-    fn travels_together(&self, request: &impl Request) -> bool {
-        self.config().batches && request.bytes() <= REQUEST_BYTES_MAX
+    fn can_batch(&self, request: &impl BatchableRequest) -> bool {
+        self.config().batches && request.payload_len() <= REQUEST_BYTES_MAX
     }
 
-    fn needs_key_check(&self, request: &impl Request) -> bool {
-        request.has_key() && !self.connections().key_support.is_confirmed()
+    fn needs_key_check(&self, request: &impl BatchableRequest) -> bool {
+        request.has_idempotency_key() && !self.connections().key_support.is_confirmed()
     }
 
-    async fn attempt_with<R: Request>(
+    async fn run_attempt<R: BatchableRequest>(
         &self,
         call: Call<'_>,
         mut attempt: Attempt,
         request: impl Fn() -> R,
-    ) -> Result<R::Response, Failed> {
+    ) -> Result<R::Response, AttemptError> {
         if self.needs_key_check(&request()) {
             seldom(|| key_support::check(&attempt)).await?;
         }
-        let together = self.travels_together(&request());
-        let answer = if together { attempt.together(|| request().into_asked()).await } else { None };
+        let is_batched = self.can_batch(&request());
+        let answer = if is_batched { attempt.send_batched(|| request().into_batched()).await } else { None };
         let answer = match answer {
-            Some(Err(unsent @ Failed::Unsent(_))) => {
+            Some(Err(unsent @ AttemptError::Unsent(_))) => {
                 // A malformed token ends the stream before it has a caller to report the error to.
-                self.connections().credentials().header().map_err(Failed::Told)?;
+                self.connections().credentials().header().map_err(AttemptError::Reported)?;
                 return Err(unsent);
             }
             Some(answer) => answer?,
-            None => seldom(|| request().alone(&attempt))
+            None => seldom(|| request().send_unary(&attempt))
                 .await
-                .map_err(|status| Failed::of(attempt.address(), &status))?,
+                .map_err(|status| AttemptError::from_status(attempt.address(), &status))?,
         };
         if needs_next_entry(call, &answer) {
-            return Err(Failed::Told(ClientError::entry_full()));
+            return Err(AttemptError::Reported(ClientError::entry_full()));
         }
-        let lost = |what: &str| Failed::Lost(ClientError::unexpected(what));
-        let (bytes, bytes_max) = (said_bytes(&answer), self.config().answer_bytes_max);
+        let lost = |message: &str| AttemptError::Lost(ClientError::unexpected(message));
+        let (bytes, bytes_max) = (reply_len(&answer), self.config().answer_bytes_max);
         if bytes > bytes_max {
             return Err(lost(&format!(
                 "the response of {bytes} bytes exceeds this client's limit of {bytes_max}"
             )));
         }
-        R::response(answer).map_err(|_| lost("unexpected response type from the node"))
+        R::extract_response(answer).map_err(|_| lost("unexpected response type from the node"))
     }
 }
