@@ -8,7 +8,7 @@ use crate::{
     attempt_error::{AttemptError, IntoAttemptError},
     reason,
     retry::{RetryDecision, RetryPolicy, Route, quorum_wait_timed_out},
-    seldom::seldom,
+    boxed::run_boxed,
 };
 use futures::future::select_all;
 use quorate_proto::v1::{
@@ -212,7 +212,7 @@ impl Client {
             // be hung.
             self.connections().evict_if_silent(&silent_address, silence_timeout);
             if let Some(group) = call.group {
-                self.leaders().forget(group, &silent_address);
+                self.leaders().invalidate(group, &silent_address);
             }
             if call.retry_policy != RetryPolicy::Read || self.addresses().iter().all(|address| *address == silent_address) {
                 return std::future::pending().await;
@@ -354,7 +354,7 @@ impl Client {
                 Ok(result) => result.map_err(|failure| failure.classify(address)),
                 Err(_) => Err(AttemptError::Lost(ClientError::timed_out(call.deadline))),
             },
-            error = seldom(|| self.wait_until_unresponsive(address)), if call.retry_policy == RetryPolicy::Idempotent => Err(AttemptError::Lost(error)),
+            error = run_boxed(|| self.wait_until_unresponsive(address)), if call.retry_policy == RetryPolicy::Idempotent => Err(AttemptError::Lost(error)),
         };
         result.inspect_err(|failed| {
             // An open stream keeps the token that it was opened with.

@@ -4,7 +4,7 @@ use crate::{
     ClientConfig, ClientError,
     connections::{Connection, Connections, normalize_address},
     group::SharedSessions,
-    leaders::Leaders,
+    leaders::LeaderCache,
 };
 use quorate_types::TraceContext;
 use std::{
@@ -24,7 +24,7 @@ pub struct Client {
     addresses: Arc<[String]>,
     config: Arc<ClientConfig>,
     connections: Arc<Connections>,
-    leaders: Arc<Leaders>,
+    leaders: Arc<LeaderCache>,
     sessions: Arc<SharedSessions>,
     /// The index of the address that calls try first.
     start_index: Arc<AtomicUsize>,
@@ -249,7 +249,7 @@ impl Client {
         &self.sessions
     }
 
-    pub(crate) fn leaders(&self) -> &Leaders {
+    pub(crate) fn leaders(&self) -> &LeaderCache {
         &self.leaders
     }
 

@@ -7,7 +7,7 @@ use crate::{
     error::{describe, root_cause},
     last_contact::LastContact,
     key_support::KeySupport,
-    seldom::seldom,
+    boxed::run_boxed,
 };
 use quorate_tls::{RootCertificates, Connector, is_certificate_refused};
 use rustc_hash::FxHashMap;
@@ -95,11 +95,11 @@ impl Connections {
             Some(connection) => {
                 // Only the connection may be broken, not the node, so leave time to open a new one.
                 let timeout = config.connect_timeout.min(response_timeout);
-                let probed = seldom(|| with_timeout(address, timeout, probe(address, &connection.channel))).await;
+                let probed = run_boxed(|| with_timeout(address, timeout, probe(address, &connection.channel))).await;
                 probed.inspect_err(|_| self.evict(address, &connection))?;
                 connection
             }
-            None => return seldom(|| self.connect_coalesced(address, config, response_timeout)).await,
+            None => return run_boxed(|| self.connect_coalesced(address, config, response_timeout)).await,
         };
         self.cache(address, &connection);
         Ok(connection)

@@ -10,7 +10,7 @@ use crate::{
     batch::{CommandOrQuery, REQUEST_BYTES_MAX},
     attempt_error::AttemptError,
     key_support,
-    seldom::seldom,
+    boxed::run_boxed,
 };
 use quorate_proto::v1::{
     Outcome, QueryRequest, QueryResponse, SubmitRequest, SubmitResponse, TrapKind,
@@ -134,7 +134,7 @@ impl Client {
             };
             pending.put_back(other);
         }
-        seldom(|| self.continue_call(call, started, first_attempt, |attempt| self.run_attempt(call, attempt, &request)))
+        run_boxed(|| self.continue_call(call, started, first_attempt, |attempt| self.run_attempt(call, attempt, &request)))
             .await
     }
 
@@ -148,7 +148,7 @@ impl Client {
             return None;
         }
         let live_connection = |address: &str| self.connections().recently_active(address, self.config(), now);
-        let (connection, address_index) = match self.leaders().with(call.group?, live_connection) {
+        let (connection, address_index) = match self.leaders().with_address(call.group?, live_connection) {
             Some(connection) => (connection?, None),
             None if call.leader_only => return None,
             None => {
@@ -178,7 +178,7 @@ impl Client {
         request: impl Fn() -> R,
     ) -> Result<R::Response, AttemptError> {
         if self.needs_key_check(&request()) {
-            seldom(|| key_support::check(&attempt)).await?;
+            run_boxed(|| key_support::check(&attempt)).await?;
         }
         let is_batched = self.can_batch(&request());
         let answer = if is_batched { attempt.send_batched(|| request().into_batched()).await } else { None };
@@ -189,7 +189,7 @@ impl Client {
                 return Err(unsent);
             }
             Some(answer) => answer?,
-            None => seldom(|| request().send_unary(&attempt))
+            None => run_boxed(|| request().send_unary(&attempt))
                 .await
                 .map_err(|status| AttemptError::from_status(attempt.address(), &status))?,
         };

@@ -333,7 +333,7 @@ impl Client {
             async move { attempt.groups().transfer(request).await }
         };
         let response = self.call(self.leader_call(name, retry_policy), run).await?.into_inner();
-        self.leaders().forget_group(name);
+        self.leaders().remove(name);
         Ok(response)
     }
 

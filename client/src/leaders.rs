@@ -8,25 +8,25 @@ const GROUPS_MAX: usize = 10_000;
 
 /// The last known leader address of each group.
 #[derive(Debug, Default)]
-pub(crate) struct Leaders {
+pub(crate) struct LeaderCache {
     addresses: Mutex<FxHashMap<String, String>>,
 }
 
-impl Leaders {
+impl LeaderCache {
     fn addresses(&self) -> MutexGuard<'_, FxHashMap<String, String>> {
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn of(&self, group: &str) -> Option<String> {
-        self.with(group, str::to_owned)
+    pub(crate) fn get(&self, group: &str) -> Option<String> {
+        self.with_address(group, str::to_owned)
     }
 
     /// Calls `f` with the cached address of the group's leader, if there is one.
-    pub(crate) fn with<T>(&self, group: &str, look: impl FnOnce(&str) -> T) -> Option<T> {
-        self.addresses().get(group).map(|address| look(address))
+    pub(crate) fn with_address<T>(&self, group: &str, f: impl FnOnce(&str) -> T) -> Option<T> {
+        self.addresses().get(group).map(|address| f(address))
     }
 
-    pub(crate) fn remember(&self, group: &str, address: &str) {
+    pub(crate) fn insert(&self, group: &str, address: &str) {
         let mut addresses = self.addresses();
         if addresses.get(group).is_some_and(|known| known == address) {
             return;
@@ -39,7 +39,7 @@ impl Leaders {
     }
 
     /// Removes the group's entry, but only if it still names `address`.
-    pub(crate) fn forget(&self, group: &str, address: &str) {
+    pub(crate) fn invalidate(&self, group: &str, address: &str) {
         let mut addresses = self.addresses();
         if addresses.get(group).is_some_and(|known| known == address) {
             addresses.remove(group);
@@ -47,7 +47,7 @@ impl Leaders {
     }
 
     /// Removes the group's entry, whichever address it names.
-    pub(crate) fn forget_group(&self, group: &str) {
+    pub(crate) fn remove(&self, group: &str) {
         self.addresses().remove(group);
     }
 }
@@ -57,23 +57,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_is_forgotten_only_where_it_was_thought_to_be() {
-        let leaders = Leaders::default();
-        leaders.remember("a/b", "one:1");
-        leaders.remember("a/b", "two:1");
-        leaders.forget("a/b", "one:1");
-        assert_eq!(leaders.of("a/b"), Some("two:1".to_owned()));
-        leaders.forget("a/b", "two:1");
-        assert_eq!(leaders.of("a/b"), None);
+    fn invalidate_removes_only_matching_address() {
+        let leaders = LeaderCache::default();
+        leaders.insert("a/b", "one:1");
+        leaders.insert("a/b", "two:1");
+        leaders.invalidate("a/b", "one:1");
+        assert_eq!(leaders.get("a/b"), Some("two:1".to_owned()));
+        leaders.invalidate("a/b", "two:1");
+        assert_eq!(leaders.get("a/b"), None);
     }
 
     #[test]
-    fn a_bounded_number_is_remembered_and_the_newest_among_them() {
-        let leaders = Leaders::default();
+    fn cache_is_bounded_and_keeps_newest_entry() {
+        let leaders = LeaderCache::default();
         for group in 0..2 * GROUPS_MAX {
-            leaders.remember(&group.to_string(), "one:1");
+            leaders.insert(&group.to_string(), "one:1");
         }
         assert!(leaders.addresses().len() <= GROUPS_MAX);
-        assert_eq!(leaders.of(&(2 * GROUPS_MAX - 1).to_string()), Some("one:1".to_owned()));
+        assert_eq!(leaders.get(&(2 * GROUPS_MAX - 1).to_string()), Some("one:1".to_owned()));
     }
 }

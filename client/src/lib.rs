@@ -78,7 +78,7 @@ mod plugins;
 mod ranges;
 mod recovery;
 mod retry;
-mod seldom;
+mod boxed;
 mod session;
 mod fast_path;
 mod transfer;

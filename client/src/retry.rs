@@ -121,7 +121,7 @@ impl<'a> Route<'a> {
             backoff: Backoff::new(config.backoff_min, config.backoff_max),
             leader_backoff: Backoff::new(config.backoff_min, config.leader_wait_max),
             moving_backoff: moving_backoff(),
-            leader: group.and_then(|group| client.leaders().of(group)),
+            leader: group.and_then(|group| client.leaders().get(group)),
             address_index: client.start_index(),
             redirects: 0,
             was_redirected: false,
@@ -164,7 +164,7 @@ impl<'a> Route<'a> {
     pub(crate) fn on_success(&self, address: &str, leader_only: bool) {
         self.client.connections().record_contact(address);
         if let Some(group) = self.group.filter(|_| leader_only) {
-            self.client.leaders().remember(group, address);
+            self.client.leaders().insert(group, address);
         }
         if self.leader.is_none() {
             self.client.set_start_index(self.address_index);
@@ -301,7 +301,7 @@ impl<'a> Route<'a> {
 
     fn redirect(&mut self, leader: String) -> RetryDecision {
         if let Some(group) = self.group {
-            self.client.leaders().remember(group, &leader);
+            self.client.leaders().insert(group, &leader);
         }
         self.leader = Some(leader);
         self.was_redirected = true;
@@ -315,7 +315,7 @@ impl<'a> Route<'a> {
 
     fn skip_node(&mut self, address: &str) {
         if let Some(group) = self.group {
-            self.client.leaders().forget(group, address);
+            self.client.leaders().invalidate(group, address);
         }
         // The failure of a presumed leader is no reason to skip the current address, unless they are the same
         // node.

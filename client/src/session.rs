@@ -105,7 +105,7 @@ impl Session {
     /// Waits while the session's window of pending commands is full. The group sets the size of the window, which
     /// starts at the oldest [`OnceCommand`] that has not been dropped.
     pub async fn command(&self, command: impl Into<Bytes>) -> OnceCommand {
-        let sequence = self.shared.window.take().await;
+        let sequence = self.shared.window.acquire().await;
         OnceCommand { shared: self.shared.clone(), sequence, command: command.into(), may_be_applied: false }
     }
 

@@ -11,13 +11,13 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 #[derive(Debug)]
 pub(crate) struct Window {
     pub(crate) session: SessionId,
-    span: Mutex<Span>,
+    state: Mutex<WindowState>,
     /// One permit for each number in the window that is not assigned yet.
-    free: Semaphore,
+    free_slots: Semaphore,
 }
 
 #[derive(Debug)]
-struct Span {
+struct WindowState {
     answered_below: u64,
     /// For each assigned number from `answered_below` on, whether it was released.
     released: VecDeque<bool>,
@@ -33,34 +33,34 @@ pub(crate) struct Sequence {
 impl Window {
     pub(crate) fn new(session: SessionId, commands_max: u64) -> Arc<Self> {
         let size = usize::try_from(commands_max).unwrap_or(usize::MAX).clamp(1, Semaphore::MAX_PERMITS);
-        let span = Mutex::new(Span { answered_below: 1, released: VecDeque::new() });
-        Arc::new(Self { session, span, free: Semaphore::new(size) })
+        let state = Mutex::new(WindowState { answered_below: 1, released: VecDeque::new() });
+        Arc::new(Self { session, state, free_slots: Semaphore::new(size) })
     }
 
     pub(crate) fn answered_below(&self) -> u64 {
-        self.span().answered_below
+        self.state().answered_below
     }
 
     /// Assigns the next number, unless the window is full.
-    pub(crate) fn try_take(self: &Arc<Self>) -> Option<Sequence> {
-        Some(self.assign(self.free.try_acquire().ok()?))
+    pub(crate) fn try_acquire(self: &Arc<Self>) -> Option<Sequence> {
+        Some(self.assign(self.free_slots.try_acquire().ok()?))
     }
 
     /// Assigns the next number, waiting while the window is full. Callers are served in arrival order.
-    pub(crate) async fn take(self: &Arc<Self>) -> Sequence {
-        self.assign(self.free.acquire().await.expect("the semaphore is never closed"))
+    pub(crate) async fn acquire(self: &Arc<Self>) -> Sequence {
+        self.assign(self.free_slots.acquire().await.expect("the semaphore is never closed"))
     }
 
     fn assign(self: &Arc<Self>, permit: SemaphorePermit<'_>) -> Sequence {
         permit.forget();
-        let mut span = self.span();
-        let number = span.answered_below + span.released.len() as u64;
-        span.released.push_back(false);
+        let mut state = self.state();
+        let number = state.answered_below + state.released.len() as u64;
+        state.released.push_back(false);
         Sequence { window: self.clone(), number }
     }
 
-    fn span(&self) -> MutexGuard<'_, Span> {
-        self.span.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, WindowState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -74,13 +74,13 @@ impl Sequence {
 
 impl Drop for Sequence {
     fn drop(&mut self) {
-        let mut span = self.window.span();
-        let offset = usize::try_from(self.number - span.answered_below).expect("the number is in the window");
-        span.released[offset] = true;
-        let freed = span.released.iter().take_while(|released| **released).count();
-        span.released.drain(..freed);
-        span.answered_below += freed as u64;
-        drop(span);
-        self.window.free.add_permits(freed);
+        let mut state = self.window.state();
+        let offset = usize::try_from(self.number - state.answered_below).expect("the number is in the window");
+        state.released[offset] = true;
+        let freed = state.released.iter().take_while(|released| **released).count();
+        state.released.drain(..freed);
+        state.answered_below += freed as u64;
+        drop(state);
+        self.window.free_slots.add_permits(freed);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{GroupHandle, sessions::SharedSession};
 use crate::{
-    ClientError, RangeMap, error::Misroute, ranges::range_id, retry::moving_backoff, seldom::seldom,
+    ClientError, RangeMap, error::Misroute, ranges::range_id, retry::moving_backoff, boxed::run_boxed,
 };
 use bytes::Bytes;
 use quorate_types::{ROUTING_KEY_BYTES_MAX, Route};
@@ -79,7 +79,7 @@ impl GroupHandle {
         if let Some(map) = cache.current().clone().filter(|_| not_before.is_none()) {
             return Ok(map);
         }
-        seldom(|| cache.load(client, self.name(), not_before, deadline)).await
+        run_boxed(|| cache.load(client, self.name(), not_before, deadline)).await
     }
 
     fn owner_session(&self, map: &RangeMap, route: &Route) -> Arc<SharedSession> {
@@ -109,7 +109,7 @@ impl GroupHandle {
             },
         };
         let search = RangeSearch { group: self, route, deduplication, started, may_be_applied: false };
-        seldom(|| search.run(refusal, send)).await
+        run_boxed(|| search.run(refusal, send)).await
     }
 }
 

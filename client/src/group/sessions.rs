@@ -66,7 +66,7 @@ impl SharedSessions {
 impl SharedSession {
     /// Assigns a sequence number, unless that requires waiting.
     pub(super) fn try_acquire_sequence(&self) -> Option<Sequence> {
-        lock(&self.current).as_ref()?.try_take()
+        lock(&self.current).as_ref()?.try_acquire()
     }
 
     /// Assigns a sequence number. Opens the session if necessary, and waits at most `deadline` for capacity
@@ -87,7 +87,7 @@ impl SharedSession {
             }
         };
         drop(opening);
-        timeout(time_left(), window.take()).await.map_err(timed_out)
+        timeout(time_left(), window.acquire()).await.map_err(timed_out)
     }
 
     /// Makes the next command open a new session, unless `expired` has already been replaced.

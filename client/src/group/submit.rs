@@ -2,7 +2,7 @@
 
 use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
 use crate::{
-    ClientError, Submitted, attempt::Call, ranges::wire_route, reason, retry::RetryPolicy, seldom::seldom,
+    ClientError, Submitted, attempt::Call, ranges::wire_route, reason, retry::RetryPolicy, boxed::run_boxed,
 };
 use bytes::Bytes;
 use quorate_proto::v1::SubmitRequest;
@@ -37,7 +37,7 @@ impl GroupHandle {
             let client = self.open_client()?;
             let sequence = match session.try_acquire_sequence() {
                 Some(sequence) => sequence,
-                None => seldom(|| session.acquire_sequence(client, time_left())).await?,
+                None => run_boxed(|| session.acquire_sequence(client, time_left())).await?,
             };
             let request =
                 || SubmitRequest { ticket: Some(sequence.ticket()), ..self.request(&session, command) };
@@ -57,7 +57,7 @@ impl GroupHandle {
             if time_left().saturating_sub(delay) <= config.attempt_time_min {
                 return Err(error);
             }
-            seldom(|| sleep(delay)).await;
+            run_boxed(|| sleep(delay)).await;
         }
     }
 

@@ -3,7 +3,7 @@
 //! These commands cannot share a stream: a range may refuse one command while its key is moving, and accept
 //! the next one after the move was undone.
 
-use super::{stream::goes_on_behind, waiting::Waiting};
+use super::{stream::stream_continues_after, pending::PendingCommand};
 use crate::{ClientError, GroupHandle};
 use bytes::Bytes;
 use std::{
@@ -16,7 +16,7 @@ use tokio::sync::{Notify, Semaphore};
 #[derive(Debug)]
 pub(super) struct KeyQueues {
     group: GroupHandle,
-    queues: Mutex<HashMap<Bytes, VecDeque<Waiting>>>,
+    queues: Mutex<HashMap<Bytes, VecDeque<PendingCommand>>>,
     /// The pipeline's capacity. Closing it ends the pipeline.
     capacity: Arc<Semaphore>,
     emptied: Notify,
@@ -27,11 +27,11 @@ impl KeyQueues {
         Arc::new(Self { group, queues: Mutex::default(), capacity, emptied: Notify::new() })
     }
 
-    pub(super) fn push(self: &Arc<Self>, key: Bytes, waiting: Waiting) {
+    pub(super) fn push(self: &Arc<Self>, key: Bytes, pending: PendingCommand) {
         match self.queues().entry(key) {
-            Entry::Occupied(mut queue) => queue.get_mut().push_back(waiting),
+            Entry::Occupied(mut queue) => queue.get_mut().push_back(pending),
             Entry::Vacant(queue) => {
-                tokio::spawn(self.clone().run(queue.key().clone(), waiting));
+                tokio::spawn(self.clone().run(queue.key().clone(), pending));
                 queue.insert(VecDeque::new());
             }
         }
@@ -44,24 +44,24 @@ impl KeyQueues {
         }
     }
 
-    async fn run(self: Arc<Self>, key: Bytes, first: Waiting) {
+    async fn run(self: Arc<Self>, key: Bytes, first: PendingCommand) {
         let (group, mut next) = (self.group.for_key(key.clone()), Some(first));
-        while let Some(waiting) = next {
+        while let Some(pending) = next {
             let result = if self.capacity.is_closed() {
                 Err(ClientError::behind_failure())
             } else {
-                group.submit_at_most_once(waiting.command.clone()).await
+                group.submit_at_most_once(pending.command.clone()).await
             };
-            if !goes_on_behind(&result) {
+            if !stream_continues_after(&result) {
                 self.capacity.close();
             }
-            drop(waiting.tell(result));
+            drop(pending.complete(result));
             next = self.pop(&key);
         }
     }
 
     /// Takes the key's next command, or else removes its queue.
-    fn pop(&self, key: &Bytes) -> Option<Waiting> {
+    fn pop(&self, key: &Bytes) -> Option<PendingCommand> {
         let mut queues = self.queues();
         let next = queues.get_mut(key)?.pop_front();
         if next.is_none() {
@@ -73,7 +73,7 @@ impl KeyQueues {
         next
     }
 
-    fn queues(&self) -> MutexGuard<'_, HashMap<Bytes, VecDeque<Waiting>>> {
+    fn queues(&self) -> MutexGuard<'_, HashMap<Bytes, VecDeque<PendingCommand>>> {
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

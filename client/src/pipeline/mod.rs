@@ -3,7 +3,7 @@
 mod keyed;
 mod task;
 mod stream;
-mod waiting;
+mod pending;
 
 use crate::{Client, ClientError, Submitted};
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     task::JoinHandle,
 };
-use waiting::Waiting;
+use pending::PendingCommand;
 
 /// An ordered stream of commands to one group, sent without waiting for each reply. Created by [`Client::pipeline`].
 ///
@@ -31,7 +31,7 @@ use waiting::Waiting;
 /// command, such as one that is too large, which fails without affecting the others.
 #[derive(Debug)]
 pub struct Pipeline {
-    commands: mpsc::UnboundedSender<Waiting>,
+    commands: mpsc::UnboundedSender<PendingCommand>,
     command_permits: Arc<Semaphore>,
     byte_permits: Arc<Semaphore>,
     bytes_max: u32,
@@ -104,7 +104,7 @@ impl Pipeline {
         Ok(submission)
     }
 
-    async fn admit(&self, command: Bytes) -> Result<(Waiting, Submission), ClientError> {
+    async fn admit(&self, command: Bytes) -> Result<(PendingCommand, Submission), ClientError> {
         // A command that exceeds the byte limit takes all permits, so it waits until no other command is in
         // flight.
         let bytes = u32::try_from(command.len()).unwrap_or(u32::MAX).min(self.bytes_max);
@@ -117,7 +117,7 @@ impl Pipeline {
             Err(_) => self.byte_permits.clone().acquire_many_owned(bytes).await.map_err(closed_error)?,
         };
         let (result_tx, result_rx) = oneshot::channel();
-        Ok((Waiting::new(command, result_tx, [command_permit, byte_permit]), Submission { result_rx }))
+        Ok((PendingCommand::new(command, result_tx, [command_permit, byte_permit]), Submission { result_rx }))
     }
 
     /// Closes the pipeline and waits until every command has a result. Each [`Submission`] reports its own error.

@@ -1,8 +1,8 @@
 //! Runs the background task of a pipeline, which sends its commands over successive streams.
 
 use super::{
-    stream::{CommandStream, End},
-    waiting::{Queue, Waiting},
+    stream::{CommandStream, StreamEnd},
+    pending::{PendingQueue, PendingCommand},
 };
 use crate::{
     Client, ClientError,
@@ -15,25 +15,25 @@ use tokio::{sync::mpsc, time::Instant};
 pub(super) struct PipelineTask {
     client: Client,
     group: String,
-    commands: mpsc::UnboundedReceiver<Waiting>,
-    queue: Queue,
+    commands: mpsc::UnboundedReceiver<PendingCommand>,
+    queue: PendingQueue,
 }
 
 impl PipelineTask {
-    pub(super) fn new(client: Client, group: String, commands: mpsc::UnboundedReceiver<Waiting>) -> Self {
-        Self { client, group, commands, queue: Queue::default() }
+    pub(super) fn new(client: Client, group: String, commands: mpsc::UnboundedReceiver<PendingCommand>) -> Self {
+        Self { client, group, commands, queue: PendingQueue::default() }
     }
 
     pub(super) async fn run(mut self) {
         if let Err(error) = self.run_streams().await {
-            self.queue.tell_first(Err(error));
+            self.queue.complete_first(Err(error));
         }
         // Commands remain only if a failure ended the pipeline.
         self.commands.close();
         let behind_failure = ClientError::behind_failure();
-        self.queue.tell_all(&behind_failure);
+        self.queue.fail_all(&behind_failure);
         while let Some(pending) = self.commands.recv().await {
-            drop(pending.tell(Err(behind_failure.clone())));
+            drop(pending.complete(Err(behind_failure.clone())));
         }
     }
 
@@ -62,7 +62,7 @@ impl PipelineTask {
                 address: &address,
                 commands: &mut self.commands,
                 queue: &mut self.queue,
-                progress: &mut made_progress,
+                made_progress: &mut made_progress,
             };
             let end = stream.run(&route).await;
             if made_progress {
@@ -71,8 +71,8 @@ impl PipelineTask {
                 attempts = 1;
             }
             let failed = match end {
-                End::Done | End::Broken => return Ok(()),
-                End::Refused(failed) => failed,
+                StreamEnd::Done | StreamEnd::Broken => return Ok(()),
+                StreamEnd::Refused(failed) => failed,
             };
             let error = failed.clone().into_error();
             tracing::debug!(address, reason = error.reason, %error, "reopening pipeline");

@@ -1,8 +1,8 @@
 //! Tests of resuming watches in a cluster of mixed releases, and of slow readers.
 
 use super::{
-    support::{FakeNode, GROUP, applied, client, soon},
-    watches::frames,
+    support::{FakeNode, GROUP, applied, client, wait_for},
+    watches::watch_stream,
 };
 use crate::{Event, Position, WatchItem, WatchOptions, WatchStart, reason};
 use futures::{StreamExt, TryStreamExt};
@@ -28,7 +28,7 @@ fn event(index: u64, cursor: &str) -> Event {
 #[tokio::test]
 async fn a_node_that_ignores_the_starting_point_is_refused() {
     let node = FakeNode::start().await;
-    node.watch.answers(|_| Ok(frames(vec![Ok(started(NO_CURSOR))])));
+    node.watch.respond_with(|_| Ok(watch_stream(vec![Ok(started(NO_CURSOR))])));
     let opened = client([&node]).group(GROUP).watch(WatchOptions::default().start(WatchStart::Oldest)).await;
     assert_eq!(opened.expect_err("unsupported").reason, reason::NOT_FINALIZED);
 }
@@ -38,15 +38,15 @@ async fn a_watch_moves_between_releases_and_reports_every_possible_gap() {
     let node = FakeNode::start().await;
     let (sender, requests) = mpsc::channel();
     let mut calls = [(1, NO_CURSOR), (2, "two"), (3, NO_CURSOR), (4, NO_CURSOR)].into_iter();
-    node.watch.answers(move |(request, [_, last_event_id])| {
+    node.watch.respond_with(move |(request, [_, last_event_id])| {
         sender.send((request.start, last_event_id)).expect("open");
         let (index, cursor) = calls.next().expect("four calls");
-        Ok(frames(vec![Ok(started(cursor)), Ok(Message::Event(event(index, cursor)))]))
+        Ok(watch_stream(vec![Ok(started(cursor)), Ok(Message::Event(event(index, cursor)))]))
     });
     let events = client([&node]).group(GROUP).watch(WatchOptions::default()).await.expect("started");
-    let items: Vec<_> = soon("six items", events.take(6).try_collect()).await.expect("no error");
-    let (at, gap) = (|index, cursor| WatchItem::Event(event(index, cursor)), || WatchItem::Gap(0));
-    assert_eq!(items, [at(1, NO_CURSOR), at(2, "two"), gap(), at(3, NO_CURSOR), gap(), at(4, NO_CURSOR)]);
+    let items: Vec<_> = wait_for("six items", events.take(6).try_collect()).await.expect("no error");
+    let (event_item, gap) = (|index, cursor| WatchItem::Event(event(index, cursor)), || WatchItem::Gap(0));
+    assert_eq!(items, [event_item(1, NO_CURSOR), event_item(2, "two"), gap(), event_item(3, NO_CURSOR), gap(), event_item(4, NO_CURSOR)]);
     let by_id = |id: &str| (None, Some(id.to_owned()));
     let expected =
         [(None, None), by_id("1.0.1"), (Some(Start::After("two".to_owned())), None), by_id("3.0.1")];
@@ -56,11 +56,11 @@ async fn a_watch_moves_between_releases_and_reports_every_possible_gap() {
 #[tokio::test]
 async fn unread_watches_do_not_block_commands() {
     let node = FakeNode::start().await;
-    node.watch.answers(|_| {
+    node.watch.respond_with(|_| {
         let large = Message::Event(Event { payload: vec![0; 1 << 20].into(), ..event(1, "one") });
-        Ok(frames([vec![Ok(started("start"))], vec![Ok(large); 4]].concat()))
+        Ok(watch_stream([vec![Ok(started("start"))], vec![Ok(large); 4]].concat()))
     });
-    node.submit.answers(|_| Ok(applied(1, vec![0; 1 << 20])));
+    node.submit.respond_with(|_| Ok(applied(1, vec![0; 1 << 20])));
     let (group, mut unread) = (client([&node]).group(GROUP), Vec::new());
     for _ in 0..6 {
         unread.push(group.watch(WatchOptions::default()).await.expect("started"));

@@ -2,8 +2,8 @@
 //! that all client libraries follow.
 
 use super::{
-    sessions::answers,
-    support::{FakeNode, GROUP, applied, client, soon, told},
+    sessions::record_tickets,
+    support::{FakeNode, GROUP, applied, client, wait_for, node_error},
 };
 use crate::reason;
 use futures::future::try_join_all;
@@ -13,7 +13,7 @@ use tonic::Code;
 /// Starts a node whose sessions have the numbers 1, 2 and so on, and a window of four commands.
 async fn node() -> FakeNode {
     let (node, mut number) = (FakeNode::start().await, 0);
-    node.open_session.answers(move |_| {
+    node.open_session.respond_with(move |_| {
         number += 1;
         Ok(OpenSessionResponse {
             session: Some(SessionId { term: 1, number }),
@@ -21,32 +21,32 @@ async fn node() -> FakeNode {
             commands_max: 4,
         })
     });
-    node.close_session.answers(|_| Ok(CloseSessionResponse {}));
+    node.close_session.respond_with(|_| Ok(CloseSessionResponse {}));
     node
 }
 
 #[tokio::test]
 async fn all_handles_share_one_session_and_renew_it_once() {
     let node = node().await;
-    node.submit.answers(|(request, _)| match request.ticket.and_then(|ticket| ticket.session) {
+    node.submit.respond_with(|(request, _)| match request.ticket.and_then(|ticket| ticket.session) {
         Some(SessionId { number: 2, .. }) => Ok(applied(1, "")),
-        _ => Err(told(Code::NotFound, reason::SESSION_EXPIRED, &[])),
+        _ => Err(node_error(Code::NotFound, reason::SESSION_EXPIRED, &[])),
     });
     let client = client([&node]);
     let submit = async |_| client.clone().group(GROUP).submit("x").await;
-    soon("all replies", try_join_all((0..50).map(submit))).await.expect("applied");
+    wait_for("all replies", try_join_all((0..50).map(submit))).await.expect("applied");
     client.close().await;
     assert_eq!(submit(0).await.expect_err("closed").message, "the client is closed");
-    assert_eq!((node.open_session.calls(), node.close_session.calls()), (2, 1));
+    assert_eq!((node.open_session.call_count(), node.close_session.call_count()), (2, 1));
 }
 
 #[tokio::test]
-async fn a_command_that_blocks_a_full_session_is_renumbered_unless_it_may_have_been_applied() {
+async fn command_blocking_full_session_is_renumbered_unless_possibly_applied() {
     for (first, expected) in [(reason::OVERLOADED, [1, 1, 1, 1, 2]), (reason::OUTCOME_UNKNOWN, [1; 5])] {
         let node = node().await;
-        let tickets = answers(&node, move |call| match call {
-            1 => Err(told(Code::Unavailable, first, &[])),
-            2..=4 => Err(told(Code::ResourceExhausted, reason::SESSION_WINDOW_FULL, &[])),
+        let tickets = record_tickets(&node, move |call| match call {
+            1 => Err(node_error(Code::Unavailable, first, &[])),
+            2..=4 => Err(node_error(Code::ResourceExhausted, reason::SESSION_WINDOW_FULL, &[])),
             _ => Ok(applied(1, "")),
         });
         client([&node]).group(GROUP).submit("x").await.expect("applied");
@@ -65,5 +65,5 @@ async fn an_empty_key_and_a_malformed_token_are_not_sent() {
     client.set_token_source(|| "two\nlines".to_owned());
     let error = client.group(GROUP).submit_at_most_once("x").await.expect_err("no token");
     assert_eq!((&*error.reason, &*error.message), (reason::INVALID_ARGUMENT, "the token is malformed"));
-    assert_eq!(node.submit.calls(), 0);
+    assert_eq!(node.submit.call_count(), 0);
 }

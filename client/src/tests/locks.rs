@@ -1,6 +1,6 @@
 //! Tests of locks whose grant arrives after a whole lease period.
 
-use super::support::{FakeNode, GUARD, applied, client, soon};
+use super::support::{FakeNode, TEST_TIMEOUT, applied, client, wait_for};
 use crate::kv::Lock;
 use futures::FutureExt;
 use quorate_proto::v1::{OpenSessionResponse, Outcome, SessionId, outcome};
@@ -15,11 +15,11 @@ const RANGE: &str = "acme/locks:1";
 /// but `expired`.
 async fn slow_node(renewal_delay: Duration, expired: Option<u64>) -> FakeNode {
     let (node, mut token) = (FakeNode::start().await, 0_u64);
-    node.open_session.answers(|_| {
+    node.open_session.respond_with(|_| {
         let session = Some(SessionId { term: 1, number: 1 });
         Ok(OpenSessionResponse { session, timeout_ms: 600_000, commands_max: 4 })
     });
-    node.submit.set(Box::new(move |(request, _)| {
+    node.submit.set_handler(Box::new(move |(request, _)| {
         let is_acquire = request.command.starts_with(b"acquire ");
         token += u64::from(is_acquire);
         let mut response = applied(token, format!("held {token} 0"));
@@ -40,17 +40,17 @@ async fn slow_node(renewal_delay: Duration, expired: Option<u64>) -> FakeNode {
 async fn a_slow_grant_gets_a_whole_lease() {
     let node = slow_node(Duration::ZERO, None).await;
     let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE).without_renewal();
-    let began = Instant::now();
-    let guard = lock.acquire(GUARD).await.expect("a reply").expect("a guard");
-    soon("the lease ends", guard.lost()).await;
-    assert!(began.elapsed() >= LEASE * 2, "a whole lease follows the delay");
+    let started = Instant::now();
+    let guard = lock.acquire(TEST_TIMEOUT).await.expect("a reply").expect("a guard");
+    wait_for("the lease ends", guard.lost()).await;
+    assert!(started.elapsed() >= LEASE * 2, "a whole lease follows the delay");
 }
 
 #[tokio::test]
 async fn an_expired_grant_is_requested_again() {
     let node = slow_node(Duration::ZERO, Some(1)).await;
     let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE);
-    assert!(lock.acquire(GUARD).await.expect("a reply").expect("a guard").token() > 1);
+    assert!(lock.acquire(TEST_TIMEOUT).await.expect("a reply").expect("a guard").token() > 1);
 }
 
 #[tokio::test]

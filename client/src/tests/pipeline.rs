@@ -1,7 +1,7 @@
 //! Tests of a pipeline's ordering, flow control and failover.
 
 use super::support::{
-    FakeNode, GROUP, applied_in_stream, client, client_with, config, failed_in_stream, not_leader, soon, told,
+    FakeNode, GROUP, applied_in_stream, client, client_with, config, failed_in_stream, not_leader, wait_for, node_error,
 };
 use crate::{ClientConfig, Outcome, reason};
 use bytes::Bytes;
@@ -10,19 +10,19 @@ use std::time::Duration;
 use tonic::Code;
 
 #[tokio::test]
-async fn commands_go_in_order_and_each_gets_its_answer() {
+async fn commands_are_sent_and_answered_in_order() {
     const COMMANDS: u64 = 1000;
     let node = FakeNode::start().await;
-    let mut streams = node.streams();
+    let mut streams = node.accept_streams();
     let mut pipeline = client([&node]).pipeline(GROUP);
     let serve = async {
         let mut stream = streams.recv().await.expect("open");
         for number in 0..COMMANDS {
             let (sequence, command) = stream.next().await;
             assert_eq!((sequence, command), (number, Bytes::from(number.to_string())));
-            stream.answer(applied_in_stream(sequence, format!("reply {number}")));
+            stream.respond(applied_in_stream(sequence, format!("reply {number}")));
         }
-        stream.half_closed().await;
+        stream.wait_for_half_close().await;
     };
     let submit = async {
         let mut submissions = Vec::new();
@@ -36,14 +36,14 @@ async fn commands_go_in_order_and_each_gets_its_answer() {
         }
         pipeline.finish().await;
     };
-    soon("all commands are answered", async { tokio::join!(serve, submit) }).await;
-    assert_eq!(node.submit_stream.calls(), 1);
+    wait_for("all commands are answered", async { tokio::join!(serve, submit) }).await;
+    assert_eq!(node.submit_stream.call_count(), 1);
 }
 
 #[tokio::test]
-async fn only_so_many_commands_are_on_their_way_at_once() {
+async fn commands_in_flight_are_limited() {
     let node = FakeNode::start().await;
-    let mut streams = node.streams();
+    let mut streams = node.accept_streams();
     let limited = ClientConfig { pipeline_commands_max: 3, ..config() };
     let mut pipeline = client_with([&node], limited).pipeline(GROUP);
     let mut submissions = Vec::new();
@@ -51,174 +51,174 @@ async fn only_so_many_commands_are_on_their_way_at_once() {
         submissions.push(pipeline.submit("x").await.expect("enqueued"));
     }
     assert!(pipeline.submit("x").now_or_never().is_none(), "the pipeline is full");
-    let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
-    stream.answer(applied_in_stream(sequence, ""));
-    submissions.push(soon("room", pipeline.submit("x")).await.expect("enqueued"));
+    stream.respond(applied_in_stream(sequence, ""));
+    submissions.push(wait_for("room", pipeline.submit("x")).await.expect("enqueued"));
     assert!(pipeline.submit("x").now_or_never().is_none(), "the pipeline is full again");
 }
 
 #[tokio::test]
-async fn answers_that_come_together_free_all_their_room_also_with_the_end_of_their_stream() {
-    for ends in [false, true] {
+async fn response_burst_releases_all_capacity_even_at_stream_end() {
+    for closes_stream in [false, true] {
         let node = FakeNode::start().await;
-        let mut streams = node.streams();
+        let mut streams = node.accept_streams();
         let limited = ClientConfig { pipeline_commands_max: 3, pipeline_bytes_max: 3, ..config() };
         let mut pipeline = client_with([&node], limited).pipeline(GROUP);
         let mut fill = async || {
             for _ in 0..3 {
-                drop(soon("room", pipeline.submit("x")).await.expect("enqueued"));
+                drop(wait_for("room", pipeline.submit("x")).await.expect("enqueued"));
             }
         };
         fill().await;
-        let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
-        let asked = [stream.next().await, stream.next().await, stream.next().await];
-        asked.into_iter().for_each(|(sequence, _)| stream.answer(applied_in_stream(sequence, "")));
-        let _open = (!ends).then_some(stream);
+        let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+        let requests = [stream.next().await, stream.next().await, stream.next().await];
+        requests.into_iter().for_each(|(sequence, _)| stream.respond(applied_in_stream(sequence, "")));
+        let _open = (!closes_stream).then_some(stream);
         fill().await;
     }
 }
 
 #[tokio::test]
-async fn only_so_many_bytes_are_on_their_way_at_once_and_a_larger_command_goes_alone() {
+async fn bytes_in_flight_are_limited_and_oversized_command_goes_alone() {
     let node = FakeNode::start().await;
-    let mut streams = node.streams();
+    let mut streams = node.accept_streams();
     let limited = ClientConfig { pipeline_bytes_max: 100, ..config() };
     let mut pipeline = client_with([&node], limited).pipeline(GROUP);
     let first = pipeline.submit(vec![1; 60]).await.expect("enqueued");
     assert!(pipeline.submit(vec![2; 60]).now_or_never().is_none(), "the pipeline is full");
     let second = pipeline.submit(vec![3; 40]).await.expect("enqueued");
-    let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
     for submission in [first, second] {
         let (sequence, _) = stream.next().await;
-        stream.answer(applied_in_stream(sequence, ""));
-        soon("an answer", submission).await.expect("applied");
+        stream.respond(applied_in_stream(sequence, ""));
+        wait_for("an answer", submission).await.expect("applied");
     }
-    let large = soon("room", pipeline.submit(vec![4; 1000])).await.expect("enqueued");
+    let large = wait_for("room", pipeline.submit(vec![4; 1000])).await.expect("enqueued");
     assert!(pipeline.submit("x").now_or_never().is_none(), "the large command takes all capacity");
     let (sequence, command) = stream.next().await;
     assert_eq!(command.len(), 1000);
-    stream.answer(applied_in_stream(sequence, ""));
-    soon("an answer", large).await.expect("applied");
+    stream.respond(applied_in_stream(sequence, ""));
+    wait_for("an answer", large).await.expect("applied");
 }
 
 #[tokio::test]
-async fn a_node_is_told_how_long_a_command_of_a_pipeline_may_take() {
+async fn pipelined_command_carries_its_timeout() {
     let node = FakeNode::start().await;
-    let mut streams = node.streams();
-    let patient = ClientConfig { deadline: Duration::from_secs(90), ..config() };
-    let mut pipeline = client_with([&node], patient).pipeline(GROUP);
+    let mut streams = node.accept_streams();
+    let long_deadline = ClientConfig { deadline: Duration::from_secs(90), ..config() };
+    let mut pipeline = client_with([&node], long_deadline).pipeline(GROUP);
     let _submission = pipeline.submit("x").await.expect("enqueued");
-    let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
-    let asked = soon("a command comes", stream.asked.message()).await.expect("a frame").expect("the stream is open");
-    assert_eq!(asked.timeout_ms, 90_000);
+    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+    let request = wait_for("a command comes", stream.requests.message()).await.expect("a frame").expect("the stream is open");
+    assert_eq!(request.timeout_ms, 90_000);
 }
 
 #[tokio::test]
-async fn a_pipeline_goes_to_the_leader_and_takes_everything_along_in_order() {
+async fn redirect_resends_pending_commands_in_order() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    let (mut at_one, mut at_two) = (one.streams(), two.streams());
+    let (mut streams_one, mut streams_two) = (one.accept_streams(), two.accept_streams());
     let mut pipeline = client([&one, &two]).pipeline(GROUP);
     let mut submissions = Vec::new();
     for command in ["a", "b", "c", "d"] {
         submissions.push(pipeline.submit(command).await.expect("enqueued"));
     }
-    let mut stream = soon("a stream comes", at_one.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams_one.recv()).await.expect("open");
     for _ in 0..4 {
         stream.next().await;
     }
     // The node was the leader for the first command only.
-    stream.answer(applied_in_stream(0, "a"));
-    stream.answer(failed_in_stream(1, Code::Unavailable, reason::NOT_LEADER, Some(&two.address)));
-    stream.answer(failed_in_stream(2, Code::Unavailable, reason::NOT_LEADER, Some(&two.address)));
-    stream.answer(failed_in_stream(3, Code::Aborted, reason::BEHIND_FAILURE, None));
-    stream.half_closed().await;
+    stream.respond(applied_in_stream(0, "a"));
+    stream.respond(failed_in_stream(1, Code::Unavailable, reason::NOT_LEADER, Some(&two.address)));
+    stream.respond(failed_in_stream(2, Code::Unavailable, reason::NOT_LEADER, Some(&two.address)));
+    stream.respond(failed_in_stream(3, Code::Aborted, reason::BEHIND_FAILURE, None));
+    stream.wait_for_half_close().await;
     drop(stream);
-    let mut stream = soon("a stream comes", at_two.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams_two.recv()).await.expect("open");
     for expected in [(1, "b"), (2, "c"), (3, "d")] {
         let (sequence, command) = stream.next().await;
         assert_eq!((sequence, command.as_ref()), (expected.0, expected.1.as_bytes()));
-        stream.answer(applied_in_stream(sequence, command));
+        stream.respond(applied_in_stream(sequence, command));
     }
     for (submission, command) in submissions.into_iter().zip(["a", "b", "c", "d"]) {
-        let submitted = soon("an answer", submission).await.expect("applied");
+        let submitted = wait_for("an answer", submission).await.expect("applied");
         assert_eq!(submitted.outcome, Outcome::Reply(command.into()));
     }
-    assert_eq!((one.submit_stream.calls(), two.submit_stream.calls()), (1, 1));
+    assert_eq!((one.submit_stream.call_count(), two.submit_stream.call_count()), (1, 1));
 }
 
 #[tokio::test]
-async fn a_refusal_when_the_stream_is_opened_is_followed_too() {
+async fn redirect_on_stream_open_is_followed() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     let address = two.address.clone();
-    one.submit_stream.answers(move |_| Err(not_leader(Some(&address))));
-    let mut at_two = two.streams();
+    one.submit_stream.respond_with(move |_| Err(not_leader(Some(&address))));
+    let mut streams_two = two.accept_streams();
     let mut pipeline = client([&one]).pipeline(GROUP);
     let submission = pipeline.submit("x").await.expect("enqueued");
-    let mut stream = soon("a stream comes", at_two.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams_two.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
-    stream.answer(applied_in_stream(sequence, ""));
-    soon("an answer", submission).await.expect("applied");
+    stream.respond(applied_in_stream(sequence, ""));
+    wait_for("an answer", submission).await.expect("applied");
 }
 
 #[tokio::test]
-async fn a_node_that_shuts_down_hands_what_it_did_not_take_to_another() {
+async fn unanswered_commands_fail_over_on_node_shutdown() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    let (mut at_one, mut at_two) = (one.streams(), two.streams());
+    let (mut streams_one, mut streams_two) = (one.accept_streams(), two.accept_streams());
     let mut pipeline = client([&one, &two]).pipeline(GROUP);
     let first = pipeline.submit("a").await.expect("enqueued");
     let second = pipeline.submit("b").await.expect("enqueued");
-    let mut stream = soon("a stream comes", at_one.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams_one.recv()).await.expect("open");
     stream.next().await;
-    stream.answer(applied_in_stream(0, ""));
-    stream.answers.send(Err(told(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
-    soon("an answer", first).await.expect("applied");
-    let mut stream = soon("a stream comes", at_two.recv()).await.expect("open");
+    stream.respond(applied_in_stream(0, ""));
+    stream.responses.send(Err(node_error(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
+    wait_for("an answer", first).await.expect("applied");
+    let mut stream = wait_for("a stream comes", streams_two.recv()).await.expect("open");
     assert_eq!(stream.next().await, (1, Bytes::from_static(b"b")));
-    stream.answer(applied_in_stream(1, ""));
-    soon("an answer", second).await.expect("applied");
+    stream.respond(applied_in_stream(1, ""));
+    wait_for("an answer", second).await.expect("applied");
 }
 
 #[tokio::test]
-async fn an_idle_stream_that_ended_is_opened_again_for_the_next_command() {
+async fn closed_idle_stream_is_reopened_for_next_command() {
     let node = FakeNode::start().await;
-    let mut streams = node.streams();
+    let mut streams = node.accept_streams();
     let mut pipeline = client([&node]).pipeline(GROUP);
     for _ in 0..2 {
         let submission = pipeline.submit("x").await.expect("enqueued");
-        let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
+        let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
         let (sequence, _) = stream.next().await;
-        stream.answer(applied_in_stream(sequence, ""));
-        soon("an answer", submission).await.expect("applied");
+        stream.respond(applied_in_stream(sequence, ""));
+        wait_for("an answer", submission).await.expect("applied");
         // The next command may be sent before the client sees the stream end. Even then, the node certainly
         // did not accept it.
-        stream.answers.send(Err(told(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
+        stream.responses.send(Err(node_error(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
     }
     let last = pipeline.submit("x").await.expect("enqueued");
-    let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
     assert_eq!(sequence, 2);
-    stream.answer(applied_in_stream(sequence, ""));
-    soon("an answer", last).await.expect("applied");
+    stream.respond(applied_in_stream(sequence, ""));
+    wait_for("an answer", last).await.expect("applied");
 }
 
 #[tokio::test]
-async fn a_pipeline_that_is_dropped_still_submits_what_it_was_given() {
+async fn dropped_pipeline_still_submits_queued_commands() {
     let node = FakeNode::start().await;
-    let mut streams = node.streams();
+    let mut streams = node.accept_streams();
     let mut pipeline = client([&node]).pipeline(GROUP);
     let submission = pipeline.submit("x").await.expect("enqueued");
     drop(pipeline);
-    let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
     stream.next().await;
-    stream.half_closed().await;
-    stream.answer(applied_in_stream(0, ""));
-    soon("an answer", submission).await.expect("applied");
+    stream.wait_for_half_close().await;
+    stream.respond(applied_in_stream(0, ""));
+    wait_for("an answer", submission).await.expect("applied");
 }
 
 #[tokio::test]
-async fn a_pipeline_without_commands_connects_to_nobody() {
+async fn empty_pipeline_opens_no_stream() {
     let node = FakeNode::start().await;
-    soon("the pipeline finishes", client([&node]).pipeline(GROUP).finish()).await;
-    assert_eq!(node.submit_stream.calls(), 0);
+    wait_for("the pipeline finishes", client([&node]).pipeline(GROUP).finish()).await;
+    assert_eq!(node.submit_stream.call_count(), 0);
 }

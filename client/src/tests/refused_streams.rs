@@ -1,6 +1,6 @@
 //! Tests of a node that refuses requests at the HTTP/2 level, before processing them.
 
-use super::support::{FakeNode, GROUP, applied, config, soon};
+use super::support::{FakeNode, GROUP, applied, config, wait_for};
 use crate::Client;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -21,7 +21,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the HEADERS frame of a successful gRPC call without a response message.
-fn empty_answer(stream: u32) -> Vec<u8> {
+fn empty_response(stream: u32) -> Vec<u8> {
     const STATUS_200: u8 = 0x88;
     let mut headers = vec![STATUS_200];
     for (name, value) in [("content-type", "application/grpc"), ("grpc-status", "0")] {
@@ -48,36 +48,36 @@ async fn serve(mut connection: TcpStream, refusal: fn(u32) -> Vec<u8>) -> std::i
         let mut payload = vec![0; usize::try_from(length).expect("short")];
         connection.read_exact(&mut payload).await?;
         if kind == HEADERS {
-            let answer = if answered { refusal } else { empty_answer };
+            let answer = if answered { refusal } else { empty_response };
             answered = true;
             connection.write_all(&answer(u32::from_be_bytes(stream))).await?;
         }
     }
 }
 
-fn refused_by_name(stream: u32) -> Vec<u8> {
+fn refuse_with_reset(stream: u32) -> Vec<u8> {
     frame(RST_STREAM, 0, stream, &REFUSED_STREAM.to_be_bytes())
 }
 
 /// Returns a GOAWAY frame that names the previous stream as the last one processed.
-fn refused_at_the_end(stream: u32) -> Vec<u8> {
+fn refuse_with_goaway(stream: u32) -> Vec<u8> {
     frame(GOAWAY, 0, 0, &[(stream - 2).to_be_bytes(), [0; 4]].concat())
 }
 
 #[tokio::test]
-async fn a_command_whose_stream_was_refused_is_submitted_elsewhere() {
-    for refusal in [refused_by_name, refused_at_the_end] {
+async fn command_on_refused_stream_is_retried_on_another_node() {
+    for refusal in [refuse_with_reset, refuse_with_goaway] {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let refusing = listener.local_addr().expect("an address").to_string();
+        let refusing_address = listener.local_addr().expect("an address").to_string();
         tokio::spawn(async move {
             while let Ok((connection, _)) = listener.accept().await {
                 tokio::spawn(serve(connection, refusal));
             }
         });
         let node = FakeNode::start().await;
-        node.submit.answers(|_| Ok(applied(1, "")));
-        let client = Client::lazy([&refusing, &node.address], config()).expect("addresses");
-        soon("applied", client.submit(GROUP, "x")).await.expect("applied");
-        assert_eq!(node.submit.calls(), 1);
+        node.submit.respond_with(|_| Ok(applied(1, "")));
+        let client = Client::lazy([&refusing_address, &node.address], config()).expect("addresses");
+        wait_for("applied", client.submit(GROUP, "x")).await.expect("applied");
+        assert_eq!(node.submit.call_count(), 1);
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of plugin uploads: chunking, progress reports and retries.
 
-use super::support::{FakeNode, client, soon, told};
+use super::support::{FakeNode, client, wait_for, node_error};
 use crate::{Plugin, UploadProgress, reason};
 use bytes::Bytes;
 use futures::FutureExt;
@@ -13,13 +13,13 @@ use tonic::{Code, Status, Streaming};
 const PLUGIN_BYTES: usize = 3 * 256 * 1024 + 10;
 
 fn plugin() -> Bytes {
-    (0..PLUGIN_BYTES).map(|at| u8::try_from(at * 31 % 251).expect("below 251")).collect()
+    (0..PLUGIN_BYTES).map(|index| u8::try_from(index * 31 % 251).expect("below 251")).collect()
 }
 
 type Upload = Streaming<quorate_proto::v1::UploadPluginRequest>;
 
 /// Receives an upload as a node does, and returns its header and bytes.
-async fn take(mut parts: Upload) -> Result<(UploadPluginHeader, Vec<u8>), Status> {
+async fn receive_upload(mut parts: Upload) -> Result<(UploadPluginHeader, Vec<u8>), Status> {
     let first = parts.message().await?.and_then(|part| part.part);
     let Some(Part::Header(header)) = first else { return Err(Status::invalid_argument("no header")) };
     let mut bytes = Vec::new();
@@ -31,7 +31,7 @@ async fn take(mut parts: Upload) -> Result<(UploadPluginHeader, Vec<u8>), Status
     Ok((header, bytes))
 }
 
-fn stored(header: &UploadPluginHeader) -> UploadPluginResponse {
+fn upload_response(header: &UploadPluginHeader) -> UploadPluginResponse {
     let plugin = Plugin {
         reference: header.reference.clone(),
         digest: header.digest.clone(),
@@ -41,68 +41,68 @@ fn stored(header: &UploadPluginHeader) -> UploadPluginResponse {
     UploadPluginResponse { plugin: Some(plugin) }
 }
 
-fn accept(node: &FakeNode) {
-    node.upload.set(Box::new(|parts| {
+fn accept_uploads(node: &FakeNode) {
+    node.upload.set_handler(Box::new(|parts| {
         async move {
-            let (header, bytes) = take(parts).await?;
+            let (header, bytes) = receive_upload(parts).await?;
             assert!(bytes == plugin());
-            Ok(stored(&header))
+            Ok(upload_response(&header))
         }
         .boxed()
     }));
 }
 
 #[tokio::test]
-async fn a_plugin_arrives_whole_with_its_length_and_digest() {
+async fn plugin_is_uploaded_with_length_and_digest() {
     let node = FakeNode::start().await;
-    accept(&node);
-    let told = client([&node]).upload_plugin("acme/kv@1", plugin(), |_| {}).await.expect("published");
-    assert_eq!((told.reference.as_str(), told.size_bytes), ("acme/kv@1", PLUGIN_BYTES as u64));
-    assert_eq!(told.digest, Sha256::digest(plugin()).as_slice());
+    accept_uploads(&node);
+    let published = client([&node]).upload_plugin("acme/kv@1", plugin(), |_| {}).await.expect("published");
+    assert_eq!((published.reference.as_str(), published.size_bytes), ("acme/kv@1", PLUGIN_BYTES as u64));
+    assert_eq!(published.digest, Sha256::digest(plugin()).as_slice());
 }
 
 #[tokio::test]
-async fn progress_is_told_up_to_the_whole() {
+async fn progress_is_reported_up_to_total_size() {
     let node = FakeNode::start().await;
-    accept(&node);
-    let told = Arc::new(Mutex::new(Vec::new()));
-    let tell = told.clone();
-    let on_progress = move |progress: UploadProgress| tell.lock().expect("no panic").push(progress);
+    accept_uploads(&node);
+    let reports = Arc::new(Mutex::new(Vec::new()));
+    let recorder = reports.clone();
+    let on_progress = move |progress: UploadProgress| recorder.lock().expect("no panic").push(progress);
     client([&node]).upload_plugin("acme/kv@1", plugin(), on_progress).await.expect("published");
-    let told = told.lock().expect("no panic");
-    assert!(told.len() >= 4 && told.is_sorted_by_key(|progress| progress.sent_bytes), "{told:?}");
-    let whole = PLUGIN_BYTES as u64;
-    assert_eq!(told.last(), Some(&UploadProgress { sent_bytes: whole, total_bytes: whole }));
+    let reports = reports.lock().expect("no panic");
+    assert!(reports.len() >= 4 && reports.is_sorted_by_key(|progress| progress.sent_bytes), "{reports:?}");
+    let total = PLUGIN_BYTES as u64;
+    assert_eq!(reports.last(), Some(&UploadProgress { sent_bytes: total, total_bytes: total }));
 }
 
 #[tokio::test]
-async fn a_refused_plugin_is_told_by_its_reason_even_before_all_is_sent() {
+async fn early_refusal_returns_the_nodes_reason() {
     let node = FakeNode::start().await;
-    node.upload.answers(|_| Err(told(Code::InvalidArgument, reason::PLUGIN_TOO_LARGE, &[])));
+    node.upload.respond_with(|_| Err(node_error(Code::InvalidArgument, reason::PLUGIN_TOO_LARGE, &[])));
     let error = client([&node]).upload_plugin("acme/kv@1", plugin(), |_| {}).await.expect_err("refused");
     assert_eq!(error.reason, reason::PLUGIN_TOO_LARGE);
-    assert_eq!(node.upload.calls(), 1);
+    assert_eq!(node.upload.call_count(), 1);
 }
 
 #[tokio::test]
-async fn a_lost_upload_is_made_again_since_that_is_harmless() {
+async fn upload_is_retried_after_lost_response() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    one.upload.answers(|_| Err(Status::unavailable("a proxy says so")));
-    accept(&two);
+    one.upload.respond_with(|_| Err(Status::unavailable("a proxy says so")));
+    accept_uploads(&two);
     let client = client([&one, &two]);
     let published = client.upload_plugin("acme/kv@1", plugin(), |_| {});
-    soon("published", published).await.expect("published");
-    assert_eq!((one.upload.calls(), two.upload.calls()), (1, 1));
+    wait_for("published", published).await.expect("published");
+    assert_eq!((one.upload.call_count(), two.upload.call_count()), (1, 1));
 }
 
 #[tokio::test]
-async fn an_empty_plugin_is_the_nodes_to_refuse() {
+async fn empty_plugin_is_sent_and_refused_by_node() {
     let node = FakeNode::start().await;
-    node.upload.set(Box::new(|parts| {
+    node.upload.set_handler(Box::new(|parts| {
         async move {
-            let (header, bytes) = take(parts).await?;
+            let (header, bytes) = receive_upload(parts).await?;
             assert_eq!((header.size_bytes, bytes.len()), (0, 0));
-            Err(told(Code::InvalidArgument, reason::PLUGIN_NOT_WASM, &[]))
+            Err(node_error(Code::InvalidArgument, reason::PLUGIN_NOT_WASM, &[]))
         }
         .boxed()
     }));

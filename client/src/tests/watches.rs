@@ -1,6 +1,6 @@
 //! Tests of `Client::watch`: delivery, resumption with a new token, and termination.
 
-use super::support::{FakeNode, Frames, GROUP, client, soon, told};
+use super::support::{FakeNode, FakeResponseStream, GROUP, client, wait_for, node_error};
 use crate::{Event, Position, Watched, reason};
 use quorate_proto::v1::{EventsMissed, WatchRequest, WatchResponse, WatchStarted, watch_response::Message};
 use std::sync::mpsc;
@@ -10,7 +10,7 @@ fn event(topic: &str) -> Event {
     Event { topic: topic.to_owned(), ..Event::default() }
 }
 
-pub(super) fn frames(messages: Vec<Result<Message, Status>>) -> Frames<WatchResponse> {
+pub(super) fn watch_stream(messages: Vec<Result<Message, Status>>) -> FakeResponseStream<WatchResponse> {
     let responses =
         messages.into_iter().map(|message| message.map(|message| WatchResponse { message: Some(message) }));
     Box::pin(futures::stream::iter(responses))
@@ -21,22 +21,22 @@ fn started() -> Result<Message, Status> {
 }
 
 #[tokio::test]
-async fn events_and_gaps_come_in_order_and_then_the_end_with_its_reason() {
+async fn watch_delivers_events_gaps_and_final_error_in_order() {
     let node = FakeNode::start().await;
-    let (sender, asked) = mpsc::channel();
-    node.watch.answers(move |request| {
+    let (sender, received) = mpsc::channel();
+    node.watch.respond_with(move |request| {
         sender.send(request).expect("open");
-        Ok(frames(vec![
+        Ok(watch_stream(vec![
             started(),
             Ok(Message::Event(event("one"))),
             Ok(Message::Missed(EventsMissed { count: 3 })),
             Ok(Message::Event(event("two"))),
-            Err(told(Code::Unavailable, reason::SHUTTING_DOWN, &[])),
+            Err(node_error(Code::Unavailable, reason::SHUTTING_DOWN, &[])),
         ]))
     });
     let mut watch = client([&node]).watch(GROUP, ["one", "two"]).await.expect("started");
     assert_eq!(
-        asked.try_recv(),
+        received.try_recv(),
         Ok((
             WatchRequest {
                 group: GROUP.to_owned(),
@@ -56,55 +56,55 @@ async fn events_and_gaps_come_in_order_and_then_the_end_with_its_reason() {
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_behind_its_last_event_once_its_token_is_of_no_use() {
+async fn watch_resumes_after_last_event_when_token_becomes_invalid() {
     let node = FakeNode::start().await;
-    let (sender, asked) = mpsc::channel();
-    let invalid = || told(Code::Unauthenticated, reason::TOKEN_INVALID, &[]);
-    let at = |index, ordinal| {
+    let (sender, received) = mpsc::channel();
+    let invalid = || node_error(Code::Unauthenticated, reason::TOKEN_INVALID, &[]);
+    let event_at = |index, ordinal| {
         let position = Some(Position { index, ordinal, time_ms: 1 });
         Ok(Message::Event(Event { position, ..event("a") }))
     };
     let mut answers = vec![
         vec![started(), Err(invalid())],
-        vec![started(), at(7, 1), at(7, 1), Err(invalid())],
-        vec![started(), at(8, 0), Err(invalid())],
+        vec![started(), event_at(7, 1), event_at(7, 1), Err(invalid())],
+        vec![started(), event_at(8, 0), Err(invalid())],
         vec![Err(invalid())],
         vec![Err(invalid())],
     ]
     .into_iter();
-    node.watch.answers(move |(_, [_, seen])| {
-        sender.send(seen).expect("open");
-        Ok(frames(answers.next().expect("the client stops retrying")))
+    node.watch.respond_with(move |(_, [_, last_event_id])| {
+        sender.send(last_event_id).expect("open");
+        Ok(watch_stream(answers.next().expect("the client stops retrying")))
     });
     let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("started");
     // The watch has no event to resume after, so it must report a gap.
-    assert_eq!(soon("the watch resumes", watch.next()).await, Some(Ok(Watched::Missed(0))));
+    assert_eq!(wait_for("the watch resumes", watch.next()).await, Some(Ok(Watched::Missed(0))));
     for (index, ordinal) in [(7, 1), (7, 1), (8, 0)] {
-        let next = soon("the next event", watch.next()).await.expect("the watch is open").expect("no error");
+        let next = wait_for("the next event", watch.next()).await.expect("the watch is open").expect("no error");
         let Watched::Event(Event { position: Some(position), .. }) = next else { panic!("{next:?}") };
         assert_eq!((position.index, position.ordinal), (index, ordinal));
     }
-    let error = soon("the watch ends", watch.next()).await.expect("a final item").expect_err("no valid token remains");
+    let error = wait_for("the watch ends", watch.next()).await.expect("a final item").expect_err("no valid token remains");
     assert_eq!(error.reason, reason::TOKEN_INVALID);
-    let seen = |id: &str| Some(id.to_owned());
-    let expected = [None, None, seen("7.1.2"), seen("8.0.1"), seen("8.0.1")];
-    assert_eq!(asked.try_iter().collect::<Vec<_>>(), expected);
+    let last_event_id = |id: &str| Some(id.to_owned());
+    let expected = [None, None, last_event_id("7.1.2"), last_event_id("8.0.1"), last_event_id("8.0.1")];
+    assert_eq!(received.try_iter().collect::<Vec<_>>(), expected);
 }
 
 #[tokio::test]
-async fn a_watch_begins_at_another_node_when_the_first_is_not_ready() {
+async fn watch_fails_over_when_first_node_is_not_ready() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    one.watch.answers(|_| Err(told(Code::Unavailable, reason::GROUP_NOT_READY, &[])));
-    two.watch.answers(|_| Ok(frames(vec![started(), Ok(Message::Event(event("here")))])));
+    one.watch.respond_with(|_| Err(node_error(Code::Unavailable, reason::GROUP_NOT_READY, &[])));
+    two.watch.respond_with(|_| Ok(watch_stream(vec![started(), Ok(Message::Event(event("here")))])));
     let no_topics: [&str; 0] = [];
-    let mut watch = soon("begun", client([&one, &two]).watch(GROUP, no_topics)).await.expect("started");
+    let mut watch = wait_for("begun", client([&one, &two]).watch(GROUP, no_topics)).await.expect("started");
     assert_eq!(watch.next().await, Some(Ok(Watched::Event(event("here")))));
 }
 
 #[tokio::test]
-async fn a_watch_that_the_node_ends_without_a_word_ends_with_an_error() {
+async fn watch_closed_without_status_ends_with_error() {
     let node = FakeNode::start().await;
-    node.watch.answers(|_| Ok(frames(vec![started()])));
+    node.watch.respond_with(|_| Ok(watch_stream(vec![started()])));
     let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("started");
     let error = watch.next().await.expect("a final item").expect_err("an error");
     assert_eq!(error.reason, reason::UNREACHABLE);
@@ -112,24 +112,24 @@ async fn a_watch_that_the_node_ends_without_a_word_ends_with_an_error() {
 }
 
 #[tokio::test]
-async fn a_watch_that_does_not_begin_is_tried_elsewhere() {
+async fn watch_without_started_message_is_retried_on_another_node() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    one.watch.answers(|_| Ok(frames(vec![Ok(Message::Event(event("too early")))])));
-    two.watch.answers(|_| Ok(frames(vec![started()])));
-    soon("begun", client([&one, &two]).watch(GROUP, ["a"])).await.expect("started");
-    assert_eq!((one.watch.calls(), two.watch.calls()), (1, 1));
+    one.watch.respond_with(|_| Ok(watch_stream(vec![Ok(Message::Event(event("too early")))])));
+    two.watch.respond_with(|_| Ok(watch_stream(vec![started()])));
+    wait_for("begun", client([&one, &two]).watch(GROUP, ["a"])).await.expect("started");
+    assert_eq!((one.watch.call_count(), two.watch.call_count()), (1, 1));
 }
 
 #[tokio::test]
-async fn a_cut_connection_ends_a_watch() {
+async fn broken_connection_ends_watch() {
     let node = FakeNode::start().await;
-    node.watch.answers(|_| {
-        let open = futures::StreamExt::chain(frames(vec![started()]), futures::stream::pending());
-        let open: Frames<WatchResponse> = Box::pin(open);
+    node.watch.respond_with(|_| {
+        let open = futures::StreamExt::chain(watch_stream(vec![started()]), futures::stream::pending());
+        let open: FakeResponseStream<WatchResponse> = Box::pin(open);
         Ok(open)
     });
     let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("started");
-    node.cut();
-    soon("the watch ends", watch.next()).await.expect("a final item").expect_err("an error");
+    node.cut_connections();
+    wait_for("the watch ends", watch.next()).await.expect("a final item").expect_err("an error");
     assert_eq!(watch.next().await, None);
 }

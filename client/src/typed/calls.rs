@@ -75,19 +75,19 @@ pub async fn submit_with_key(
     key: &str,
     request: &str,
 ) -> Result<Submitted, ClientError> {
-    submit_either(group, key, request, true).await
+    submit_with_fallback_encoding(group, key, request, true).await
 }
 
 /// Submits one encoding of a request, and then the other one if the key was used with other bytes.
-async fn submit_either(
+async fn submit_with_fallback_encoding(
     group: &GroupHandle,
     key: &str,
     request: &str,
     canonical_first: bool,
 ) -> Result<Submitted, ClientError> {
-    let given = request.to_owned();
-    let rewritten = canonical(request).unwrap_or_else(|| given.clone());
-    let (first, other) = if canonical_first { (rewritten, given) } else { (given, rewritten) };
+    let original = request.to_owned();
+    let rewritten = canonical(request).unwrap_or_else(|| original.clone());
+    let (first, other) = if canonical_first { (rewritten, original) } else { (original, rewritten) };
     let differs = first != other;
     match group.submit_with_key(key, first).await {
         Err(error) if differs && error.reason == reason::IDEMPOTENCY_KEY_REUSED => {}
@@ -133,7 +133,7 @@ impl<P: Plugin, T: DeserializeOwned> Command<P, T> {
         let request = self.request.map_err(ClientError::invalid)?;
         let response = match &self.delivery {
             Delivery::Session => self.group.submit(request).await?,
-            Delivery::Key(key) => submit_either(&self.group, key, &request, P::CANONICAL_REQUESTS).await?,
+            Delivery::Key(key) => submit_with_fallback_encoding(&self.group, key, &request, P::CANONICAL_REQUESTS).await?,
             Delivery::AtMostOnce => self.group.submit_at_most_once(request).await?,
         };
         Ok((decode(&response.outcome)?, response))

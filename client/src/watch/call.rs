@@ -43,7 +43,7 @@ pub(super) struct WatchCall {
 
 impl WatchCall {
     /// Starts the call on any node that has a replica.
-    pub(super) async fn anywhere(
+    pub(super) async fn start_on_any_node(
         client: &Client,
         request: &WatchRequest,
         after: Option<EventId>,

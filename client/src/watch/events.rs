@@ -1,6 +1,6 @@
 //! The watch that resumes after failures, and its options.
 
-use super::reader::{Reader, Resume, Step};
+use super::reader::{WatchReader, ResumePolicy, WatchStep};
 use crate::{Client, ClientError, Event, items::ItemStream};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -98,7 +98,7 @@ pub enum WatchItem {
 /// `CURSOR_UNKNOWN`. Otherwise, [`WatchItem::Gap`] marks every possible loss.
 #[derive(Debug)]
 pub struct EventStream {
-    steps: ItemStream<Step>,
+    steps: ItemStream<WatchStep>,
     cursor: String,
     is_retained: bool,
     yields_progress: bool,
@@ -124,11 +124,11 @@ impl EventStream {
             start,
             progress: true,
         };
-        let resume = Resume::Anywhere {
+        let resume = ResumePolicy::Anywhere {
             idle_timeout: options.idle_timeout.unwrap_or(IDLE_TIMEOUT_DEFAULT),
-            gives_up: options.fails_at_deadline,
+            fails_at_deadline: options.fails_at_deadline,
         };
-        let (reader, started) = Reader::open(client, request, resume).await?;
+        let (reader, started) = WatchReader::open(client, request, resume).await?;
         Ok(Self {
             steps: ItemStream::new(reader.steps().take_until(client.clone().closed())),
             cursor: started.cursor,
@@ -165,9 +165,9 @@ impl Stream for EventStream {
                 cursor.clone_into(&mut self.cursor);
             }
             match step {
-                Step::Resumed(started) => self.is_retained = started.retained,
-                Step::Item(WatchItem::Progress(_)) if !self.yields_progress => {}
-                Step::Item(item) => return Poll::Ready(Some(Ok(item))),
+                WatchStep::Resumed(started) => self.is_retained = started.retained,
+                WatchStep::Item(WatchItem::Progress(_)) if !self.yields_progress => {}
+                WatchStep::Item(item) => return Poll::Ready(Some(Ok(item))),
             }
         }
         Poll::Ready(None)

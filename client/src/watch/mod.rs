@@ -10,7 +10,7 @@ pub use events::{EventStream, WatchItem, WatchOptions, WatchStart};
 use crate::{Client, ClientError, Event, items::ItemStream};
 use futures::{Stream, StreamExt};
 use quorate_proto::v1::WatchRequest;
-use reader::{Reader, Resume, Step};
+use reader::{WatchReader, ResumePolicy, WatchStep};
 use std::{
     pin::Pin,
     task::{Context, Poll, ready},
@@ -34,7 +34,7 @@ pub enum Watched {
 ///
 /// If its token becomes invalid, the watch resumes with the client's current token: see [`Client::replace_token`].
 #[derive(Debug)]
-pub struct Watch(ItemStream<Step>);
+pub struct Watch(ItemStream<WatchStep>);
 
 impl Client {
     /// Watches the events that a group's plugin emits on `topics`, or on all topics if `topics` is empty.
@@ -51,7 +51,7 @@ impl Client {
     ) -> Result<Watch, ClientError> {
         let topics = topics.into_iter().map(Into::into).collect();
         let request = WatchRequest { group: group.to_owned(), topics, ..WatchRequest::default() };
-        let (reader, _) = Reader::open(self, request, Resume::ForNewToken).await?;
+        let (reader, _) = WatchReader::open(self, request, ResumePolicy::ForNewToken).await?;
         Ok(Watch(ItemStream::new(reader.steps())))
     }
 }
@@ -69,9 +69,9 @@ impl Stream for Watch {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         while let Some(step) = ready!(self.0.poll(context)?) {
             return Poll::Ready(Some(Ok(match step {
-                Step::Item(WatchItem::Event(event)) => Watched::Event(event),
-                Step::Item(WatchItem::Gap(count)) => Watched::Missed(count),
-                Step::Item(WatchItem::Progress(_)) | Step::Resumed(_) => continue,
+                WatchStep::Item(WatchItem::Event(event)) => Watched::Event(event),
+                WatchStep::Item(WatchItem::Gap(count)) => Watched::Missed(count),
+                WatchStep::Item(WatchItem::Progress(_)) | WatchStep::Resumed(_) => continue,
             })));
         }
         Poll::Ready(None)

@@ -4,7 +4,7 @@ use super::{
     WatchItem,
     call::{EventId, WatchCall},
 };
-use crate::{Client, ClientError, reason, seldom::seldom};
+use crate::{Client, ClientError, reason, boxed::run_boxed};
 use futures::{Stream, stream};
 use quorate_proto::v1::{WatchRequest, WatchStarted, watch_request::Start, watch_response::Message};
 use quorate_types::Backoff;
@@ -13,20 +13,20 @@ use tokio::{task::JoinSet, time::sleep};
 
 /// The conditions under which a watch resumes after its call has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Resume {
+pub(super) enum ResumePolicy {
     /// Resume only to authenticate with a new token, on the same node.
     ForNewToken,
     /// Resume after every transient failure, on the next node.
-    Anywhere { idle_timeout: Duration, gives_up: bool },
+    Anywhere { idle_timeout: Duration, fails_at_deadline: bool },
 }
 
-pub(super) enum Step {
+pub(super) enum WatchStep {
     Item(WatchItem),
     /// A new call has started.
     Resumed(WatchStarted),
 }
 
-impl Step {
+impl WatchStep {
     /// Returns the cursor after this step, if the step sets one.
     pub(super) fn cursor(&self) -> Option<&str> {
         match self {
@@ -39,10 +39,10 @@ impl Step {
     }
 }
 
-pub(super) struct Reader {
+pub(super) struct WatchReader {
     client: Client,
     request: WatchRequest,
-    resume: Resume,
+    resume: ResumePolicy,
     call: WatchCall,
     /// The cursor from which to resume. Empty if the node sends no cursors.
     cursor: String,
@@ -54,13 +54,13 @@ pub(super) struct Reader {
     backoff: Backoff,
 }
 
-impl Reader {
+impl WatchReader {
     pub(super) async fn open(
         client: &Client,
         request: WatchRequest,
-        resume: Resume,
+        resume: ResumePolicy,
     ) -> Result<(Box<Self>, WatchStarted), ClientError> {
-        let call = seldom(|| WatchCall::anywhere(client, &request, None)).await?;
+        let call = run_boxed(|| WatchCall::start_on_any_node(client, &request, None)).await?;
         if request.start.is_some() && !call.has_cursors() {
             return Err(ClientError::unsupported(&call.address, "starting points for watches"));
         }
@@ -80,7 +80,7 @@ impl Reader {
     }
 
     /// Converts the reader into a stream, which ends after its first error.
-    pub(super) fn steps(self: Box<Self>) -> impl Stream<Item = Result<Step, ClientError>> {
+    pub(super) fn steps(self: Box<Self>) -> impl Stream<Item = Result<WatchStep, ClientError>> {
         stream::try_unfold(self, |mut reader| async move {
             let step = reader.step().await?;
             if let Some(cursor) = step.cursor() {
@@ -90,13 +90,13 @@ impl Reader {
         })
     }
 
-    async fn step(&mut self) -> Result<Step, ClientError> {
+    async fn step(&mut self) -> Result<WatchStep, ClientError> {
         if mem::take(&mut self.has_gap) {
-            return Ok(Step::Item(WatchItem::Gap(0)));
+            return Ok(WatchStep::Item(WatchItem::Gap(0)));
         }
         let idle_timeout = match self.resume {
-            Resume::ForNewToken => None,
-            Resume::Anywhere { idle_timeout, .. } => Some(idle_timeout),
+            ResumePolicy::ForNewToken => None,
+            ResumePolicy::Anywhere { idle_timeout, .. } => Some(idle_timeout),
         };
         let item = match self.call.message(idle_timeout).await.map(|response| response.message) {
             Ok(Some(Message::Event(mut event))) => {
@@ -111,7 +111,7 @@ impl Reader {
             }
             Ok(Some(Message::Progress(progress))) => WatchItem::Progress(progress.cursor),
             // Every new call can begin with a gap, so a gap does not reset the backoff.
-            Ok(Some(Message::Missed(missed))) => return Ok(Step::Item(WatchItem::Gap(missed.count))),
+            Ok(Some(Message::Missed(missed))) => return Ok(WatchStep::Item(WatchItem::Gap(missed.count))),
             Ok(Some(Message::Started(_)) | None) => {
                 return Err(ClientError::unexpected(
                     "the node sent a watch message that this client version does not recognize",
@@ -119,16 +119,16 @@ impl Reader {
             }
             Err(error) => {
                 Box::pin(self.recover(error)).await?;
-                return Ok(Step::Resumed(self.call.started.clone()));
+                return Ok(WatchStep::Resumed(self.call.started.clone()));
             }
         };
         self.backoff.reset();
-        Ok(Step::Item(item))
+        Ok(WatchStep::Item(item))
     }
 
     /// Replaces the failed call, or returns the error that ends the watch.
     async fn recover(&mut self, error: ClientError) -> Result<(), ClientError> {
-        let fails_over = self.resume != Resume::ForNewToken;
+        let fails_over = self.resume != ResumePolicy::ForNewToken;
         if !(error.reason == reason::TOKEN_INVALID || fails_over && error.is_transient()) {
             return Err(error);
         }
@@ -146,11 +146,11 @@ impl Reader {
     }
 
     async fn fail_over(&mut self, after: Option<EventId>) -> Result<WatchCall, ClientError> {
-        let gives_up = matches!(self.resume, Resume::Anywhere { gives_up: true, .. });
+        let fails_at_deadline = matches!(self.resume, ResumePolicy::Anywhere { fails_at_deadline: true, .. });
         loop {
             sleep(self.backoff.next_delay()).await;
             match self.reopen(after).await {
-                Err(error) if error.is_transient() && !gives_up => {
+                Err(error) if error.is_transient() && !fails_at_deadline => {
                     tracing::warn!(group = self.request.group, %error, "failed to resume the watch; retrying");
                 }
                 result => return result,
@@ -166,13 +166,13 @@ impl Reader {
         let mut task = JoinSet::new();
         task.spawn(async move {
             match resume {
-                Resume::ForNewToken => {
+                ResumePolicy::ForNewToken => {
                     client
                         .call_at(&address, |attempt| WatchCall::start(attempt, request.clone(), after))
                         .await
                 }
-                Resume::Anywhere { .. } => {
-                    WatchCall::anywhere(&client.starting_after(&address), &request, after).await
+                ResumePolicy::Anywhere { .. } => {
+                    WatchCall::start_on_any_node(&client.starting_after(&address), &request, after).await
                 }
             }
         });

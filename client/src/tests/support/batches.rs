@@ -1,6 +1,6 @@
 //! Serves the `Batch` stream of a fake node.
 
-use super::fake::{Fake, Frames};
+use super::fake::{FakeHandlers, FakeResponseStream};
 use quorate_proto::v1::{
     BatchRequest, BatchResponse, BatchedAnswer, BatchedCommand, BatchedQuery, Failure, NumberedGroup,
     QueryRequest, SubmitRequest, batched_answer::Result as Answer,
@@ -11,17 +11,17 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Status, Streaming};
 use tonic_types::StatusExt;
 
-type Answers = mpsc::UnboundedSender<Result<BatchResponse, Status>>;
+type ResponseSender = mpsc::UnboundedSender<Result<BatchResponse, Status>>;
 
 /// Answers each request of a `Batch` stream with the handler of the unary method. An error without a reason
 /// ends the stream.
-pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Frames<BatchResponse> {
+pub(super) fn serve(fake: Arc<FakeHandlers>, mut requests: Streaming<BatchRequest>) -> FakeResponseStream<BatchResponse> {
     let (answers, receiver) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         let mut groups = HashMap::new();
-        while let Ok(Some(BatchRequest { groups: named, commands, queries })) = asked.message().await {
-            groups.extend(named.into_iter().map(|NumberedGroup { number, name }| (number, name)));
-            fake.batches.lock().expect("no panic").push(commands.len() + queries.len());
+        while let Ok(Some(BatchRequest { groups: new_groups, commands, queries })) = requests.message().await {
+            groups.extend(new_groups.into_iter().map(|NumberedGroup { number, name }| (number, name)));
+            fake.batch_sizes.lock().expect("no panic").push(commands.len() + queries.len());
             for BatchedCommand {
                 sequence, group, command, ticket, timeout_ms, idempotency_key, route, ..
             } in commands
@@ -32,7 +32,7 @@ pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Fram
                 let (fake, answers) = (fake.clone(), answers.clone());
                 tokio::spawn(async move {
                     let answer = fake.submit.call((request, timeout)).await;
-                    tell(&answers, sequence, answer.map(|answer| Answer::Applied(answer.into_inner())));
+                    send_answer(&answers, sequence, answer.map(|answer| Answer::Applied(answer.into_inner())));
                 });
             }
             for BatchedQuery { sequence, group, request, consistency, max_staleness_ms, route, .. } in queries
@@ -42,7 +42,7 @@ pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Fram
                 let (fake, answers) = (fake.clone(), answers.clone());
                 tokio::spawn(async move {
                     let answer = fake.query.call(request).await;
-                    tell(&answers, sequence, answer.map(|answer| Answer::Queried(answer.into_inner())));
+                    send_answer(&answers, sequence, answer.map(|answer| Answer::Queried(answer.into_inner())));
                 });
             }
         }
@@ -50,7 +50,7 @@ pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Fram
     Box::pin(UnboundedReceiverStream::new(receiver))
 }
 
-fn tell(answers: &Answers, sequence: u64, answer: Result<Answer, Status>) {
+fn send_answer(answers: &ResponseSender, sequence: u64, answer: Result<Answer, Status>) {
     let result = answer.or_else(|status| match status.get_details_error_info() {
         Some(info) => Ok(Answer::Failure(Failure {
             code: u32::try_from(i32::from(status.code())).expect("a code"),

@@ -37,80 +37,80 @@ use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
 /// The node's side of one `SubmitStream` call.
-pub(in crate::tests) struct Commands {
-    pub(in crate::tests) asked: Streaming<SubmitStreamRequest>,
-    pub(in crate::tests) answers: mpsc::UnboundedSender<Result<SubmitStreamResponse, Status>>,
+pub(in crate::tests) struct FakeCommandStream {
+    pub(in crate::tests) requests: Streaming<SubmitStreamRequest>,
+    pub(in crate::tests) responses: mpsc::UnboundedSender<Result<SubmitStreamResponse, Status>>,
 }
 
-impl Commands {
+impl FakeCommandStream {
     /// Waits for the next command, and returns it with its sequence number.
     pub(in crate::tests) async fn next(&mut self) -> (u64, Bytes) {
         let frame =
-            super::soon("a command comes", self.asked.message()).await.expect("a frame").expect("the stream is open");
+            super::wait_for("a command comes", self.requests.message()).await.expect("a frame").expect("the stream is open");
         (frame.sequence, frame.command)
     }
 
     /// Waits until the client has half-closed the stream.
-    pub(in crate::tests) async fn half_closed(&mut self) {
-        let end = super::soon("the client ends the stream", self.asked.message()).await.expect("a frame");
+    pub(in crate::tests) async fn wait_for_half_close(&mut self) {
+        let end = super::wait_for("the client ends the stream", self.requests.message()).await.expect("a frame");
         assert_eq!(end, None);
     }
 
-    pub(in crate::tests) fn answer(&self, answer: SubmitStreamResponse) {
-        self.answers.send(Ok(answer)).expect("the client is listening");
+    pub(in crate::tests) fn respond(&self, answer: SubmitStreamResponse) {
+        self.responses.send(Ok(answer)).expect("the client is listening");
     }
 }
 
-pub(in crate::tests) type Frames<T> = BoxStream<'static, Result<T, Status>>;
+pub(in crate::tests) type FakeResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
-type Handler<Asked, Answer> = Box<dyn FnMut(Asked) -> BoxFuture<'static, Result<Answer, Status>> + Send>;
+type Handler<Req, Resp> = Box<dyn FnMut(Req) -> BoxFuture<'static, Result<Resp, Status>> + Send>;
 
 /// Wraps a synchronous function in a handler that responds immediately.
-fn handler<Asked, Answer: Send + 'static>(
-    mut answer: impl FnMut(Asked) -> Result<Answer, Status> + Send + 'static,
-) -> Handler<Asked, Answer> {
-    Box::new(move |asked| std::future::ready(answer(asked)).boxed())
+fn handler<Req, Resp: Send + 'static>(
+    mut answer: impl FnMut(Req) -> Result<Resp, Status> + Send + 'static,
+) -> Handler<Req, Resp> {
+    Box::new(move |request| std::future::ready(answer(request)).boxed())
 }
 
 /// One gRPC method of a fake node, with a replaceable handler and a call counter.
-pub(in crate::tests) struct Method<Asked, Answer> {
-    handler: Mutex<Option<Handler<Asked, Answer>>>,
-    calls: AtomicUsize,
+pub(in crate::tests) struct FakeMethod<Req, Resp> {
+    handler: Mutex<Option<Handler<Req, Resp>>>,
+    call_count: AtomicUsize,
 }
 
-impl<Asked, Answer> Default for Method<Asked, Answer> {
+impl<Req, Resp> Default for FakeMethod<Req, Resp> {
     fn default() -> Self {
-        Self { handler: Mutex::new(None), calls: AtomicUsize::new(0) }
+        Self { handler: Mutex::new(None), call_count: AtomicUsize::new(0) }
     }
 }
 
-impl<Asked: Send + 'static, Answer: Send + 'static> Method<Asked, Answer> {
+impl<Req: Send + 'static, Resp: Send + 'static> FakeMethod<Req, Resp> {
     /// Sets the handler for all later calls.
-    pub(in crate::tests) fn set(&self, handler: Handler<Asked, Answer>) {
+    pub(in crate::tests) fn set_handler(&self, handler: Handler<Req, Resp>) {
         *self.handler.lock().expect("no panic") = Some(handler);
     }
 
-    pub(in crate::tests) fn answers(
+    pub(in crate::tests) fn respond_with(
         &self,
-        answer: impl FnMut(Asked) -> Result<Answer, Status> + Send + 'static,
+        answer: impl FnMut(Req) -> Result<Resp, Status> + Send + 'static,
     ) {
-        self.set(handler(answer));
+        self.set_handler(handler(answer));
     }
 
     /// Makes all later calls hang forever.
-    pub(in crate::tests) fn hangs(&self) {
-        self.set(Box::new(|_| std::future::pending().boxed()));
+    pub(in crate::tests) fn hang(&self) {
+        self.set_handler(Box::new(|_| std::future::pending().boxed()));
     }
 
     /// Returns the number of calls received so far.
-    pub(in crate::tests) fn calls(&self) -> usize {
-        self.calls.load(Ordering::SeqCst)
+    pub(in crate::tests) fn call_count(&self) -> usize {
+        self.call_count.load(Ordering::SeqCst)
     }
 
-    pub(super) async fn call(&self, asked: Asked) -> Result<Response<Answer>, Status> {
-        self.calls.fetch_add(1, Ordering::SeqCst);
+    pub(super) async fn call(&self, request: Req) -> Result<Response<Resp>, Status> {
+        self.call_count.fetch_add(1, Ordering::SeqCst);
         let answer = match &mut *self.handler.lock().expect("no panic") {
-            Some(handler) => handler(asked),
+            Some(handler) => handler(request),
             None => return Err(Status::internal("the test did not expect this call")),
         };
         answer.await.map(Response::new)
@@ -119,69 +119,69 @@ impl<Asked: Send + 'static, Answer: Send + 'static> Method<Asked, Answer> {
 
 /// The handlers and recorded calls of a fake node.
 #[derive(Default)]
-pub(in crate::tests) struct Fake {
+pub(in crate::tests) struct FakeHandlers {
     /// The `Submit` method. Its handler also receives the `grpc-timeout` header.
-    pub(in crate::tests) submit: Method<(SubmitRequest, Option<String>), SubmitResponse>,
+    pub(in crate::tests) submit: FakeMethod<(SubmitRequest, Option<String>), SubmitResponse>,
     /// The number of commands and queries in each batch received. Each of them is answered like a unary call.
-    pub(in crate::tests) batches: Mutex<Vec<usize>>,
+    pub(in crate::tests) batch_sizes: Mutex<Vec<usize>>,
     /// Whether the node emulates a release without the `Batch` method.
     pub(in crate::tests) lacks_batches: AtomicBool,
-    pub(in crate::tests) submit_stream: Method<Streaming<SubmitStreamRequest>, Frames<SubmitStreamResponse>>,
-    pub(in crate::tests) open_session: Method<OpenSessionRequest, OpenSessionResponse>,
-    pub(in crate::tests) keep_session: Method<KeepSessionRequest, KeepSessionResponse>,
-    pub(in crate::tests) close_session: Method<CloseSessionRequest, CloseSessionResponse>,
-    pub(in crate::tests) query: Method<QueryRequest, QueryResponse>,
+    pub(in crate::tests) submit_stream: FakeMethod<Streaming<SubmitStreamRequest>, FakeResponseStream<SubmitStreamResponse>>,
+    pub(in crate::tests) open_session: FakeMethod<OpenSessionRequest, OpenSessionResponse>,
+    pub(in crate::tests) keep_session: FakeMethod<KeepSessionRequest, KeepSessionResponse>,
+    pub(in crate::tests) close_session: FakeMethod<CloseSessionRequest, CloseSessionResponse>,
+    pub(in crate::tests) query: FakeMethod<QueryRequest, QueryResponse>,
     /// The `Watch` method. Its handler also receives the `grpc-timeout` and `last-event-id` headers.
-    pub(in crate::tests) watch: Method<(WatchRequest, [Option<String>; 2]), Frames<WatchResponse>>,
-    pub(in crate::tests) create: Method<CreateGroupRequest, CreateGroupResponse>,
-    pub(in crate::tests) list_groups: Method<ListGroupsRequest, ListGroupsResponse>,
-    pub(in crate::tests) describe: Method<DescribeGroupRequest, DescribeGroupResponse>,
-    pub(in crate::tests) delete: Method<DeleteGroupRequest, DeleteGroupResponse>,
-    pub(in crate::tests) undelete: Method<UndeleteGroupRequest, UndeleteGroupResponse>,
-    pub(in crate::tests) delete_retention: Method<DeleteRetentionRequest, DeleteRetentionResponse>,
-    pub(in crate::tests) snapshot: Method<SnapshotGroupRequest, SnapshotGroupResponse>,
-    pub(in crate::tests) change_members: Method<ChangeMembersRequest, ChangeMembersResponse>,
-    pub(in crate::tests) transfer: Method<TransferGroupRequest, TransferGroupResponse>,
-    pub(in crate::tests) recover: Method<RecoverGroupRequest, RecoverGroupResponse>,
-    pub(in crate::tests) set_priority: Method<SetPriorityRequest, SetPriorityResponse>,
-    pub(in crate::tests) upgrade: Method<UpgradeGroupRequest, UpgradeGroupResponse>,
-    pub(in crate::tests) verify_upgrade: Method<VerifyUpgradeRequest, VerifyUpgradeResponse>,
-    pub(in crate::tests) rollback: Method<RollbackGroupRequest, RollbackGroupResponse>,
-    pub(in crate::tests) cancel_upgrade: Method<CancelUpgradeRequest, CancelUpgradeResponse>,
-    pub(in crate::tests) unfreeze: Method<UnfreezeGroupRequest, UnfreezeGroupResponse>,
-    pub(in crate::tests) set_checkpoints: Method<SetCheckpointsRequest, SetCheckpointsResponse>,
-    pub(in crate::tests) set_poison_policy: Method<SetPoisonPolicyRequest, SetPoisonPolicyResponse>,
-    pub(in crate::tests) reconfigure: Method<ReconfigureGroupRequest, ReconfigureGroupResponse>,
-    pub(in crate::tests) cluster_version: Method<ClusterVersionRequest, ClusterVersionResponse>,
-    pub(in crate::tests) finalize: Method<FinalizeClusterRequest, FinalizeClusterResponse>,
-    pub(in crate::tests) catch_up: Method<CatchUpRequest, CatchUpResponse>,
-    pub(in crate::tests) remove_plugin: Method<RemovePluginRequest, RemovePluginResponse>,
-    pub(in crate::tests) ranges: Method<ListRangesRequest, ListRangesResponse>,
-    pub(in crate::tests) shard: Method<ShardGroupRequest, ShardGroupResponse>,
-    pub(in crate::tests) split: Method<SplitRangeRequest, SplitRangeResponse>,
-    pub(in crate::tests) merge: Method<MergeRangesRequest, MergeRangesResponse>,
-    pub(in crate::tests) stop_resharding: Method<StopReshardingRequest, StopReshardingResponse>,
-    pub(in crate::tests) replace_range: Method<ReplaceRangeRequest, ReplaceRangeResponse>,
-    pub(in crate::tests) list_nodes: Method<ListNodesRequest, ListNodesResponse>,
-    pub(in crate::tests) status: Method<NodeStatusRequest, NodeStatusResponse>,
-    pub(in crate::tests) reload: Method<ReloadNodeRequest, ReloadNodeResponse>,
-    pub(in crate::tests) set_use: Method<SetNodeUseRequest, SetNodeUseResponse>,
-    pub(in crate::tests) set_placement: Method<SetGroupPlacementRequest, SetGroupPlacementResponse>,
-    pub(in crate::tests) set_labels: Method<SetNodeLabelsRequest, SetNodeLabelsResponse>,
-    pub(in crate::tests) drain: Method<DrainNodeRequest, DrainNodeResponse>,
-    pub(in crate::tests) remove_node: Method<RemoveNodeRequest, RemoveNodeResponse>,
-    pub(in crate::tests) upload: Method<Streaming<UploadPluginRequest>, UploadPluginResponse>,
-    pub(in crate::tests) list_plugins: Method<ListPluginsRequest, ListPluginsResponse>,
+    pub(in crate::tests) watch: FakeMethod<(WatchRequest, [Option<String>; 2]), FakeResponseStream<WatchResponse>>,
+    pub(in crate::tests) create: FakeMethod<CreateGroupRequest, CreateGroupResponse>,
+    pub(in crate::tests) list_groups: FakeMethod<ListGroupsRequest, ListGroupsResponse>,
+    pub(in crate::tests) describe: FakeMethod<DescribeGroupRequest, DescribeGroupResponse>,
+    pub(in crate::tests) delete: FakeMethod<DeleteGroupRequest, DeleteGroupResponse>,
+    pub(in crate::tests) undelete: FakeMethod<UndeleteGroupRequest, UndeleteGroupResponse>,
+    pub(in crate::tests) delete_retention: FakeMethod<DeleteRetentionRequest, DeleteRetentionResponse>,
+    pub(in crate::tests) snapshot: FakeMethod<SnapshotGroupRequest, SnapshotGroupResponse>,
+    pub(in crate::tests) change_members: FakeMethod<ChangeMembersRequest, ChangeMembersResponse>,
+    pub(in crate::tests) transfer: FakeMethod<TransferGroupRequest, TransferGroupResponse>,
+    pub(in crate::tests) recover: FakeMethod<RecoverGroupRequest, RecoverGroupResponse>,
+    pub(in crate::tests) set_priority: FakeMethod<SetPriorityRequest, SetPriorityResponse>,
+    pub(in crate::tests) upgrade: FakeMethod<UpgradeGroupRequest, UpgradeGroupResponse>,
+    pub(in crate::tests) verify_upgrade: FakeMethod<VerifyUpgradeRequest, VerifyUpgradeResponse>,
+    pub(in crate::tests) rollback: FakeMethod<RollbackGroupRequest, RollbackGroupResponse>,
+    pub(in crate::tests) cancel_upgrade: FakeMethod<CancelUpgradeRequest, CancelUpgradeResponse>,
+    pub(in crate::tests) unfreeze: FakeMethod<UnfreezeGroupRequest, UnfreezeGroupResponse>,
+    pub(in crate::tests) set_checkpoints: FakeMethod<SetCheckpointsRequest, SetCheckpointsResponse>,
+    pub(in crate::tests) set_poison_policy: FakeMethod<SetPoisonPolicyRequest, SetPoisonPolicyResponse>,
+    pub(in crate::tests) reconfigure: FakeMethod<ReconfigureGroupRequest, ReconfigureGroupResponse>,
+    pub(in crate::tests) cluster_version: FakeMethod<ClusterVersionRequest, ClusterVersionResponse>,
+    pub(in crate::tests) finalize: FakeMethod<FinalizeClusterRequest, FinalizeClusterResponse>,
+    pub(in crate::tests) catch_up: FakeMethod<CatchUpRequest, CatchUpResponse>,
+    pub(in crate::tests) remove_plugin: FakeMethod<RemovePluginRequest, RemovePluginResponse>,
+    pub(in crate::tests) ranges: FakeMethod<ListRangesRequest, ListRangesResponse>,
+    pub(in crate::tests) shard: FakeMethod<ShardGroupRequest, ShardGroupResponse>,
+    pub(in crate::tests) split: FakeMethod<SplitRangeRequest, SplitRangeResponse>,
+    pub(in crate::tests) merge: FakeMethod<MergeRangesRequest, MergeRangesResponse>,
+    pub(in crate::tests) stop_resharding: FakeMethod<StopReshardingRequest, StopReshardingResponse>,
+    pub(in crate::tests) replace_range: FakeMethod<ReplaceRangeRequest, ReplaceRangeResponse>,
+    pub(in crate::tests) list_nodes: FakeMethod<ListNodesRequest, ListNodesResponse>,
+    pub(in crate::tests) status: FakeMethod<NodeStatusRequest, NodeStatusResponse>,
+    pub(in crate::tests) reload: FakeMethod<ReloadNodeRequest, ReloadNodeResponse>,
+    pub(in crate::tests) set_use: FakeMethod<SetNodeUseRequest, SetNodeUseResponse>,
+    pub(in crate::tests) set_placement: FakeMethod<SetGroupPlacementRequest, SetGroupPlacementResponse>,
+    pub(in crate::tests) set_labels: FakeMethod<SetNodeLabelsRequest, SetNodeLabelsResponse>,
+    pub(in crate::tests) drain: FakeMethod<DrainNodeRequest, DrainNodeResponse>,
+    pub(in crate::tests) remove_node: FakeMethod<RemoveNodeRequest, RemoveNodeResponse>,
+    pub(in crate::tests) upload: FakeMethod<Streaming<UploadPluginRequest>, UploadPluginResponse>,
+    pub(in crate::tests) list_plugins: FakeMethod<ListPluginsRequest, ListPluginsResponse>,
 }
 
-impl Fake {
+impl FakeHandlers {
     /// Accepts all `SubmitStream` calls, and returns a channel of their streams for the test to serve.
-    pub(in crate::tests) fn streams(&self) -> mpsc::UnboundedReceiver<Commands> {
-        let (came, streams) = mpsc::unbounded_channel();
-        self.submit_stream.answers(move |asked| {
-            let (answers, receiver) = mpsc::unbounded_channel();
-            came.send(Commands { asked, answers }).map_err(|_| Status::internal("the test is over"))?;
-            let frames: Frames<_> = Box::pin(tokio_stream::wrappers::UnboundedReceiverStream::new(receiver));
+    pub(in crate::tests) fn accept_streams(&self) -> mpsc::UnboundedReceiver<FakeCommandStream> {
+        let (stream_tx, streams) = mpsc::unbounded_channel();
+        self.submit_stream.respond_with(move |requests| {
+            let (responses, receiver) = mpsc::unbounded_channel();
+            stream_tx.send(FakeCommandStream { requests, responses }).map_err(|_| Status::internal("the test is over"))?;
+            let frames: FakeResponseStream<_> = Box::pin(tokio_stream::wrappers::UnboundedReceiverStream::new(receiver));
             Ok(frames)
         });
         streams
@@ -189,33 +189,33 @@ impl Fake {
 }
 
 /// Returns the value of the request's metadata key `name`.
-fn said<T>(request: &Request<T>, name: &str) -> Option<String> {
+fn metadata_value<T>(request: &Request<T>, name: &str) -> Option<String> {
     request.metadata().get(name)?.to_str().ok().map(str::to_owned)
 }
 
 /// Implements the gRPC services by delegating to a `FakeHandlers`.
 #[derive(Clone)]
-pub(super) struct Services(pub(super) Arc<Fake>);
+pub(super) struct Services(pub(super) Arc<FakeHandlers>);
 
 #[tonic::async_trait]
 impl commands_server::Commands for Services {
-    type SubmitStreamStream = Frames<SubmitStreamResponse>;
-    type WatchStream = Frames<WatchResponse>;
-    type BatchStream = Frames<BatchResponse>;
+    type SubmitStreamStream = FakeResponseStream<SubmitStreamResponse>;
+    type WatchStream = FakeResponseStream<WatchResponse>;
+    type BatchStream = FakeResponseStream<BatchResponse>;
 
     async fn batch(
         &self,
         request: Request<Streaming<BatchRequest>>,
     ) -> Result<Response<Self::BatchStream>, Status> {
         if self.0.lacks_batches.load(Ordering::SeqCst) {
-            self.0.batches.lock().expect("no panic").push(0);
+            self.0.batch_sizes.lock().expect("no panic").push(0);
             return Err(Status::unimplemented(""));
         }
         Ok(Response::new(batches::serve(self.0.clone(), request.into_inner())))
     }
 
     async fn submit(&self, request: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
-        let timeout = said(&request, "grpc-timeout");
+        let timeout = metadata_value(&request, "grpc-timeout");
         self.0.submit.call((request.into_inner(), timeout)).await
     }
 
@@ -252,7 +252,7 @@ impl commands_server::Commands for Services {
     }
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let metadata = ["grpc-timeout", "last-event-id"].map(|name| said(&request, name));
+        let metadata = ["grpc-timeout", "last-event-id"].map(|name| metadata_value(&request, name));
         self.0.watch.call((request.into_inner(), metadata)).await
     }
 }

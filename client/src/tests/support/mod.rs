@@ -5,7 +5,7 @@ mod batches;
 mod fake;
 mod node;
 
-pub(super) use fake::{Commands, Frames};
+pub(super) use fake::{FakeCommandStream, FakeResponseStream};
 pub(super) use node::FakeNode;
 
 use crate::{Client, ClientConfig};
@@ -19,7 +19,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 /// A timeout far longer than any operation takes. It only ensures that a broken test ends.
-pub(super) const GUARD: Duration = Duration::from_secs(60);
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) const GROUP: &str = "acme/counter";
 
@@ -27,23 +27,23 @@ pub(super) const GROUP: &str = "acme/counter";
 /// that they run fast.
 pub(super) fn config() -> ClientConfig {
     ClientConfig {
-        deadline: GUARD,
-        upload_deadline: GUARD,
-        connect_timeout: GUARD,
+        deadline: TEST_TIMEOUT,
+        upload_deadline: TEST_TIMEOUT,
+        connect_timeout: TEST_TIMEOUT,
         backoff_min: Duration::from_millis(1),
         backoff_max: Duration::from_millis(2),
         leader_wait_max: Duration::from_millis(2),
-        keep_alive_timeout: GUARD,
+        keep_alive_timeout: TEST_TIMEOUT,
         ..ClientConfig::default()
     }
 }
 
 /// Returns a configuration under which a call fails after a few attempts. No attempt times out: only the
 /// backoffs between them use up the time for retries.
-pub(super) fn short_of_time() -> ClientConfig {
+pub(super) fn few_attempts_config() -> ClientConfig {
     ClientConfig {
-        deadline: GUARD,
-        attempt_time_min: GUARD - Duration::from_millis(500),
+        deadline: TEST_TIMEOUT,
+        attempt_time_min: TEST_TIMEOUT - Duration::from_millis(500),
         backoff_min: Duration::from_millis(100),
         backoff_max: Duration::from_millis(100),
         leader_wait_max: Duration::from_millis(100),
@@ -62,27 +62,27 @@ pub(super) fn client_with<'a>(nodes: impl IntoIterator<Item = &'a FakeNode>, con
 
 /// Returns a client that is already connected to all nodes, so that connecting does not count towards a
 /// deadline.
-pub(super) async fn connected<'a>(nodes: impl IntoIterator<Item = &'a FakeNode> + Clone) -> Client {
+pub(super) async fn connected_client<'a>(nodes: impl IntoIterator<Item = &'a FakeNode> + Clone) -> Client {
     let client = client(nodes.clone());
     for node in nodes {
-        node.status.answers(|_| Ok(Default::default()));
+        node.status.respond_with(|_| Ok(Default::default()));
         client.node_status_at(&node.address).await.expect("connected");
     }
     client
 }
 
 /// Awaits `future`, and panics with `description` if it takes longer than `TEST_TIMEOUT`.
-pub(super) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(GUARD, future).await {
-        Ok(done) => done,
-        Err(_) => panic!("timed out waiting for: {what}"),
+pub(super) async fn wait_for<T>(description: &str, future: impl Future<Output = T>) -> T {
+    match tokio::time::timeout(TEST_TIMEOUT, future).await {
+        Ok(output) => output,
+        Err(_) => panic!("timed out waiting for: {description}"),
     }
 }
 
 /// Returns a gRPC status with the error details that a node attaches.
-pub(super) fn told(code: Code, reason: &str, metadata: &[(&str, &str)]) -> Status {
-    let text = |&(key, value): &(&str, &str)| (key.to_owned(), value.to_owned());
-    let mut metadata: HashMap<_, _> = metadata.iter().map(text).collect();
+pub(super) fn node_error(code: Code, reason: &str, metadata: &[(&str, &str)]) -> Status {
+    let to_owned_pair = |&(key, value): &(&str, &str)| (key.to_owned(), value.to_owned());
+    let mut metadata: HashMap<_, _> = metadata.iter().map(to_owned_pair).collect();
     metadata.insert(reason::metadata::CAUSE.to_owned(), "the cause".to_owned());
     metadata.insert(reason::metadata::CURE.to_owned(), "the cure".to_owned());
     let details = ErrorDetails::with_error_info(reason, reason::DOMAIN, metadata);
@@ -92,7 +92,7 @@ pub(super) fn told(code: Code, reason: &str, metadata: &[(&str, &str)]) -> Statu
 pub(super) fn not_leader(leader: Option<&str>) -> Status {
     let metadata: Vec<_> =
         leader.map(|address| (reason::metadata::LEADER_ADDRESS, address)).into_iter().collect();
-    told(Code::Unavailable, reason::NOT_LEADER, &metadata)
+    node_error(Code::Unavailable, reason::NOT_LEADER, &metadata)
 }
 
 /// Returns the response for an applied command. Tests use `index` to distinguish responses.
@@ -127,7 +127,7 @@ pub(super) fn failed_in_stream(
 }
 
 /// Returns a local address on which nothing listens for the rest of the test run.
-pub(super) async fn nobody() -> String {
+pub(super) async fn unreachable_address() -> String {
     let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let address = socket.local_addr().expect("an address").to_string();

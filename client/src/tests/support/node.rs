@@ -1,6 +1,6 @@
 //! Runs a fake node behind a TCP proxy that can cut or freeze its connections.
 
-use super::fake::{Fake, Services};
+use super::fake::{FakeHandlers, Services};
 use quorate_proto::v1::{
     commands_server::CommandsServer, groups_server::GroupsServer, nodes_server::NodesServer,
     plugins_server::PluginsServer,
@@ -17,7 +17,7 @@ use tonic::transport::Server;
 /// A scripted node, behind a proxy whose connections the test can cut or freeze.
 pub(in crate::tests) struct FakeNode {
     pub(in crate::tests) address: String,
-    fake: Arc<Fake>,
+    fake: Arc<FakeHandlers>,
     /// Incremented to close all current connections.
     cuts: watch::Sender<u64>,
     frozen: watch::Sender<bool>,
@@ -25,9 +25,9 @@ pub(in crate::tests) struct FakeNode {
 
 impl FakeNode {
     pub(in crate::tests) async fn start() -> Self {
-        let fake = Arc::new(Fake::default());
+        let fake = Arc::new(FakeHandlers::default());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let behind = listener.local_addr().expect("an address");
+        let server_address = listener.local_addr().expect("an address");
         let services = Services(fake.clone());
         tokio::spawn(
             Server::builder()
@@ -37,24 +37,24 @@ impl FakeNode {
                 .add_service(PluginsServer::new(services))
                 .serve_with_incoming(TcpListenerStream::new(listener)),
         );
-        let front = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = front.local_addr().expect("an address").to_string();
+        let proxy = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = proxy.local_addr().expect("an address").to_string();
         let cuts = watch::Sender::new(0);
-        let now = cuts.subscribe();
+        let cuts_rx = cuts.subscribe();
         let frozen = watch::Sender::new(false);
-        let freezing = frozen.subscribe();
+        let frozen_rx = frozen.subscribe();
         tokio::spawn(async move {
-            while let Ok((mut near, _)) = front.accept().await {
-                let mut cut = now.clone();
+            while let Ok((mut client_side, _)) = proxy.accept().await {
+                let mut cut = cuts_rx.clone();
                 cut.mark_unchanged();
-                let mut freezing = freezing.clone();
+                let mut frozen_rx = frozen_rx.clone();
                 tokio::spawn(async move {
-                    let Ok(mut far) = TcpStream::connect(behind).await else { return };
+                    let Ok(mut server_side) = TcpStream::connect(server_address).await else { return };
                     tokio::select! {
                         biased;
-                        () = async { drop(freezing.wait_for(|frozen| *frozen).await) } => std::future::pending().await,
+                        () = async { drop(frozen_rx.wait_for(|frozen| *frozen).await) } => std::future::pending().await,
                         _ = cut.changed() => {}
-                        _ = copy_bidirectional(&mut near, &mut far) => {}
+                        _ = copy_bidirectional(&mut client_side, &mut server_side) => {}
                     }
                 });
             }
@@ -68,15 +68,15 @@ impl FakeNode {
     }
 
     /// Closes all current connections. New connections still succeed.
-    pub(in crate::tests) fn cut(&self) {
+    pub(in crate::tests) fn cut_connections(&self) {
         self.cuts.send_modify(|cuts| *cuts += 1);
     }
 }
 
 impl Deref for FakeNode {
-    type Target = Fake;
+    type Target = FakeHandlers;
 
-    fn deref(&self) -> &Fake {
+    fn deref(&self) -> &FakeHandlers {
         &self.fake
     }
 }

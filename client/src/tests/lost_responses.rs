@@ -1,6 +1,6 @@
 //! Tests of which calls are retried after a lost response, and which report an unknown outcome.
 
-use super::support::{FakeNode, GROUP, applied, client, config, connected, soon, told};
+use super::support::{FakeNode, GROUP, applied, client, config, connected_client, wait_for, node_error};
 use crate::{Client, ClientError, Consistency, CreateGroupRequest, attempt_error::AttemptError, reason};
 use futures::FutureExt;
 use quorate_proto::v1::{Group, QueryResponse, SubmitResponse};
@@ -9,16 +9,16 @@ use tokio::sync::mpsc;
 use tonic::{Code, ConnectError, Status};
 
 /// Returns a handler that signals each call on `call_tx`, and never responds.
-fn hang<Asked: Send + 'static, Answer: Send + 'static>(
-    came: mpsc::UnboundedSender<()>,
-) -> Box<dyn FnMut(Asked) -> futures::future::BoxFuture<'static, Result<Answer, Status>> + Send> {
+fn hanging_handler<Req: Send + 'static, Resp: Send + 'static>(
+    call_tx: mpsc::UnboundedSender<()>,
+) -> Box<dyn FnMut(Req) -> futures::future::BoxFuture<'static, Result<Resp, Status>> + Send> {
     Box::new(move |_| {
-        let _ = came.send(());
+        let _ = call_tx.send(());
         std::future::pending().boxed()
     })
 }
 
-fn assert_unknown(error: &ClientError) {
+fn assert_outcome_unknown(error: &ClientError) {
     assert_eq!(error.reason, reason::OUTCOME_UNKNOWN, "{error:?}");
     assert!(error.outcome_unknown());
     assert_eq!(error.code, Code::Aborted, "the status code must not invite a retry");
@@ -26,53 +26,53 @@ fn assert_unknown(error: &ClientError) {
 }
 
 #[tokio::test]
-async fn a_command_whose_connection_breaks_is_not_submitted_again() {
+async fn command_is_not_retried_after_broken_connection() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    let (came, mut calls) = mpsc::unbounded_channel();
-    one.submit.set(hang(came));
-    two.submit.answers(|_| Ok(applied(1, "")));
+    let (call_tx, mut calls) = mpsc::unbounded_channel();
+    one.submit.set_handler(hanging_handler(call_tx));
+    two.submit.respond_with(|_| Ok(applied(1, "")));
     let cut = async {
         calls.recv().await.expect("open");
-        one.cut();
+        one.cut_connections();
     };
     let client = client([&one, &two]);
-    let (submitted, ()) = soon("an error", async { tokio::join!(client.submit(GROUP, "x"), cut) }).await;
-    assert_unknown(&submitted.expect_err("lost"));
-    assert_eq!((one.submit.calls(), two.submit.calls()), (1, 0));
+    let (submitted, ()) = wait_for("an error", async { tokio::join!(client.submit(GROUP, "x"), cut) }).await;
+    assert_outcome_unknown(&submitted.expect_err("lost"));
+    assert_eq!((one.submit.call_count(), two.submit.call_count()), (1, 0));
 }
 
 #[tokio::test]
-async fn a_query_whose_connection_breaks_is_asked_again() {
+async fn query_is_retried_after_broken_connection() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    let (came, mut calls) = mpsc::unbounded_channel();
-    one.query.set(hang(came));
+    let (call_tx, mut calls) = mpsc::unbounded_channel();
+    one.query.set_handler(hanging_handler(call_tx));
     let outcome = applied(1, "5").outcome;
-    two.query.answers(move |_| Ok(QueryResponse { applied: 9, range: None, outcome: outcome.clone() }));
+    two.query.respond_with(move |_| Ok(QueryResponse { applied: 9, range: None, outcome: outcome.clone() }));
     let cut = async {
         calls.recv().await.expect("open");
-        one.cut();
+        one.cut_connections();
     };
     let client = client([&one, &two]);
     let query = client.query(GROUP, "value", Consistency::Local);
-    let (queried, ()) = soon("an answer", async { tokio::join!(query, cut) }).await;
+    let (queried, ()) = wait_for("an answer", async { tokio::join!(query, cut) }).await;
     assert_eq!(queried.expect("answered").applied, 9);
-    assert_eq!((one.query.calls(), two.query.calls()), (1, 1));
+    assert_eq!((one.query.call_count(), two.query.call_count()), (1, 1));
 }
 
 #[tokio::test]
-async fn a_command_whose_outcome_the_node_does_not_know_is_not_submitted_again() {
+async fn command_is_not_retried_after_outcome_unknown() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     for node in [&one, &two] {
-        node.submit.answers(|_| Err(told(Code::Aborted, reason::OUTCOME_UNKNOWN, &[])));
+        node.submit.respond_with(|_| Err(node_error(Code::Aborted, reason::OUTCOME_UNKNOWN, &[])));
     }
     let error = client([&one, &two]).submit(GROUP, "x").await.expect_err("unknown");
-    assert_unknown(&error);
+    assert_outcome_unknown(&error);
     assert_eq!(error.cause, "the cause", "the node's cause is preserved");
-    assert_eq!(one.submit.calls() + two.submit.calls(), 1);
+    assert_eq!(one.submit.call_count() + two.submit.call_count(), 1);
 }
 
 #[tokio::test]
-async fn an_error_that_no_node_explained_leaves_the_outcome_unknown() {
+async fn status_without_reason_leaves_outcome_unknown() {
     for status in [
         Status::unavailable("a proxy says so"),
         Status::internal("?"),
@@ -81,67 +81,67 @@ async fn an_error_that_no_node_explained_leaves_the_outcome_unknown() {
     ] {
         let node = FakeNode::start().await;
         let code = status.code();
-        node.submit.answers(move |_| Err(Status::new(code, "?")));
-        assert_unknown(&client([&node]).submit(GROUP, "x").await.expect_err("lost"));
-        assert_eq!(node.submit.calls(), 1, "{code:?}");
+        node.submit.respond_with(move |_| Err(Status::new(code, "?")));
+        assert_outcome_unknown(&client([&node]).submit(GROUP, "x").await.expect_err("lost"));
+        assert_eq!(node.submit.call_count(), 1, "{code:?}");
     }
 }
 
 #[tokio::test]
-async fn an_answer_that_says_nothing_leaves_the_outcome_unknown() {
+async fn empty_response_leaves_outcome_unknown() {
     let node = FakeNode::start().await;
-    node.submit.answers(|_| Ok(SubmitResponse::default()));
-    assert_unknown(&client([&node]).submit(GROUP, "x").await.expect_err("lost"));
-    assert_eq!(node.submit.calls(), 1);
+    node.submit.respond_with(|_| Ok(SubmitResponse::default()));
+    assert_outcome_unknown(&client([&node]).submit(GROUP, "x").await.expect_err("lost"));
+    assert_eq!(node.submit.call_count(), 1);
 }
 
 #[tokio::test]
-async fn a_deadline_that_passes_leaves_the_outcome_of_a_command_unknown_and_ends_a_query() {
+async fn timeout_leaves_outcome_unknown_only_for_commands() {
     let node = FakeNode::start().await;
-    node.submit.hangs();
-    node.query.hangs();
-    let client = connected([&node]).await.with_deadline(Duration::from_millis(500));
-    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("no answer");
-    assert_unknown(&error);
-    let error = soon("the call fails", client.query(GROUP, "x", Consistency::Local)).await.expect_err("no answer");
+    node.submit.hang();
+    node.query.hang();
+    let client = connected_client([&node]).await.with_deadline(Duration::from_millis(500));
+    let error = wait_for("the call fails", client.submit(GROUP, "x")).await.expect_err("no answer");
+    assert_outcome_unknown(&error);
+    let error = wait_for("the call fails", client.query(GROUP, "x", Consistency::Local)).await.expect_err("no answer");
     assert!(!error.outcome_unknown(), "a query changes nothing: {error:?}");
-    assert!(node.submit.calls() <= 1 && node.query.calls() <= 1);
+    assert!(node.submit.call_count() <= 1 && node.query.call_count() <= 1);
 }
 
 #[tokio::test]
-async fn what_grpc_refuses_before_a_node_sees_it_was_not_done() {
+async fn grpc_level_refusal_has_known_outcome() {
     for code in [Code::Unimplemented, Code::Unauthenticated, Code::PermissionDenied] {
         let node = FakeNode::start().await;
         node.lacks_batches.store(true, Ordering::SeqCst);
-        node.submit.answers(move |_| Err(Status::new(code, "?")));
+        node.submit.respond_with(move |_| Err(Status::new(code, "?")));
         let error = client([&node]).submit(GROUP, "x").await.expect_err("refused");
         assert!(!error.outcome_unknown(), "{error:?}");
-        assert_eq!(node.submit.calls(), 1, "{code:?}");
+        assert_eq!(node.submit.call_count(), 1, "{code:?}");
     }
 }
 
 #[tokio::test]
-async fn a_group_whose_creation_is_lost_is_not_created_again() {
+async fn create_group_is_not_retried_after_lost_response() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    let (came, mut calls) = mpsc::unbounded_channel();
-    one.create.set(hang(came));
-    two.create.answers(|_| Ok(Default::default()));
+    let (call_tx, mut calls) = mpsc::unbounded_channel();
+    one.create.set_handler(hanging_handler(call_tx));
+    two.create.respond_with(|_| Ok(Default::default()));
     let cut = async {
         calls.recv().await.expect("open");
-        one.cut();
+        one.cut_connections();
     };
     let client = client([&one, &two]);
     let create = client.create_group(CreateGroupRequest { name: GROUP.to_owned(), ..Default::default() });
-    let (created, ()) = soon("an error", async { tokio::join!(create, cut) }).await;
-    assert_unknown(&created.expect_err("lost"));
-    assert_eq!(two.create.calls(), 0);
+    let (created, ()) = wait_for("an error", async { tokio::join!(create, cut) }).await;
+    assert_outcome_unknown(&created.expect_err("lost"));
+    assert_eq!(two.create.call_count(), 0);
 }
 
 #[tokio::test]
-async fn a_group_is_created_at_another_node_when_the_first_certainly_did_nothing() {
+async fn create_group_is_retried_after_definite_refusal() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
-    one.create.answers(|_| Err(told(Code::Unavailable, reason::NO_QUORUM, &[])));
-    two.create.answers(|request| {
+    one.create.respond_with(|_| Err(node_error(Code::Unavailable, reason::NO_QUORUM, &[])));
+    two.create.respond_with(|request| {
         let group = Group { name: request.name, id: 3, ..Group::default() };
         Ok(quorate_proto::v1::CreateGroupResponse { group: Some(group), warnings: Vec::new() })
     });
@@ -151,7 +151,7 @@ async fn a_group_is_created_at_another_node_when_the_first_certainly_did_nothing
 }
 
 #[tokio::test]
-async fn a_connection_that_did_not_come_about_is_told_from_one_that_broke() {
+async fn failed_connect_is_distinguished_from_broken_connection() {
     let refused = Box::new(ConnectError(Box::new(std::io::Error::other("connection refused"))));
     let unsent = AttemptError::from_status("a:1", &Status::from_error(refused));
     assert!(
@@ -164,7 +164,7 @@ async fn a_connection_that_did_not_come_about_is_told_from_one_that_broke() {
 }
 
 #[tokio::test]
-async fn a_reason_of_another_domain_is_none() {
+async fn reason_from_foreign_domain_is_ignored() {
     use tonic_types::{ErrorDetails, StatusExt};
     let details = ErrorDetails::with_error_info(
         reason::NOT_LEADER,
@@ -176,13 +176,13 @@ async fn a_reason_of_another_domain_is_none() {
 }
 
 #[tokio::test]
-async fn a_connection_that_was_cut_is_opened_again() {
+async fn client_reconnects_after_cut_connection() {
     let node = FakeNode::start().await;
-    node.status.answers(|_| Ok(Default::default()));
+    node.status.respond_with(|_| Ok(Default::default()));
     let client = Client::lazy([&node.address], config()).expect("an address");
     for calls in 1..4 {
-        soon("answered", client.node_status()).await.expect("answered");
-        assert_eq!(node.status.calls(), calls);
-        node.cut();
+        wait_for("answered", client.node_status()).await.expect("answered");
+        assert_eq!(node.status.call_count(), calls);
+        node.cut_connections();
     }
 }

@@ -2,6 +2,6 @@
 
 /// Awaits a future that most calls do not need, with its state on the heap. A future is as large as the
 /// largest future that it may await, and is copied on every move. Connecting alone takes several kilobytes.
-pub(crate) async fn seldom<F: Future>(begin: impl FnOnce() -> F) -> F::Output {
-    Box::pin(begin()).await
+pub(crate) async fn run_boxed<F: Future>(make_future: impl FnOnce() -> F) -> F::Output {
+    Box::pin(make_future()).await
 }
