@@ -15,7 +15,7 @@ const CLIENT_PACKAGE: &str = "quorate.v1";
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={ROOT}");
     let mut files = Vec::new();
-    find(Path::new(ROOT), &mut files)?;
+    find_proto_files(Path::new(ROOT), &mut files)?;
     files.sort();
     let descriptors = protox::compile(&files, [ROOT])?;
 
@@ -34,11 +34,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn find(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn find_proto_files(directory: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.is_dir() {
-            find(&path, files)?;
+            find_proto_files(&path, files)?;
         } else if path.extension().is_some_and(|extension| extension == "proto") {
             files.push(path);
         }

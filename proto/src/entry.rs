@@ -81,9 +81,9 @@ impl LogEntry {
     /// Returns the CRC-32C of the index, term and data, which accompanies the entry on disk and on the wire.
     #[must_use]
     pub fn checksum(&self) -> u32 {
-        let place =
+        let position_crc =
             crc32c::crc32c_append(crc32c::crc32c(&self.index.to_le_bytes()), &self.term.to_le_bytes());
-        crc32c::crc32c_append(place, &self.data)
+        crc32c::crc32c_append(position_crc, &self.data)
     }
 }
 

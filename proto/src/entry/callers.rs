@@ -15,7 +15,7 @@ pub(super) fn encode(commands: &[Command]) -> Option<wire::Callers> {
     let (mut distinct, mut numbers) = (Vec::new(), Vec::with_capacity(commands.len()));
     let mut known = BTreeMap::new();
     // The commands of a batch share one pointer, which is cheap to compare.
-    for run in commands.chunk_by(|one, next| one.caller() == next.caller()) {
+    for run in commands.chunk_by(|previous, next| previous.caller() == next.caller()) {
         let number = run.first().and_then(Command::caller).map_or(0, |caller| {
             *known.entry(caller).or_insert_with(|| {
                 let tenant = caller.tenant().map(Into::into);
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn callers_survive_both_encodings_and_are_stored_once() {
+    fn callers_round_trip_and_are_stored_once() {
         let writer = || from(Some("shop"), "write");
         let plain = vec![writer(), writer(), Command::new("y"), from(None, "admin"), writer()];
         let keyed = Command::keyed("z", "key".parse().unwrap()).with_caller(writer().caller().cloned());
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_without_callers_keeps_its_bytes() {
+    fn encoding_without_callers_is_unchanged() {
         assert_eq!(EntryBody::commands(5, [Command::new("x")]).encode(), &b"\x01\x01\x08\x05\x12\x01x"[..]);
     }
 
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn inconsistent_numbers_are_damage() {
+    fn inconsistent_caller_indexes_are_rejected() {
         for numbers in [vec![], vec![1, 1], vec![2], vec![u64::MAX]] {
             let callers = wire::Callers { distinct: vec![wire::Caller::default()], numbers };
             assert!(matches!(

@@ -246,7 +246,7 @@ pub(super) fn damaged(cause: &str) -> EntryError {
 impl From<&Command> for wire::SessionCommand {
     fn from(command: &Command) -> Self {
         use wire::session_command::What;
-        let what = match command {
+        let kind = match command {
             Command::Apply { bytes, ticket: None, .. } => What::Plain(bytes.clone()),
             Command::Apply { bytes, ticket: Some(Ticket { session, sequence, answered_below }), .. } => {
                 What::Once(wire::CommandOnce {
@@ -269,7 +269,7 @@ impl From<&Command> for wire::SessionCommand {
                 What::Close(wire::CloseSession { session: Some((*session).into()) })
             }
         };
-        Self { what: Some(what) }
+        Self { what: Some(kind) }
     }
 }
 

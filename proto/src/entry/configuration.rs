@@ -105,9 +105,9 @@ impl TryFrom<wire::Configuration> for Configuration {
         let read = |members: Vec<wire::Member>| -> Result<Vec<Member>, EntryError> {
             members.into_iter().map(Member::try_from).collect()
         };
-        let of_members = message.members.iter();
+        let wire_members = message.members.iter();
         let priorities =
-            of_members.filter_map(|member| Some((ReplicaId(member.replica), member.priority?))).collect();
+            wire_members.filter_map(|member| Some((ReplicaId(member.replica), member.priority?))).collect();
         let epoch = message.epoch;
         let reserved_priority =
             message.reserved_priority.map(|reserved| (NodeId(reserved.node), reserved.priority));

@@ -15,8 +15,8 @@ const KIND_TIMERS: u8 = 4;
 const KIND_WITHHELD: u8 = 5;
 const KIND_BACKGROUND_CHECKPOINT: u8 = 6;
 const KIND_TAKE_OVER: u8 = 7;
-const KIND_ATTEST: u8 = 8;
-const KIND_VERDICT: u8 = 9;
+const KIND_COMPUTE_DIGEST: u8 = 8;
+const KIND_VERIFY_DIGEST: u8 = 9;
 const KIND_ORDER: u8 = 10;
 const KIND_SESSION_COMMANDS: u8 = 11;
 /// The size of an entry's header: one byte for the format version, and one for the kind.
@@ -38,7 +38,7 @@ impl EntryBody {
             Self::Commands { time_ms, commands } if commands.iter().any(Command::has_session) => {
                 let (callers, routes) = (callers::encode(commands), routes::encode(commands));
                 let commands = commands.iter().map(Into::into).collect();
-                framed(
+                encode_with_header(
                     KIND_SESSION_COMMANDS,
                     &wire::SessionCommands { time_ms: *time_ms, commands, callers, routes },
                 )
@@ -46,28 +46,28 @@ impl EntryBody {
             Self::Commands { time_ms, commands } => {
                 let (callers, routes) = (callers::encode(commands), routes::encode(commands));
                 let commands = commands.iter().filter_map(Command::bytes).cloned().collect();
-                framed(KIND_COMMANDS, &wire::Commands { time_ms: *time_ms, commands, callers, routes })
+                encode_with_header(KIND_COMMANDS, &wire::Commands { time_ms: *time_ms, commands, callers, routes })
             }
-            Self::Checkpoint { time_ms } => framed(KIND_CHECKPOINT, &wire::Checkpoint { time_ms: *time_ms }),
+            Self::Checkpoint { time_ms } => encode_with_header(KIND_CHECKPOINT, &wire::Checkpoint { time_ms: *time_ms }),
             Self::BackgroundCheckpoint { time_ms } => {
-                framed(KIND_BACKGROUND_CHECKPOINT, &wire::BackgroundCheckpoint { time_ms: *time_ms })
+                encode_with_header(KIND_BACKGROUND_CHECKPOINT, &wire::BackgroundCheckpoint { time_ms: *time_ms })
             }
             Self::TakeOver { time_ms, checkpoint } => {
-                framed(KIND_TAKE_OVER, &wire::TakeOver { time_ms: *time_ms, checkpoint: *checkpoint })
+                encode_with_header(KIND_TAKE_OVER, &wire::TakeOver { time_ms: *time_ms, checkpoint: *checkpoint })
             }
-            Self::ComputeDigest { time_ms } => framed(KIND_ATTEST, &wire::Attest { time_ms: *time_ms }),
+            Self::ComputeDigest { time_ms } => encode_with_header(KIND_COMPUTE_DIGEST, &wire::Attest { time_ms: *time_ms }),
             Self::VerifyDigest { time_ms, index, digest, agreed } => {
                 let digest = Bytes::copy_from_slice(digest);
                 let (time_ms, index, agreed) = (*time_ms, *index, *agreed);
-                framed(KIND_VERDICT, &wire::Verdict { time_ms, index, digest, agreed })
+                encode_with_header(KIND_VERIFY_DIGEST, &wire::Verdict { time_ms, index, digest, agreed })
             }
-            Self::Timers { time_ms } => framed(KIND_TIMERS, &wire::Timers { time_ms: *time_ms }),
+            Self::Timers { time_ms } => encode_with_header(KIND_TIMERS, &wire::Timers { time_ms: *time_ms }),
             Self::Order { time_ms, order } => {
-                framed(KIND_ORDER, &wire::Order { time_ms: *time_ms, order: Some(order.into()) })
+                encode_with_header(KIND_ORDER, &wire::Order { time_ms: *time_ms, order: Some(order.into()) })
             }
-            Self::Withheld { kind } => framed(KIND_WITHHELD, &wire::Withheld { kind: u32::from(*kind) }),
+            Self::Withheld { kind } => encode_with_header(KIND_WITHHELD, &wire::Withheld { kind: u32::from(*kind) }),
             Self::Configuration(configuration) => {
-                framed(KIND_CONFIGURATION, &wire::Configuration::from(configuration))
+                encode_with_header(KIND_CONFIGURATION, &wire::Configuration::from(configuration))
             }
         }
     }
@@ -81,7 +81,7 @@ impl EntryBody {
         let message = data.slice(HEADER_BYTES..);
         match kind {
             KIND_COMMANDS => {
-                let wire::Commands { time_ms, commands, callers, routes } = read(message)?;
+                let wire::Commands { time_ms, commands, callers, routes } = decode_message(message)?;
                 if commands.is_empty() {
                     return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
@@ -92,7 +92,7 @@ impl EntryBody {
                 })
             }
             KIND_SESSION_COMMANDS => {
-                let wire::SessionCommands { time_ms, commands, callers, routes } = read(message)?;
+                let wire::SessionCommands { time_ms, commands, callers, routes } = decode_message(message)?;
                 if commands.is_empty() {
                     return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
@@ -103,43 +103,43 @@ impl EntryBody {
                 })
             }
             KIND_CHECKPOINT => {
-                let wire::Checkpoint { time_ms } = read(message)?;
+                let wire::Checkpoint { time_ms } = decode_message(message)?;
                 Ok(Self::Checkpoint { time_ms })
             }
             KIND_TIMERS => {
-                let wire::Timers { time_ms } = read(message)?;
+                let wire::Timers { time_ms } = decode_message(message)?;
                 Ok(Self::Timers { time_ms })
             }
             KIND_ORDER => {
-                let wire::Order { time_ms, order } = read(message)?;
+                let wire::Order { time_ms, order } = decode_message(message)?;
                 let unknown = || EntryError::Damaged { cause: "unknown control entry type".into() };
                 Ok(Self::Order { time_ms, order: order.ok_or_else(unknown)?.try_into()? })
             }
             KIND_BACKGROUND_CHECKPOINT => {
-                let wire::BackgroundCheckpoint { time_ms } = read(message)?;
+                let wire::BackgroundCheckpoint { time_ms } = decode_message(message)?;
                 Ok(Self::BackgroundCheckpoint { time_ms })
             }
             KIND_TAKE_OVER => {
-                let wire::TakeOver { time_ms, checkpoint } = read(message)?;
+                let wire::TakeOver { time_ms, checkpoint } = decode_message(message)?;
                 Ok(Self::TakeOver { time_ms, checkpoint })
             }
-            KIND_ATTEST => {
-                let wire::Attest { time_ms } = read(message)?;
+            KIND_COMPUTE_DIGEST => {
+                let wire::Attest { time_ms } = decode_message(message)?;
                 Ok(Self::ComputeDigest { time_ms })
             }
-            KIND_VERDICT => {
-                let wire::Verdict { time_ms, index, digest, agreed } = read(message)?;
+            KIND_VERIFY_DIGEST => {
+                let wire::Verdict { time_ms, index, digest, agreed } = decode_message(message)?;
                 let digest = digest.as_ref().try_into().map_err(|_| EntryError::Damaged {
                     cause: format!("the digest of a consistency check has {} bytes", digest.len()),
                 })?;
                 Ok(Self::VerifyDigest { time_ms, index, digest, agreed })
             }
             KIND_CONFIGURATION => {
-                let message = read::<wire::Configuration>(message)?;
+                let message = decode_message::<wire::Configuration>(message)?;
                 Ok(Self::Configuration(message.try_into()?))
             }
             KIND_WITHHELD => {
-                let wire::Withheld { kind } = read(message)?;
+                let wire::Withheld { kind } = decode_message(message)?;
                 let kind = u8::try_from(kind).map_err(|_| EntryError::Damaged {
                     cause: format!("invalid withheld entry kind {kind}"),
                 })?;
@@ -190,8 +190,8 @@ impl EntryBody {
             | KIND_TIMERS
             | KIND_BACKGROUND_CHECKPOINT
             | KIND_TAKE_OVER
-            | KIND_ATTEST
-            | KIND_VERDICT
+            | KIND_COMPUTE_DIGEST
+            | KIND_VERIFY_DIGEST
             | KIND_ORDER,
         )) = kind(data)
         else {
@@ -219,7 +219,7 @@ impl EntryBody {
     }
 }
 
-fn framed(kind: u8, message: &impl Message) -> Bytes {
+fn encode_with_header(kind: u8, message: &impl Message) -> Bytes {
     let mut bytes = BytesMut::with_capacity(HEADER_BYTES + message.encoded_len());
     bytes.put_u8(ENTRY_FORMAT);
     bytes.put_u8(kind);
@@ -236,6 +236,6 @@ fn kind(data: &Bytes) -> Result<Option<u8>, EntryError> {
     }
 }
 
-fn read<M: Message + Default>(bytes: Bytes) -> Result<M, EntryError> {
+fn decode_message<M: Message + Default>(bytes: Bytes) -> Result<M, EntryError> {
     M::decode(bytes).map_err(|error| EntryError::Damaged { cause: error.to_string() })
 }

@@ -128,7 +128,7 @@ mod tests {
     use crate::entry::EntryBody;
 
     #[test]
-    fn routes_survive_both_encodings_within_the_size_bound() {
+    fn routes_round_trip_within_size_bound() {
         let routed = |key: &str, before| {
             Command::new("x").with_route(Some(Route { key: key.to_owned().into(), before }))
         };
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn inconsistent_shapes_are_damage() {
+    fn inconsistent_routes_are_rejected() {
         for shapes in [vec![], vec![4, 0], vec![2], vec![6], vec![u64::MAX]] {
             let decoded = decode(
                 vec![Command::new("x")],

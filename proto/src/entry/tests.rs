@@ -7,7 +7,7 @@ fn member(replica: u64, role: MemberRole) -> Member {
     Member { replica: ReplicaId(replica), node: NodeId(replica + 100), role }
 }
 
-fn once(ticket: Ticket, bytes: impl Into<Bytes>) -> Command {
+fn ticketed(ticket: Ticket, bytes: impl Into<Bytes>) -> Command {
     Command::ticketed(bytes, Some(ticket))
 }
 
@@ -20,8 +20,8 @@ fn session_commands() -> Vec<Command> {
     let ticket = Ticket { session, sequence: u64::MAX, answered_below: u64::MAX };
     vec![
         Command::new("one"),
-        once(ticket, vec![7; 300]),
-        once(Ticket { session: SessionId { term: 1, number: 2 }, sequence: 1, answered_below: 0 }, ""),
+        ticketed(ticket, vec![7; 300]),
+        ticketed(Ticket { session: SessionId { term: 1, number: 2 }, sequence: 1, answered_below: 0 }, ""),
         Command::OpenSession { timeout_ms: 60_000, scope: u32::MAX },
         Command::KeepSession { session, answered_below: 9 },
         Command::CloseSession { session },
@@ -32,7 +32,7 @@ fn session_commands() -> Vec<Command> {
     ]
 }
 
-fn bodies() -> Vec<EntryBody> {
+fn sample_bodies() -> Vec<EntryBody> {
     let commands = vec![Bytes::from_static(b"one"), Bytes::new(), Bytes::from(vec![7; 300])];
     let members = vec![
         member(2, MemberRole::Learner),
@@ -81,8 +81,8 @@ fn bodies() -> Vec<EntryBody> {
 }
 
 #[test]
-fn every_body_reads_back_as_it_was_written() {
-    for body in bodies() {
+fn every_entry_body_round_trips() {
+    for body in sample_bodies() {
         let data = body.encode();
         assert_eq!(EntryBody::decode(&data), Ok(body.clone()));
         assert_eq!(EntryBody::is_configuration(&data), matches!(body, EntryBody::Configuration(_)));
@@ -94,10 +94,10 @@ fn every_body_reads_back_as_it_was_written() {
 }
 
 #[test]
-fn of_what_a_witness_is_given_only_members_can_be_read() {
-    for body in bodies() {
-        let given = EntryBody::withhold(&body.encode()).expect("the header is valid");
-        let decoded = EntryBody::decode(&given).expect("the witness's entry decodes");
+fn witness_receives_only_membership_content() {
+    for body in sample_bodies() {
+        let withheld = EntryBody::withhold(&body.encode()).expect("the header is valid");
+        let decoded = EntryBody::decode(&withheld).expect("the witness's entry decodes");
         match &body {
             EntryBody::Empty | EntryBody::Configuration(_) | EntryBody::Withheld { .. } => {
                 assert_eq!(decoded, body);
@@ -110,20 +110,20 @@ fn of_what_a_witness_is_given_only_members_can_be_read() {
             | EntryBody::VerifyDigest { .. }
             | EntryBody::Timers { .. }
             | EntryBody::Order { .. } => {
-                assert!(EntryBody::is_withheld(&given) && given.len() <= 4, "{body:?}: {given:?}");
+                assert!(EntryBody::is_withheld(&withheld) && withheld.len() <= 4, "{body:?}: {withheld:?}");
             }
         }
     }
 }
 
 #[test]
-fn the_bytes_of_an_entry_never_change() {
+fn entry_encoding_is_stable() {
     // Every later version must be able to read entries that are already on disk.
     let body = EntryBody::commands(300, [Command::new("ab")]);
     assert_eq!(body.encode().as_ref(), [1, 1, 8, 0xac, 2, 0x12, 2, b'a', b'b']);
     let session = SessionId { term: 2, number: 3 };
     let ticket = Ticket { session, sequence: 5, answered_below: 4 };
-    let body = EntryBody::commands(1, [once(ticket, "ab")]);
+    let body = EntryBody::commands(1, [ticketed(ticket, "ab")]);
     let ticket = [0x0a, 4, 8, 2, 16, 3, 16, 5, 24, 4, 0x22, 2, b'a', b'b'];
     assert_eq!(body.encode().as_ref(), [&[1, 11, 8, 1, 0x12, 16, 0x12, 14][..], &ticket].concat());
     let mixed = [
@@ -163,7 +163,7 @@ fn the_bytes_of_an_entry_never_change() {
 }
 
 #[test]
-fn commands_share_the_memory_of_the_entry() {
+fn decoding_does_not_copy_command_payloads() {
     let data = EntryBody::commands(1, [Command::new(vec![9; 64])]).encode();
     let Ok(EntryBody::Commands { commands, .. }) = EntryBody::decode(&data) else { panic!("commands") };
     let memory = data.as_ptr_range();
@@ -171,7 +171,7 @@ fn commands_share_the_memory_of_the_entry() {
 }
 
 #[test]
-fn what_another_build_wrote_is_told_from_what_is_damaged() {
+fn unknown_format_is_distinguished_from_corruption() {
     let decode = |bytes: &'static [u8]| EntryBody::decode(&Bytes::from_static(bytes));
     assert_eq!(decode(&[2, 1, 8, 1]), Err(EntryError::Format { format: 2 }));
     assert_eq!(decode(&[1, 99, 8, 1]), Err(EntryError::Kind { kind: 99 }));
@@ -186,17 +186,17 @@ fn what_another_build_wrote_is_told_from_what_is_damaged() {
 }
 
 #[test]
-fn no_bytes_make_reading_panic() {
-    for body in bodies() {
-        let whole = body.encode();
-        for length in 0..whole.len() {
-            let _ = EntryBody::decode(&whole.slice(..length));
-            let _ = EntryBody::peek_time_ms(&whole.slice(..length));
+fn decoding_corrupt_bytes_never_panics() {
+    for body in sample_bodies() {
+        let encoded = body.encode();
+        for length in 0..encoded.len() {
+            let _ = EntryBody::decode(&encoded.slice(..length));
+            let _ = EntryBody::peek_time_ms(&encoded.slice(..length));
         }
-        for place in 0..whole.len().min(40) {
+        for offset in 0..encoded.len().min(40) {
             for value in [0, 1, 0x7f, 0x80, 0xff] {
-                let mut bytes = whole.to_vec();
-                bytes[place] = value;
+                let mut bytes = encoded.to_vec();
+                bytes[offset] = value;
                 let _ = EntryBody::decode(&bytes.clone().into());
                 let _ = EntryBody::peek_time_ms(&bytes.into());
             }
@@ -205,14 +205,14 @@ fn no_bytes_make_reading_panic() {
 }
 
 #[test]
-fn an_entry_of_commands_is_never_larger_than_foretold() {
+fn encoded_size_stays_within_upper_bound() {
     for (count, size) in [(1, 0), (1, 1), (3, 127), (3, 128), (2, 1 << 20), (1_000, 5)] {
         let commands = vec![Command::new(vec![1; size]); count];
         let bytes = EntryBody::commands(u64::MAX, commands).encode().len();
         assert!(bytes <= EntryBody::commands_bytes_max(count, count * size), "{count} commands of {size} bytes encode to {bytes} bytes");
         let session = SessionId { term: u64::MAX, number: u64::MAX };
         let ticket = Ticket { session, sequence: u64::MAX, answered_below: u64::MAX };
-        let commands = vec![once(ticket, vec![1; size]); count];
+        let commands = vec![ticketed(ticket, vec![1; size]); count];
         let bytes = EntryBody::commands(u64::MAX, commands).encode().len();
         assert!(
             bytes <= EntryBody::session_commands_bytes_max(count, count * size),
@@ -226,7 +226,7 @@ fn an_entry_of_commands_is_never_larger_than_foretold() {
 }
 
 #[test]
-fn the_checksum_covers_place_and_data() {
+fn checksum_covers_index_term_and_data() {
     let entry = LogEntry { index: 7, term: 3, data: Bytes::from_static(b"data") };
     let others = [
         LogEntry { index: 8, ..entry.clone() },
@@ -239,7 +239,7 @@ fn the_checksum_covers_place_and_data() {
 }
 
 #[test]
-fn members_of_both_sides_of_a_joint_configuration_are_found() {
+fn joint_configuration_lookup_includes_outgoing_members() {
     let joint = Configuration {
         members: vec![member(1, MemberRole::Voter)],
         outgoing: vec![member(1, MemberRole::Voter), member(2, MemberRole::Voter)],
