@@ -22,12 +22,12 @@ pub struct BackupError {
     /// The suggested remedy.
     pub remedy: String,
     /// A hint on how the caller may be able to continue.
-    pub recovery: Option<Box<Recovery>>,
+    pub recovery_hint: Option<Box<RecoveryHint>>,
 }
 
 /// A way in which the caller may be able to continue after a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Recovery {
+pub enum RecoveryHint {
     /// This base is damaged, but an older base and the log may be intact.
     AvoidBase(HistoryId, BaseName),
     /// The archive is full, but pruning may free space.
@@ -42,7 +42,7 @@ impl BackupError {
             message: message.into(),
             cause: kind.cause.into(),
             remedy: kind.remedy.into(),
-            recovery: None,
+            recovery_hint: None,
         }
     }
 
@@ -77,20 +77,20 @@ impl BackupError {
 
     /// Attributes the error to a base, if it concerns a corrupt or missing object.
     pub(crate) fn in_base(self, history: &HistoryId, base: BaseName) -> Self {
-        let recovery = self.is_lost_object().then(|| Recovery::AvoidBase(history.clone(), base).into());
-        Self { recovery, ..self }
+        let recovery_hint = self.is_lost_object().then(|| RecoveryHint::AvoidBase(history.clone(), base).into());
+        Self { recovery_hint, ..self }
     }
 
     /// The base whose damage caused the error.
     pub(crate) fn damaged_base(&self) -> Option<(&HistoryId, BaseName)> {
-        match self.recovery.as_deref()? {
-            Recovery::AvoidBase(history, base) => Some((history, *base)),
-            Recovery::FreeSpace => None,
+        match self.recovery_hint.as_deref()? {
+            RecoveryHint::AvoidBase(history, base) => Some((history, *base)),
+            RecoveryHint::FreeSpace => None,
         }
     }
 
     pub(crate) fn is_archive_full(&self) -> bool {
-        self.recovery.as_deref() == Some(&Recovery::FreeSpace)
+        self.recovery_hint.as_deref() == Some(&RecoveryHint::FreeSpace)
     }
 }
 
@@ -101,7 +101,7 @@ impl From<ClientError> for BackupError {
             message: error.message,
             cause: error.cause,
             remedy: error.cure,
-            recovery: None,
+            recovery_hint: None,
         }
     }
 }

@@ -11,6 +11,6 @@ mod progress;
 pub mod replay;
 pub mod restore;
 
-pub use error::{BackupError, Recovery, Result};
+pub use error::{BackupError, RecoveryHint, Result};
 pub use progress::{Progress, ProgressSink, Task, Unit};
 pub use quorate_backup_plan as plan;

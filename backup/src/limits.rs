@@ -5,7 +5,7 @@ use quorate_proto::errors;
 use quorate_types::{GroupSettings, SettingsEdit};
 
 /// Applies a user's overrides. Fails with `INVALID_ARGUMENT` if the resulting limits are invalid.
-pub(crate) fn overridden(settings: &GroupSettings, overrides: &SettingsEdit) -> Result<GroupSettings> {
+pub(crate) fn apply_overrides(settings: &GroupSettings, overrides: &SettingsEdit) -> Result<GroupSettings> {
     let settings = overrides.applied_to(settings);
     settings
         .limits

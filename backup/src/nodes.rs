@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_single_node_is_reached_at_the_configured_address() {
+    fn configured_address_is_used_only_for_single_node_cluster() {
         let nodes = [1, 2].map(|id| Node { id, address: format!("node-{id}:7400"), ..Node::default() });
         let configured = ["localhost:17400".to_owned()];
         assert_eq!(address(&nodes[0], &nodes[..1], &configured), "localhost:17400");

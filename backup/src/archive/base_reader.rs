@@ -28,7 +28,7 @@ const HEADER_BYTES_MAX: u64 = 3 << 30;
 
 impl wire::Chunk {
     /// Whether `sizes`, a listing of the archive, contains this chunk with its full size.
-    pub(super) fn is_in(&self, sizes: &BTreeMap<Part, u64>) -> bool {
+    pub(super) fn is_listed_in(&self, sizes: &BTreeMap<Part, u64>) -> bool {
         sizes.get(&Part::Chunk(self.name())) == Some(&self.size_bytes.saturating_add(OVERHEAD_BYTES))
     }
 }
@@ -120,7 +120,7 @@ impl Archive {
             }
         }
         let sizes = self.list_parts(history, "chunks").await?;
-        Ok(base.header_chunks.iter().chain(base.state_chunks.iter()).all(|chunk| chunk.is_in(&sizes)))
+        Ok(base.header_chunks.iter().chain(base.state_chunks.iter()).all(|chunk| chunk.is_listed_in(&sizes)))
     }
 
     /// Reads a chunk and checks its size. The content is not hashed again, because the envelope already binds
@@ -138,8 +138,8 @@ impl Base {
     /// Reads the encoded snapshot header.
     pub async fn header(&self) -> Result<Bytes> {
         let (mut reader, mut header) = (self.reader(self.header_chunks.clone()), Vec::new());
-        while let Some(piece) = reader.next().await? {
-            header.extend_from_slice(&piece);
+        while let Some(bytes) = reader.next().await? {
+            header.extend_from_slice(&bytes);
         }
         Ok(header.into())
     }
@@ -156,7 +156,7 @@ impl Base {
             history: self.history.clone(),
             base: self.name,
             chunks,
-            position: 0,
+            next_chunk: 0,
             downloads: VecDeque::new(),
         }
     }
@@ -169,7 +169,7 @@ pub struct StateReader {
     base: BaseName,
     chunks: Arc<[wire::Chunk]>,
     /// The number of chunks that have been returned.
-    position: usize,
+    next_chunk: usize,
     downloads: VecDeque<AbortOnDropHandle<Result<Bytes>>>,
 }
 
@@ -178,7 +178,7 @@ impl StateReader {
     /// cancellation skips a chunk.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let mut downloads = std::mem::take(&mut self.downloads);
-        for chunk in self.chunks[self.position..].iter().take(PREFETCH_CHUNKS).skip(downloads.len()) {
+        for chunk in self.chunks[self.next_chunk..].iter().take(PREFETCH_CHUNKS).skip(downloads.len()) {
             let download = self
                 .archive
                 .clone()
@@ -186,9 +186,9 @@ impl StateReader {
             downloads.push_back(AbortOnDropHandle::new(tokio::spawn(download)));
         }
         let Some(download) = downloads.pop_front() else { return Ok(None) };
-        let piece = download.await?.map_err(|error| error.in_base(&self.history, self.base))?;
-        self.position += 1;
+        let bytes = download.await?.map_err(|error| error.in_base(&self.history, self.base))?;
+        self.next_chunk += 1;
         self.downloads = downloads;
-        Ok(Some(piece))
+        Ok(Some(bytes))
     }
 }

@@ -107,7 +107,7 @@ impl Archive {
             manifest => manifest?,
         };
         let sizes = self.list_parts(history, "chunks").await?;
-        let stored = manifest.chunks().filter(|chunk| chunk.is_in(&sizes));
+        let stored = manifest.chunks().filter(|chunk| chunk.is_listed_in(&sizes));
         Ok(stored.map(|chunk| (chunk.sha256.clone(), chunk.name())).collect())
     }
 }
@@ -160,7 +160,7 @@ impl BaseWriter {
         let Destination { archive, history, taken_ms, .. } = &*self.destination;
         // Pruning a full archive does not wait for running backups, so check that all chunks still exist.
         let stored = archive.list_parts(history, "chunks").await?;
-        if !header.iter().chain(&state).all(|chunk| chunk.is_in(&stored)) {
+        if !header.iter().chain(&state).all(|chunk| chunk.is_listed_in(&stored)) {
             return Err(incomplete("a chunk was deleted from the archive during the backup")
                 .with_cause("the archive was emptied, or pruned without a grace period"));
         }

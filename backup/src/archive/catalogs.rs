@@ -25,7 +25,7 @@ impl Archive {
             Scope::Cluster => (catalog.tenants.iter().map(|tenant| &tenant.name))
                 .chain(catalog.groups.iter().map(|group| &group.name))
                 .chain(catalog.plugins.iter().map(|plugin| &plugin.reference))
-                .filter_map(|name| owner(name).parse().ok().map(Scope::Tenant))
+                .filter_map(|name| tenant_prefix(name).parse().ok().map(Scope::Tenant))
                 .collect(),
         };
         let mut written = self.shared.catalogs.lock().await;
@@ -68,13 +68,13 @@ impl Archive {
         let at_ms = target.time_ms().unwrap_or(u64::MAX);
         let (before, after): (Vec<u64>, Vec<u64>) =
             inventory.catalogs[&(cluster, scope.clone())].iter().partition(|time| **time <= at_ms);
-        let earlier = self.first_intact(cluster, &scope, before.into_iter().rev(), progress).await?;
+        let earlier = self.read_first_intact(cluster, &scope, before.into_iter().rev(), progress).await?;
         // `Before` ignores the next snapshot, because a group created after the earlier snapshot may not have
         // had a backup yet.
         let needs_later = earlier.is_none() || !matches!(target, Target::Before(_));
         // Groups that were created between the two snapshots appear only in the later one.
         let after = after.into_iter().filter(|_| needs_later);
-        let Some(mut later) = self.first_intact(cluster, &scope, after, progress).await? else {
+        let Some(mut later) = self.read_first_intact(cluster, &scope, after, progress).await? else {
             return Ok(earlier.unwrap_or_default());
         };
         later.groups.retain(|group| group.created_ms <= at_ms);
@@ -86,7 +86,7 @@ impl Archive {
     }
 
     /// Reads the first of these snapshots that is not corrupt. Fails if all are.
-    async fn first_intact(
+    async fn read_first_intact(
         &self,
         cluster: ClusterId,
         scope: &Scope,
@@ -148,25 +148,25 @@ pub(super) fn cluster_of(catalog: &Catalog) -> Result<ClusterId> {
 }
 
 /// The tenant in a tenant name, group name or plugin reference.
-pub(super) fn owner(name: &str) -> &str {
+pub(super) fn tenant_prefix(name: &str) -> &str {
     name.split_once('/').map_or(name, |(tenant, _)| tenant)
 }
 
 /// Returns the name and ID of an active group, or `None` for a group in any other phase. For a range, returns
 /// those of its sharded group.
-pub(crate) fn whole_of(group: &Group) -> Option<(&str, u64)> {
+pub(crate) fn logical_identity(group: &Group) -> Option<(&str, u64)> {
     let name = group.name.split(':').next().filter(|_| group.phase() == GroupPhase::Unspecified)?;
-    Some((name, whole_id(group)))
+    Some((name, logical_id(group)))
 }
 
-fn whole_id(group: &Group) -> u64 {
+fn logical_id(group: &Group) -> u64 {
     group.range.map_or(group.id, |range| range.sharded)
 }
 
 /// Extracts the records of one tenant, without tokens, audit records or the snapshot time.
 fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
     let groups: Vec<_> =
-        catalog.groups.iter().filter(|group| owner(&group.name) == tenant).cloned().collect();
+        catalog.groups.iter().filter(|group| tenant_prefix(&group.name) == tenant).cloned().collect();
     Catalog {
         cluster: catalog.cluster.clone(),
         level: catalog.level,
@@ -175,7 +175,7 @@ fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
         plugins: catalog
             .plugins
             .iter()
-            .filter(|plugin| owner(&plugin.reference) == tenant)
+            .filter(|plugin| tenant_prefix(&plugin.reference) == tenant)
             .cloned()
             .collect(),
         paused_groups: groups
@@ -195,20 +195,20 @@ fn group_part(catalog: &Catalog, name: &GroupName) -> Catalog {
     let scope = Scope::Group(name.clone());
     let groups = catalog.groups.iter().filter(|group| {
         group.name.parse().is_ok_and(|name| scope.contains(&name))
-            && name.detached_id().is_none_or(|id| id.0 == whole_id(group))
+            && name.detached_id().is_none_or(|id| id.0 == logical_id(group))
     });
-    let groups: Vec<_> = groups.map(durable).collect();
+    let groups: Vec<_> = groups.map(without_volatile_fields).collect();
     let (cluster, versions) = (catalog.cluster.clone(), versions_of(catalog, &groups));
     Catalog { cluster, level: catalog.level, groups, versions, ..Catalog::default() }
 }
 
 fn versions_of(catalog: &Catalog, groups: &[Group]) -> Vec<GroupVersions> {
-    let ids: BTreeSet<_> = groups.iter().map(whole_id).collect();
+    let ids: BTreeSet<_> = groups.iter().map(logical_id).collect();
     catalog.versions.iter().filter(|versions| ids.contains(&versions.group)).cloned().collect()
 }
 
 /// Returns a group's record without its volatile fields: the leader and the alarms.
-pub(crate) fn durable(group: &Group) -> Group {
+pub(crate) fn without_volatile_fields(group: &Group) -> Group {
     Group { leader_node: 0, alarms: Vec::new(), node_alarms: Vec::new(), ..group.clone() }
 }
 
@@ -221,9 +221,9 @@ fn with_new_groups(mut catalog: Catalog, mut later: Catalog) -> Catalog {
         later.groups.iter().any(|group| group.plugin == plugin.reference)
             && catalog.plugins.iter().all(|known| known.reference != plugin.reference)
     });
-    let successors: BTreeMap<_, _> = later.groups.iter().filter_map(whole_of).collect();
+    let successors: BTreeMap<_, _> = later.groups.iter().filter_map(logical_identity).collect();
     catalog.groups.retain(|group| {
-        whole_of(group).is_none_or(|(name, id)| successors.get(name).is_none_or(|successor| *successor == id))
+        logical_identity(group).is_none_or(|(name, id)| successors.get(name).is_none_or(|successor| *successor == id))
     });
     catalog.paused_groups.extend(later.paused_groups.iter().filter(|id| !known.contains(id)));
     catalog.groups.extend(later.groups);

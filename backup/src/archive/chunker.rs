@@ -2,7 +2,7 @@
 //!
 //! Input is copied once, into a buffer. Chunks are slices of that buffer, and are hashed and encrypted in place.
 
-use super::{Archive, envelope::sha256, key::random, wire};
+use super::{Archive, envelope::sha256, key::random_bytes, wire};
 use crate::{
     Result,
     plan::{ChunkName, HistoryId, Part},
@@ -43,7 +43,7 @@ impl Destination {
         let (ChunkName { taken_ms, id }, uploaded) = match self.reusable.get(&sha256) {
             Some(name) => (*name, 0),
             None => {
-                let name = ChunkName { taken_ms: self.taken_ms, id: u64::from_le_bytes(random()?) };
+                let name = ChunkName { taken_ms: self.taken_ms, id: u64::from_le_bytes(random_bytes()?) };
                 (name, self.archive.put(&self.history.object(Part::Chunk(name)), content).await?)
             }
         };
@@ -55,13 +55,13 @@ impl Destination {
 pub(super) struct Chunker {
     destination: Arc<Destination>,
     buffer: BytesMut,
-    uploads: JoinSet<Result<Stored>>,
+    uploads: JoinSet<Result<StoredChunk>>,
     /// The chunks in stream order, with a placeholder for each upload in flight.
     chunks: Vec<wire::Chunk>,
     uploaded_bytes: u64,
 }
 
-struct Stored {
+struct StoredChunk {
     position: usize,
     chunk: wire::Chunk,
     uploaded_bytes: u64,
@@ -121,13 +121,13 @@ impl Chunker {
             self.uploads.spawn(async move {
                 let (chunk, uploaded_bytes) = destination.store(content).await?;
                 drop(permit);
-                Ok(Stored { position, chunk, uploaded_bytes })
+                Ok(StoredChunk { position, chunk, uploaded_bytes })
             });
         }
         Ok(())
     }
 
-    fn record(&mut self, stored: Stored) {
+    fn record(&mut self, stored: StoredChunk) {
         self.chunks[stored.position] = stored.chunk;
         self.uploaded_bytes += stored.uploaded_bytes;
     }

@@ -1,6 +1,6 @@
 //! Wraps every archive object in a header, and encrypts it or protects it with a checksum.
 
-use super::key::{Key, hex, random};
+use super::key::{Key, hex, random_bytes};
 use crate::{BackupError, Result, plan::ObjectName};
 use bytes::{Bytes, BytesMut};
 use quorate_proto::errors;
@@ -17,11 +17,11 @@ const CIPHER_AES_256_GCM: u8 = 1;
 
 // Every future format must keep the positions of the format number and the checksum. The checksum distinguishes a
 // damaged header from a newer format or another key.
-const FORMAT_AT: usize = 4;
-const CIPHER_AT: usize = 5;
-const KEY_ID: Range<usize> = 6..14;
-const SALT: Range<usize> = 14..44;
-const CHECKSUM_AT: usize = 44;
+const FORMAT_OFFSET: usize = 4;
+const CIPHER_OFFSET: usize = 5;
+const KEY_ID_RANGE: Range<usize> = 6..14;
+const SALT_RANGE: Range<usize> = 14..44;
+const CHECKSUM_OFFSET: usize = 44;
 const HEADER_BYTES: usize = 48;
 const TAG_BYTES: usize = 16;
 
@@ -32,16 +32,16 @@ pub(super) const OVERHEAD_BYTES: u64 = (HEADER_BYTES + TAG_BYTES) as u64;
 pub(super) fn seal(key: Option<&Key>, name: &ObjectName, mut content: BytesMut) -> Result<[Bytes; 3]> {
     let key = key.map(|key| key.for_tenant(name.tenant().as_ref())).transpose()?;
     let mut header = [0; HEADER_BYTES];
-    header[..FORMAT_AT].copy_from_slice(MAGIC);
-    header[FORMAT_AT] = FORMAT;
+    header[..FORMAT_OFFSET].copy_from_slice(MAGIC);
+    header[FORMAT_OFFSET] = FORMAT;
     if let Some(key) = &key {
-        header[CIPHER_AT] = CIPHER_AES_256_GCM;
-        header[KEY_ID].copy_from_slice(&key.id_bytes());
-        header[SALT].copy_from_slice(&random::<{ SALT.end - SALT.start }>()?);
+        header[CIPHER_OFFSET] = CIPHER_AES_256_GCM;
+        header[KEY_ID_RANGE].copy_from_slice(&key.id_bytes());
+        header[SALT_RANGE].copy_from_slice(&random_bytes::<{ SALT_RANGE.end - SALT_RANGE.start }>()?);
     }
     let checksum = header_checksum(&header);
-    header[CHECKSUM_AT..].copy_from_slice(&checksum);
-    let context = context(&header, name);
+    header[CHECKSUM_OFFSET..].copy_from_slice(&checksum);
+    let context = associated_data(&header, name);
     let tag = match &key {
         Some(key) => {
             let (cipher, nonce) = cipher(key, &header);
@@ -60,7 +60,7 @@ pub(super) fn open(key: Option<&Key>, name: &ObjectName, mut object: BytesMut) -
     let header = object.split_to(HEADER_BYTES);
     let key = key.map(|key| key.for_tenant(name.tenant().as_ref())).transpose()?;
     check_header(key.as_ref(), name, &header)?;
-    let context = context(&header, name);
+    let context = associated_data(&header, name);
     let is_intact = match &key {
         Some(key) => {
             let (cipher, nonce) = cipher(key, &header);
@@ -76,19 +76,19 @@ pub(super) fn open(key: Option<&Key>, name: &ObjectName, mut object: BytesMut) -
 }
 
 fn check_header(key: Option<&Key>, name: &ObjectName, header: &[u8]) -> Result<()> {
-    if !header.starts_with(MAGIC) || header[CHECKSUM_AT..] != header_checksum(header) {
+    if !header.starts_with(MAGIC) || header[CHECKSUM_OFFSET..] != header_checksum(header) {
         return Err(corrupt(name, "its header is damaged"));
     }
-    let (kind, problem) = match (header[FORMAT_AT], header[CIPHER_AT], key) {
+    let (kind, problem) = match (header[FORMAT_OFFSET], header[CIPHER_OFFSET], key) {
         (FORMAT, CIPHER_NONE, None) => return Ok(()),
-        (FORMAT, CIPHER_AES_256_GCM, Some(key)) if header[KEY_ID] == key.id_bytes() => return Ok(()),
+        (FORMAT, CIPHER_AES_256_GCM, Some(key)) if header[KEY_ID_RANGE] == key.id_bytes() => return Ok(()),
         // Anyone with write access could forge an unencrypted object.
         (FORMAT, CIPHER_NONE, Some(_)) => (errors::ARCHIVE_NOT_ENCRYPTED, "is not encrypted".to_owned()),
         (FORMAT, CIPHER_AES_256_GCM, key) => {
             let given = key.map_or_else(|| "no key".to_owned(), |key| format!("key {}", key.id()));
             (
                 errors::ARCHIVE_KEY_MISMATCH,
-                format!("is encrypted with key {}, but {given} was given", hex(&header[KEY_ID])),
+                format!("is encrypted with key {}, but {given} was given", hex(&header[KEY_ID_RANGE])),
             )
         }
         (FORMAT, cipher, _) => {
@@ -103,12 +103,12 @@ fn check_header(key: Option<&Key>, name: &ObjectName, header: &[u8]) -> Result<(
 }
 
 fn header_checksum(header: &[u8]) -> [u8; 4] {
-    crc32c::crc32c(&header[..CHECKSUM_AT]).to_le_bytes()
+    crc32c::crc32c(&header[..CHECKSUM_OFFSET]).to_le_bytes()
 }
 
 /// Builds the associated data, which binds the content to its header and name, so that one object cannot be
 /// substituted for another.
-fn context(header: &[u8], name: &ObjectName) -> Vec<u8> {
+fn associated_data(header: &[u8], name: &ObjectName) -> Vec<u8> {
     [header, name.to_string().as_bytes()].concat()
 }
 
@@ -116,7 +116,7 @@ fn context(header: &[u8], name: &ObjectName) -> Vec<u8> {
 /// and the number of objects is unlimited.
 fn cipher(key: &Key, header: &[u8]) -> (LessSafeKey, Nonce) {
     let key =
-        UnboundKey::new(&AES_256_GCM, &key.derive(b"object:", &header[SALT])).expect("the key has 256 bits");
+        UnboundKey::new(&AES_256_GCM, &key.derive(b"object:", &header[SALT_RANGE])).expect("the key has 256 bits");
     (LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12]))
 }
 
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flip_truncation_and_rename_is_reported_as_corruption() {
+    fn bit_flips_truncations_and_renames_are_reported_as_corruption() {
         for key in [None, Some(&Key::generate().unwrap())] {
             let object = sealed(key);
             assert_eq!(open(key, &name(1), object.clone()).unwrap(), "content");

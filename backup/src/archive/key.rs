@@ -26,7 +26,7 @@ impl Key {
     /// # Errors
     /// Fails if the operating system provides no randomness.
     pub fn generate() -> Result<Self> {
-        Ok(Self { secret: random()?, tenant: None })
+        Ok(Self { secret: random_bytes()?, tenant: None })
     }
 
     /// Reads a key file.
@@ -121,10 +121,10 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(super) fn random<const N: usize>() -> Result<[u8; N]> {
+pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N]> {
     let mut bytes = [0; N];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled
+    let result = SystemRandom::new().fill(&mut bytes);
+    result
         .map_err(|_| BackupError::new(errors::INTERNAL, "the operating system provides no random numbers"))?;
     Ok(bytes)
 }

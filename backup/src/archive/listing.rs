@@ -2,7 +2,7 @@
 
 use super::{
     Archive,
-    objects::{is_damage, optional, store_error},
+    objects::{is_damage, none_if_missing, store_error},
 };
 use crate::{
     BackupError, Result,
@@ -135,10 +135,10 @@ impl Archive {
         let history = &self.expand(history).await?;
         let mut log = self.read_log(history, history.index_before(range, time_ms) + 1, range.last)?;
         while let Some(batch) = log.next().await? {
-            if let Some(later) =
+            if let Some(later_entry) =
                 batch.entries.iter().find(|entry| EntryBody::peek_time_ms(&entry.data) > Some(time_ms))
             {
-                return Ok(later.index - 1);
+                return Ok(later_entry.index - 1);
             }
         }
         Ok(range.last)
@@ -167,7 +167,7 @@ impl Archive {
     /// object does not prevent a restore.
     async fn check_formats(&self, cluster: ClusterId, scopes: &[Scope]) -> Result<()> {
         for scope in scopes {
-            match optional(self.get(&ObjectName::Format(cluster, scope.clone())).await) {
+            match none_if_missing(self.get(&ObjectName::Format(cluster, scope.clone())).await) {
                 Err(error) if error.is(errors::ARCHIVE_CORRUPT) => tracing::warn!("{error}"),
                 result => _ = result?,
             }
@@ -185,10 +185,10 @@ impl Archive {
         inventory: &mut Inventory,
     ) -> Result<()> {
         let mut prefixes = vec![scope.prefix(cluster)];
-        for outer in iter::successors(scope.parent(), Scope::parent).filter(|outer| limit.includes(outer)) {
-            prefixes.push(format!("{}/runs", outer.prefix(cluster)));
-            if outer != Scope::Cluster {
-                prefixes.push(format!("{}/catalog", outer.prefix(cluster)));
+        for enclosing in iter::successors(scope.parent(), Scope::parent).filter(|enclosing| limit.includes(enclosing)) {
+            prefixes.push(format!("{}/runs", enclosing.prefix(cluster)));
+            if enclosing != Scope::Cluster {
+                prefixes.push(format!("{}/catalog", enclosing.prefix(cluster)));
             }
         }
         for prefix in prefixes {

@@ -6,7 +6,7 @@
 #[cfg(test)]
 mod tests;
 
-use super::{credentials_file::Settings, objects::causes, secret_file};
+use super::{credentials_file::Settings, objects::error_chain, secret_file};
 use crate::{BackupError, Result};
 use object_store::{
     ClientOptions, ObjectStore, RetryConfig,
@@ -80,9 +80,9 @@ pub(super) type Variables = BTreeMap<String, String>;
 pub(super) fn cloud_variables() -> Variables {
     let variables = env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let is_of_cloud =
+    let is_cloud_variable =
         |name: &str| ["AWS_", "AZURE_", "GOOGLE_"].iter().any(|prefix| name.starts_with(prefix));
-    variables.filter(|(name, value)| is_of_cloud(name) && !value.is_empty()).collect()
+    variables.filter(|(name, value)| is_cloud_variable(name) && !value.is_empty()).collect()
 }
 
 /// A validated archive location.
@@ -146,7 +146,7 @@ impl Location {
         let credentials =
             credentials.ok_or_else(|| bad_credentials("an object store needs --credentials"))?.clone();
         let file = match &credentials {
-            Credentials::File { path, .. } => Some(secret_file::read(path).map_err(bad_file)?),
+            Credentials::File { path, .. } => Some(secret_file::read(path).map_err(bad_credentials_file)?),
             Credentials::Instance => None,
         };
         let (name, sends_checksums) = (name.to_owned(), cloud == Cloud::S3);
@@ -169,29 +169,29 @@ impl Bucket {
         let (retry, prefix) =
             (RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() }, self.prefix.clone());
         match self.builder()? {
-            Builder::S3(builder) => prefixed(builder.with_retry(retry).build(), prefix),
-            Builder::Google(builder) => prefixed(builder.with_retry(retry).build(), prefix),
-            Builder::Azure(builder) => prefixed(builder.with_retry(retry).build(), prefix),
+            Builder::S3(builder) => with_prefix(builder.with_retry(retry).build(), prefix),
+            Builder::Google(builder) => with_prefix(builder.with_retry(retry).build(), prefix),
+            Builder::Azure(builder) => with_prefix(builder.with_retry(retry).build(), prefix),
         }
     }
 
     /// Reads the credentials file again. Returns `None` if the file is unchanged, or is a pipe that can be
     /// read only once.
-    pub(super) fn rotated(&self) -> Result<Option<Self>> {
+    pub(super) fn reload_credentials(&self) -> Result<Option<Self>> {
         let Credentials::File { path, .. } = &self.credentials else { return Ok(None) };
         if !path.is_file() {
             return Ok(None);
         }
-        let file = Some(secret_file::read(path).map_err(bad_file)?);
+        let file = Some(secret_file::read(path).map_err(bad_credentials_file)?);
         if file == self.file {
             return Ok(None);
         }
-        let rotated = Self { file, ..self.clone() };
+        let reloaded = Self { file, ..self.clone() };
         // A half-written file that lacks its endpoint must not send the backup to another store.
-        if rotated.builder()?.destination() != self.builder()?.destination() {
-            return Err(bad_file("it now names another endpoint, region or account, which needs a restart"));
+        if reloaded.builder()?.destination() != self.builder()?.destination() {
+            return Err(bad_credentials_file("it now names another endpoint, region or account, which needs a restart"));
         }
-        Ok(Some(rotated))
+        Ok(Some(reloaded))
     }
 
     /// Returns a copy of this bucket with upload checksums disabled, or `None` if they are already disabled.
@@ -203,15 +203,15 @@ impl Bucket {
         let has_profiles =
             self.cloud == Cloud::S3 && self.file.as_deref().is_some_and(Settings::is_aws_format);
         if self.profile().is_some() && !has_profiles {
-            return Err(bad_file("it has no profiles, but --credentials-profile was given"));
+            return Err(bad_credentials_file("it has no profiles, but --credentials-profile was given"));
         }
         let built = match self.cloud {
-            Cloud::S3 => self.s3().map(|builder| Builder::S3(builder.into())),
-            Cloud::Google => Ok(Builder::Google(self.google().into())),
-            Cloud::Azure => self.azure().map(|builder| Builder::Azure(builder.into())),
+            Cloud::S3 => self.s3_builder().map(|builder| Builder::S3(builder.into())),
+            Cloud::Google => Ok(Builder::Google(self.google_builder().into())),
+            Cloud::Azure => self.azure_builder().map(|builder| Builder::Azure(builder.into())),
         };
         built.map_err(|problem| match self.file {
-            Some(_) => bad_file(problem),
+            Some(_) => bad_credentials_file(problem),
             None => bad_credentials(format!("cannot use instance credentials: {problem}"))
                 .with_remedy("correct the environment variables that the archive reference lists"),
         })
@@ -237,7 +237,7 @@ impl Bucket {
         }
     }
 
-    fn s3(&self) -> Result<AmazonS3Builder, String> {
+    fn s3_builder(&self) -> Result<AmazonS3Builder, String> {
         let mut builder = AmazonS3Builder::new().with_bucket_name(&self.name);
         let environment =
             || Settings::from_variables(self.variables.iter().map(|(name, value)| (&**name, &**value)));
@@ -292,7 +292,7 @@ impl Bucket {
         Ok(builder.with_virtual_hosted_style_request(is_virtual).with_client_options(options))
     }
 
-    fn google(&self) -> GoogleCloudStorageBuilder {
+    fn google_builder(&self) -> GoogleCloudStorageBuilder {
         let builder = GoogleCloudStorageBuilder::new()
             .with_bucket_name(&self.name)
             .with_client_options(client_options());
@@ -303,7 +303,7 @@ impl Bucket {
         }
     }
 
-    fn azure(&self) -> Result<MicrosoftAzureBuilder, String> {
+    fn azure_builder(&self) -> Result<MicrosoftAzureBuilder, String> {
         let mut builder = MicrosoftAzureBuilder::new().with_container_name(&self.name);
         let Some(text) = &self.file else {
             let account = self.variable("AZURE_STORAGE_ACCOUNT").filter(|account| is_identifier(account));
@@ -358,7 +358,7 @@ impl Builder {
     }
 }
 
-pub(super) fn directory(path: &std::path::Path, create: bool) -> Result<Arc<dyn ObjectStore>> {
+pub(super) fn open_directory(path: &std::path::Path, create: bool) -> Result<Arc<dyn ObjectStore>> {
     let failed = |error: &dyn Display| {
         BackupError::new(
             errors::ARCHIVE_UNAVAILABLE,
@@ -373,10 +373,10 @@ pub(super) fn directory(path: &std::path::Path, create: bool) -> Result<Arc<dyn 
     Ok(Arc::new(LocalFileSystem::new_with_prefix(path).map_err(|error| failed(&error))?.with_fsync(true)))
 }
 
-fn prefixed(store: object_store::Result<impl ObjectStore>, prefix: Path) -> Result<Arc<dyn ObjectStore>> {
+fn with_prefix(store: object_store::Result<impl ObjectStore>, prefix: Path) -> Result<Arc<dyn ObjectStore>> {
     // The library's message may quote the credentials.
     let store = store.map_err(|error| {
-        if causes(&error).any(<dyn Error>::is::<reqwest::Error>) {
+        if error_chain(&error).any(<dyn Error>::is::<reqwest::Error>) {
             BackupError::new(errors::ARCHIVE_UNAVAILABLE, "cannot set up TLS for the object store")
                 .with_cause("the system has no CA certificates")
                 .with_remedy(
@@ -408,7 +408,7 @@ fn bad_credentials(message: impl Into<String>) -> BackupError {
     BackupError::new(errors::ARCHIVE_CREDENTIALS_INVALID, message)
 }
 
-fn bad_file(problem: impl Display) -> BackupError {
+fn bad_credentials_file(problem: impl Display) -> BackupError {
     bad_credentials(format!("cannot use the credentials file: {problem}"))
         .with_remedy("correct the file; `quorate backup --help` shows its format")
 }

@@ -35,12 +35,12 @@ mod wire {
 
 pub use base_reader::{Base, StateReader};
 pub use base_writer::{BaseSummary, BaseWriter, history_of};
-pub(crate) use catalogs::{durable, whole_of};
+pub(crate) use catalogs::{without_volatile_fields, logical_identity};
 pub use key::Key;
 pub use listing::RestorePoint;
 pub use location::Credentials;
 pub use logs::{LOG_OBJECT_BYTES_TARGET, LogBatch, LogReader};
-pub use prune::{Pruned, Retention};
+pub use prune::{PruneResult, Retention};
 pub use runs::RunRecord;
 pub use verify::Verification;
 
@@ -71,11 +71,11 @@ pub struct ArchiveOptions {
 /// An open archive. Clones share its connections and its memory budget.
 #[derive(Clone)]
 pub struct Archive {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     cluster: Option<ClusterId>,
 }
 
-struct Shared {
+struct SharedState {
     store: Store,
     key: Option<Key>,
     /// Limits the buffers that all base writers together are uploading.
@@ -99,18 +99,18 @@ impl Archive {
     /// Opens the archive at the root of `store`, which must have atomic writes and strongly consistent listings.
     #[must_use]
     pub fn with_store(store: Arc<dyn ObjectStore>, key: Option<Key>) -> Self {
-        Self::new(Store::fixed(store), key)
+        Self::new(Store::with_client(store), key)
     }
 
     fn new(store: Store, key: Option<Key>) -> Self {
         let buffers = Arc::new(Semaphore::new(chunker::BUFFERS_IN_FLIGHT_MAX));
-        let shared = Shared { store, key, buffers, prepared: Mutex::default(), catalogs: Mutex::default() };
+        let shared = SharedState { store, key, buffers, prepared: Mutex::default(), catalogs: Mutex::default() };
         Self { shared: Arc::new(shared), cluster: None }
     }
 
     /// Returns a handle that lists and resolves only the backups of one cluster.
     #[must_use]
-    pub fn of_cluster(&self, cluster: ClusterId) -> Self {
+    pub fn for_cluster(&self, cluster: ClusterId) -> Self {
         Self { shared: self.shared.clone(), cluster: Some(cluster) }
     }
 

@@ -5,7 +5,7 @@ use super::{
     envelope::{self, OVERHEAD_BYTES, corrupt},
 };
 use crate::{
-    BackupError, Recovery, Result,
+    BackupError, RecoveryHint, Result,
     plan::{ObjectName, Part, Scope},
 };
 use bytes::{Bytes, BytesMut};
@@ -32,7 +32,7 @@ impl Archive {
             if prepared.contains(&(cluster, scope.clone())) {
                 continue;
             }
-            match optional(self.get(&ObjectName::Format(cluster, scope.clone())).await)? {
+            match none_if_missing(self.get(&ObjectName::Format(cluster, scope.clone())).await)? {
                 Some(_) => _ = prepared.insert((cluster, scope)),
                 None => absent.push(scope),
             }
@@ -56,7 +56,7 @@ impl Archive {
 
     /// Clears the cache of written format objects and catalog snapshots, so that any that were lost are
     /// written again.
-    pub(crate) async fn forget_written(&self) {
+    pub(crate) async fn clear_write_cache(&self) {
         self.shared.prepared.lock().await.clear();
         self.shared.catalogs.lock().await.clear();
     }
@@ -84,8 +84,8 @@ impl Archive {
             let message = format!("object {name} would exceed the limit of {} bytes", bytes_max(name));
             return Err(BackupError::new(errors::BACKUP_INCOMPLETE, message));
         }
-        let (key, owned) = (self.shared.key.clone(), name.clone());
-        let parts = spawn_blocking(move || envelope::seal(key.as_ref(), &owned, content)).await??;
+        let (key, owned_name) = (self.shared.key.clone(), name.clone());
+        let parts = spawn_blocking(move || envelope::seal(key.as_ref(), &owned_name, content)).await??;
         let written = self.shared.store.put(&path(name), parts.into_iter().collect()).await;
         written.map_err(|error| store_error("write", name, &error))?;
         Ok(size)
@@ -97,15 +97,15 @@ impl Archive {
 
     /// Reads and checks an object, and returns its content.
     pub(super) async fn get(&self, name: &ObjectName) -> Result<Bytes> {
-        let failed = |error| match error {
-            StoreError::NotFound { .. } => missing(name),
+        let map_error = |error| match error {
+            StoreError::NotFound { .. } => missing_object(name),
             error => store_error("read", name, &error),
         };
-        let response = self.shared.store.current().await.get(&path(name)).await.map_err(failed)?;
+        let response = self.shared.store.current().await.get(&path(name)).await.map_err(map_error)?;
         if response.meta.size > bytes_max(name) {
             return Err(corrupt(name, format!("it exceeds the limit of {} bytes", bytes_max(name))));
         }
-        let object = response.bytes().await.map_err(failed)?;
+        let object = response.bytes().await.map_err(map_error)?;
         let (key, name) = (self.shared.key.clone(), name.clone());
         spawn_blocking(move || envelope::open(key.as_ref(), &name, object.into())).await?
     }
@@ -162,7 +162,7 @@ fn bytes_max(name: &ObjectName) -> u64 {
         }
 }
 
-fn missing(name: &ObjectName) -> BackupError {
+fn missing_object(name: &ObjectName) -> BackupError {
     BackupError::new(errors::ARCHIVE_OBJECT_MISSING, format!("object {name} is missing"))
 }
 
@@ -174,7 +174,7 @@ pub(super) fn is_damage(error: &BackupError) -> bool {
 }
 
 /// Turns a missing object into `None`.
-pub(super) fn optional<T>(result: Result<T>) -> Result<Option<T>> {
+pub(super) fn none_if_missing<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.is(errors::ARCHIVE_OBJECT_MISSING) => Ok(None),
         result => result.map(Some),
@@ -192,7 +192,7 @@ pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
 }
 
 pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreError) -> BackupError {
-    let text = causes(error).last().map(ToString::to_string).unwrap_or_default();
+    let text = error_chain(error).last().map(ToString::to_string).unwrap_or_default();
     // A response body can echo the request, including its session token, so only the error code is kept.
     let summary = text.split(['<', '{', '\n']).next().unwrap_or_default();
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
@@ -200,7 +200,7 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
     // The library does not classify the failures of listings.
     let is_denied = matches!(error, StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. })
         || ["401 Unauthorized", "403 Forbidden"].iter().any(|status| summary.contains(status));
-    let is_full = causes(error)
+    let is_full = error_chain(error)
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
         .any(|cause| matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
         || summary.contains("507 Insufficient Storage")
@@ -208,7 +208,7 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
     let message = format!("cannot {action} {subject}: {}", detail.trim_end_matches([':', ' ']));
     let unavailable = BackupError::new(errors::ARCHIVE_UNAVAILABLE, &message);
     if is_full {
-        BackupError { recovery: Some(Recovery::FreeSpace.into()), ..unavailable }
+        BackupError { recovery_hint: Some(RecoveryHint::FreeSpace.into()), ..unavailable }
             .with_cause("the archive's volume or bucket is full")
             .with_remedy(
                 "enlarge it, or free space with `quorate backup prune --immediate` and a shorter --keep",
@@ -229,6 +229,6 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
 }
 
 /// The error and its sources, outermost first.
-pub(super) fn causes(error: &StoreError) -> impl Iterator<Item = &(dyn Error + 'static)> {
+pub(super) fn error_chain(error: &StoreError) -> impl Iterator<Item = &(dyn Error + 'static)> {
     iter::successors(Some(error as &(dyn Error + 'static)), |&error| error.source())
 }

@@ -8,8 +8,8 @@
 use super::{
     Archive,
     catalogs::cluster_of,
-    key::random,
-    objects::{is_damage, optional},
+    key::random_bytes,
+    objects::{is_damage, none_if_missing},
     wire,
 };
 use crate::{
@@ -26,7 +26,7 @@ const DELETE_BATCH_OBJECTS: usize = 10_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Retention {
     /// The period that must stay restorable.
-    pub keep_ms: u64,
+    pub retention_ms: u64,
     /// Whether `retention_ms` overrides the period that a backup service recorded for the same scope.
     pub overrides_service: bool,
     /// Whether to delete unreferenced chunks without a grace period. That needs no free space, but makes
@@ -36,7 +36,7 @@ pub struct Retention {
 
 /// The result of pruning.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pruned {
+pub struct PruneResult {
     /// The number of deleted objects.
     pub objects: u64,
     /// Explanations of why objects older than the requested period were kept.
@@ -54,19 +54,19 @@ impl Archive {
         scope: &Scope,
         retention: Retention,
         catalog: &ExportCatalogResponse,
-    ) -> Result<Pruned> {
+    ) -> Result<PruneResult> {
         let (cluster, now_ms) = (cluster_of(catalog)?, catalog.time_ms);
         self.prepare(cluster, scope).await?;
         let mut inventory = Inventory::default();
         self.list_scope(cluster, scope, &Scope::Cluster, &mut inventory).await?;
-        inventory.runs.retain(|(_, of, _)| !retention.overrides_service || of != scope);
-        let keep_ms = retention.keep_ms;
-        let longer = inventory.runs.iter().filter(|(.., keep)| keep.is_none_or(|keep| keep > keep_ms));
+        inventory.runs.retain(|(_, other_scope, _)| !retention.overrides_service || other_scope != scope);
+        let retention_ms = retention.retention_ms;
+        let longer = inventory.runs.iter().filter(|(.., period_ms)| period_ms.is_none_or(|period_ms| period_ms > retention_ms));
         let mut warnings: Vec<_> = longer
-            .map(|(_, of, keep)| {
-                let record = ObjectName::Run(cluster, of.clone(), *keep);
+            .map(|(_, other_scope, period_ms)| {
+                let record = ObjectName::Run(cluster, other_scope.clone(), *period_ms);
                 format!(
-                    "the backup service for {of} keeps a longer period; if it was shut down, delete {record}"
+                    "the backup service for {other_scope} keeps a longer period; if it was shut down, delete {record}"
                 )
             })
             .collect();
@@ -74,11 +74,11 @@ impl Archive {
         let is_partial = *scope == Scope::Cluster && !catalog.is_whole_cluster;
         let mut objects = 0;
         // The listing for `tenant/name~ID` includes all groups with that name, so filter by ID.
-        let only = if let Scope::Group(name) = scope { name.detached_id() } else { None };
+        let selected_group = if let Scope::Group(name) = scope { name.detached_id() } else { None };
         for (id, history) in
-            inventory.histories.iter().filter(|(id, _)| only.is_none_or(|only| id.whole() == only))
+            inventory.histories.iter().filter(|(id, _)| selected_group.is_none_or(|selected_group| id.whole() == selected_group))
         {
-            let cutoff_ms = inventory.cutoff_ms(cluster, &Scope::Group(id.name.clone()), keep_ms, now_ms);
+            let cutoff_ms = inventory.cutoff_ms(cluster, &Scope::Group(id.name.clone()), retention_ms, now_ms);
             let pruned = async {
                 let exists = is_partial
                     || existing.contains(&id.group.0)
@@ -93,21 +93,21 @@ impl Archive {
             }
         }
         let mut expired = Vec::new();
-        for ((_, of), times) in
-            inventory.catalogs.iter().filter(|((_, of), _)| only.is_none() && scope.includes(of))
+        for ((_, other_scope), times) in
+            inventory.catalogs.iter().filter(|((_, other_scope), _)| selected_group.is_none() && scope.includes(other_scope))
         {
-            let cutoff_ms = inventory.cutoff_ms(cluster, of, keep_ms, now_ms);
+            let cutoff_ms = inventory.cutoff_ms(cluster, other_scope, retention_ms, now_ms);
             // A group's last snapshot is of no use once its backups have expired.
-            let is_orphan = matches!(of, Scope::Group(_)) && inventory.histories_in(of).next().is_none();
+            let is_orphan = matches!(other_scope, Scope::Group(_)) && inventory.histories_in(other_scope).next().is_none();
             let current =
-                if is_orphan { Some(cutoff_ms) } else { inventory.catalog_at(cluster, of, cutoff_ms) };
+                if is_orphan { Some(cutoff_ms) } else { inventory.catalog_at(cluster, other_scope, cutoff_ms) };
             expired.extend(
                 times
                     .range(..current.unwrap_or(0))
-                    .map(|time| ObjectName::Catalog(cluster, of.clone(), *time)),
+                    .map(|time| ObjectName::Catalog(cluster, other_scope.clone(), *time)),
             );
         }
-        Ok(Pruned { objects: objects + self.delete(expired).await?, warnings })
+        Ok(PruneResult { objects: objects + self.delete(expired).await?, warnings })
     }
 
     /// Whether the newest catalog snapshot up to `time_ms` contains the group. A group's backups may be much
@@ -119,7 +119,7 @@ impl Archive {
             .filter_map(|scope| Some((inventory.catalog_at(id.cluster, &scope, time_ms)?, scope)))
             .max();
         let Some((time, scope)) = newest else { return Ok(false) };
-        let catalog = optional(self.get_catalog(id.cluster, &scope, time).await)?;
+        let catalog = none_if_missing(self.get_catalog(id.cluster, &scope, time).await)?;
         Ok(catalog.is_none_or(|catalog| catalog.groups.iter().any(|group| group.id == id.group.0)))
     }
 
@@ -134,7 +134,7 @@ impl Archive {
         for step in steps {
             for part in &step {
                 if matches!(part, Part::Base(_)) && !is_immediate {
-                    self.retire(&history.id, *part, now_ms).await?;
+                    self.retire_manifest(&history.id, *part, now_ms).await?;
                 }
             }
             for batch in step.chunks(DELETE_BATCH_OBJECTS) {
@@ -150,13 +150,13 @@ impl Archive {
         Ok(objects)
     }
 
-    async fn retire(&self, history: &HistoryId, base: Part, now_ms: u64) -> Result<()> {
+    async fn retire_manifest(&self, history: &HistoryId, base: Part, now_ms: u64) -> Result<()> {
         match self.get(&history.object(base)).await {
             // Either another process has retired the manifest, or it is corrupt and no backup can reuse its
             // chunks.
             Err(error) if error.is_lost_object() => Ok(()),
             manifest => {
-                let retired = Part::Retired { time_ms: now_ms, id: u64::from_le_bytes(random()?) };
+                let retired = Part::Retired { time_ms: now_ms, id: u64::from_le_bytes(random_bytes()?) };
                 self.put(&history.object(retired), manifest?.into()).await.map(drop)
             }
         }
@@ -173,7 +173,7 @@ impl Archive {
                     garbage.insert(part, size);
                     continue;
                 }
-                let manifest = optional(self.get_message::<wire::Manifest>(&history.object(part)).await)?;
+                let manifest = none_if_missing(self.get_message::<wire::Manifest>(&history.object(part)).await)?;
                 // The listing is out of date. The next call collects the garbage.
                 let Some(manifest) = manifest else { return Ok(0) };
                 for chunk in manifest.chunks() {

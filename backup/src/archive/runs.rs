@@ -3,7 +3,7 @@
 use super::{
     Archive,
     envelope::corrupt,
-    objects::{is_damage, optional},
+    objects::{is_damage, none_if_missing},
     wire,
 };
 use crate::{
@@ -20,7 +20,7 @@ pub struct RunRecord {
     /// The scope that the service backs up.
     pub scope: Scope,
     /// The retention period, which other services also respect; `None` keeps everything.
-    pub keep_ms: Option<u64>,
+    pub retention_ms: Option<u64>,
     /// The time at which the record was written.
     pub updated_ms: u64,
     /// The time up to which the whole scope is archived.
@@ -51,9 +51,9 @@ impl Archive {
             }
         }
         self.write_run(record).await?;
-        earlier.runs.retain(|(.., keep)| *keep != record.keep_ms);
+        earlier.runs.retain(|(.., period_ms)| *period_ms != record.retention_ms);
         let replaced =
-            earlier.runs.into_iter().map(|(cluster, scope, keep)| ObjectName::Run(cluster, scope, keep));
+            earlier.runs.into_iter().map(|(cluster, scope, period_ms)| ObjectName::Run(cluster, scope, period_ms));
         self.delete(replaced.collect()).await.map(drop)
     }
 
@@ -82,7 +82,7 @@ impl Archive {
             marks,
             unarchived: unarchived.collect(),
         };
-        self.put_message(&ObjectName::Run(record.cluster, record.scope.clone(), record.keep_ms), &run)
+        self.put_message(&ObjectName::Run(record.cluster, record.scope.clone(), record.retention_ms), &run)
             .await
             .map(drop)
     }
@@ -91,8 +91,8 @@ impl Archive {
     /// group data.
     pub async fn read_runs(&self, inventory: &Inventory) -> Result<Vec<RunRecord>> {
         let mut records = Vec::new();
-        for (cluster, scope, keep_ms) in &inventory.runs {
-            match optional(self.get_run(*cluster, scope, *keep_ms).await) {
+        for (cluster, scope, retention_ms) in &inventory.runs {
+            match none_if_missing(self.get_run(*cluster, scope, *retention_ms).await) {
                 Err(error) if is_damage(&error) => tracing::warn!("{error}"),
                 record => records.extend(record?),
             }
@@ -104,9 +104,9 @@ impl Archive {
         &self,
         cluster: ClusterId,
         scope: &Scope,
-        keep_ms: Option<u64>,
+        retention_ms: Option<u64>,
     ) -> Result<RunRecord> {
-        let object = ObjectName::Run(cluster, scope.clone(), keep_ms);
+        let object = ObjectName::Run(cluster, scope.clone(), retention_ms);
         let wire::Run { updated_ms, archived_until_ms, marks, unarchived } =
             self.get_message(&object).await?;
         let unarchived = unarchived.into_iter().map(|range| UnarchivedRange {
@@ -126,7 +126,7 @@ impl Archive {
         Ok(RunRecord {
             cluster,
             scope: scope.clone(),
-            keep_ms,
+            retention_ms,
             updated_ms,
             archived_until_ms,
             marks: marks.collect::<Result<_>>()?,

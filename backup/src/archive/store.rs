@@ -5,8 +5,8 @@
 mod tests;
 
 use super::{
-    location::{Bucket, Location, directory},
-    objects::causes,
+    location::{Bucket, Location, open_directory},
+    objects::error_chain,
 };
 use crate::{BackupError, Result};
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutPayload, path::Path};
@@ -27,42 +27,42 @@ struct State {
     bucket: Option<Arc<Bucket>>,
     read_at: Instant,
     /// The last error from reloading the credentials file, remembered so that it is logged only once.
-    problem: Option<BackupError>,
+    last_error: Option<BackupError>,
 }
 
 impl Store {
     pub(super) fn open(location: Location, create: bool) -> Result<Self> {
         Ok(match location {
-            Location::Directory(path) => Self::fixed(directory(&path, create)?),
+            Location::Directory(path) => Self::with_client(open_directory(&path, create)?),
             Location::Bucket(bucket) => Self::new(bucket.connect()?, Some(bucket.into())),
         })
     }
 
-    pub(super) fn fixed(client: Arc<dyn ObjectStore>) -> Self {
+    pub(super) fn with_client(client: Arc<dyn ObjectStore>) -> Self {
         Self::new(client, None)
     }
 
     fn new(client: Arc<dyn ObjectStore>, bucket: Option<Arc<Bucket>>) -> Self {
-        Self(Mutex::new(State { client, bucket, read_at: Instant::now(), problem: None }))
+        Self(Mutex::new(State { client, bucket, read_at: Instant::now(), last_error: None }))
     }
 
     /// Returns the client for the next request, after reloading the credentials if that is due.
     pub(super) async fn current(&self) -> Arc<dyn ObjectStore> {
-        self.refreshed().await.0
+        self.refresh().await.0
     }
 
-    async fn refreshed(&self) -> (Arc<dyn ObjectStore>, Option<Arc<Bucket>>) {
+    async fn refresh(&self) -> (Arc<dyn ObjectStore>, Option<Arc<Bucket>>) {
         let mut state = self.0.lock().await;
         if let Some(bucket) = state.bucket.clone().filter(|_| state.read_at.elapsed() >= REREAD_INTERVAL) {
             state.read_at = Instant::now();
-            match reconnect(move || bucket.rotated()).await {
-                Ok(None) => state.problem = None,
+            match reconnect(move || bucket.reload_credentials()).await {
+                Ok(None) => state.last_error = None,
                 Ok(Some((client, bucket))) => {
-                    (state.client, state.bucket, state.problem) = (client, Some(bucket), None);
+                    (state.client, state.bucket, state.last_error) = (client, Some(bucket), None);
                 }
                 // The file may be half written, and the previous credentials still valid.
                 Err(error) => {
-                    if state.problem.replace(error.clone()).as_ref() != Some(&error) {
+                    if state.last_error.replace(error.clone()).as_ref() != Some(&error) {
                         tracing::warn!("{error}; keeping the previous credentials");
                     }
                 }
@@ -73,9 +73,9 @@ impl Store {
 
     /// Writes an object. A bucket with Object Lock requires a checksum, but some stores refuse its header.
     pub(super) async fn put(&self, path: &Path, payload: PutPayload) -> Result<(), StoreError> {
-        let (client, bucket) = self.refreshed().await;
+        let (client, bucket) = self.refresh().await;
         let Err(error) = client.put(path, payload.clone()).await else { return Ok(()) };
-        if let Some(bucket) = bucket.filter(|_| may_concern_header(&error))
+        if let Some(bucket) = bucket.filter(|_| may_be_checksum_refusal(&error))
             && let Ok(Some((client, bucket))) = reconnect(move || Ok(bucket.without_checksums())).await
             && client.put(path, payload).await.is_ok()
         {
@@ -94,7 +94,7 @@ async fn reconnect(
     spawn_blocking(|| change()?.map(|bucket| Ok((bucket.connect()?, Arc::new(bucket)))).transpose()).await?
 }
 
-fn may_concern_header(error: &StoreError) -> bool {
-    let text = causes(error).last().map(ToString::to_string).unwrap_or_default();
+fn may_be_checksum_refusal(error: &StoreError) -> bool {
+    let text = error_chain(error).last().map(ToString::to_string).unwrap_or_default();
     ["400 Bad Request", "501 Not Implemented"].iter().any(|status| text.contains(status))
 }

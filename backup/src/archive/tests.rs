@@ -81,8 +81,8 @@ async fn resolve(archive: &Archive, target: Target) -> Result<RestorePoint> {
     archive.resolve(&Selector::new(id().name, target)).await
 }
 
-fn keep(keep_ms: u64) -> Retention {
-    Retention { keep_ms, ..Retention::default() }
+fn keep(retention_ms: u64) -> Retention {
+    Retention { retention_ms, ..Retention::default() }
 }
 
 async fn count(archive: &Archive, directory: &str) -> usize {
@@ -143,20 +143,20 @@ async fn overlapping_logs_are_read_once_and_resolve_times_exactly() {
 }
 
 #[tokio::test]
-async fn a_restarted_service_keeps_its_coverage_and_replaces_its_retention() {
+async fn restarted_service_keeps_coverage_and_replaces_retention_period() {
     let archive = archive();
     back_up(&archive, 1, b"state").await;
     let marks = vec![(id(), Mark { index: 1, time_ms: 500 })];
     let first = RunRecord {
         cluster: id().cluster,
         scope: Scope::Cluster,
-        keep_ms: None,
+        retention_ms: None,
         updated_ms: 500,
         archived_until_ms: 500,
         marks,
         unarchived: vec![UnarchivedRange { sharded: GroupId(1), group: GroupId(2), created_ms: 3 }],
     };
-    for run in [first.clone(), RunRecord { keep_ms: Some(5), marks: Vec::new(), ..first }] {
+    for run in [first.clone(), RunRecord { retention_ms: Some(5), marks: Vec::new(), ..first }] {
         archive.start_run(&run).await.unwrap();
         assert_eq!(resolve(&archive, Target::Latest).await.unwrap().range.until_ms, 500);
         assert_eq!(
@@ -167,7 +167,7 @@ async fn a_restarted_service_keeps_its_coverage_and_replaces_its_retention() {
 }
 
 #[tokio::test]
-async fn pruning_spares_chunks_that_a_running_backup_reuses() {
+async fn pruning_keeps_chunks_reused_by_running_backup() {
     let (archive, now) = (archive(), 10 * GRACE_MS);
     let prune =
         async |time| archive.prune(&Scope::Cluster, keep(0), &catalog(time, &[orders()])).await.unwrap();
@@ -187,7 +187,7 @@ async fn pruning_spares_chunks_that_a_running_backup_reuses() {
 }
 
 #[tokio::test]
-async fn a_deleted_group_is_kept_for_the_retention_period_after_its_deletion() {
+async fn deleted_group_is_kept_for_retention_period() {
     let archive = archive();
     back_up(&archive, 1, b"state").await;
     archive.write_catalog(&Scope::Cluster, &catalog(10, &[orders()])).await.unwrap();
@@ -204,7 +204,7 @@ async fn a_deleted_group_is_kept_for_the_retention_period_after_its_deletion() {
 }
 
 #[tokio::test]
-async fn a_tenant_reads_only_its_own_groups_as_of_a_time() {
+async fn tenant_reads_only_own_groups_at_requested_time() {
     let root = archive();
     for (time, own) in [(100, orders()), (200, group("acme/orders", 3, 150))] {
         let mut catalog = catalog(time, &[own, group("other/orders", 2, 0)]);
@@ -246,7 +246,7 @@ async fn a_summarized_log_is_resolved_resumed_and_pruned() {
 }
 
 #[tokio::test]
-async fn a_name_belongs_to_a_successor_from_its_creation() {
+async fn name_belongs_to_successor_from_its_creation() {
     let archive = archive();
     back_up(&archive, 1, b"666").await;
     archive.write_log(&id(), &position(1), entries(2, 20), Bytes::new()).await.unwrap();
@@ -258,7 +258,7 @@ async fn a_name_belongs_to_a_successor_from_its_creation() {
 }
 
 #[tokio::test]
-async fn a_full_archive_is_pruned_without_a_write_and_despite_the_earlier_period() {
+async fn full_archive_is_pruned_without_writes_overriding_earlier_retention() {
     let archive = archive();
     back_up(&archive, 1, b"expired").await;
     let mut running = archive.begin_base(description(3), 30, true).await.unwrap();
@@ -268,7 +268,7 @@ async fn a_full_archive_is_pruned_without_a_write_and_despite_the_earlier_period
     let service = RunRecord {
         cluster,
         scope: Scope::Cluster,
-        keep_ms: None,
+        retention_ms: None,
         updated_ms: 0,
         archived_until_ms: 0,
         marks,
@@ -289,7 +289,7 @@ async fn a_full_archive_is_pruned_without_a_write_and_despite_the_earlier_period
 }
 
 #[tokio::test]
-async fn a_lost_chunk_or_base_is_not_restorable() {
+async fn base_with_lost_chunk_or_manifest_is_not_restorable() {
     let archive = archive();
     back_up(&archive, 1, b"state").await;
     assert!(archive.is_restorable(&id(), 1).await.unwrap());
@@ -301,7 +301,7 @@ async fn a_lost_chunk_or_base_is_not_restorable() {
 }
 
 #[tokio::test]
-async fn a_corrupt_catalog_snapshot_is_passed_over() {
+async fn corrupt_catalog_snapshot_is_skipped() {
     let archive = archive();
     for time in [100, 200] {
         archive.write_catalog(&Scope::Cluster, &catalog(time, &[orders()])).await.unwrap();
@@ -315,7 +315,7 @@ async fn a_corrupt_catalog_snapshot_is_passed_over() {
 }
 
 #[tokio::test]
-async fn the_snapshot_of_a_group_has_only_its_own_records() {
+async fn group_snapshot_contains_only_own_records() {
     let (archive, scope) = (archive(), Scope::Group(id().name));
     let mut catalog = catalog(100, &[orders(), group("acme/other", 2, 0)]);
     catalog.versions = [1, 2].map(|group| v1::GroupVersions { group, plugins: Vec::new() }).into();

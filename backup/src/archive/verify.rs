@@ -3,10 +3,10 @@
 use super::{
     Archive,
     base_reader::PREFETCH_CHUNKS,
-    catalogs::owner,
+    catalogs::tenant_prefix,
     envelope::{corrupt, sha256},
     logs::PREFETCH_LOGS,
-    objects::{is_damage, optional},
+    objects::{is_damage, none_if_missing},
     wire,
 };
 use crate::{
@@ -51,15 +51,15 @@ impl Archive {
             result: Verification::default(),
         };
         for history in inventory.histories_in(scope) {
-            verifier.bases(history).await?;
-            verifier.log(history).await?;
+            verifier.verify_bases(history).await?;
+            verifier.verify_log(history).await?;
         }
-        verifier.catalogs(inventory, scope).await?;
+        verifier.verify_catalogs(inventory, scope).await?;
         for (cluster, scope) in &inventory.formats {
             verifier.check_listed(self.get(&ObjectName::Format(*cluster, scope.clone())).await)?;
         }
-        for (cluster, scope, keep_ms) in &inventory.runs {
-            verifier.check_listed(self.get_run(*cluster, scope, *keep_ms).await)?;
+        for (cluster, scope, retention_ms) in &inventory.runs {
+            verifier.check_listed(self.get_run(*cluster, scope, *retention_ms).await)?;
         }
         for (cluster, tenant, digest) in std::mem::take(&mut verifier.plugins) {
             let plugin = verifier.check(self.read_plugin(cluster, &tenant, digest).await)?;
@@ -88,7 +88,7 @@ struct Verifier<'a> {
 }
 
 impl Verifier<'_> {
-    async fn bases(&mut self, history: &History) -> Result<()> {
+    async fn verify_bases(&mut self, history: &History) -> Result<()> {
         let (archive, id, mut seen) = (self.archive, &history.id, BTreeSet::new());
         for name in &history.bases {
             let Some(base) = self.check_listed(archive.read_base(id, *name).await)? else { continue };
@@ -109,7 +109,7 @@ impl Verifier<'_> {
         Ok(())
     }
 
-    async fn log(&mut self, history: &History) -> Result<()> {
+    async fn verify_log(&mut self, history: &History) -> Result<()> {
         let (archive, id) = (self.archive, &history.id);
         for span in history.missing() {
             self.report(ResolveError::Missing(id.clone(), span).into())?;
@@ -132,20 +132,20 @@ impl Verifier<'_> {
 
     /// Verifies the catalog snapshots, and checks that every group in a cluster's or tenant's newest snapshot
     /// has a backup.
-    async fn catalogs(&mut self, inventory: &Inventory, scope: &Scope) -> Result<()> {
+    async fn verify_catalogs(&mut self, inventory: &Inventory, scope: &Scope) -> Result<()> {
         let mut expected = BTreeMap::new();
-        for ((cluster, of), times) in inventory.catalogs.iter().filter(|((_, of), _)| scope.includes(of)) {
+        for ((cluster, catalog_scope), times) in inventory.catalogs.iter().filter(|((_, catalog_scope), _)| scope.includes(catalog_scope)) {
             // The last snapshot of a deleted tenant outlives its groups.
             let newest = times.last().copied().max(inventory.catalog_at(*cluster, scope, u64::MAX));
             for time in times {
-                let Some(catalog) = self.check_listed(self.archive.get_catalog(*cluster, of, *time).await)?
+                let Some(catalog) = self.check_listed(self.archive.get_catalog(*cluster, catalog_scope, *time).await)?
                 else {
                     continue;
                 };
                 for plugin in &catalog.plugins {
-                    self.require_plugin(*cluster, owner(&plugin.reference), &plugin.digest)?;
+                    self.require_plugin(*cluster, tenant_prefix(&plugin.reference), &plugin.digest)?;
                 }
-                if Some(*time) == newest && !matches!(of, Scope::Group(_)) {
+                if Some(*time) == newest && !matches!(catalog_scope, Scope::Group(_)) {
                     let active =
                         catalog.groups.into_iter().filter(|group| group.phase() == GroupPhase::Unspecified);
                     expected.extend(active.map(|group| ((*cluster, group.id), group.name)));
@@ -188,7 +188,7 @@ impl Verifier<'_> {
 
     /// Like `check`, for an object that may have been pruned since it was listed.
     fn check_listed<T>(&mut self, read: Result<T>) -> Result<Option<T>> {
-        optional(read).transpose().map_or(Ok(None), |read| self.check(read))
+        none_if_missing(read).transpose().map_or(Ok(None), |read| self.check(read))
     }
 
     fn report(&mut self, error: BackupError) -> Result<()> {

@@ -1,8 +1,8 @@
 //! Exports one group into the archive, failing over between its replicas.
 
 use super::{
-    Capture, ExportOptions, Fault, from_wire,
-    view::{Clock, SourceGroup, malformed},
+    Capture, ExportOptions, TransferError, from_wire,
+    view::{ClusterClock, SourceGroup, malformed},
 };
 use crate::{
     BackupError, Unit,
@@ -21,7 +21,7 @@ const OVERLOAD_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A base that is durable in the archive, together with the plugins that it needs.
 #[derive(Clone, Debug)]
-pub struct Exported {
+pub struct ExportedBase {
     /// The history that the base belongs to.
     pub history: HistoryId,
     /// The last entry that the base includes.
@@ -42,13 +42,13 @@ pub(super) struct BaseRequest<'a> {
     pub(super) options: ExportOptions,
     /// The name of the log hold that makes the node retain the entries after the export; empty for no hold.
     pub(super) holder: &'a str,
-    pub(super) clock: Clock,
+    pub(super) clock: ClusterClock,
     /// Receives the position of the state at the start of each attempt.
     pub(super) on_start: &'a (dyn Fn(Position) + Sync),
 }
 
 impl Capture {
-    pub(super) async fn store_base(&self, request: &BaseRequest<'_>) -> Result<Exported, BackupError> {
+    pub(super) async fn store_base(&self, request: &BaseRequest<'_>) -> Result<ExportedBase, BackupError> {
         let _permit = self.exports.acquire().await;
         let (group, started) = (request.group, Instant::now());
         let mut replicas: Vec<_> = group.replicas.iter().collect();
@@ -60,7 +60,7 @@ impl Capture {
             let mut failures = Vec::new();
             for &(&node, address) in &replicas {
                 match self.export_from(node, address, request).await {
-                    Err(Fault::Node(error)) => {
+                    Err(TransferError::Node(error)) => {
                         tracing::info!(group = %group.name, %node, "the export failed: {}", error.message);
                         failures.push(error);
                     }
@@ -72,7 +72,7 @@ impl Capture {
             {
                 // Prefer the error of a node that responded, because it is more informative.
                 let error = failures.into_iter().min_by_key(|error| error.is(errors::UNREACHABLE));
-                return Err(error.unwrap_or_else(|| group.unreachable()));
+                return Err(error.unwrap_or_else(|| group.unreachable_error()));
             }
             sleep(OVERLOAD_RETRY_DELAY).await;
         }
@@ -83,29 +83,29 @@ impl Capture {
         node: NodeId,
         address: &str,
         request: &BaseRequest<'_>,
-    ) -> Result<Exported, Fault> {
+    ) -> Result<ExportedBase, TransferError> {
         let &BaseRequest { group, options, holder, clock, on_start, .. } = request;
         let taken_ms = clock.now_ms();
         let call =
             ExportRequest { name: group.name.to_string(), local: options.local, holder: holder.to_owned() };
-        let mut export = self.client.export_group_at(address, call).await.map_err(Fault::node)?;
+        let mut export = self.client.export_group_at(address, call).await.map_err(TransferError::node)?;
         let description = export.description().clone();
-        let history = history_of(&description).map_err(Fault::Node)?;
+        let history = history_of(&description).map_err(TransferError::Node)?;
         if history != group.history {
             let message = format!("group {} was replaced or recovered during the backup", group.name);
-            return Err(Fault::Node(BackupError::new(errors::BACKUP_INCOMPLETE, message)));
+            return Err(TransferError::Node(BackupError::new(errors::BACKUP_INCOMPLETE, message)));
         }
         let state =
-            description.state.as_ref().ok_or_else(|| Fault::Node(malformed("the export has no position")))?;
+            description.state.as_ref().ok_or_else(|| TransferError::Node(malformed("the export has no position")))?;
         on_start(from_wire(state));
 
         let tenant = history.tenant();
         let task = self.progress.task(&group.name, Unit::Bytes, Some(description.state_bytes_estimate));
         self.store_plugins(address, &tenant, &description.plugins).await?;
         let mut writer =
-            self.archive.begin_base(description, taken_ms, !options.full).await.map_err(Fault::Archive)?;
+            self.archive.begin_base(description, taken_ms, !options.full).await.map_err(TransferError::Archive)?;
         let end = loop {
-            let written = match export.next().await.map_err(Fault::node)? {
+            let written = match export.next().await.map_err(TransferError::node)? {
                 ExportPart::Header(bytes) => writer.write_header(&bytes).await,
                 ExportPart::State(bytes) => {
                     task.advance(bytes.len() as u64);
@@ -117,14 +117,14 @@ impl Capture {
                 }
                 ExportPart::End(end) => break end,
             };
-            written.map_err(Fault::Archive)?;
+            written.map_err(TransferError::Archive)?;
         };
-        let summary = writer.finish(end.clone()).await.map_err(Fault::Archive)?;
+        let summary = writer.finish(end.clone()).await.map_err(TransferError::Archive)?;
         // A local export may be stale, and a deleted group's name may belong to another group by now.
         let time_ms = if options.local || group.is_deleted { end.time_ms.min(taken_ms) } else { taken_ms };
         let mark = Part::Mark(Mark { index: end.index, time_ms });
-        self.archive.write_mark_with_ranges(&history, mark, &group.ranges).await.map_err(Fault::Archive)?;
+        self.archive.write_mark_with_ranges(&history, mark, &group.ranges).await.map_err(TransferError::Archive)?;
         let (state_bytes, uploaded_bytes) = (summary.state_bytes, summary.uploaded_bytes);
-        Ok(Exported { history, end: from_wire(&end), taken_ms, node, state_bytes, uploaded_bytes })
+        Ok(ExportedBase { history, end: from_wire(&end), taken_ms, node, state_bytes, uploaded_bytes })
     }
 }

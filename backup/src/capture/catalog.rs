@@ -1,7 +1,7 @@
 //! Archives plugins and the catalog.
 
 use super::{
-    Capture, Fault,
+    Capture, TransferError,
     view::{malformed, parse},
 };
 use crate::{BackupError, plan::Scope};
@@ -35,7 +35,7 @@ impl Capture {
         address: &str,
         tenant: &TenantName,
         plugins: &[PluginIdentity],
-    ) -> Result<(), Fault> {
+    ) -> Result<(), TransferError> {
         for plugin in plugins {
             self.store_plugin(Some(address), tenant, &plugin.digest).await?;
         }
@@ -47,12 +47,12 @@ impl Capture {
         address: Option<&str>,
         tenant: &TenantName,
         digest: &[u8],
-    ) -> Result<(), Fault> {
-        let parsed = PluginDigest::try_from(digest).map_err(|error| Fault::Node(malformed(error)))?;
+    ) -> Result<(), TransferError> {
+        let parsed = PluginDigest::try_from(digest).map_err(|error| TransferError::Node(malformed(error)))?;
         let (mut uploaded, key) = (self.uploaded_plugins.lock().await, (tenant.clone(), parsed));
         let must_rewrite = self.rewrites_plugins && !uploaded.contains(&key);
         if !must_rewrite
-            && self.archive.has_plugin(self.cluster, tenant, parsed).await.map_err(Fault::Archive)?
+            && self.archive.has_plugin(self.cluster, tenant, parsed).await.map_err(TransferError::Archive)?
         {
             return Ok(());
         }
@@ -60,8 +60,8 @@ impl Capture {
             Some(address) => self.client.download_plugin_at(address, tenant.as_str(), digest).await,
             None => self.client.download_plugin(tenant.as_str(), digest).await,
         };
-        let plugin = downloaded.map_err(Fault::node)?;
-        self.archive.write_plugin(self.cluster, tenant, plugin).await.map_err(Fault::Archive)?;
+        let plugin = downloaded.map_err(TransferError::node)?;
+        self.archive.write_plugin(self.cluster, tenant, plugin).await.map_err(TransferError::Archive)?;
         uploaded.insert(key);
         Ok(())
     }

@@ -1,13 +1,13 @@
 //! Takes a one-off backup of a group, a tenant or the cluster.
 
 use super::{
-    Capture, Exported, SMALL_REQUESTS_MAX,
+    Capture, ExportedBase, SMALL_REQUESTS_MAX,
     base::BaseRequest,
-    view::{Clock, SourceGroup, View, ViewOptions},
+    view::{ClusterClock, SourceGroup, CatalogView, ViewOptions},
 };
 use crate::{
     BackupError, Progress, Unit,
-    archive::{Archive, whole_of},
+    archive::{Archive, logical_identity},
     plan::{History, Inventory, Mark, Scope, follow::Poll},
 };
 use futures::{StreamExt, stream};
@@ -30,7 +30,7 @@ pub struct ExportOptions {
 #[derive(Clone, Debug)]
 pub enum GroupOutcome {
     /// The archive has a new base.
-    Exported(Exported),
+    Exported(ExportedBase),
     /// The newest base, which ends at this index, is still current.
     Unchanged(u64),
     /// The group was deleted before it could be exported.
@@ -41,7 +41,7 @@ pub enum GroupOutcome {
 
 /// The result of [`create`].
 #[derive(Debug)]
-pub struct Backup {
+pub struct BackupResult {
     /// The source cluster.
     pub cluster: ClusterId,
     /// The outcome for every group in the scope. A sharded group is listed by range, unless it failed.
@@ -61,15 +61,15 @@ pub async fn create(
     scope: &Scope,
     options: &ExportOptions,
     progress: &Progress,
-) -> Result<Backup, BackupError> {
-    let view = View::read(client, scope, ViewOptions { access: true, local: options.local }).await?;
+) -> Result<BackupResult, BackupError> {
+    let view = CatalogView::read(client, scope, ViewOptions { with_access_control: true, local: options.local }).await?;
     let mut groups: Vec<_> = match scope {
         Scope::Group(name) => vec![(view.group(name)?, None)],
         _ => view.groups.iter().filter(|group| !group.is_deleted).map(|group| (group, None)).collect(),
     };
     let sharded: BTreeMap<_, _> = groups
         .extract_if(.., |(group, _)| group.history.sharded.is_some())
-        .map(|(range, _)| (range.history.whole(), range.whole_name()))
+        .map(|(range, _)| (range.history.whole(), range.logical_name()))
         .collect();
     let capture = Capture::prepare(client, archive, scope, &view, progress).await?;
     let capture = &Capture { rewrites_plugins: options.full, ..capture };
@@ -83,7 +83,7 @@ pub async fn create(
         async move {
             let outcome = match capture.unchanged_index(archived, poll).await {
                 Err(error) => Err(error),
-                Ok(Some(index)) => capture.confirm(group, Mark { index, time_ms: polled_ms }).await,
+                Ok(Some(index)) => capture.mark_unchanged(group, Mark { index, time_ms: polled_ms }).await,
                 Ok(None) => capture.export(group, poll, *options, clock).await.map(GroupOutcome::Exported),
             };
             (group.name.clone(), outcome.unwrap_or_else(GroupOutcome::Failed))
@@ -101,7 +101,7 @@ pub async fn create(
     };
     let record = async |groups: &BTreeMap<GroupName, GroupOutcome>| {
         if !options.local && !has_failure(groups) {
-            capture.record(RecordBackupRequest { archived_until_ms: polled_ms, ..Default::default() }).await;
+            capture.report_backup(RecordBackupRequest { archived_until_ms: polled_ms, ..Default::default() }).await;
         }
     };
     if matches!(scope, Scope::Group(_)) {
@@ -109,18 +109,18 @@ pub async fn create(
             capture.store_catalog(&view.catalog, &[]).await?;
         }
         record(&groups).await;
-        return Ok(Backup { cluster: view.cluster, groups, catalog: None });
+        return Ok(BackupResult { cluster: view.cluster, groups, catalog: None });
     }
 
     let mut catalog = view.catalog;
     // A long backup must not fail because a group or a plugin was deleted meanwhile.
-    if let Ok(now) = capture.read_view(ViewOptions { access: false, local: options.local }).await {
-        catalog.plugins.retain(|plugin| now.catalog.plugins.contains(plugin));
+    if let Ok(current_view) = capture.read_view(ViewOptions { with_access_control: false, local: options.local }).await {
+        catalog.plugins.retain(|plugin| current_view.catalog.plugins.contains(plugin));
         for (name, outcome) in &mut groups {
-            if matches!(outcome, GroupOutcome::Failed(_)) && now.group(name).is_err() {
+            if matches!(outcome, GroupOutcome::Failed(_)) && current_view.group(name).is_err() {
                 *outcome = GroupOutcome::Deleted;
                 let name = name.to_string();
-                catalog.groups.retain(|group| whole_of(group).is_none_or(|(whole, _)| whole != name));
+                catalog.groups.retain(|group| logical_identity(group).is_none_or(|(logical_name, _)| logical_name != name));
             }
         }
     }
@@ -128,7 +128,7 @@ pub async fn create(
     if stored.is_ok() {
         record(&groups).await;
     }
-    Ok(Backup { cluster: view.cluster, groups, catalog: Some(stored.map(|()| catalog)) })
+    Ok(BackupResult { cluster: view.cluster, groups, catalog: Some(stored.map(|()| catalog)) })
 }
 
 /// Exports one group and the plugins that it needs, even if it is unchanged. `name` can be `tenant/name~ID`.
@@ -143,7 +143,7 @@ pub async fn export_group(
     progress: &Progress,
 ) -> Result<(), BackupError> {
     let scope = Scope::Group(name.clone());
-    let view = View::read(client, &scope, ViewOptions { access: false, local: options.local }).await?;
+    let view = CatalogView::read(client, &scope, ViewOptions { with_access_control: false, local: options.local }).await?;
     let group = view.group(name)?;
     let capture = Capture::prepare(client, archive, &scope, &view, progress).await?;
     let capture = Capture { rewrites_plugins: options.full, ..capture };
@@ -176,14 +176,14 @@ impl Capture {
         group: &SourceGroup,
         poll: &Poll,
         options: ExportOptions,
-        clock: Clock,
-    ) -> Result<Exported, BackupError> {
+        clock: ClusterClock,
+    ) -> Result<ExportedBase, BackupError> {
         let sources = &if options.local { poll.newest_sources() } else { poll.sources() };
         self.store_base(&BaseRequest { group, sources, options, holder: "", clock, on_start: &|_| () }).await
     }
 
     /// Writes a mark that extends the period covered by an unchanged group's base.
-    async fn confirm(&self, group: &SourceGroup, mark: Mark) -> Result<GroupOutcome, BackupError> {
+    async fn mark_unchanged(&self, group: &SourceGroup, mark: Mark) -> Result<GroupOutcome, BackupError> {
         if !group.is_deleted {
             self.archive.write_mark(&group.history, mark).await?;
         }

@@ -1,8 +1,8 @@
 //! Archives the next entries of one group, failing over between its replicas.
 
 use super::{
-    Capture, Fault, from_wire,
-    poll::is_permanent,
+    Capture, TransferError, from_wire,
+    poll::is_permanent_gap,
     to_wire,
     view::{SourceGroup, malformed},
 };
@@ -41,12 +41,12 @@ impl Capture {
             match self.fetch_from(*node, address, group, &after).await {
                 Ok(Fetched::Gap) => has_gap = true,
                 // Entries cannot be replayed without their plugin, so only a new base helps.
-                Err(Fault::Node(error)) if error.is(errors::PLUGIN_NOT_FOUND) => has_gap = true,
-                Err(Fault::Node(error)) => failure = failure.or(Some(error)),
+                Err(TransferError::Node(error)) if error.is(errors::PLUGIN_NOT_FOUND) => has_gap = true,
+                Err(TransferError::Node(error)) => failure = failure.or(Some(error)),
                 result => return Ok(result?),
             }
         }
-        if has_gap { Ok(Fetched::Gap) } else { Err(failure.unwrap_or_else(|| group.unreachable())) }
+        if has_gap { Ok(Fetched::Gap) } else { Err(failure.unwrap_or_else(|| group.unreachable_error())) }
     }
 
     async fn fetch_from(
@@ -55,21 +55,21 @@ impl Capture {
         address: &str,
         group: &SourceGroup,
         after: &LogPosition,
-    ) -> Result<Fetched, Fault> {
+    ) -> Result<Fetched, TransferError> {
         let mut unresponsive = self.unresponsive.subscribe();
         let read = tokio::select! {
             biased;
             // Abort as soon as a poll finds the node unresponsive. Otherwise every queued group would wait
             // for its own timeout.
-            _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable()),
+            _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable_error()),
             read = self.read_batch(address, group, after) => read,
         };
-        let Some(Batch { entries, end }) = read.map_err(Fault::Node)? else { return Ok(Fetched::Gap) };
+        let Some(Batch { entries, end }) = read.map_err(TransferError::Node)? else { return Ok(Fetched::Gap) };
         self.store_plugins(address, &group.history.tenant(), &entries.plugins).await?;
         let fetched = if end.is_some() { Fetched::All } else { Fetched::Part };
         let digest = end.unwrap_or_default().digest;
         let stored =
-            self.archive.write_log(&group.history, after, entries, digest).await.map_err(Fault::Archive)?;
+            self.archive.write_log(&group.history, after, entries, digest).await.map_err(TransferError::Archive)?;
         Ok(fetched(from_wire(&stored)))
     }
 
@@ -98,8 +98,8 @@ impl Capture {
                     entries.plugins.extend(next.plugins);
                 }
                 Some(Part::Entries(_)) => return Err(malformed("the entries are not consecutive")),
-                Some(Part::Gap(gap)) if last == after.index && is_permanent(gap) => return Ok(None),
-                _ if last == after.index => return Err(group.unreachable()),
+                Some(Part::Gap(gap)) if last == after.index && is_permanent_gap(gap) => return Ok(None),
+                _ if last == after.index => return Err(group.unreachable_error()),
                 Some(Part::Applied(end)) if end.index == last => {
                     return Ok(Some(Batch { entries, end: Some(end) }));
                 }

@@ -1,6 +1,6 @@
 //! Serves the Prometheus metrics of a backup service.
 
-use super::RunOptions;
+use super::ServiceOptions;
 use hyper::{
     Method, Response, StatusCode,
     header::{ALLOW, CONTENT_TYPE},
@@ -47,7 +47,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    pub(super) fn new(options: &RunOptions) -> Self {
+    pub(super) fn new(options: &ServiceOptions) -> Self {
         Self {
             lag: watch::Sender::new((Duration::ZERO, Instant::now())),
             lag_limit: options.lag_limit(),

@@ -14,11 +14,11 @@ mod run;
 mod sharded;
 mod view;
 
-pub use base::Exported;
-pub use create::{Backup, ExportOptions, GroupOutcome, create, export_group};
+pub use base::ExportedBase;
+pub use create::{BackupResult, ExportOptions, GroupOutcome, create, export_group};
 pub use metrics::Metrics;
 pub use prune::prune;
-pub use run::{RunOptions, Runner};
+pub use run::{ServiceOptions, BackupService};
 
 use crate::{
     BackupError, Progress,
@@ -33,7 +33,7 @@ use quorate_proto::{
 use quorate_types::{ClusterId, NodeId, PluginDigest, TenantName};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::sync::{Mutex, Semaphore, watch};
-use view::{View, ViewOptions};
+use view::{CatalogView, ViewOptions};
 
 /// The maximum number of concurrent exports. A node serves at most four per caller.
 const EXPORTS_MAX: u32 = 4;
@@ -72,11 +72,11 @@ impl Capture {
         client: &Client,
         archive: &Archive,
         scope: &Scope,
-        view: &View,
+        view: &CatalogView,
         progress: &Progress,
     ) -> Result<Self, BackupError> {
         view.check_exists(scope)?;
-        let archive = archive.of_cluster(view.cluster);
+        let archive = archive.for_cluster(view.cluster);
         archive.prepare(view.cluster, scope).await?;
         Ok(Self {
             client: client.clone(),
@@ -96,7 +96,7 @@ impl Capture {
 
     /// Reports to the cluster how far the scope is archived, for monitoring. The backup is valid even if the
     /// report fails.
-    async fn record(&self, request: RecordBackupRequest) {
+    async fn report_backup(&self, request: RecordBackupRequest) {
         let request = RecordBackupRequest { scope: self.scope.name(), ..request };
         if let Err(error) = self.client.with_deadline(RECORD_TIMEOUT).monitor().record_backup(request).await {
             tracing::info!("cannot record the backup in the cluster: {}", error.message);
@@ -104,8 +104,8 @@ impl Capture {
     }
 
     /// Reads the catalog again. Fails with `BACKUP_INCOMPLETE` if the nodes now belong to another cluster.
-    async fn read_view(&self, options: ViewOptions) -> Result<View, BackupError> {
-        let view = View::read(&self.client, &self.scope, options).await?;
+    async fn read_view(&self, options: ViewOptions) -> Result<CatalogView, BackupError> {
+        let view = CatalogView::read(&self.client, &self.scope, options).await?;
         if view.cluster != self.cluster {
             let message = format!("the nodes now belong to cluster {}, not {}", view.cluster, self.cluster);
             return Err(BackupError::new(errors::BACKUP_INCOMPLETE, message)
@@ -118,19 +118,19 @@ impl Capture {
 
 /// A failed transfer, classified by the side that failed. Retrying on another replica helps only if the node
 /// failed.
-enum Fault {
+enum TransferError {
     Node(BackupError),
     Archive(BackupError),
 }
 
-impl Fault {
+impl TransferError {
     fn node(error: impl Into<BackupError>) -> Self {
         Self::Node(error.into())
     }
 }
 
-impl From<Fault> for BackupError {
-    fn from((Fault::Node(error) | Fault::Archive(error)): Fault) -> Self {
+impl From<TransferError> for BackupError {
+    fn from((TransferError::Node(error) | TransferError::Archive(error)): TransferError) -> Self {
         error
     }
 }

@@ -43,8 +43,8 @@ impl Capture {
         let (mut responses, mut unresponsive) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
         for (node, result) in join_all(calls).await {
             match result {
-                Ok(all) => {
-                    all.into_iter().for_each(|one| responses.entry(one.group).or_default().push((node, one)));
+                Ok(node_responses) => {
+                    node_responses.into_iter().for_each(|response| responses.entry(response.group).or_default().push((node, response)));
                 }
                 Err(error) => {
                     if !self.unresponsive.borrow().contains(&node) {
@@ -55,12 +55,12 @@ impl Capture {
             }
         }
         self.unresponsive.send_replace(unresponsive);
-        let polls = groups.iter().enumerate().map(|(number, (group, _))| {
+        let polls = groups.iter().enumerate().map(|(index, (group, _))| {
             let mut responses = responses.remove(&group.history.group.0).unwrap_or_default();
             // Spreads the groups over equally suitable replicas.
-            let first = number % responses.len().max(1);
+            let first = index % responses.len().max(1);
             responses.rotate_left(first);
-            collect(group.history.epoch, responses)
+            build_poll(group.history.epoch, responses)
         });
         polls.collect()
     }
@@ -74,16 +74,16 @@ impl Capture {
         let mut responses = Vec::with_capacity(cursors.len());
         for cursors in cursors.chunks(CURSORS_MAX) {
             let request = FollowRequest { holder: holder.to_owned(), cursors: cursors.to_vec() };
-            let mut stream = in_time(self.client.follow_logs_at(address, request)).await?;
+            let mut stream = with_timeout(self.client.follow_logs_at(address, request)).await?;
             for _ in cursors {
-                responses.extend(in_time(stream.next()).await?);
+                responses.extend(with_timeout(stream.next()).await?);
             }
         }
         Ok(responses)
     }
 }
 
-fn collect(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
+fn build_poll(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
     let mut poll = Poll::new(epoch);
     for (node, FollowResponse { part, is_current, is_leader, .. }) in responses {
         match part {
@@ -96,7 +96,7 @@ fn collect(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
                     is_leader,
                 });
             }
-            Some(Part::Gap(gap)) if is_permanent(gap) => poll.add_gap(node),
+            Some(Part::Gap(gap)) if is_permanent_gap(gap) => poll.add_gap(node),
             _ => {}
         }
     }
@@ -104,16 +104,16 @@ fn collect(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
 }
 
 /// Whether `gap` means that the replica will never be able to serve the entries after the cursor.
-pub(super) fn is_permanent(gap: i32) -> bool {
+pub(super) fn is_permanent_gap(gap: i32) -> bool {
     matches!(FollowGap::try_from(gap), Ok(FollowGap::Compacted | FollowGap::HistoryChanged))
 }
 
-async fn in_time<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, BackupError> {
-    let late = |_| {
+async fn with_timeout<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, BackupError> {
+    let timed_out = |_| {
         BackupError::new(
             errors::DEADLINE_EXCEEDED,
             format!("the node did not respond within {RESPONSE_TIMEOUT:?}"),
         )
     };
-    Ok(timeout(RESPONSE_TIMEOUT, call).await.map_err(late)??)
+    Ok(timeout(RESPONSE_TIMEOUT, call).await.map_err(timed_out)??)
 }

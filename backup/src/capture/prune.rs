@@ -1,9 +1,9 @@
 //! Prunes an archive once, according to a retention period.
 
-use super::view::{View, ViewOptions};
+use super::view::{CatalogView, ViewOptions};
 use crate::{
     BackupError, Result,
-    archive::{Archive, Pruned, Retention},
+    archive::{Archive, PruneResult, Retention},
     plan::Scope,
 };
 use quorate_client::Client;
@@ -19,11 +19,11 @@ pub async fn prune(
     archive: &Archive,
     scope: &Scope,
     retention: Retention,
-) -> Result<Pruned> {
-    let view = View::read(client, scope, ViewOptions::default()).await?;
-    let (archive, catalog) = (archive.of_cluster(view.cluster), view.retention_catalog());
+) -> Result<PruneResult> {
+    let view = CatalogView::read(client, scope, ViewOptions::default()).await?;
+    let (archive, catalog) = (archive.for_cluster(view.cluster), view.retention_catalog());
     let inventory = archive.inventory(scope).await?;
-    if inventory.histories.is_empty() && !inventory.catalogs.keys().any(|(_, of)| scope.includes(of)) {
+    if inventory.histories.is_empty() && !inventory.catalogs.keys().any(|(_, catalog_scope)| scope.includes(catalog_scope)) {
         let message = format!("the archive has no backup of {scope} from cluster {}", view.cluster);
         return Err(BackupError::new(errors::BACKUP_NOT_FOUND, message));
     }

@@ -7,7 +7,7 @@ use super::{
     Capture, ExportOptions, GroupOutcome, SMALL_REQUESTS_MAX,
     base::BaseRequest,
     from_wire,
-    view::{Clock, SourceGroup, View, ViewOptions},
+    view::{ClusterClock, SourceGroup, CatalogView, ViewOptions},
 };
 use crate::{
     BackupError, Result,
@@ -61,8 +61,8 @@ impl Capture {
         let backup = ShardedBackup { capture: self, inventory, options, holder, archived: Mutex::default() };
         let mut failing_since = None;
         for _ in 0..ROUNDS_MAX {
-            let view = self.read_view(ViewOptions { access: false, local: options.local }).await?;
-            match backup.round(&view, sharded).await {
+            let view = self.read_view(ViewOptions { with_access_control: false, local: options.local }).await?;
+            match backup.run_round(&view, sharded).await {
                 Ok(Some(outcomes)) => return Ok(outcomes),
                 Ok(None) => failing_since = None,
                 Err(error) if failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT => {
@@ -87,7 +87,7 @@ impl ShardedBackup<'_> {
 
     /// Exports the ranges that have no base, and returns `None`. Once all ranges have a base, the view's time
     /// is later than all bases, so archiving the logs up to that time completes the backup.
-    async fn round(&self, view: &View, sharded: GroupId) -> Result<Option<Outcomes>> {
+    async fn run_round(&self, view: &CatalogView, sharded: GroupId) -> Result<Option<Outcomes>> {
         let ranges: Vec<_> =
             view.groups.iter().filter(|group| group.history.sharded == Some(sharded)).collect();
         if ranges.is_empty() {
@@ -96,13 +96,13 @@ impl ShardedBackup<'_> {
         let new: Vec<_> = ranges.iter().copied().filter(|range| self.cursor(range).is_none()).collect();
         if !new.is_empty() {
             let bases =
-                self.for_each(&new, async |range, poll| self.store_base(range, poll, view.clock).await);
+                self.for_each_range(&new, async |range, poll| self.store_base(range, poll, view.clock).await);
             return tokio::select! {
                 stored = bases => stored.map(|()| None),
-                never = self.follow(&ranges) => match never {},
+                never = self.follow_logs(&ranges) => match never {},
             };
         }
-        self.for_each(&ranges, async |range, poll| self.catch_up(range, poll).await).await?;
+        self.for_each_range(&ranges, async |range, poll| self.catch_up(range, poll).await).await?;
         let archived: Option<Vec<_>> =
             ranges.iter().map(|range| self.archived().get(&range.history).cloned()).collect();
         let Some(archived) = archived else { return Ok(None) };
@@ -111,11 +111,11 @@ impl ShardedBackup<'_> {
             archived.iter().map(|(end, _)| end.time_ms).fold(0, u64::max)
         } else {
             // The final marks must be newer than all bases, even if another node's clock timed the bases.
-            let taken = archived.iter().filter_map(|(_, outcome)| match outcome {
+            let base_times = archived.iter().filter_map(|(_, outcome)| match outcome {
                 GroupOutcome::Exported(base) => Some(base.taken_ms),
                 _ => None,
             });
-            taken.fold(view.catalog.time_ms, u64::max)
+            base_times.fold(view.catalog.time_ms, u64::max)
         };
         let mut outcomes = Vec::new();
         for (range, (end, outcome)) in ranges.iter().zip(archived) {
@@ -130,7 +130,7 @@ impl ShardedBackup<'_> {
     }
 
     /// Polls the ranges, which renews their log holds, and runs `step` for each. A failure does not cancel the others.
-    async fn for_each(
+    async fn for_each_range(
         &self,
         ranges: &[&SourceGroup],
         step: impl AsyncFn(&SourceGroup, &Poll) -> Result<()>,
@@ -142,17 +142,17 @@ impl ShardedBackup<'_> {
         results.into_iter().collect()
     }
 
-    async fn follow(&self, ranges: &[&SourceGroup]) -> Infallible {
+    async fn follow_logs(&self, ranges: &[&SourceGroup]) -> Infallible {
         loop {
             sleep(FOLLOW_INTERVAL).await;
             // Errors are ignored here, because the final round reports any failure that persists.
-            let _ = self.for_each(ranges, async |range, poll| self.catch_up(range, poll).await).await;
+            let _ = self.for_each_range(ranges, async |range, poll| self.catch_up(range, poll).await).await;
         }
     }
 
-    async fn store_base(&self, range: &SourceGroup, poll: &Poll, clock: Clock) -> Result<()> {
+    async fn store_base(&self, range: &SourceGroup, poll: &Poll, clock: ClusterClock) -> Result<()> {
         let Self { capture, options, holder, .. } = self;
-        let archived = match self.unchanged(range, poll).await? {
+        let archived = match self.unchanged_position(range, poll).await? {
             Some(end) => (end, GroupOutcome::Unchanged(end.index)),
             None => {
                 let sources = &if options.local { poll.newest_sources() } else { poll.sources() };
@@ -173,7 +173,7 @@ impl ShardedBackup<'_> {
     }
 
     /// Returns the end of the newest base, if both its state and its sharding policy are current.
-    async fn unchanged(&self, range: &SourceGroup, poll: &Poll) -> Result<Option<Position>> {
+    async fn unchanged_position(&self, range: &SourceGroup, poll: &Poll) -> Result<Option<Position>> {
         let history = self.inventory.histories.get(&range.history).filter(|_| !self.options.full);
         let index = self.capture.unchanged_index(history, poll).await?;
         let Some(name) = index.and_then(|_| history?.newest_base()) else { return Ok(None) };

@@ -2,7 +2,7 @@
 
 use crate::{
     BackupError,
-    archive::durable,
+    archive::without_volatile_fields,
     nodes,
     plan::{HistoryId, Scope},
 };
@@ -22,12 +22,12 @@ use std::{
 
 /// The cluster's time, extrapolated from a response. It trails the node's clock by the response's latency.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Clock {
+pub(super) struct ClusterClock {
     time_ms: u64,
     received: Instant,
 }
 
-impl Clock {
+impl ClusterClock {
     pub(super) fn now_ms(self) -> u64 {
         self.time_ms.saturating_add(millis(self.received.elapsed()))
     }
@@ -54,22 +54,22 @@ pub(super) struct SourceGroup {
 
 /// The part of the catalog that a backup's scope covers, as of one catalog index.
 #[derive(Debug)]
-pub(super) struct View {
+pub(super) struct CatalogView {
     pub(super) cluster: ClusterId,
     pub(super) catalog: ExportCatalogResponse,
     pub(super) groups: Vec<SourceGroup>,
-    pub(super) clock: Clock,
+    pub(super) clock: ClusterClock,
 }
 
 /// How to read the catalog.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ViewOptions {
     /// Whether to include tokens and the audit log. Applies only if the scope is the cluster.
-    pub(super) access: bool,
+    pub(super) with_access_control: bool,
     pub(super) local: bool,
 }
 
-impl View {
+impl CatalogView {
     pub(super) async fn read(
         client: &Client,
         scope: &Scope,
@@ -88,7 +88,7 @@ impl View {
         let is_cluster = *scope == Scope::Cluster;
         let request = ExportCatalogRequest {
             tenant: tenant.to_owned(),
-            access: options.access && is_cluster,
+            access: options.with_access_control && is_cluster,
             local: options.local,
         };
         let catalog = match client.export_catalog(request).await.map_err(BackupError::from) {
@@ -96,13 +96,13 @@ impl View {
             Err(error) if is_cluster && error.is(errors::PERMISSION_DENIED) => return Err(cluster_denied()),
             catalog => catalog?,
         };
-        let clock = Clock { time_ms: catalog.time_ms, received: Instant::now() };
+        let clock = ClusterClock { time_ms: catalog.time_ms, received: Instant::now() };
         let cluster = parse(&catalog.cluster)?;
         let addresses = nodes::addresses(client).await?;
         let mut groups = Vec::new();
         for group in &catalog.groups {
             let group = SourceGroup::new(cluster, group, &addresses)?;
-            if !matches!(scope, Scope::Group(name) if *name != group.whole_name() && *name != group.name.logical())
+            if !matches!(scope, Scope::Group(name) if *name != group.logical_name() && *name != group.name.logical())
             {
                 groups.push(group);
             }
@@ -127,7 +127,7 @@ impl View {
     /// Returns the group that has exactly this name, or one of its ranges if it is sharded.
     pub(super) fn group(&self, name: &GroupName) -> Result<&SourceGroup, BackupError> {
         let missing = || BackupError::new(errors::GROUP_NOT_FOUND, format!("group {name} does not exist"));
-        self.groups.iter().find(|group| group.whole_name() == *name).ok_or_else(missing)
+        self.groups.iter().find(|group| group.logical_name() == *name).ok_or_else(missing)
     }
 
     /// Returns the catalog to use for pruning. Its time is capped by the local clock, so that one clock that
@@ -143,7 +143,7 @@ impl View {
         (&ours.tenants, &ours.plugins, &ours.paused_groups, ours.security)
             != (&theirs.tenants, &theirs.plugins, &theirs.paused_groups, theirs.security)
             || (&ours.settings, &ours.versions) != (&theirs.settings, &theirs.versions)
-            || ours.groups.iter().map(durable).ne(theirs.groups.iter().map(durable))
+            || ours.groups.iter().map(without_volatile_fields).ne(theirs.groups.iter().map(without_volatile_fields))
     }
 }
 
@@ -177,12 +177,12 @@ impl SourceGroup {
     }
 
     /// Returns the current name of the sharded group if this is a range, and otherwise the group's own name.
-    pub(super) fn whole_name(&self) -> GroupName {
+    pub(super) fn logical_name(&self) -> GroupName {
         let name = self.name.logical();
         if self.is_deleted { name.detached(self.history.whole()) } else { name }
     }
 
-    pub(super) fn unreachable(&self) -> BackupError {
+    pub(super) fn unreachable_error(&self) -> BackupError {
         BackupError::new(errors::UNREACHABLE, format!("no replica of group {} responds", self.name))
     }
 }

@@ -43,21 +43,21 @@ impl DecodedBase {
     ) -> Result<Self, BackupError> {
         let stored = archive.read_base(&history.id, name).await?;
         let header = stored.header().await?;
-        let refused = |kind, cause: &dyn Display| {
+        let read_error = |kind, cause: &dyn Display| {
             BackupError::new(
                 kind,
                 format!("cannot read the base at index {} of {}: {cause}", name.index, history.id),
             )
             .in_base(&history.id, name)
         };
-        let corrupt = |cause: &dyn Display| refused(errors::ARCHIVE_CORRUPT, cause);
+        let corrupt = |cause: &dyn Display| read_error(errors::ARCHIVE_CORRUPT, cause);
         let header = decode_header(header).map_err(|fault| corrupt(&fault))?;
         if header.point.index != name.index {
             return Err(corrupt(&format!("its header has index {}", header.point.index)));
         }
         let description = &stored.description;
         let execution = ExecutionVersion::from_wire(description.initial_execution)
-            .map_err(|error| refused(errors::ARCHIVE_FORMAT_UNSUPPORTED, &error))?;
+            .map_err(|error| read_error(errors::ARCHIVE_FORMAT_UNSUPPORTED, &error))?;
         let limits = description.initial_limits.ok_or_else(|| corrupt(&"it has no limits"))?.into();
         let identity = ReplayIdentity {
             group: GroupInfo { id: history.id.group, name: history.id.name.logical() },
@@ -92,8 +92,8 @@ pub(crate) fn fallback_warning(error: &BackupError, older: BaseName) -> String {
 /// Adapts a base's state to a blocking reader.
 pub(super) struct Download<'a> {
     context: &'a ReplayContext,
-    pieces: StateReader,
-    piece: Bytes,
+    reader: StateReader,
+    chunk: Bytes,
     task: Task,
     /// The original archive error, saved because conversion to `io::Error` would lose its reason.
     failure: Option<BackupError>,
@@ -101,7 +101,7 @@ pub(super) struct Download<'a> {
 
 impl<'a> Download<'a> {
     pub(super) fn new(context: &'a ReplayContext, base: &Base, task: Task) -> Self {
-        Self { context, pieces: base.read_state(), piece: Bytes::new(), task, failure: None }
+        Self { context, reader: base.read_state(), chunk: Bytes::new(), task, failure: None }
     }
 
     /// Returns the archive's error if a read failed.
@@ -112,14 +112,14 @@ impl<'a> Download<'a> {
 
 impl Read for Download<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
-            match self.context.wait(self.pieces.next()).flatten() {
-                Ok(Some(piece)) => self.piece = piece,
+        while self.chunk.is_empty() {
+            match self.context.wait(self.reader.next()).flatten() {
+                Ok(Some(chunk)) => self.chunk = chunk,
                 Ok(None) => return Ok(0),
                 Err(error) => return Err(io::Error::other(self.failure.insert(error).to_string())),
             }
-            self.task.advance(self.piece.len() as u64);
+            self.task.advance(self.chunk.len() as u64);
         }
-        (&mut self.piece).reader().read(buffer)
+        (&mut self.chunk).reader().read(buffer)
     }
 }

@@ -10,11 +10,11 @@ use quorate_replica::{
 
 /// Whether a search finds only the first change or all changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Search {
+pub enum SearchMode {
     /// Bisects over the bases, and stops at the first change after the last base that has the initial answer.
     First,
     /// Queries after every entry, and reports all changes.
-    Every,
+    All,
 }
 
 /// A change in the query's answer, and the entry that caused it.
@@ -44,18 +44,18 @@ impl ReplayContext {
         &self,
         span: Span,
         request: &Bytes,
-        search: Search,
+        search: SearchMode,
         mut report: impl FnMut(Change<'_>) -> Result<(), E>,
     ) -> Result<Bisection, E> {
         let (span, changes_max) = match search {
-            Search::First => (self.narrow(span, request)?, 1),
-            Search::Every => (span, usize::MAX),
+            SearchMode::First => (self.narrow(span, request)?, 1),
+            SearchMode::All => (span, usize::MAX),
         };
         let mut replay = self.open(span)?;
         let mut before = replay.query(request)?.outcome;
         let mut result = Bisection { initial: before.clone(), changes: 0 };
-        let mut task = Some(self.task("searching", span));
-        while search == Search::Every || result.changes == 0 {
+        let mut task = Some(self.progress_task("searching", span));
+        while search == SearchMode::All || result.changes == 0 {
             let point = replay.machine.replayer.read_point().map_err(BackupError::from)?;
             let Some(entry) = replay.step()? else { break };
             let after = replay.query(request)?.outcome;

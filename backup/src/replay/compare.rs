@@ -31,13 +31,13 @@ impl ReplayContext {
         let checked = self.compiler.engine.check(plugin).map_err(|refusal| {
             BackupError::new(refusal.kind(), refusal.to_string()).with_remedy(refusal.remedy())
         })?;
-        let provide = |code| self.compiler.provide(code, || Ok(plugin.clone()));
+        let provide = |code| self.compiler.get_or_compile(code, || Ok(plugin.clone()));
         let mut candidate = self.open(Span { last: span.after, ..span })?.machine;
         provide(CodeId { plugin: checked.digest, ..candidate.replayer.code() })?;
         candidate.replayer.switch_plugin(checked.digest).map_err(BackupError::from)?;
 
         let mut recorded = self.open(span)?;
-        let (mut totals, mut task) = (Comparison::default(), Some(self.task("comparing", span)));
+        let (mut totals, mut task) = (Comparison::default(), Some(self.progress_task("comparing", span)));
         while let Some(original) = recorded.step()? {
             let entry = original.for_candidate(&candidate.replayer);
             if let Some(code) = candidate.replayer.missing_code(&entry.body) {

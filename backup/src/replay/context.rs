@@ -59,7 +59,7 @@ where
         engine_warning: Once::new(),
     };
     let (running, finished) = mpsc::channel();
-    let _worker = Worker { cancel: context.cancel.clone(), finished };
+    let _worker = ReplayThread { cancel: context.cancel.clone(), finished };
     let (sender, result) = oneshot::channel();
     let body = move || {
         let _runtime = context.runtime.enter();
@@ -74,13 +74,13 @@ where
 }
 
 /// A guard that stops the replay thread when dropped.
-struct Worker {
+struct ReplayThread {
     cancel: CancellationToken,
     /// A channel that disconnects when the replay thread has finished its work.
     finished: mpsc::Receiver<Infallible>,
 }
 
-impl Drop for Worker {
+impl Drop for ReplayThread {
     fn drop(&mut self) {
         self.cancel.cancel();
         let _ = self.finished.recv_timeout(CANCEL_GRACE);
@@ -111,7 +111,7 @@ impl ReplayContext {
     pub(crate) fn plugin(&self, code: CodeId) -> Result<Arc<dyn Plugin>, BackupError> {
         let id = &self.history.id;
         self.compiler
-            .provide(code, || self.wait(self.archive.read_plugin(id.cluster, &id.tenant(), code.plugin))?)
+            .get_or_compile(code, || self.wait(self.archive.read_plugin(id.cluster, &id.tenant(), code.plugin))?)
     }
 
     /// Warns once if `code` may behave differently here than on the engine that `recorded` the history.

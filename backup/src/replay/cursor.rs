@@ -28,7 +28,7 @@ pub struct Replay<'a> {
     /// The recorded digest after the last pending entry.
     digest: Option<Bytes>,
     /// The number of recorded digests that matched.
-    pub(super) digests: u64,
+    pub(super) matched_digests: u64,
     /// Whether a digest mismatch is tolerated until a later digest is checked. The mismatching digest may
     /// have come from a diverged follower.
     awaits_later_digest: bool,
@@ -70,7 +70,7 @@ impl ReplayContext {
         replay.query(request)
     }
 
-    pub(super) fn task(&self, verb: &str, span: Span) -> Task {
+    pub(super) fn progress_task(&self, verb: &str, span: Span) -> Task {
         self.progress.task(format!("{verb} {}", self.history.id.name), Unit::Entries, Some(span.entries()))
     }
 }
@@ -91,7 +91,7 @@ impl<'a> Replay<'a> {
             log,
             pending: VecDeque::new(),
             digest: None,
-            digests: 0,
+            matched_digests: 0,
             awaits_later_digest: false,
             mismatch: None,
             references: BTreeMap::new(),
@@ -136,7 +136,7 @@ impl<'a> Replay<'a> {
     }
 
     pub(super) fn run_to(&mut self, index: u64) -> Result<(), BackupError> {
-        let task = self.context.task("replaying", Span { after: self.index(), last: index });
+        let task = self.context.progress_task("replaying", Span { after: self.index(), last: index });
         while self.index() < index {
             if self.step()?.is_none() {
                 let message = format!("the archived log ends at index {}, before {index}", self.index());
@@ -149,7 +149,7 @@ impl<'a> Replay<'a> {
 
     /// Like `run_to`, but tolerates a digest mismatch if a later digest matches, because each digest covers
     /// all earlier entries.
-    pub(super) fn run_to_confirmed(&mut self, index: u64) -> Result<(), BackupError> {
+    pub(super) fn run_to_tolerating_mismatch(&mut self, index: u64) -> Result<(), BackupError> {
         self.awaits_later_digest = true;
         let result = self.run_to(index);
         self.mismatch.take().map_or(result, Err)
@@ -172,7 +172,7 @@ impl<'a> Replay<'a> {
             )
         })?;
         self.machine.replayer.check_digest(StateDigest(recorded))?;
-        self.digests += 1;
+        self.matched_digests += 1;
         Ok(())
     }
 

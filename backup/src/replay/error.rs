@@ -7,7 +7,7 @@ use std::fmt::Display;
 
 impl From<ReplayFault> for BackupError {
     fn from(fault: ReplayFault) -> Self {
-        let error = |kind| Self::new(kind, escaped(&fault));
+        let error = |kind| Self::new(kind, escape_control_characters(&fault));
         match &fault {
             ReplayFault::Diverged { .. } | ReplayFault::Replica(ReplicaFault::Diverged { .. }) => {
                 error(errors::REPLAY_DIVERGED)
@@ -19,7 +19,7 @@ impl From<ReplayFault> for BackupError {
             ReplayFault::Replica(ReplicaFault::Host { fault, .. }) if fault.is_corruption() => {
                 error(errors::ARCHIVE_CORRUPT)
             }
-            ReplayFault::Replica(fault) if fault.is_disk_full() => scratch_failed(fault),
+            ReplayFault::Replica(fault) if fault.is_disk_full() => scratch_error(fault),
             ReplayFault::Save { .. } => error(errors::REPLAY_FAILED)
                 .with_cause("the plugin has a bug, or the state exceeds the group's snapshot limits")
                 .with_remedy("restore or fork with a higher --limit, or restore an earlier --index"),
@@ -31,7 +31,7 @@ impl From<ReplayFault> for BackupError {
     }
 }
 
-pub(super) fn scratch_failed(error: impl Display) -> BackupError {
+pub(super) fn scratch_error(error: impl Display) -> BackupError {
     BackupError::new(errors::REPLAY_FAILED, format!("cannot use the scratch directory: {error}"))
         .with_cause("the group's state is copied to local disk")
         .with_remedy("pass --scratch with a writable directory that has enough free space")
@@ -39,7 +39,7 @@ pub(super) fn scratch_failed(error: impl Display) -> BackupError {
 
 /// Escapes control characters. Plugins choose parts of these messages, so such characters must not reach the
 /// terminal.
-fn escaped(fault: &ReplayFault) -> String {
+fn escape_control_characters(fault: &ReplayFault) -> String {
     let mut text = String::new();
     for character in fault.to_string().chars() {
         if character.is_control() && character != '\n' {

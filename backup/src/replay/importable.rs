@@ -1,6 +1,6 @@
 //! Reconstructs the state that a restore uploads.
 
-use super::{Replay, ReplayContext, ReplayOptions, Scratch, base::DecodedBase, error::scratch_failed, run};
+use super::{Replay, ReplayContext, ReplayOptions, Scratch, base::DecodedBase, error::scratch_error, run};
 use crate::{
     BackupError, Progress,
     archive::{self, Archive},
@@ -81,12 +81,12 @@ fn replay_state(
     overrides: &SettingsEdit,
 ) -> Result<ImportableState, BackupError> {
     let mut replay = Replay::start(context, base, index)?;
-    replay.run_to_confirmed(index)?;
+    replay.run_to_tolerating_mismatch(index)?;
     if returns_outgoing {
         replay.machine.replayer.readopt_outgoing_slice()?;
     }
     let settings =
-        limits::overridden(base.identity.settings_at(replay.machine.replayer.applied()), overrides)?;
+        limits::apply_overrides(base.identity.settings_at(replay.machine.replayer.applied()), overrides)?;
     let (summary, reader) = replay.machine.replayer.into_state_under(&settings.limits)?;
     let reference = replay.references.remove(summary.plugin.as_bytes().as_slice());
     let state = ReplayedState { reader: Mutex::new(reader), _scratch: replay.machine.scratch };
@@ -115,7 +115,7 @@ impl ImportableState {
                     let state = state.clone();
                     let read =
                         move || state.reader.lock().unwrap_or_else(PoisonError::into_inner).next_chunk();
-                    spawn_blocking(read).await?.map_err(scratch_failed)?
+                    spawn_blocking(read).await?.map_err(scratch_error)?
                 }
             };
             let Some(piece) = next else { return Ok(None) };

@@ -3,7 +3,7 @@
 use super::{
     ReplayContext, Scratch,
     base::{DecodedBase, Download},
-    error::scratch_failed,
+    error::scratch_error,
     spool::Spool,
 };
 use crate::{BackupError, Unit};
@@ -47,12 +47,12 @@ impl Machine {
             ..StorageOptions::default()
         };
         let node = NodeIdentity { cluster: "replay".to_owned(), node: NodeId(1) };
-        let storage = DataDirectory::open_with(scratch.path(), node, &options).map_err(scratch_failed)?;
-        let spool = Arc::new(Spool::new(scratch.path(), header.point.index).map_err(scratch_failed)?);
+        let storage = DataDirectory::open_with(scratch.path(), node, &options).map_err(scratch_error)?;
+        let spool = Arc::new(Spool::new(scratch.path(), header.point.index).map_err(scratch_error)?);
         let ports = ReplayPorts {
             plugins: context.compiler.clone(),
-            state: storage.state(identity.group.id, ReplicaId(1)).map_err(scratch_failed)?,
-            snapshots: storage.snapshots(identity.group.id).map_err(scratch_failed)?,
+            state: storage.state(identity.group.id, ReplicaId(1)).map_err(scratch_error)?,
+            snapshots: storage.snapshots(identity.group.id).map_err(scratch_error)?,
             history: spool.clone(),
         };
 
@@ -68,7 +68,7 @@ impl Machine {
         let replayed = self.replayer.apply(entry)?;
         match (&self.spool, &replayed.checkpoint) {
             (Some(spool), Some(CheckpointResult::Taken(_))) => spool.restart(replayed.entry.index),
-            (Some(spool), _) => spool.push(&replayed.entry).map_err(scratch_failed)?,
+            (Some(spool), _) => spool.push(&replayed.entry).map_err(scratch_error)?,
             (None, _) => {}
         }
         Ok(replayed)

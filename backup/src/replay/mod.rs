@@ -20,7 +20,7 @@ mod timeline;
 mod verify;
 
 pub(crate) use base::{fallback_warning, older_base};
-pub use bisect::{Bisection, Change, Search};
+pub use bisect::{Bisection, Change, SearchMode};
 pub use compare::Comparison;
 pub use context::{ReplayContext, run};
 pub use cursor::Replay;

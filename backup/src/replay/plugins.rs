@@ -17,32 +17,32 @@ use std::{
 const INSTANCES_MAX: u32 = 16;
 /// The capacity of the plugin cache. A history can have any number of upgrades, and a machine holds its own
 /// reference to its running plugin.
-const PLUGINS_KEPT_MAX: usize = 2;
+const CACHED_PLUGINS_MAX: usize = 2;
 
-type Recent = VecDeque<(CodeId, Arc<dyn Plugin>)>;
+type PluginCache = VecDeque<(CodeId, Arc<dyn Plugin>)>;
 
 /// Compiles and caches plugins. A replay never ticks the watchdog: fuel bounds every call, and a slow
 /// computer must not change an outcome.
 pub(super) struct Compiler {
     pub(super) engine: Engine,
-    recent: Mutex<Recent>,
+    cache: Mutex<PluginCache>,
 }
 
 impl Compiler {
     pub(super) fn new(options: &ReplayOptions) -> Result<Self, BackupError> {
         if let Some(engine) = options.engine.clone() {
-            return Ok(Self { engine, recent: Mutex::default() });
+            return Ok(Self { engine, cache: Mutex::default() });
         }
         let config = EngineConfig { instances_max: INSTANCES_MAX, ..EngineConfig::default() };
         let engine = Engine::new(&EngineConfig { code_cache: options.code_cache.clone(), ..config.clone() })
             .or_else(|_| Engine::new(&config))
             .map_err(|error| BackupError::new(errors::REPLAY_FAILED, error.to_string()))?;
-        Ok(Self { engine, recent: Mutex::default() })
+        Ok(Self { engine, cache: Mutex::default() })
     }
 
     /// Returns the compiled plugin for `code`, which stays cached at least until the next call. Calls `read`
     /// only on a cache miss.
-    pub(super) fn provide(
+    pub(super) fn get_or_compile(
         &self,
         code: CodeId,
         read: impl FnOnce() -> Result<Bytes, BackupError>,
@@ -54,19 +54,19 @@ impl Compiler {
             BackupError::new(errors::REPLAY_FAILED, format!("cannot compile plugin {code}"))
                 .with_cause(refusal.to_string())
         })?;
-        let mut recent = self.recent();
-        recent.push_front((code, plugin.clone()));
-        recent.truncate(PLUGINS_KEPT_MAX);
+        let mut cache = self.cache();
+        cache.push_front((code, plugin.clone()));
+        cache.truncate(CACHED_PLUGINS_MAX);
         Ok(plugin)
     }
 
-    fn recent(&self) -> MutexGuard<'_, Recent> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self) -> MutexGuard<'_, PluginCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Plugins for Compiler {
     fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>> {
-        self.recent().iter().find(|(known, _)| *known == code).map(|(_, plugin)| plugin.clone())
+        self.cache().iter().find(|(cached_code, _)| *cached_code == code).map(|(_, plugin)| plugin.clone())
     }
 }

@@ -1,6 +1,6 @@
 //! Creates private temporary directories on disk.
 
-use super::{ReplayOptions, error::scratch_failed};
+use super::{ReplayOptions, error::scratch_error};
 use crate::BackupError;
 use std::{
     env,
@@ -14,9 +14,9 @@ use tempfile::TempDir;
 const PREFIX: &str = "quorate-scratch-";
 /// The subdirectory that holds the data. It is created only after the lock is taken, so an unlocked directory
 /// that contains it was abandoned.
-const CONTENT: &str = "data";
+const DATA_SUBDIRECTORY: &str = "data";
 /// The conventional location for large temporary files.
-const LARGE_TEMPORARY: &str = "/var/tmp";
+const LARGE_TEMP_DIRECTORY: &str = "/var/tmp";
 
 /// A directory that only the current user can read, because it holds decrypted data.
 ///
@@ -36,8 +36,8 @@ impl Scratch {
     /// Returns `REPLAY_FAILED` if no location is usable.
     pub fn new(options: &ReplayOptions) -> Result<Self, BackupError> {
         match &options.scratch {
-            Some(parent) => Self::inside(parent).map_err(scratch_failed),
-            None => Self::on_disk(&[&env::temp_dir(), Path::new(LARGE_TEMPORARY)]),
+            Some(parent) => Self::inside(parent).map_err(scratch_error),
+            None => Self::on_disk(&[&env::temp_dir(), Path::new(LARGE_TEMP_DIRECTORY)]),
         }
     }
 
@@ -59,7 +59,7 @@ impl Scratch {
                 Err(error) => problems.push(error.to_string()),
             }
         }
-        Err(scratch_failed(problems.join("; ")))
+        Err(scratch_error(problems.join("; ")))
     }
 
     fn inside(parent: &Path) -> io::Result<Self> {
@@ -71,7 +71,7 @@ impl Scratch {
         if lock.lock().is_ok() {
             remove_abandoned(parent, lock.metadata()?.uid());
         }
-        let content = directory.path().join(CONTENT);
+        let content = directory.path().join(DATA_SUBDIRECTORY);
         fs::create_dir(&content)?;
         Ok(Self { content, _directory: directory, _lock: lock })
     }
@@ -82,7 +82,7 @@ fn remove_abandoned(parent: &Path, user: u32) {
         let path = entry.path();
         if entry.file_name().to_string_lossy().starts_with(PREFIX)
             && entry.metadata().is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == user)
-            && path.join(CONTENT).exists()
+            && path.join(DATA_SUBDIRECTORY).exists()
             && let Ok(lock) = File::open(&path)
             && lock.try_lock().is_ok()
             && let Err(error) = fs::remove_dir_all(&path)
@@ -127,7 +127,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn memory_is_not_used_by_default() {
+    fn memory_backed_directory_is_not_used_by_default() {
         let error = Scratch::on_disk(&[Path::new("/dev/shm")]).unwrap_err();
         assert!(error.message.contains("/dev/shm is backed by memory"), "{error}");
     }

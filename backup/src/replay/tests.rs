@@ -20,7 +20,7 @@ use std::sync::Arc;
 const KV: &[u8] = include_bytes!("../../../host/demo/components/kv.wasm");
 
 #[derive(Clone, Copy, PartialEq)]
-enum Flaw {
+enum Corruption {
     None,
     /// The archived log has a different command than the group applied.
     Command,
@@ -64,9 +64,9 @@ async fn write_base(archive: &Archive, group: &InMemoryReplica, state: &[u8]) {
 }
 
 /// Archives bases at indexes 1 and 3, and entries 2 to 4. Also returns the final state.
-async fn record(options: &ReplayOptions, flaw: Flaw) -> (Archive, History, Vec<u8>) {
+async fn build_archive(options: &ReplayOptions, corruption: Corruption) -> (Archive, History, Vec<u8>) {
     let code = CodeId { plugin: PluginDigest::of(KV), execution: ExecutionVersion::LATEST };
-    let plugin = plugins::Compiler::new(options).unwrap().provide(code, || Ok(KV.into())).unwrap();
+    let plugin = plugins::Compiler::new(options).unwrap().get_or_compile(code, || Ok(KV.into())).unwrap();
     let mut group = InMemoryReplica::open(plugin, code.plugin, GroupLimits::default()).unwrap();
     let archive = Archive::with_store(Arc::new(InMemory::new()), None);
     let id = history_of(&describe(&group)).unwrap();
@@ -76,18 +76,18 @@ async fn record(options: &ReplayOptions, flaw: Flaw) -> (Archive, History, Vec<u
         let put = |value| EntryBody::commands(index, [Bytes::from(format!("put key-{index} {value}"))]);
         let previous = position(&group);
         group.append(put("right")).unwrap();
-        let data = put(if flaw == Flaw::Command && index == 4 { "wrong" } else { "right" }).encode();
+        let data = put(if corruption == Corruption::Command && index == 4 { "wrong" } else { "right" }).encode();
         let entries = v1::LogEntries {
             first: index,
             entries: vec![v1::ExportedEntry { term: 1, data }],
             plugins: Vec::new(),
         };
         let digest =
-            if flaw == Flaw::Digest && index == 2 { vec![0; 32].into() } else { position(&group).digest };
+            if corruption == Corruption::Digest && index == 2 { vec![0; 32].into() } else { position(&group).digest };
         archive.write_log(&id, &previous, entries, digest).await.unwrap();
         if index == 3 {
             let mut state = pairs(&group);
-            *state.last_mut().unwrap() ^= u8::from(flaw == Flaw::State);
+            *state.last_mut().unwrap() ^= u8::from(corruption == Corruption::State);
             write_base(&archive, &group, &state).await;
         }
     }
@@ -101,9 +101,9 @@ fn assert_diverged<T>(result: Result<T, BackupError>, text: &str) {
     assert!(error.is(errors::REPLAY_DIVERGED) && error.message.contains(text), "{error}");
 }
 
-async fn a_damaged_base_and_a_wrong_digest_are_passed_over(options: &ReplayOptions) {
+async fn assert_damaged_base_and_bad_digest_are_skipped(options: &ReplayOptions) {
     let (silent, settings) = (Progress::default(), SettingsEdit::default());
-    let (archive, mut history, expected) = record(options, Flaw::None).await;
+    let (archive, mut history, expected) = build_archive(options, Corruption::None).await;
     // A base that is listed but cannot be read.
     let (newest, lost) =
         (*history.bases.last().unwrap(), BaseName { index: 4, end: 4, ..*history.bases.last().unwrap() });
@@ -115,7 +115,7 @@ async fn a_damaged_base_and_a_wrong_digest_are_passed_over(options: &ReplayOptio
     });
     assert_eq!(opened.await, Ok(4));
 
-    let (archive, mut history, _) = record(options, Flaw::Digest).await;
+    let (archive, mut history, _) = build_archive(options, Corruption::Digest).await;
     history.bases.pop_last();
     let mut state = state_at(&archive, &history, 4, false, &settings, options, &silent).await.unwrap();
     assert_eq!(state.next_piece().await.unwrap().unwrap(), expected);
@@ -123,7 +123,7 @@ async fn a_damaged_base_and_a_wrong_digest_are_passed_over(options: &ReplayOptio
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_faithful_history_is_verified_and_restored() {
+async fn only_consistent_history_is_verified_and_restored() {
     let [scratch, cache] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let code_cache = CodeCacheConfig { directory: cache.path().join("code"), owner: None, bytes_max: u64::MAX };
     let options = ReplayOptions {
@@ -133,7 +133,7 @@ async fn only_a_faithful_history_is_verified_and_restored() {
     };
     let silent = Progress::default();
 
-    let (archive, history, expected) = record(&options, Flaw::None).await;
+    let (archive, history, expected) = build_archive(&options, Corruption::None).await;
     let verified = verify_history(&archive, &history, &options, &silent).await.unwrap();
     assert_eq!(verified, ReplayVerification { entries: 3, digests: 4, bases: 1 });
     let mut state =
@@ -141,16 +141,16 @@ async fn only_a_faithful_history_is_verified_and_restored() {
     assert_eq!(state.next_piece().await.unwrap().unwrap(), expected);
     drop(state);
 
-    let (archive, history, _) = record(&options, Flaw::Command).await;
+    let (archive, history, _) = build_archive(&options, Corruption::Command).await;
     assert_diverged(verify_history(&archive, &history, &options, &silent).await, "digest at index 4");
     assert_diverged(
         state_at(&archive, &history, 4, false, &SettingsEdit::default(), &options, &silent).await,
         "last match was at index 3",
     );
 
-    a_damaged_base_and_a_wrong_digest_are_passed_over(&options).await;
+    assert_damaged_base_and_bad_digest_are_skipped(&options).await;
 
-    let (archive, history, _) = record(&options, Flaw::State).await;
+    let (archive, history, _) = build_archive(&options, Corruption::State).await;
     assert_diverged(verify_history(&archive, &history, &options, &silent).await, "base at index 3");
     assert_eq!(scratch.path().read_dir().unwrap().count(), 0);
 }

@@ -1,6 +1,6 @@
 //! Verifies that each base and the log after it reproduce the next base.
 
-use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, error::scratch_failed, run};
+use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, error::scratch_error, run};
 use crate::{
     BackupError, Progress, Unit,
     archive::Archive,
@@ -55,7 +55,7 @@ fn verify_range(
         replay.run_to(name.index)?;
         let base = context.wait(DecodedBase::read(archive, history, *name))??;
         replay.check_digest(&base.header.point.digest.0)?;
-        if !reproduces(context, &replay, &base)? {
+        if !matches_base(context, &replay, &base)? {
             let message = format!(
                 "the base at index {} differs from the state replayed from index {start}",
                 name.index
@@ -66,35 +66,35 @@ fn verify_range(
     }
     replay.run_to(range.last)?;
     verified.entries += range.last - start;
-    verified.digests += replay.digests;
+    verified.digests += replay.matched_digests;
     replay.machine.replayer.into_state()?;
     Ok(())
 }
 
 /// Whether the replayed state equals the base byte for byte. The rolling digest covers only changes, so it
 /// would miss a state that was corrupted on the exporting node.
-fn reproduces(context: &ReplayContext, replay: &Replay<'_>, base: &DecodedBase) -> Result<bool, BackupError> {
+fn matches_base(context: &ReplayContext, replay: &Replay<'_>, base: &DecodedBase) -> Result<bool, BackupError> {
     let replayer = &replay.machine.replayer;
     let Some(mut state) = replayer.exported_state()? else { return Ok(false) };
     let label = format!("comparing {} at index {}", context.history.id.name, replay.index());
     let task = context.progress.task(label, Unit::Bytes, Some(base.stored.name.state_bytes));
     let replayed = hash(|| {
         context.check_cancelled()?;
-        state.next_chunk().map_err(scratch_failed)
+        state.next_chunk().map_err(scratch_error)
     })?;
-    let mut pieces = base.stored.read_state();
+    let mut chunks = base.stored.read_state();
     let archived =
-        hash(|| Ok(context.wait(pieces.next())??.inspect(|piece| task.advance(piece.len() as u64))))?;
+        hash(|| Ok(context.wait(chunks.next())??.inspect(|chunk| task.advance(chunk.len() as u64))))?;
     let (point, stored) = (replayer.applied(), &base.header.point);
     Ok(replayed.as_ref() == archived.as_ref()
         && point.timers == stored.timers
         && point.tables == stored.tables)
 }
 
-fn hash(mut next_piece: impl FnMut() -> Result<Option<Bytes>, BackupError>) -> Result<Digest, BackupError> {
+fn hash(mut next_chunk: impl FnMut() -> Result<Option<Bytes>, BackupError>) -> Result<Digest, BackupError> {
     let mut hash = Context::new(&SHA256);
-    while let Some(piece) = next_piece()? {
-        hash.update(&piece);
+    while let Some(chunk) = next_chunk()? {
+        hash.update(&chunk);
     }
     Ok(hash.finish())
 }

@@ -234,7 +234,7 @@ impl Restorer {
         let summary = &state.summary;
         let settings =
             retained::admitting(&summary.tables, &summary.settings, &self.options.settings, warnings);
-        let settings = limits::overridden(&settings, &self.options.settings)?;
+        let settings = limits::apply_overrides(&settings, &self.options.settings)?;
         if summary.tables.keys.has_owners() && plan.name.tenant() != history.id.name.tenant() {
             warnings.push(
                 "the idempotency keys belong to tokens of the source's tenant; a retry with one fails with \

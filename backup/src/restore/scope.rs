@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     BackupError, Unit,
-    archive::{Archive, RestorePoint, whole_of},
+    archive::{Archive, RestorePoint, logical_identity},
     plan::{Inventory, Scope, Selector, Target, time_text},
 };
 use futures::{StreamExt, stream};
@@ -67,7 +67,7 @@ impl Restorer {
         let mut report = RestoreReport::default();
         let plan = self.cancellable(self.plan(archive, request, &mut report)).await?;
         if !request.partial {
-            refuse_problems(&report.failed)?;
+            fail_on_problems(&report.failed)?;
         }
         self.cancellable(self.restore_access(&plan.access, &mut report)).await?;
         for (reference, digest) in &plan.plugins {
@@ -77,8 +77,8 @@ impl Restorer {
             let published = self.cancellable(plugins.publish(&self.client, &name, *digest, component)).await;
             report.failed.extend(published.err().map(|error| (name, error)));
         }
-        let at_once = if self.options.replace && plan.access.limits_groups { 1 } else { IMPORTS_MAX };
-        self.import_all(archive, plan.groups, at_once, &mut report).await;
+        let concurrency = if self.options.replace && plan.access.limits_groups { 1 } else { IMPORTS_MAX };
+        self.import_all(archive, plan.groups, concurrency, &mut report).await;
         self.restore_quotas(plan.access, &mut report).await;
         if let Some(settings) = plan.settings {
             self.restore_settings(settings, &mut report).await;
@@ -99,7 +99,7 @@ impl Restorer {
         let scope = request.tenant.clone().map_or(Scope::Cluster, Scope::Tenant);
         let inventory = Arc::new(archive.inventory(&scope).await?);
         let catalog = archive.read_catalog(&inventory, &scope, request.target, &self.progress).await?;
-        let catalog = restrict(catalog, request.tenant.as_ref());
+        let catalog = restrict_to_tenant(catalog, request.tenant.as_ref());
         let cluster = parse(&catalog.cluster)?;
         if catalog.tenants.is_empty()
             && catalog.plugins.is_empty()
@@ -107,7 +107,7 @@ impl Restorer {
             && !request.tokens
         {
             let earlier_ms = archive.last_time_with_groups(&inventory, cluster, &scope).await?;
-            let empty = empty_backup(&scope, catalog.time_ms, earlier_ms);
+            let empty = empty_backup_error(&scope, catalog.time_ms, earlier_ms);
             // An empty backup of a tenant means that the tenant did not exist, but an empty cluster is valid.
             if scope != Scope::Cluster {
                 return Err(empty);
@@ -121,7 +121,7 @@ impl Restorer {
             access: self.plan_access(&catalog, request.tokens, report).await?,
             plugins: self.plan_plugins(&catalog, report).await?,
             groups: self
-                .plan_groups(&archive.of_cluster(cluster), &inventory, &catalog, request, report)
+                .plan_groups(&archive.for_cluster(cluster), &inventory, &catalog, request, report)
                 .await?,
         })
     }
@@ -161,20 +161,20 @@ impl Restorer {
             .list_groups_and_ranges(request.tenant.as_ref().map(TenantName::as_str), false)
             .await?;
         let mut existing = HashMap::<&str, Vec<&Group>>::new();
-        for (group, (name, _)) in listed.iter().filter_map(|group| Some((group, whole_of(group)?))) {
+        for (group, (name, _)) in listed.iter().filter_map(|group| Some((group, logical_identity(group)?))) {
             existing.entry(name).or_default().push(group);
         }
         let (mut plans, mut seen) = (Vec::new(), BTreeSet::new());
         let (cluster, target) = (parse(&catalog.cluster)?, request.target);
         for group in &catalog.groups {
-            let Some((text, id)) = whole_of(group).filter(|whole| seen.insert(*whole)) else { continue };
+            let Some((text, id)) = logical_identity(group).filter(|identity| seen.insert(*identity)) else { continue };
             let name: GroupName = parse(text)?;
             // A backup of only this group or its tenant may be newer than the snapshot.
             let successor = inventory
                 .last_archived_holder(cluster, &name, target.time_ms().unwrap_or(u64::MAX))
-                .filter(|holder| holder.0 > id);
-            report.warnings.extend(successor.map(|holder| {
-                format!("{name} is restored from group {holder}, which replaced group {id} after the catalog was archived")
+                .filter(|owner| owner.0 > id);
+            report.warnings.extend(successor.map(|owner| {
+                format!("{name} is restored from group {owner}, which replaced group {id} after the catalog was archived")
             }));
             let selector = Selector::new(name.detached(successor.unwrap_or(GroupId(id))), target);
             match (self.select(archive, inventory, &selector).await, existing.get(text)) {
@@ -218,14 +218,14 @@ impl Restorer {
         &self,
         archive: &Archive,
         plans: Vec<GroupPlan>,
-        at_once: usize,
+        concurrency: usize,
         report: &mut RestoreReport,
     ) {
         let task = self.progress.task("restoring", Unit::Groups, Some(plans.len() as u64));
         let imports = plans
             .into_iter()
             .map(|plan| async move { (plan.name.to_string(), self.import(archive, plan).await) });
-        let mut results = stream::iter(imports).buffer_unordered(at_once);
+        let mut results = stream::iter(imports).buffer_unordered(concurrency);
         while let Some((name, result)) = results.next().await {
             match result {
                 Ok(group) => report.groups.push(group),
@@ -256,7 +256,7 @@ impl Restorer {
 }
 
 /// Drops the records of other tenants. A tenant can write its own part of an archive, which an admin may restore.
-fn restrict(mut catalog: ExportCatalogResponse, tenant: Option<&TenantName>) -> ExportCatalogResponse {
+fn restrict_to_tenant(mut catalog: ExportCatalogResponse, tenant: Option<&TenantName>) -> ExportCatalogResponse {
     if let Some(tenant) = tenant {
         let is_own = |name: &str| name.split('/').next() == Some(tenant.as_str());
         catalog.tenants.retain(|tenant| is_own(&tenant.name));
@@ -268,7 +268,7 @@ fn restrict(mut catalog: ExportCatalogResponse, tenant: Option<&TenantName>) -> 
     catalog
 }
 
-fn empty_backup(scope: &Scope, time_ms: u64, earlier_ms: Option<u64>) -> BackupError {
+fn empty_backup_error(scope: &Scope, time_ms: u64, earlier_ms: Option<u64>) -> BackupError {
     let message = format!("the backup of {scope} at {} is empty", time_text(time_ms));
     let error = BackupError::new(errors::BACKUP_NOT_FOUND, message)
         .with_cause("it had been deleted by then, or had no content yet");
@@ -290,7 +290,7 @@ fn omitted_groups(
         history.id.cluster == cluster && history.bases.iter().any(|base| base.time_ms <= until_ms)
     });
     let mut names: BTreeSet<_> = archived.map(|history| history.id.name.logical().to_string()).collect();
-    for (name, _) in catalog.groups.iter().filter_map(whole_of) {
+    for (name, _) in catalog.groups.iter().filter_map(logical_identity) {
         names.remove(name);
     }
     let time = time_text(catalog.time_ms);
@@ -309,7 +309,7 @@ fn is_restored_from(groups: &[&Group], point: &RestorePoint) -> bool {
 }
 
 /// Fails if planning found problems, combining them into one error with the reason of the first.
-fn refuse_problems(problems: &[(String, BackupError)]) -> Result<(), BackupError> {
+fn fail_on_problems(problems: &[(String, BackupError)]) -> Result<(), BackupError> {
     let Some((_, first)) = problems.first() else { return Ok(()) };
     let mut lines = vec!["nothing was restored:".to_owned()];
     lines.extend(problems.iter().take(LISTED_PROBLEMS_MAX).map(|(_, error)| error.message.clone()));

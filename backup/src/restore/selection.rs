@@ -124,7 +124,7 @@ impl Selecting<'_> {
         let groups: BTreeSet<_> = ranges.map(|range| (range.id.cluster, range.id.name.logical())).collect();
         let mut errors = Vec::new();
         for (cluster, name) in groups {
-            let selecting = Selecting { archive: &self.archive.of_cluster(cluster), ..self };
+            let selecting = Selecting { archive: &self.archive.for_cluster(cluster), ..self };
             match selecting.select(&Selector::new(name, Target::Latest)).await {
                 Ok((_, problem)) => errors.extend(problem.map(incomplete)),
                 Err(error) => errors.push(error),

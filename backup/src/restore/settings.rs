@@ -4,7 +4,7 @@
 use super::{RestoreReport, Restorer, group::GroupPlan};
 use crate::{
     Result,
-    archive::{Archive, RestorePoint, whole_of},
+    archive::{Archive, RestorePoint, logical_identity},
     plan::{
         Inventory, ObjectName, Scope,
         restore::{Version, prefers_snapshot, settings_time_ms},
@@ -77,7 +77,7 @@ impl Restorer {
             scopes.filter_map(|scope| Some((inventory.catalog_at(cluster, &scope, time_ms)?, scope))).max();
         let Some((snapshot_ms, scope)) = newest else { return Ok(None) };
         let (catalog, name) = (self.snapshot(archive, cluster, scope, snapshot_ms).await?, name.to_string());
-        let mut holders = catalog.iter().flat_map(|catalog| &catalog.groups).filter_map(whole_of);
+        let mut holders = catalog.iter().flat_map(|catalog| &catalog.groups).filter_map(logical_identity);
         Ok(holders.find(|(whole, _)| *whole == name).map(|(_, id)| GroupId(id)))
     }
 

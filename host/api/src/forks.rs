@@ -166,5 +166,5 @@ fn relayed_error(status: &Status) -> ApiError {
     };
     let [cause, remedy] = [reason::metadata::CAUSE, reason::metadata::CURE]
         .map(|key| info.metadata.remove(key).unwrap_or_default());
-    BackupError { reason: info.reason, message, cause, remedy, recovery: None }.into()
+    BackupError { reason: info.reason, message, cause, remedy, recovery_hint: None }.into()
 }

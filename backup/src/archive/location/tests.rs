@@ -72,7 +72,7 @@ fn invalid_credentials_are_refused_without_being_quoted() {
 }
 
 #[test]
-fn aws_credentials_are_read_as_people_save_them() {
+fn common_aws_credential_file_formats_are_parsed() {
     for text in [
         TOML,
         PROFILES,
@@ -83,8 +83,8 @@ fn aws_credentials_are_read_as_people_save_them() {
         "SET AWS_ACCESS_KEY_ID=id\r\nSET AWS_SECRET_ACCESS_KEY=SECRET\r\n",
         "$Env:AWS_ACCESS_KEY_ID=\"id\"\r\n$Env:AWS_SECRET_ACCESS_KEY=\"SECRET\"\r\n",
     ] {
-        for mark in ["", "\u{feff}"] {
-            let builder = from_file("s3://b", &format!("{mark}{text}"), None, &[]);
+        for byte_order_mark in ["", "\u{feff}"] {
+            let builder = from_file("s3://b", &format!("{byte_order_mark}{text}"), None, &[]);
             let keys = [S3Key::AccessKeyId, S3Key::SecretAccessKey, S3Key::Token, S3Key::Endpoint];
             assert_eq!(keys.map(|key| s3_value(&builder, key)), ["id", "SECRET", "", ""], "{text}");
         }
@@ -111,14 +111,14 @@ fn a_virtual_hosted_url_names_the_bucket_in_its_host() {
 fn a_workload_identity_is_used_only_on_request() {
     let mut variables = vec![("AWS_REGION", "eu-west-1"), ("AWS_ACCESS_KEY_ID", "ambient")];
     variables.extend(S3_IDENTITY_VARIABLES.map(|(name, _)| (name, name)));
-    let (asked, file) = (
+    let (instance, file) = (
         parse("s3://b", &Credentials::Instance, &variables),
         from_file("s3://b", PROFILES, None, &variables),
     );
     for (name, key) in S3_IDENTITY_VARIABLES {
-        assert_eq!([s3_value(&asked, key), s3_value(&file, key)], [name, ""]);
+        assert_eq!([s3_value(&instance, key), s3_value(&file, key)], [name, ""]);
     }
-    assert_eq!(s3_value(&asked, S3Key::AccessKeyId), "");
+    assert_eq!(s3_value(&instance, S3Key::AccessKeyId), "");
 
     let mut variables = vec![("AZURE_STORAGE_ACCOUNT", "account")];
     variables.extend(AZURE_IDENTITY_VARIABLES.map(|(name, _)| (name, name)));
@@ -137,7 +137,7 @@ fn a_workload_identity_is_used_only_on_request() {
 }
 
 #[test]
-fn half_of_a_workload_identity_does_not_select_that_of_the_machine() {
+fn incomplete_workload_identity_does_not_fall_back_to_machine_identity() {
     let variables = [("AWS_REGION", "eu-west-1"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "token")];
     assert!(
         parse("s3://b", &Credentials::Instance, &variables).err().unwrap().message.contains("AWS_ROLE_ARN")
@@ -145,6 +145,6 @@ fn half_of_a_workload_identity_does_not_select_that_of_the_machine() {
 }
 
 #[test]
-fn a_request_that_fails_at_its_time_limit_is_retried() {
+fn timed_out_request_is_retried() {
     assert!(RETRY_TIMEOUT > 2 * REQUEST_TIMEOUT);
 }

@@ -67,7 +67,7 @@ async fn a_bucket_with_object_lock_gets_a_checksum() {
 }
 
 #[tokio::test]
-async fn a_store_that_refuses_checksums_is_asked_only_once() {
+async fn checksums_are_disabled_after_first_refusal() {
     static REFUSALS: AtomicU32 = AtomicU32::new(0);
     let url = serve(|request| {
         let has_checksum = request.headers().contains_key(CHECKSUM);
@@ -95,7 +95,7 @@ async fn a_store_that_fails_slowly_is_retried() {
 }
 
 #[tokio::test]
-async fn a_rotated_file_is_used_unless_it_is_incomplete_or_names_another_store() {
+async fn rotated_credentials_are_used_unless_incomplete_or_for_another_store() {
     let url =
         serve(|request| (if authorization(request).contains("=second/") { 200 } else { 403 }, "")).await;
     let (store, file) = open(&url).unwrap();

@@ -1,10 +1,10 @@
 //! Tracks the groups of a backup service, and executes the actions that each group's `HistoryFollower`
 //! returns.
 
-use super::{Event, Runner};
+use super::{Event, BackupService};
 use crate::{
     Result,
-    capture::{ExportOptions, Exported, SMALL_REQUESTS_MAX, base::BaseRequest, from_wire, view::SourceGroup},
+    capture::{ExportOptions, ExportedBase, SMALL_REQUESTS_MAX, base::BaseRequest, from_wire, view::SourceGroup},
     plan::{
         HistoryId, Mark,
         follow::{Action, Fetched, Follower, Position},
@@ -13,7 +13,7 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use std::mem;
 
-pub(super) struct Tracked {
+pub(super) struct TrackedGroup {
     pub(super) source: SourceGroup,
     pub(super) follower: Follower,
     /// When the service first saw the group, or saw it deleted or undeleted.
@@ -22,7 +22,7 @@ pub(super) struct Tracked {
     is_fetch_failing: bool,
 }
 
-impl Tracked {
+impl TrackedGroup {
     /// Returns the progress mark to publish, or `None` for a deleted group, whose name may belong to another
     /// group by now.
     pub(super) fn live_mark(&self) -> Option<Mark> {
@@ -41,33 +41,33 @@ impl Tracked {
     }
 }
 
-impl Runner {
+impl BackupService {
     /// Reconciles the tracked groups with the current catalog view.
     pub(super) fn track_groups(&mut self) {
         let (mut previous, now_ms) = (mem::take(&mut self.groups), self.view.clock.now_ms());
         for source in &self.view.groups {
-            let mut group = previous.remove(&source.history).unwrap_or_else(|| Tracked {
+            let mut group = previous.remove(&source.history).unwrap_or_else(|| TrackedGroup {
                 source: source.clone(),
                 follower: Follower::new(self.options.archives_log(&source.history)),
                 phase_seen_ms: now_ms,
                 is_fetch_failing: false,
             });
             if group.source.is_deleted != source.is_deleted {
-                self.published.retire(&group);
+                self.published.retire_mark(&group);
                 group.phase_seen_ms = now_ms;
             }
             group.source = source.clone();
             self.groups.insert(source.history.clone(), group);
         }
         for group in previous.values() {
-            self.published.retire(group);
+            self.published.retire_mark(group);
             self.warn_of_lost_range(group);
         }
     }
 
     /// Warns about a range that a merge removed before its first base. That loss cannot be detected from the
     /// other ranges.
-    fn warn_of_lost_range(&self, Tracked { source, follower, .. }: &Tracked) {
+    fn warn_of_lost_range(&self, TrackedGroup { source, follower, .. }: &TrackedGroup) {
         let (id, current) = (&source.history, || self.groups.keys());
         if follower.restorable().is_none()
             && current().any(|other| id.sharded.is_some() && other.sharded == id.sharded)
@@ -153,19 +153,19 @@ impl Runner {
         };
     }
 
-    pub(super) fn export_started(&mut self, history: &HistoryId, state: Position) {
+    pub(super) fn on_export_started(&mut self, history: &HistoryId, state: Position) {
         if let Some(group) = self.groups.get_mut(history) {
             tracing::info!(group = %group.source.name, index = state.index, "started a base");
             group.follower.export_started(state);
         }
     }
 
-    pub(super) fn exported(&mut self, history: &HistoryId, result: Result<Exported>) {
+    pub(super) fn on_export_finished(&mut self, history: &HistoryId, result: Result<ExportedBase>) {
         let Some(group) = self.groups.get_mut(history) else { return };
         match result {
-            Ok(Exported { end, taken_ms, node, uploaded_bytes, .. }) => {
+            Ok(ExportedBase { end, taken_ms, node, uploaded_bytes, .. }) => {
                 tracing::info!(group = %group.source.name, index = end.index, %node, uploaded_bytes, "archived a base");
-                self.published.retire(group);
+                self.published.retire_mark(group);
                 group.follower.exported(end, taken_ms);
             }
             Err(error) => {
@@ -175,7 +175,7 @@ impl Runner {
         }
     }
 
-    pub(super) fn checked(&mut self, history: &HistoryId, result: Result<bool>) {
+    pub(super) fn on_check_finished(&mut self, history: &HistoryId, result: Result<bool>) {
         let (Some(group), now_ms) = (self.groups.get_mut(history), self.view.clock.now_ms()) else { return };
         match result {
             Ok(is_restorable) => {
@@ -192,7 +192,7 @@ impl Runner {
         }
     }
 
-    pub(super) fn fetched(&mut self, history: &HistoryId, result: Result<Fetched>) {
+    pub(super) fn on_fetch_finished(&mut self, history: &HistoryId, result: Result<Fetched>) {
         let Some(group) = self.groups.get_mut(history) else { return };
         let was_failing = mem::replace(&mut group.is_fetch_failing, result.is_err());
         if let Some(action) = group.follower.fetched(*result.as_ref().unwrap_or(&Fetched::Failed)) {

@@ -7,19 +7,19 @@ mod groups;
 mod publish;
 
 use super::{
-    Capture, Exported, Metrics,
-    view::{View, ViewOptions, millis},
+    Capture, ExportedBase, Metrics,
+    view::{CatalogView, ViewOptions, millis},
 };
 use crate::{
     BackupError, Progress, Result,
-    archive::{Archive, Pruned, Retention},
+    archive::{Archive, PruneResult, Retention},
     plan::{
         HistoryId, Scope,
         follow::{CatalogWrite, Fetched, Position, Schedule},
     },
 };
-use groups::Tracked;
-use publish::Published;
+use groups::TrackedGroup;
+use publish::PublishState;
 use quorate_client::Client;
 use quorate_proto::{errors, v1::Plugin};
 use std::{collections::BTreeMap, fmt::Display, pin::pin, sync::Arc, time::Duration};
@@ -41,19 +41,19 @@ const LAG_LIMIT_MIN: Duration = Duration::from_secs(60);
 
 /// The settings of a backup service.
 #[derive(Clone, Debug)]
-pub struct RunOptions {
+pub struct ServiceOptions {
     pub scope: Scope,
     /// The interval between bases.
-    pub every: Duration,
+    pub base_interval: Duration,
     /// The period that must stay restorable; `None` deletes nothing.
-    pub keep: Option<Duration>,
+    pub retention_period: Option<Duration>,
     /// Whether to archive the log between bases.
     pub is_continuous: bool,
     /// The interval between polls. Nodes release their log holds after ten minutes without a poll.
     pub poll_interval: Duration,
 }
 
-impl RunOptions {
+impl ServiceOptions {
     /// Whether the history's log is archived. The logs of ranges always are, because their bases alone are
     /// not consistent with each other.
     fn archives_log(&self, history: &HistoryId) -> bool {
@@ -62,15 +62,15 @@ impl RunOptions {
 
     /// Returns the highest archiving lag that is normal for these options.
     pub(super) fn lag_limit(&self) -> Duration {
-        let bases = if self.is_continuous { Duration::ZERO } else { self.every.saturating_mul(2) };
+        let bases = if self.is_continuous { Duration::ZERO } else { self.base_interval.saturating_mul(2) };
         bases.saturating_add(self.poll_interval.saturating_mul(3)).max(LAG_LIMIT_MIN)
     }
 }
 
 /// The result of a task.
 enum Event {
-    Refreshed(Result<Box<View>>),
-    Exported(HistoryId, Result<Exported>),
+    ViewRefreshed(Result<Box<CatalogView>>),
+    Exported(HistoryId, Result<ExportedBase>),
     Fetched(HistoryId, Result<Fetched>),
     /// A check has finished. Carries whether the history is still restorable.
     Checked(HistoryId, Result<bool>),
@@ -78,44 +78,44 @@ enum Event {
     CatalogWritten(CatalogWrite, Result<Vec<Plugin>>),
     /// A write of the service's record has finished. Carries the number of retired marks that were stored.
     RecordWritten(Result<usize>),
-    Pruned(Result<Pruned>),
-    Reported,
+    Pruned(Result<PruneResult>),
+    ProgressReported,
     /// The archive's format objects have disappeared, so the archive was probably emptied.
-    Emptied,
+    ArchiveEmptied,
 }
 
 /// A backup service. It keeps no local state, and resumes from the archive.
-pub struct Runner {
+pub struct BackupService {
     capture: Arc<Capture>,
-    options: RunOptions,
+    options: ServiceOptions,
     metrics: Arc<Metrics>,
     /// The name of the service's log holds, which keep nodes from compacting unarchived entries. The holds
     /// outlive the process, so a prompt restart leaves no gap.
     holder: String,
-    view: View,
+    view: CatalogView,
     is_refreshing: bool,
     is_stopping: bool,
-    groups: BTreeMap<HistoryId, Tracked>,
+    groups: BTreeMap<HistoryId, TrackedGroup>,
     schedule: Schedule,
-    published: Published,
+    published: PublishState,
     tasks: JoinSet<Event>,
     /// Receives the position of the exported state at the start of each export attempt.
     export_starts: mpsc::UnboundedReceiver<(HistoryId, Position)>,
     export_starts_sender: mpsc::UnboundedSender<(HistoryId, Position)>,
 }
 
-impl Runner {
+impl BackupService {
     /// Reads the progress of earlier backups, and records the retention period in the archive.
     ///
     /// # Errors
     /// Fails if the scope does not exist, or the catalog or the archive is inaccessible.
-    pub async fn start(client: &Client, archive: &Archive, options: RunOptions) -> Result<Self> {
-        let view = View::read(client, &options.scope, ViewOptions::default()).await?;
+    pub async fn start(client: &Client, archive: &Archive, options: ServiceOptions) -> Result<Self> {
+        let view = CatalogView::read(client, &options.scope, ViewOptions::default()).await?;
         let capture = Capture::prepare(client, archive, &options.scope, &view, &Progress::default()).await?;
         let (export_starts_sender, export_starts) = mpsc::unbounded_channel();
-        let mut runner = Self {
+        let mut service = Self {
             capture: Arc::new(capture),
-            schedule: Schedule::new(millis(options.every), view.clock.now_ms()),
+            schedule: Schedule::new(millis(options.base_interval), view.clock.now_ms()),
             holder: format!("backup-{}-{}", view.catalog.time_ms, std::process::id()),
             metrics: Arc::new(Metrics::new(&options)),
             options,
@@ -123,27 +123,27 @@ impl Runner {
             is_refreshing: false,
             is_stopping: false,
             groups: BTreeMap::new(),
-            published: Published::default(),
+            published: PublishState::default(),
             tasks: JoinSet::new(),
             export_starts,
             export_starts_sender,
         };
-        runner.track_groups();
-        runner.resume_groups().await?;
-        runner.start_record().await?;
-        runner.publish_lag();
-        tracing::info!(groups = runner.groups.len(), "backing up {}", runner.options.scope);
-        Ok(runner)
+        service.track_groups();
+        service.resume_groups().await?;
+        service.start_record().await?;
+        service.publish_lag();
+        tracing::info!(groups = service.groups.len(), "backing up {}", service.options.scope);
+        Ok(service)
     }
 
     /// Writes the service's first record. If the archive is full, prunes it with the new retention period and
     /// retries.
     async fn start_record(&self) -> Result<()> {
-        let (archive, record) = (&self.capture.archive, self.record());
-        match (archive.start_run(&record).await, record.keep_ms) {
-            (Err(error), Some(keep_ms)) if error.is_archive_full() => {
+        let (archive, record) = (&self.capture.archive, self.build_record());
+        match (archive.start_run(&record).await, record.retention_ms) {
+            (Err(error), Some(retention_ms)) if error.is_archive_full() => {
                 tracing::warn!("{error}; deleting expired backups");
-                let retention = Retention { keep_ms, overrides_service: true, is_immediate: true };
+                let retention = Retention { retention_ms, overrides_service: true, is_immediate: true };
                 let pruned = archive.prune(&record.scope, retention, &self.view.retention_catalog()).await?;
                 publish::log_pruned(&pruned);
                 archive.start_run(&record).await
@@ -177,7 +177,7 @@ impl Runner {
         }
         let flushed = timeout(FLUSH_TIMEOUT, self.flush()).await;
         self.tasks.shutdown().await;
-        let recorded = timeout(FINAL_RECORD_TIMEOUT, self.write_record(self.record())).await;
+        let recorded = timeout(FINAL_RECORD_TIMEOUT, self.write_record(self.build_record())).await;
         let incomplete = |_| {
             let message = format!("stopped before all changes were archived: {}", self.describe_lag());
             BackupError::new(errors::BACKUP_INCOMPLETE, message)
@@ -197,7 +197,7 @@ impl Runner {
             return Ok(());
         }
         // Only a later poll may confirm the flush, even if the clock has stepped back.
-        let times = self.groups.values().filter_map(Tracked::live_mark).map(|mark| mark.time_ms);
+        let times = self.groups.values().filter_map(TrackedGroup::live_mark).map(|mark| mark.time_ms);
         let stop_ms = times.fold(self.view.clock.now_ms(), u64::max) + 1;
         loop {
             self.tick().await?;
@@ -217,9 +217,9 @@ impl Runner {
             self.is_refreshing = true;
             let capture = self.capture.clone();
             self.tasks.spawn(async move {
-                Event::Refreshed(capture.read_view(ViewOptions::default()).await.map(Box::new))
+                Event::ViewRefreshed(capture.read_view(ViewOptions::default()).await.map(Box::new))
             });
-            self.handle_events(Instant::now() + REFRESH_WAIT, |runner| !runner.is_refreshing).await?;
+            self.handle_events(Instant::now() + REFRESH_WAIT, |service| !service.is_refreshing).await?;
         }
         self.poll_groups().await?;
         self.publish();
@@ -231,7 +231,7 @@ impl Runner {
         while !is_done(self) {
             tokio::select! {
                 biased;
-                Some((history, state)) = self.export_starts.recv() => self.export_started(&history, state),
+                Some((history, state)) = self.export_starts.recv() => self.on_export_started(&history, state),
                 () = sleep_until(deadline) => break,
                 Some(event) = self.tasks.join_next() => self.handle(event?)?,
             }
@@ -241,20 +241,20 @@ impl Runner {
 
     fn handle(&mut self, event: Event) -> Result<()> {
         match event {
-            Event::Refreshed(result) => self.refreshed(result)?,
-            Event::Exported(history, result) => self.exported(&history, result),
-            Event::Fetched(history, result) => self.fetched(&history, result),
-            Event::Checked(history, result) => self.checked(&history, result),
-            Event::Emptied => self.emptied(),
-            Event::CatalogWritten(write, result) => self.catalog_written(write, result),
-            Event::RecordWritten(result) => self.record_written(result),
-            Event::Pruned(result) => self.pruned(result),
-            Event::Reported => {}
+            Event::ViewRefreshed(result) => self.on_view_refreshed(result)?,
+            Event::Exported(history, result) => self.on_export_finished(&history, result),
+            Event::Fetched(history, result) => self.on_fetch_finished(&history, result),
+            Event::Checked(history, result) => self.on_check_finished(&history, result),
+            Event::ArchiveEmptied => self.on_archive_emptied(),
+            Event::CatalogWritten(write, result) => self.on_catalog_written(write, result),
+            Event::RecordWritten(result) => self.on_record_written(result),
+            Event::Pruned(result) => self.on_pruned(result),
+            Event::ProgressReported => {}
         }
         Ok(())
     }
 
-    fn refreshed(&mut self, result: Result<Box<View>>) -> Result<()> {
+    fn on_view_refreshed(&mut self, result: Result<Box<CatalogView>>) -> Result<()> {
         self.is_refreshing = false;
         match result {
             Ok(view) => {

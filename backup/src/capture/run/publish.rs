@@ -1,10 +1,10 @@
 //! Performs the backup service's work that concerns all groups: writing its progress record and the catalog,
 //! pruning, and reporting the lag.
 
-use super::{Event, Runner, groups::Tracked};
+use super::{Event, BackupService, groups::TrackedGroup};
 use crate::{
     Result,
-    archive::{Pruned, Retention, RunRecord},
+    archive::{PruneResult, Retention, RunRecord},
     capture::{
         EXPORTS_MAX, SMALL_REQUESTS_MAX,
         view::{ViewOptions, millis},
@@ -28,33 +28,33 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const REPORT_GRACE: Duration = Duration::from_secs(300);
 
 #[derive(Default)]
-pub(super) struct Published {
+pub(super) struct PublishState {
     /// When the last record was written, and the indexes of its marks. `None` if the record must be written
     /// again.
-    record: Option<(Instant, Vec<u64>)>,
+    last_record: Option<(Instant, Vec<u64>)>,
     /// Marks that were removed from the record, and must be stored as separate objects before the record is
     /// overwritten.
-    retired: Vec<(HistoryId, Mark)>,
+    retired_marks: Vec<(HistoryId, Mark)>,
     /// The plugins of the last archived catalog.
     plugins: Vec<Plugin>,
     is_writing_record: bool,
     is_pruning: bool,
     /// Whether a write has failed for lack of space since `last_full_prune`.
     pub(super) is_archive_full: bool,
-    pruned_when_full: Option<Instant>,
-    lag_warning: Option<Instant>,
-    reported: Option<Instant>,
+    last_full_prune: Option<Instant>,
+    last_lag_warning: Option<Instant>,
+    last_report: Option<Instant>,
 }
 
-impl Published {
+impl PublishState {
     /// Queues the group's current mark to be stored as a separate object, so that the period that only this
     /// mark covers stays restorable.
-    pub(super) fn retire(&mut self, group: &Tracked) {
-        self.retired.extend(group.live_mark().map(|mark| (group.source.history.clone(), mark)));
+    pub(super) fn retire_mark(&mut self, group: &TrackedGroup) {
+        self.retired_marks.extend(group.live_mark().map(|mark| (group.source.history.clone(), mark)));
     }
 }
 
-impl Runner {
+impl BackupService {
     pub(super) fn publish(&mut self) {
         self.publish_lag();
         self.publish_record();
@@ -64,13 +64,13 @@ impl Runner {
     }
 
     fn report_to_cluster(&mut self) {
-        let is_due = self.published.reported.is_none_or(|last| last.elapsed() >= REPORT_INTERVAL);
+        let is_due = self.published.last_report.is_none_or(|last| last.elapsed() >= REPORT_INTERVAL);
         let is_complete =
             self.groups.values().all(|group| group.source.is_deleted || group.live_mark().is_some());
         if !is_due || !is_complete {
             return;
         }
-        self.published.reported = Some(Instant::now());
+        self.published.last_report = Some(Instant::now());
         let request = RecordBackupRequest {
             archived_until_ms: self.archived_until_ms(),
             continuous: self.options.is_continuous,
@@ -80,15 +80,15 @@ impl Runner {
         let capture = self.capture.clone();
         self.tasks.spawn(async move {
             if capture.archive.is_prepared(capture.cluster, &capture.scope).await == Ok(false) {
-                capture.archive.forget_written().await;
-                return Event::Emptied;
+                capture.archive.clear_write_cache().await;
+                return Event::ArchiveEmptied;
             }
-            capture.record(request).await;
-            Event::Reported
+            capture.report_backup(request).await;
+            Event::ProgressReported
         });
     }
 
-    pub(super) fn emptied(&mut self) {
+    pub(super) fn on_archive_emptied(&mut self) {
         self.metrics.failures.inc();
         tracing::warn!("the archive appears to have been emptied; checking all backups");
         self.groups.values_mut().for_each(|group| group.follower.request_check());
@@ -96,7 +96,7 @@ impl Runner {
         self.schedule.catalog_changed(self.view.clock.now_ms());
     }
 
-    fn furthest_behind(&self) -> Option<&Tracked> {
+    fn most_lagging_group(&self) -> Option<&TrackedGroup> {
         self.groups
             .values()
             .filter(|group| !group.source.is_deleted)
@@ -108,12 +108,12 @@ impl Runner {
     pub(super) fn archived_until_ms(&self) -> u64 {
         let catalog_ms =
             self.schedule.unarchived_since_ms().unwrap_or(u64::MAX).min(self.view.catalog.time_ms);
-        self.furthest_behind().map_or(u64::MAX, Tracked::archived_until_ms).min(catalog_ms)
+        self.most_lagging_group().map_or(u64::MAX, TrackedGroup::archived_until_ms).min(catalog_ms)
     }
 
     pub(super) fn describe_lag(&self) -> String {
         let until_ms = self.archived_until_ms();
-        match self.furthest_behind().filter(|group| group.archived_until_ms() == until_ms) {
+        match self.most_lagging_group().filter(|group| group.archived_until_ms() == until_ms) {
             Some(group) if group.live_mark().is_none() => {
                 format!("group {} has no base yet", group.source.name)
             }
@@ -125,17 +125,17 @@ impl Runner {
     pub(super) fn publish_lag(&mut self) {
         let lag = Duration::from_millis(self.view.clock.now_ms().saturating_sub(self.archived_until_ms()));
         self.metrics.set_lag(lag);
-        let may_warn = self.published.lag_warning.is_none_or(|last| last.elapsed() >= LAG_WARNING_INTERVAL);
+        let may_warn = self.published.last_lag_warning.is_none_or(|last| last.elapsed() >= LAG_WARNING_INTERVAL);
         if lag > self.options.lag_limit() && may_warn {
-            self.published.lag_warning = Some(Instant::now());
+            self.published.last_lag_warning = Some(Instant::now());
             tracing::warn!("the archive is behind: {}", self.describe_lag());
         }
     }
 
-    pub(super) fn record(&self) -> RunRecord {
+    pub(super) fn build_record(&self) -> RunRecord {
         let without_base =
             self.groups.values().filter(|group| !group.source.is_deleted && group.live_mark().is_none());
-        let unarchived = without_base.filter_map(|Tracked { source, .. }| {
+        let unarchived = without_base.filter_map(|TrackedGroup { source, .. }| {
             let (sharded, group) = (source.history.sharded?, source.history.group);
             Some(UnarchivedRange { sharded, group, created_ms: source.created_ms })
         });
@@ -143,7 +143,7 @@ impl Runner {
             unarchived: unarchived.collect(),
             cluster: self.view.cluster,
             scope: self.options.scope.clone(),
-            keep_ms: self.options.keep.map(millis),
+            retention_ms: self.options.retention_period.map(millis),
             updated_ms: self.view.clock.now_ms(),
             archived_until_ms: self.archived_until_ms(),
             marks: self
@@ -155,26 +155,26 @@ impl Runner {
     }
 
     fn publish_record(&mut self) {
-        let record = self.record();
+        let record = self.build_record();
         let indexes: Vec<_> = record.marks.iter().map(|(_, mark)| mark.index).collect();
         let interval =
             if self.options.is_continuous { CONTINUOUS_RECORD_INTERVAL } else { IDLE_RECORD_INTERVAL };
         let is_fresh = self
             .published
-            .record
+            .last_record
             .as_ref()
-            .is_some_and(|(at, written)| *written == indexes && at.elapsed() < interval);
+            .is_some_and(|(written_at, written)| *written == indexes && written_at.elapsed() < interval);
         if is_fresh || self.published.is_writing_record || self.is_stopping {
             return;
         }
-        (self.published.record, self.published.is_writing_record) = (Some((Instant::now(), indexes)), true);
+        (self.published.last_record, self.published.is_writing_record) = (Some((Instant::now(), indexes)), true);
         let write = self.write_record(record);
         self.tasks.spawn(async { Event::RecordWritten(write.await) });
     }
 
     /// Writes the retired marks and then the record. Returns the number of retired marks written.
     pub(super) fn write_record(&self, record: RunRecord) -> impl Future<Output = Result<usize>> + use<> {
-        let (archive, retired) = (self.capture.archive.clone(), self.published.retired.clone());
+        let (archive, retired) = (self.capture.archive.clone(), self.published.retired_marks.clone());
         async move {
             for marks in retired.chunks(SMALL_REQUESTS_MAX) {
                 try_join_all(marks.iter().map(|(history, mark)| archive.write_mark(history, *mark))).await?;
@@ -184,12 +184,12 @@ impl Runner {
         }
     }
 
-    pub(super) fn record_written(&mut self, result: Result<usize>) {
+    pub(super) fn on_record_written(&mut self, result: Result<usize>) {
         self.published.is_writing_record = false;
         match result {
-            Ok(marks) => _ = self.published.retired.drain(..marks),
+            Ok(marks) => _ = self.published.retired_marks.drain(..marks),
             Err(error) => {
-                self.published.record = None;
+                self.published.last_record = None;
                 self.report_failure("record the progress", &error);
             }
         }
@@ -211,21 +211,21 @@ impl Runner {
         let capture = self.capture.clone();
         let stored = async move {
             if is_complete {
-                capture.archive.forget_written().await;
+                capture.archive.clear_write_cache().await;
             }
-            let catalog = capture.read_view(ViewOptions { access: true, local: false }).await?.catalog;
+            let catalog = capture.read_view(ViewOptions { with_access_control: true, local: false }).await?.catalog;
             capture.store_catalog(&catalog, &archived).await?;
             Ok(catalog.plugins)
         };
         self.tasks.spawn(async move { Event::CatalogWritten(write, stored.await) });
     }
 
-    pub(super) fn catalog_written(&mut self, write: CatalogWrite, result: Result<Vec<Plugin>>) {
+    pub(super) fn on_catalog_written(&mut self, write: CatalogWrite, result: Result<Vec<Plugin>>) {
         match result {
             Ok(plugins) => {
                 self.published.plugins = plugins;
                 // Rewrite the record, because this catalog write may have advanced the archived time.
-                self.published.record = None;
+                self.published.last_record = None;
                 self.schedule.catalog_written(write);
                 if let Some(completed_ms) = write.completes_ms {
                     self.metrics.last_success.set(Duration::from_millis(completed_ms).as_secs_f64());
@@ -240,18 +240,18 @@ impl Runner {
     }
 
     fn prune(&mut self) {
-        let Some(keep) = self.options.keep else { return };
+        let Some(period) = self.options.retention_period else { return };
         let published = &mut self.published;
         let is_immediate = published.is_archive_full
-            && published.pruned_when_full.is_none_or(|last| last.elapsed() >= FULL_PRUNE_INTERVAL);
+            && published.last_full_prune.is_none_or(|last| last.elapsed() >= FULL_PRUNE_INTERVAL);
         if published.is_pruning || self.is_stopping || !(self.schedule.take_retention() || is_immediate) {
             return;
         }
         published.is_pruning = true;
         if is_immediate {
-            (published.is_archive_full, published.pruned_when_full) = (false, Some(Instant::now()));
+            (published.is_archive_full, published.last_full_prune) = (false, Some(Instant::now()));
         }
-        let retention = Retention { keep_ms: millis(keep), overrides_service: false, is_immediate };
+        let retention = Retention { retention_ms: millis(period), overrides_service: false, is_immediate };
         let (capture, catalog) = (self.capture.clone(), self.view.retention_catalog());
         self.tasks.spawn(async move {
             // Without a grace period, pruning would delete the chunks of this service's running exports.
@@ -261,7 +261,7 @@ impl Runner {
         });
     }
 
-    pub(super) fn pruned(&mut self, result: Result<Pruned>) {
+    pub(super) fn on_pruned(&mut self, result: Result<PruneResult>) {
         self.published.is_pruning = false;
         match result {
             Ok(pruned) => log_pruned(&pruned),
@@ -270,7 +270,7 @@ impl Runner {
     }
 }
 
-pub(super) fn log_pruned(Pruned { objects, warnings }: &Pruned) {
+pub(super) fn log_pruned(PruneResult { objects, warnings }: &PruneResult) {
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     tracing::info!(deleted_objects = objects, "applied the retention period");
 }

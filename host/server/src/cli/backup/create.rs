@@ -13,7 +13,7 @@ use crate::cli::{
 use clap::Args;
 use quorate_backup::{
     BackupError,
-    capture::{self, Backup, ExportOptions, GroupOutcome},
+    capture::{self, BackupResult, ExportOptions, GroupOutcome},
     plan::Scope,
 };
 use quorate_client::ClientConfig;
@@ -111,7 +111,7 @@ struct CatalogRow {
 }
 
 impl CreateReport {
-    fn new(backup: Backup) -> Self {
+    fn new(backup: BackupResult) -> Self {
         let (mut groups, mut failed) = (Vec::new(), Vec::new());
         for (name, outcome) in backup.groups {
             let row = GroupRow { name: name.to_string(), ..GroupRow::default() };

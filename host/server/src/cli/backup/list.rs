@@ -152,7 +152,7 @@ impl From<&History> for GroupReport {
 }
 
 impl From<RunRecord> for RunReport {
-    fn from(RunRecord { cluster, scope, keep_ms: retention_ms, updated_ms, archived_until_ms, .. }: RunRecord) -> Self {
+    fn from(RunRecord { cluster, scope, retention_ms, updated_ms, archived_until_ms, .. }: RunRecord) -> Self {
         let group = if let Scope::Group(name) = &scope { Some(name.clone()) } else { None };
         Self {
             cluster: cluster.to_string(),

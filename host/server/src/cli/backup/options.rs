@@ -90,7 +90,7 @@ impl SourceArguments {
     pub(crate) fn open(&self) -> Result<Archive, Failure> {
         let archive = self.archive.open(false)?;
         Ok(match self.source_cluster {
-            Some(cluster) => archive.of_cluster(cluster),
+            Some(cluster) => archive.for_cluster(cluster),
             None => archive,
         })
     }

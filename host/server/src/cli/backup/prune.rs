@@ -12,7 +12,7 @@ use crate::cli::{
 };
 use clap::Args;
 use quorate_backup::{
-    archive::{Pruned, Retention},
+    archive::{PruneResult, Retention},
     capture,
 };
 use quorate_client::ClientConfig;
@@ -50,8 +50,8 @@ pub(super) async fn run(arguments: &PruneArguments, output: Output) -> Result<()
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let archive = arguments.archive.open(false)?;
     let retention_ms = u64::try_from(arguments.keep.as_millis()).unwrap_or(u64::MAX);
-    let retention = Retention { keep_ms: retention_ms, overrides_service: true, is_immediate: arguments.immediate };
-    let Pruned { objects, warnings } = capture::prune(&client, &archive, &scope, retention).await?;
+    let retention = Retention { retention_ms, overrides_service: true, is_immediate: arguments.immediate };
+    let PruneResult { objects, warnings } = capture::prune(&client, &archive, &scope, retention).await?;
     if !output.is_json() {
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     }

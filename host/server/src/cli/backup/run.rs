@@ -13,7 +13,7 @@ use clap::Args;
 use humantime::{format_duration, parse_duration};
 use quorate_backup::{
     BackupError,
-    capture::{RunOptions, Runner},
+    capture::{ServiceOptions, BackupService},
     plan::time_text,
 };
 use quorate_client::ClientConfig;
@@ -87,7 +87,7 @@ pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), 
     // A backup can only start at a poll.
     let poll_interval = poll_interval.min(every);
     let options =
-        RunOptions { scope: arguments.scope.required()?, every, keep: retention_period, is_continuous, poll_interval };
+        ServiceOptions { scope: arguments.scope.required()?, base_interval: every, retention_period, is_continuous, poll_interval };
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let archive = arguments.archive.open_for_writing()?;
     let listener = match arguments.metrics_listen {
@@ -95,7 +95,7 @@ pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), 
         None => None,
     };
     let stop = stop_on_signals_debounced(SIGNAL_DEBOUNCE)?;
-    let runner = Runner::start(&client, &archive, options).await?;
+    let runner = BackupService::start(&client, &archive, options).await?;
     // Serve metrics only after a successful start: a service that repeatedly fails to start must have no
     // metrics, so that the alert fires.
     if let Some(listener) = listener {

@@ -18,7 +18,7 @@ use super::{
 };
 use bytes::Bytes;
 use call::OutcomeReport;
-use quorate_backup::replay::{self, Bisection, Comparison, ReplayContext, Search, Span};
+use quorate_backup::replay::{self, Bisection, Comparison, ReplayContext, SearchMode, Span};
 use quorate_proto::reason;
 use report::{Line, QueryReport, Totals};
 
@@ -26,7 +26,7 @@ enum Mode {
     List { step: bool },
     Query(Bytes),
     Compare { plugin: Bytes },
-    Bisect(Bytes, Search),
+    Bisect(Bytes, SearchMode),
 }
 
 impl Mode {
@@ -34,7 +34,7 @@ impl Mode {
         Ok(if let Some(request) = &arguments.query {
             Self::Query(request.clone().into())
         } else if let Some(request) = &arguments.bisect {
-            Self::Bisect(request.clone().into(), if arguments.every { Search::Every } else { Search::First })
+            Self::Bisect(request.clone().into(), if arguments.every { SearchMode::All } else { SearchMode::First })
         } else if let Some(file) = &arguments.plugin {
             Self::Compare { plugin: lines::read_whole(file, COMPONENT_BYTES_MAX)? }
         } else {
@@ -87,7 +87,7 @@ fn execute(context: &ReplayContext, mode: Mode, span: Span, output: Output) -> R
             let Bisection { initial, changes } = context.bisect(span, &request, search, |change| {
                 output.print(&Line::change(&change, context.is_range()))
             })?;
-            let (initial, every) = (OutcomeReport::from(&initial), search == Search::Every);
+            let (initial, every) = (OutcomeReport::from(&initial), search == SearchMode::All);
             output.print(&Line::summary(span, Totals::Searched { initial, changes, every }))?;
             Ok(Exit::Success)
         }
