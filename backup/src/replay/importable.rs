@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::spawn_blocking;
 
 /// The size limit of `UploadStateRequest.state`.
-const PIECE_BYTES_MAX: usize = 1 << 20;
+const CHUNK_BYTES_MAX: usize = 1 << 20;
 
 /// A group's state at one index, in the format of an import. Dropping it removes its scratch directory.
 pub struct ImportableState {
@@ -27,11 +27,11 @@ pub struct ImportableState {
     pub plugin_reference: String,
     /// The size of the base's state, in bytes.
     pub bytes_estimate: u64,
-    source: Source,
-    piece: Bytes,
+    source: StateSource,
+    buffer: Bytes,
 }
 
-enum Source {
+enum StateSource {
     Archive(Box<archive::StateReader>),
     Replayed(Arc<ReplayedState>),
 }
@@ -63,7 +63,7 @@ pub async fn state_at(
         && base.stored.description.has_state
         && let Some(summary) = StateSummary::from_base(&base.identity, &base.header)
     {
-        let source = Source::Archive(Box::new(base.stored.read_state()));
+        let source = StateSource::Archive(Box::new(base.stored.read_state()));
         return Ok(ImportableState::new(&base, summary, None, source));
     }
     let overrides = overrides.clone();
@@ -90,37 +90,37 @@ fn replay_state(
     let (summary, reader) = replay.machine.replayer.into_state_under(&settings.limits)?;
     let reference = replay.references.remove(summary.plugin.as_bytes().as_slice());
     let state = ReplayedState { reader: Mutex::new(reader), _scratch: replay.machine.scratch };
-    Ok(ImportableState::new(base, summary, reference, Source::Replayed(Arc::new(state))))
+    Ok(ImportableState::new(base, summary, reference, StateSource::Replayed(Arc::new(state))))
 }
 
 impl ImportableState {
-    fn new(base: &DecodedBase, summary: StateSummary, reference: Option<String>, source: Source) -> Self {
+    fn new(base: &DecodedBase, summary: StateSummary, reference: Option<String>, source: StateSource) -> Self {
         let description = base.stored.description.clone();
         let in_base =
             description.plugins.iter().find(|plugin| plugin.digest[..] == summary.plugin.as_bytes()[..]);
         let plugin_reference = reference.or_else(|| Some(in_base?.reference.clone())).unwrap_or_default();
         let bytes_estimate = base.stored.name.state_bytes;
-        Self { summary, description, plugin_reference, bytes_estimate, source, piece: Bytes::new() }
+        Self { summary, description, plugin_reference, bytes_estimate, source, buffer: Bytes::new() }
     }
 
     /// Returns up to 1 MiB of the state, or `None` at the end. Not cancel safe.
     ///
     /// # Errors
     /// Fails if a chunk is missing or damaged, or if the scratch space cannot be read.
-    pub async fn next_piece(&mut self) -> Result<Option<Bytes>, BackupError> {
-        while self.piece.is_empty() {
+    pub async fn next_chunk(&mut self) -> Result<Option<Bytes>, BackupError> {
+        while self.buffer.is_empty() {
             let next = match &mut self.source {
-                Source::Archive(reader) => reader.next().await?,
-                Source::Replayed(state) => {
+                StateSource::Archive(reader) => reader.next().await?,
+                StateSource::Replayed(state) => {
                     let state = state.clone();
                     let read =
                         move || state.reader.lock().unwrap_or_else(PoisonError::into_inner).next_chunk();
                     spawn_blocking(read).await?.map_err(scratch_error)?
                 }
             };
-            let Some(piece) = next else { return Ok(None) };
-            self.piece = piece;
+            let Some(chunk) = next else { return Ok(None) };
+            self.buffer = chunk;
         }
-        Ok(Some(self.piece.split_to(self.piece.len().min(PIECE_BYTES_MAX))))
+        Ok(Some(self.buffer.split_to(self.buffer.len().min(CHUNK_BYTES_MAX))))
     }
 }

@@ -67,7 +67,7 @@ impl Machine {
     pub(super) fn apply(&mut self, entry: CommittedEntry) -> Result<ReplayedEntry, BackupError> {
         let replayed = self.replayer.apply(entry)?;
         match (&self.spool, &replayed.checkpoint) {
-            (Some(spool), Some(CheckpointResult::Taken(_))) => spool.restart(replayed.entry.index),
+            (Some(spool), Some(CheckpointResult::Taken(_))) => spool.reset(replayed.entry.index),
             (Some(spool), _) => spool.push(&replayed.entry).map_err(scratch_error)?,
             (None, _) => {}
         }

@@ -26,7 +26,7 @@ pub use context::{ReplayContext, run};
 pub use cursor::Replay;
 pub use importable::{ImportableState, state_at};
 pub use scratch::Scratch;
-pub(crate) use timeline::timeline;
+pub(crate) use timeline::read_timeline;
 pub use verify::{ReplayVerification, verify_history};
 
 use quorate_machine::{CodeCacheConfig, Engine};

@@ -51,7 +51,7 @@ impl Spool {
     }
 
     /// Discards all entries, and reuses their space for the entries after index `after`.
-    pub(super) fn restart(&self, after: u64) {
+    pub(super) fn reset(&self, after: u64) {
         *self.extent() = Extent { after, entries: 0, body_bytes: 0 };
     }
 
@@ -94,7 +94,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn entries_are_read_in_bounded_pages_until_a_restart() {
+    fn entries_are_read_in_bounded_pages_until_reset() {
         let entry = |index| CommittedEntry {
             index,
             term: 2,
@@ -106,7 +106,7 @@ mod tests {
         assert_eq!(spool.entries(12, 15, 2_500).unwrap(), [entry(12), entry(13)]);
         assert_eq!(spool.entries(15, 15, 1).unwrap(), [entry(15)]);
 
-        spool.restart(16);
+        spool.reset(16);
         spool.push(&entry(17)).unwrap();
         assert_eq!(spool.entries(17, 17, u64::MAX).unwrap(), [entry(17)]);
         assert!(spool.entries(16, 17, u64::MAX).is_err() && spool.entries(17, 18, u64::MAX).is_err());

@@ -118,7 +118,7 @@ async fn assert_damaged_base_and_bad_digest_are_skipped(options: &ReplayOptions)
     let (archive, mut history, _) = build_archive(options, Corruption::Digest).await;
     history.bases.pop_last();
     let mut state = state_at(&archive, &history, 4, false, &settings, options, &silent).await.unwrap();
-    assert_eq!(state.next_piece().await.unwrap().unwrap(), expected);
+    assert_eq!(state.next_chunk().await.unwrap().unwrap(), expected);
     assert_diverged(state_at(&archive, &history, 2, false, &settings, options, &silent).await, "index 2");
 }
 
@@ -138,7 +138,7 @@ async fn only_consistent_history_is_verified_and_restored() {
     assert_eq!(verified, ReplayVerification { entries: 3, digests: 4, bases: 1 });
     let mut state =
         state_at(&archive, &history, 4, false, &SettingsEdit::default(), &options, &silent).await.unwrap();
-    assert_eq!(state.next_piece().await.unwrap().unwrap(), expected);
+    assert_eq!(state.next_chunk().await.unwrap().unwrap(), expected);
     drop(state);
 
     let (archive, history, _) = build_archive(&options, Corruption::Command).await;

@@ -14,16 +14,16 @@ use quorate_replica::{EntryBody, Order};
 
 /// Reads a range's timeline from its base up to index `last`. The plugin chooses the borders of slices, so
 /// the log must be replayed, but only up to its last resharding entry.
-pub(crate) async fn timeline(
+pub(crate) async fn read_timeline(
     archive: &Archive,
-    member: &Member<'_>,
+    range: &Member<'_>,
     last: u64,
     options: &ReplayOptions,
     progress: &Progress,
 ) -> Result<Timeline> {
-    let (history, mut base) = (archive.expand(member.history).await?, member.base);
+    let (history, mut base) = (archive.expand(range.history).await?, range.base);
     loop {
-        match timeline_from(archive, &history, base, last, options, progress).await {
+        match read_timeline_from(archive, &history, base, last, options, progress).await {
             // Fall back to an older base silently. The restore reports the damage if it needs that base too.
             Err(error) => base = older_base(&history, &error)?,
             timeline => return timeline,
@@ -31,7 +31,7 @@ pub(crate) async fn timeline(
     }
 }
 
-async fn timeline_from(
+async fn read_timeline_from(
     archive: &Archive,
     history: &History,
     name: BaseName,
@@ -41,7 +41,7 @@ async fn timeline_from(
 ) -> Result<Timeline> {
     let base = DecodedBase::read(archive, history, name).await?;
     let initial = Holding::of(base.header.point.range.as_deref());
-    let steps = match last_range_order(archive, history, name.index + 1, last).await? {
+    let steps = match last_range_order_index(archive, history, name.index + 1, last).await? {
         Some(end) => {
             run(archive, history, options, progress, move |context| steps(context, &base, end)).await?
         }
@@ -50,7 +50,7 @@ async fn timeline_from(
     Ok(Timeline { initial, steps, last })
 }
 
-async fn last_range_order(
+async fn last_range_order_index(
     archive: &Archive,
     history: &History,
     first: u64,

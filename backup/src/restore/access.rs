@@ -19,7 +19,7 @@ pub(super) struct AccessPlan {
     tokens: Vec<ExportedToken>,
     /// Whether a tenant already has a quota on its number of groups, against which every unfinished import
     /// counts.
-    pub(super) limits_groups: bool,
+    pub(super) has_group_quota: bool,
 }
 
 impl Restorer {
@@ -35,17 +35,17 @@ impl Restorer {
         if with_tokens {
             plan.tokens = self.missing_tokens(&catalog.tokens).await?;
         }
-        let (existing, blank) = (self.client.list_tenants(None).await?, Tenant::default());
+        let (existing, default_tenant) = (self.client.list_tenants(None).await?, Tenant::default());
         for tenant in &catalog.tenants {
             let name = parse::<TenantName>(&tenant.name)?.to_string();
             let current = existing.iter().find(|current| current.name == name);
             plan.missing_tenants.extend(current.is_none().then(|| name.clone()));
-            let current = current.unwrap_or(&blank);
-            let mut may_change = |what: &str, is_unused: bool| {
+            let current = current.unwrap_or(&default_tenant);
+            let mut may_change = |settings_name: &str, is_unused: bool| {
                 let is_allowed = self.is_cluster_admin() && is_unused;
                 if !is_allowed {
                     report.warnings.push(format!(
-                        "tenant {name} keeps its {what}, which differ from the backup; a cluster admin can change \
+                        "tenant {name} keeps its {settings_name}, which differ from the backup; a cluster admin can change \
                          them with `quorate tenant`"
                     ));
                 }
@@ -61,14 +61,14 @@ impl Restorer {
                 let (paused, shares_plugins) = (Some(tenant.paused), Some(tenant.shares_plugins));
                 plan.flags.push(ChangeTenantRequest { paused, shares_plugins, ..change.clone() });
             }
-            let [now, archived] = [current, tenant].map(|tenant| tenant.quotas.clone().unwrap_or_default());
-            plan.limits_groups |= now.groups_max.is_some();
-            if now != archived && may_change("quotas", now == Quotas::default()) {
+            let [current_quotas, archived] = [current, tenant].map(|tenant| tenant.quotas.clone().unwrap_or_default());
+            plan.has_group_quota |= current_quotas.groups_max.is_some();
+            if current_quotas != archived && may_change("quotas", current_quotas == Quotas::default()) {
                 plan.quotas.push(ChangeTenantRequest { quotas: Some(archived), ..change });
             }
         }
         if catalog.security() == SecurityStep::Required {
-            report.needs_securing = !self.requires_tokens().await?;
+            report.needs_token_enforcement = !self.requires_tokens().await?;
         }
         Ok(plan)
     }

@@ -56,6 +56,6 @@ impl Restorer {
             self.plan_group(&archive, &Selector::new(source.clone(), Target::Latest), name.clone()).await
         };
         let plan = GroupPlan { with_consumers: source.base() == name, ..self.cancellable(export).await? };
-        self.import_alone(&archive, plan).await
+        self.import_single_group(&archive, plan).await
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     RestoreOptions, RestoreReport, RestoredGroup, Restorer,
-    import::{Import, required},
+    import::{Import, require_group},
     plugins::Plugins,
     refused, retained,
     selection::Selection,
@@ -52,7 +52,7 @@ impl Restorer {
         let plan = self.cancellable(self.plan_group(archive, selector, name)).await?;
         self.cancellable(self.check_target(&plan.name)).await?;
         let warning = self.cancellable(self.successor_warning(archive, selector, &plan)).await?;
-        let mut groups = vec![self.import_alone(archive, plan).await?];
+        let mut groups = vec![self.import_single_group(archive, plan).await?];
         groups[0].warnings.extend(warning);
         Ok(RestoreReport { groups, plugins: self.plugins.into_inner().uploaded, ..RestoreReport::default() })
     }
@@ -80,11 +80,11 @@ impl Restorer {
         let points = plan.selection.points();
         let Some(point) = points.first().filter(|_| name.detached_id().is_none()) else { return Ok(None) };
         let (id, time_ms) = (&point.history.id, target.time_ms().unwrap_or(u64::MAX));
-        let listed = self.listed_holder(archive, &plan.inventory, id.cluster, name, time_ms).await?;
-        let holder = listed.max(plan.inventory.last_archived_holder(id.cluster, name, time_ms));
-        Ok(holder.filter(|holder| *holder > id.whole()).map(|holder| {
+        let listed = self.owner_in_catalog(archive, &plan.inventory, id.cluster, name, time_ms).await?;
+        let owner = listed.max(plan.inventory.last_archived_holder(id.cluster, name, time_ms));
+        Ok(owner.filter(|owner| *owner > id.whole()).map(|owner| {
             format!(
-                "the state is that of {}, whose name now belongs to group {holder}",
+                "the state is that of {}, whose name now belongs to group {owner}",
                 name.detached(id.whole())
             )
         }))
@@ -113,14 +113,14 @@ impl Restorer {
 
     /// Imports the only group of this restore. After a failure, also removes the plugin that the restore
     /// published.
-    pub(super) async fn import_alone(
+    pub(super) async fn import_single_group(
         &self,
         archive: &Archive,
         plan: GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
         let result = self.import(archive, plan).await;
         if result.is_err() {
-            self.withdraw_plugins().await;
+            self.remove_published_plugins().await;
         }
         result
     }
@@ -134,7 +134,7 @@ impl Restorer {
     ) -> Result<RestoredGroup, BackupError> {
         let mut warnings = Vec::new();
         loop {
-            let error = match Box::pin(self.import_once(archive, &plan)).await {
+            let error = match Box::pin(self.try_import(archive, &plan)).await {
                 Ok(restored) => {
                     warnings.extend_from_slice(&restored.warnings);
                     return Ok(RestoredGroup { warnings, ..restored });
@@ -151,13 +151,13 @@ impl Restorer {
         }
     }
 
-    async fn import_once(&self, archive: &Archive, plan: &GroupPlan) -> Result<RestoredGroup, BackupError> {
+    async fn try_import(&self, archive: &Archive, plan: &GroupPlan) -> Result<RestoredGroup, BackupError> {
         let point = match &plan.selection {
             Selection::Single(point) => point,
             Selection::Sharded(points) => return self.import_sharded(archive, plan, points).await,
         };
         let (mut restored, mut plugins) = (RestoredGroup::default(), self.plugins.lock().await);
-        let state = self.cancellable(self.state(archive, point, false)).await?;
+        let state = self.cancellable(self.load_state(archive, point, false)).await?;
         // A backup service keeps archiving a group briefly before it learns that the group is sharded.
         if state.summary.range.as_ref().is_some_and(|range| !range.bounds.is_all()) {
             let message = format!(
@@ -167,14 +167,14 @@ impl Restorer {
             return Err(refused(message, "restore an earlier point, with --at or --index"));
         }
         let (request, _) = self
-            .cancellable(self.prepare(&mut plugins, archive, plan, point, &state, &mut restored.warnings))
+            .cancellable(self.prepare_import(&mut plugins, archive, plan, point, &state, &mut restored.warnings))
             .await?;
 
         // Not cancellable: only the response names the group that an abort must delete.
         let previous = request.previous_plugins.clone();
         let response = self.client.begin_import(request).await?;
         restored.warnings.extend(rollback_warning(&previous, &response.previous_plugins));
-        let mut import = Import::of(&self.client, &self.progress, required(response.group)?);
+        let mut import = Import::new(&self.client, &self.progress, require_group(response.group)?);
         let transfer = async {
             let address = self.upload(&mut import, plan, point, state, &mut restored).await?;
             drop(plugins);
@@ -187,7 +187,7 @@ impl Restorer {
         restored.complete(finished)
     }
 
-    pub(super) async fn state(
+    pub(super) async fn load_state(
         &self,
         archive: &Archive,
         point: &RestorePoint,
@@ -221,7 +221,7 @@ impl Restorer {
     }
 
     /// Publishes the state's plugin, and builds the request that creates the new group.
-    pub(super) async fn prepare(
+    pub(super) async fn prepare_import(
         &self,
         plugins: &mut Plugins,
         archive: &Archive,
@@ -233,7 +233,7 @@ impl Restorer {
         let history = &point.history;
         let summary = &state.summary;
         let settings =
-            retained::admitting(&summary.tables, &summary.settings, &self.options.settings, warnings);
+            retained::raise_exceeded_limits(&summary.tables, &summary.settings, &self.options.settings, warnings);
         let settings = limits::apply_overrides(&settings, &self.options.settings)?;
         if summary.tables.keys.has_owners() && plan.name.tenant() != history.id.name.tenant() {
             warnings.push(
@@ -251,9 +251,9 @@ impl Restorer {
         let voters = self.voters(original, warnings);
         // A copy must not be pinned to the nodes that were reserved for its source.
         let is_copy = plan.name != history.id.name.logical();
-        let (nodes, witness_nodes) = self.named_nodes(Some(original).filter(|_| !is_copy), warnings);
+        let (nodes, witness_nodes) = self.requested_nodes(Some(original).filter(|_| !is_copy), warnings);
         let preferences = original.placement.clone().unwrap_or_default();
-        let plugin = self.provide_plugin(plugins, archive, plan, point, state, warnings).await?;
+        let plugin = self.ensure_published(plugins, archive, plan, point, state, warnings).await?;
         let tenants = [plan.name.tenant(), plugin.split('/').next().unwrap_or_default()];
         let previous_plugins = rollback_targets(&record.previous, tenants, &plugins.published);
         if let Some((last, _)) = record.previous.last().filter(|_| previous_plugins.is_empty() && !is_copy) {

@@ -35,7 +35,7 @@ pub(super) struct Import<'a> {
 
 impl<'a> Import<'a> {
     /// Tracks the import of a group that the cluster has created under a temporary name.
-    pub(super) fn of(client: &'a Client, progress: &'a Progress, group: Group) -> Self {
+    pub(super) fn new(client: &'a Client, progress: &'a Progress, group: Group) -> Self {
         let name = group.name.split('~').next().unwrap_or_default().to_owned();
         let node = group.members.first().map_or(0, |member| member.node);
         Self { client, progress, name, group, node, uploaded_to: None, state_bytes: 0 }
@@ -81,9 +81,9 @@ impl<'a> Import<'a> {
         let mut upload = self.client.upload_state_at(&address, header).await?;
         upload.send_tables(tables).await?;
         task.advance(tables_bytes);
-        while let Some(piece) = state.next_piece().await? {
-            let bytes = piece.len() as u64;
-            upload.send(piece).await?;
+        while let Some(chunk) = state.next_chunk().await? {
+            let bytes = chunk.len() as u64;
+            upload.send(chunk).await?;
             self.state_bytes += bytes;
             task.advance(bytes);
         }
@@ -96,15 +96,15 @@ impl<'a> Import<'a> {
     /// it is interrupted.
     pub(super) async fn finish(&self, address: &str) -> Result<FinishImportResponse, BackupError> {
         let _task = self.progress.task(format!("replicating {}", self.name), Unit::Groups, Some(1));
-        let (mut interval, mut noticed) = (POLL_INTERVAL_MIN, Instant::now());
+        let (mut interval, mut last_notice) = (POLL_INTERVAL_MIN, Instant::now());
         loop {
             let response = self.client.finish_import_at(address, &self.group.name).await?;
             if response.is_finished {
                 return Ok(response);
             }
-            if noticed.elapsed() >= NOTICE_INTERVAL {
+            if last_notice.elapsed() >= NOTICE_INTERVAL {
                 self.progress.warn(format!("{} is still waiting: {}", self.name, response.waits_for));
-                noticed = Instant::now();
+                last_notice = Instant::now();
             }
             sleep(interval).await;
             interval = POLL_INTERVAL_MAX.min(interval * 2);
@@ -118,9 +118,9 @@ impl<'a> Import<'a> {
             match self.client.describe_group(&self.name).await {
                 Ok(described) => {
                     let group = described.group.filter(|group| group.id == self.group.id).ok_or(error)?;
-                    return Ok(self.finished(group).await);
+                    return Ok(self.recover_finish_response(group).await);
                 }
-                Err(unknown) => refusal = unknown,
+                Err(describe_error) => refusal = describe_error,
             }
         }
         let Self { name, group: Group { name: temporary, id, .. }, .. } = self;
@@ -142,7 +142,7 @@ impl<'a> Import<'a> {
 
     /// Recovers the lost response of `Finish`, which names the replaced group, if the receiving node is still
     /// up.
-    async fn finished(&self, group: Group) -> FinishImportResponse {
+    async fn recover_finish_response(&self, group: Group) -> FinishImportResponse {
         if let Some(address) = &self.uploaded_to
             && let Ok(response) = self.client.finish_import_at(address, &self.group.name).await
             && response.is_finished
@@ -153,6 +153,6 @@ impl<'a> Import<'a> {
     }
 }
 
-pub(super) fn required(group: Option<Group>) -> Result<Group, BackupError> {
+pub(super) fn require_group(group: Option<Group>) -> Result<Group, BackupError> {
     group.ok_or_else(|| BackupError::new(errors::INTERNAL, "the node's response has no group"))
 }

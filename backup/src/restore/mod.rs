@@ -19,9 +19,9 @@ mod sharded;
 
 pub use placement::Placement;
 pub use report::{RestoreReport, RestoredGroup};
-pub use retained::Retained;
+pub use retained::RetainedCounts;
 pub use scope::ScopeRequest;
-pub use selection::Selecting;
+pub use selection::StateResolver;
 
 use crate::{BackupError, Progress, replay::ReplayOptions};
 use quorate_client::{Client, Node, Token, TokenRole};
@@ -60,7 +60,7 @@ pub struct Restorer {
     /// The target cluster's plugins. Locked while a state is replayed and uploaded, so that only one state
     /// uses memory at a time.
     plugins: Mutex<plugins::Plugins>,
-    snapshots: Mutex<settings::Snapshots>,
+    snapshots: Mutex<settings::SnapshotCache>,
 }
 
 impl Restorer {

@@ -57,7 +57,7 @@ impl Restorer {
     }
 
     pub(super) fn voters(&self, source: &Group, warnings: &mut Vec<String>) -> Voters {
-        let with_role = |role| count(nodes_with(source, role));
+        let with_role = |role| count(nodes_with_role(source, role));
         let original =
             Voters { replicas: with_role(MemberRole::Voter), witnesses: with_role(MemberRole::Witness) };
         let (replicas, witnesses) = (self.options.placement.replicas(), self.options.placement.witnesses());
@@ -81,7 +81,7 @@ impl Restorer {
 
     /// Returns the nodes to request for the data replicas and the witnesses. A pinned source is restored to
     /// its original nodes if possible, which pins the new group too.
-    pub(super) fn named_nodes(
+    pub(super) fn requested_nodes(
         &self,
         source: Option<&Group>,
         warnings: &mut Vec<String>,
@@ -92,7 +92,7 @@ impl Restorer {
             && requested.replicas().or(requested.witnesses()).is_none()
         {
             let (voters, witnesses) =
-                (nodes_with(source, MemberRole::Voter), nodes_with(source, MemberRole::Witness));
+                (nodes_with_role(source, MemberRole::Voter), nodes_with_role(source, MemberRole::Witness));
             let is_usable = |node: &u64| self.usable_nodes().any(|usable| usable == *node);
             if self.is_cluster_admin() && voters.iter().chain(&witnesses).all(is_usable) {
                 return (voters, witnesses);
@@ -107,7 +107,7 @@ impl Restorer {
 }
 
 /// The nodes that have a role in a group, once any change in progress is complete.
-fn nodes_with(group: &Group, role: MemberRole) -> Vec<u64> {
+fn nodes_with_role(group: &Group, role: MemberRole) -> Vec<u64> {
     let members = group.change.as_ref().map_or(&group.members, |change| &change.wanted);
     members.iter().filter(|member| member.role() == role).map(|member| member.node).collect()
 }

@@ -54,7 +54,7 @@ pub(super) fn digest_of(plugin: &Plugin) -> Result<PluginDigest, BackupError> {
 
 impl Restorer {
     /// Ensures that the plugin of `state` is published, and returns its name.
-    pub(super) async fn provide_plugin(
+    pub(super) async fn ensure_published(
         &self,
         plugins: &mut Plugins,
         archive: &Archive,
@@ -109,7 +109,7 @@ impl Restorer {
     }
 
     /// Removes the plugins that a failed restore published. The cluster keeps any that a group runs.
-    pub(super) async fn withdraw_plugins(&self) {
+    pub(super) async fn remove_published_plugins(&self) {
         for reference in &self.plugins.lock().await.uploaded {
             if let Err(error) = self.client.remove_plugin(reference).await {
                 self.progress.warn(format!("plugin {reference} stays published: {error}"));

@@ -1,6 +1,6 @@
 //! Defines the results of a restore.
 
-use super::{Retained, import::required};
+use super::{RetainedCounts, import::require_group};
 use crate::BackupError;
 use quorate_client::{FinishImportResponse, Group, MemberRole};
 use quorate_types::GroupName;
@@ -17,7 +17,7 @@ pub struct RestoredGroup {
     /// The size of the uploaded state, in bytes.
     pub state_bytes: u64,
     /// The events, consumers and idempotency keys that were copied.
-    pub retained: Retained,
+    pub retained: RetainedCounts,
     /// The number of timers that were due when the import began. They fire as soon as the group is not paused.
     pub overdue_timers: u64,
     /// The name under which the replaced group is retained, if it is.
@@ -33,7 +33,7 @@ impl RestoredGroup {
     }
 
     pub(super) fn complete(mut self, finished: FinishImportResponse) -> Result<Self, BackupError> {
-        let group = required(finished.group)?;
+        let group = require_group(finished.group)?;
         self.count_replicas(&group);
         Ok(Self { group, replaced: Some(finished.replaced).filter(|name| !name.is_empty()), ..self })
     }
@@ -57,7 +57,7 @@ pub struct RestoreReport {
     /// The number of imported tokens.
     pub tokens: u64,
     /// Whether the source cluster required tokens, and the target cluster does not.
-    pub needs_securing: bool,
+    pub needs_token_enforcement: bool,
     /// Differences from the backup that do not concern a specific restored group.
     pub warnings: Vec<String>,
 }

@@ -9,13 +9,13 @@ use quorate_types::{GroupSettings, SettingsEdit};
 
 /// The numbers of retained events, consumers and idempotency keys that a new group inherited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Retained {
+pub struct RetainedCounts {
     pub events: u64,
     pub consumers: u64,
     pub idempotency_keys: u64,
 }
 
-impl Retained {
+impl RetainedCounts {
     /// Adds the items of one range. All ranges have the same consumers.
     pub(super) fn add_range(&mut self, range: Self) {
         self.events += range.events;
@@ -26,7 +26,7 @@ impl Retained {
 
 /// Returns the source's settings, with any limit raised that the stored events or keys exceed. That happens
 /// if the limit was lowered after they were stored.
-pub(super) fn admitting(
+pub(super) fn raise_exceeded_limits(
     tables: &Tables,
     settings: &GroupSettings,
     overrides: &SettingsEdit,
@@ -48,7 +48,7 @@ pub(super) fn encode(
     overrides: &SettingsEdit,
     with_consumers: bool,
     warnings: &mut Vec<String>,
-) -> (Bytes, Retained) {
+) -> (Bytes, RetainedCounts) {
     let is_disabled = |limit: &str| overrides.limits().get(limit) == Some(&0);
     let with_events = !is_disabled("event_retention_ms");
     let mut consumers: Vec<_> = tables
@@ -69,7 +69,7 @@ pub(super) fn encode(
         warnings.push("the idempotency keys were not copied, because idempotency_keys_max is 0".to_owned());
         tables.keys = IdempotencyKeys::default();
     }
-    let retained = Retained {
+    let retained = RetainedCounts {
         events: tables.events.as_ref().map_or(0, EventStream::count),
         consumers: consumers.len() as u64,
         idempotency_keys: tables.keys.count(),

@@ -77,7 +77,7 @@ impl Restorer {
             let published = self.cancellable(plugins.publish(&self.client, &name, *digest, component)).await;
             report.failed.extend(published.err().map(|error| (name, error)));
         }
-        let concurrency = if self.options.replace && plan.access.limits_groups { 1 } else { IMPORTS_MAX };
+        let concurrency = if self.options.replace && plan.access.has_group_quota { 1 } else { IMPORTS_MAX };
         self.import_all(archive, plan.groups, concurrency, &mut report).await;
         self.restore_quotas(plan.access, &mut report).await;
         if let Some(settings) = plan.settings {

@@ -10,7 +10,7 @@ use crate::{
         sharded::{Member, Moment},
         time_text,
     },
-    replay::{ReplayOptions, timeline},
+    replay::{ReplayOptions, read_timeline},
 };
 use quorate_proto::errors;
 use quorate_types::GroupId;
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
 /// A restore warns if some ranges are archived this much further than the time at which the whole group is
 /// complete.
-const UNUSED_MS_MAX: u64 = 30_000;
+const RANGE_LAG_WARNING_MS: u64 = 30_000;
 
 /// The archived state from which a group is created.
 pub(super) enum Selection {
@@ -40,11 +40,11 @@ pub(super) struct RangePoints {
 impl RangePoints {
     fn unarchived_range(&self, inventory: &Inventory) -> Option<GroupId> {
         let id = &self.ranges.first()?.0.history.id;
-        let members: Vec<_> = self.ranges.iter().map(|(_, piece)| piece.group).collect();
+        let archived_ranges: Vec<_> = self.ranges.iter().map(|(_, cut_range)| cut_range.group).collect();
         inventory.unarchived_range(
             id.cluster,
             Moment { time_ms: self.time_ms, sharded: id.whole() },
-            &members,
+            &archived_ranges,
         )
     }
 }
@@ -57,7 +57,7 @@ impl Selection {
             Self::Sharded(points) => points
                 .ranges
                 .iter()
-                .filter(|(_, piece)| !piece.bounds.is_empty())
+                .filter(|(_, cut_range)| !cut_range.bounds.is_empty())
                 .map(|(point, _)| point)
                 .collect(),
         }
@@ -74,11 +74,11 @@ impl Selection {
 }
 
 /// A cache of the timelines that have been read, by history and base index.
-type Timelines = BTreeMap<(HistoryId, u64), Timeline>;
+type TimelineCache = BTreeMap<(HistoryId, u64), Timeline>;
 
 /// Finds restorable states in a listed archive, without contacting a cluster.
 #[derive(Clone, Copy)]
-pub struct Selecting<'a> {
+pub struct StateResolver<'a> {
     pub archive: &'a Archive,
     /// The archive's listing.
     pub inventory: &'a Inventory,
@@ -95,9 +95,9 @@ impl Restorer {
         inventory: &Inventory,
         selector: &Selector,
     ) -> Result<Selection> {
-        let selecting =
-            Selecting { archive, inventory, replay: &self.options.replay, progress: &self.progress };
-        let (selection, problem) = selecting.select(selector).await?;
+        let resolver =
+            StateResolver { archive, inventory, replay: &self.options.replay, progress: &self.progress };
+        let (selection, problem) = resolver.select(selector).await?;
         if let Some(problem) = problem {
             self.progress.warn(problem);
         }
@@ -115,7 +115,7 @@ impl Restorer {
     }
 }
 
-impl Selecting<'_> {
+impl StateResolver<'_> {
     /// Returns an error for each sharded group in `scope` that has no complete backup, or whose newer local
     /// backup cannot be restored. If several groups have had the same name, only the last is checked, because
     /// pruning removes the ranges of the others one at a time.
@@ -124,8 +124,8 @@ impl Selecting<'_> {
         let groups: BTreeSet<_> = ranges.map(|range| (range.id.cluster, range.id.name.logical())).collect();
         let mut errors = Vec::new();
         for (cluster, name) in groups {
-            let selecting = Selecting { archive: &self.archive.for_cluster(cluster), ..self };
-            match selecting.select(&Selector::new(name, Target::Latest)).await {
+            let resolver = StateResolver { archive: &self.archive.for_cluster(cluster), ..self };
+            match resolver.select(&Selector::new(name, Target::Latest)).await {
                 Ok((_, problem)) => errors.extend(problem.map(incomplete)),
                 Err(error) => errors.push(error),
             }
@@ -143,28 +143,28 @@ impl Selecting<'_> {
             return Err(refused(format!("{name} is only one range of a sharded group"), &remedy));
         }
         let histories = inventory.range_histories(archive.selected_cluster(), selector)?;
-        let (moments, mut timelines) = (histories.moments(), Timelines::new());
+        let (instants, mut timelines) = (histories.moments(), TimelineCache::new());
         let (mut best, mut newest_ms) = (None::<RangePoints>, 0);
         // The newest cut that has all keys but lacks a range, and the newest local backup that has no complete cut.
         let (mut partial, mut unusable_ms) = (None::<(RangePoints, GroupId)>, 0);
-        for &moment in &moments {
-            if best.as_ref().is_some_and(|best| best.time_ms >= moment.time_ms) {
+        for &instant in &instants {
+            if best.as_ref().is_some_and(|best| best.time_ms >= instant.time_ms) {
                 break;
             }
-            let members = histories.members(moment)?;
-            if !members.is_empty() || *target == Target::Latest {
-                newest_ms = newest_ms.max(moment.time_ms);
+            let archived_ranges = histories.members(instant)?;
+            if !archived_ranges.is_empty() || *target == Target::Latest {
+                newest_ms = newest_ms.max(instant.time_ms);
             }
-            let points = self.cut(&members, moment.time_ms, *target, &mut timelines).await?;
+            let points = self.find_cut(&archived_ranges, instant.time_ms, *target, &mut timelines).await?;
             if let Some(points) = points {
-                let Some(range) = self.absent_range(&members, moment.time_ms).await? else {
+                let Some(range) = self.absent_range(&archived_ranges, instant.time_ms).await? else {
                     best = best.filter(|best| best.time_ms >= points.time_ms).or(Some(points));
                     continue;
                 };
                 partial = partial.or(Some((points, range)));
             }
-            if histories.is_local(moment) {
-                unusable_ms = unusable_ms.max(moment.time_ms);
+            if histories.is_local(instant) {
+                unusable_ms = unusable_ms.max(instant.time_ms);
             }
         }
         let partial_ms = partial.as_ref().map_or(0, |(points, _)| points.time_ms);
@@ -187,7 +187,7 @@ impl Selecting<'_> {
             None => {
                 let point = archive.resolve_in(inventory, selector).await;
                 let point =
-                    point.map_err(|error| if moments.is_empty() { error } else { not_covered(selector) })?;
+                    point.map_err(|error| if instants.is_empty() { error } else { not_covered(selector) })?;
                 (point.range.until_ms, Selection::Single(Box::new(point)))
             }
         };
@@ -196,7 +196,7 @@ impl Selecting<'_> {
             problem = Some(format!(
                 "the ranges in a local backup of {name} are inconsistent; a restore falls back to {time}"
             ));
-        } else if partial_ms > time_ms || newest_ms.saturating_sub(time_ms) > UNUSED_MS_MAX {
+        } else if partial_ms > time_ms || newest_ms.saturating_sub(time_ms) > RANGE_LAG_WARNING_MS {
             self.progress.warn(format!(
                 "the later backups of {name} lack some ranges; it is complete only up to {time}"
             ));
@@ -206,42 +206,42 @@ impl Selecting<'_> {
 
     /// Returns a range that existed at `time_ms` but is not in `archived_ranges`. A cut cannot detect a
     /// missing range that has no keys.
-    async fn absent_range(self, members: &[Member<'_>], time_ms: u64) -> Result<Option<GroupId>> {
+    async fn absent_range(self, archived_ranges: &[Member<'_>], time_ms: u64) -> Result<Option<GroupId>> {
         let mut absent = BTreeSet::<GroupId>::new();
-        for member in members {
-            if let Some(mark) = member.mark_for(time_ms) {
-                absent.extend(self.archive.read_mark_ranges(&member.history.id, mark, time_ms).await?);
+        for archived_range in archived_ranges {
+            if let Some(mark) = archived_range.mark_for(time_ms) {
+                absent.extend(self.archive.read_mark_ranges(&archived_range.history.id, mark, time_ms).await?);
             }
         }
-        for member in members {
-            absent.remove(&member.history.id.group);
+        for archived_range in archived_ranges {
+            absent.remove(&archived_range.history.id.group);
         }
         Ok(absent.pop_first())
     }
 
-    async fn cut(
+    async fn find_cut(
         self,
-        members: &[Member<'_>],
+        archived_ranges: &[Member<'_>],
         time_ms: u64,
         target: Target,
-        known: &mut Timelines,
+        cache: &mut TimelineCache,
     ) -> Result<Option<RangePoints>> {
         let (archive, mut timelines) = (self.archive, BTreeMap::new());
-        for member in members {
-            let key = (member.history.id.clone(), member.base.index);
-            if !known.contains_key(&key) {
+        for archived_range in archived_ranges {
+            let key = (archived_range.history.id.clone(), archived_range.base.index);
+            if !cache.contains_key(&key) {
                 let last = archive
-                    .index_at(member.history, member.span, target.time_ms().unwrap_or(u64::MAX))
+                    .index_at(archived_range.history, archived_range.span, target.time_ms().unwrap_or(u64::MAX))
                     .await?;
-                known.insert(key.clone(), timeline(archive, member, last, self.replay, self.progress).await?);
+                cache.insert(key.clone(), read_timeline(archive, archived_range, last, self.replay, self.progress).await?);
             }
-            timelines.insert(member.history.id.group, known[&key].clone());
+            timelines.insert(archived_range.history.id.group, cache[&key].clone());
         }
-        let point = |piece: Piece| {
+        let point = |cut_range: Piece| {
             let &Member { history, span, .. } =
-                members.iter().find(|member| member.history.id.group == piece.group)?;
-            let base = history.base_for(piece.index)?;
-            Some((RestorePoint { history: history.clone(), range: span, base, index: piece.index }, piece))
+                archived_ranges.iter().find(|archived_range| archived_range.history.id.group == cut_range.group)?;
+            let base = history.base_for(cut_range.index)?;
+            Some((RestorePoint { history: history.clone(), range: span, base, index: cut_range.index }, cut_range))
         };
         Ok(cut::latest(timelines).and_then(|cut| {
             let time_ms = cut.omitted_from_ms.map_or(time_ms, |omitted_ms| omitted_ms.min(time_ms));

@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// A cache of the catalog snapshots that have been read, shared by a tenant's groups; `None` for a damaged
 /// snapshot.
-pub(super) type Snapshots = BTreeMap<ObjectName, Option<Arc<Catalog>>>;
+pub(super) type SnapshotCache = BTreeMap<ObjectName, Option<Arc<Catalog>>>;
 
 /// A source group's catalog record at the restored time.
 pub(super) struct SourceRecord {
@@ -64,7 +64,7 @@ impl Restorer {
 
     /// Returns the group that owned `name` at `time_ms`, according to the newest catalog snapshot up to that
     /// time.
-    pub(super) async fn listed_holder(
+    pub(super) async fn owner_in_catalog(
         &self,
         archive: &Archive,
         inventory: &Inventory,
@@ -77,8 +77,8 @@ impl Restorer {
             scopes.filter_map(|scope| Some((inventory.catalog_at(cluster, &scope, time_ms)?, scope))).max();
         let Some((snapshot_ms, scope)) = newest else { return Ok(None) };
         let (catalog, name) = (self.snapshot(archive, cluster, scope, snapshot_ms).await?, name.to_string());
-        let mut holders = catalog.iter().flat_map(|catalog| &catalog.groups).filter_map(logical_identity);
-        Ok(holders.find(|(whole, _)| *whole == name).map(|(_, id)| GroupId(id)))
+        let mut owners = catalog.iter().flat_map(|catalog| &catalog.groups).filter_map(logical_identity);
+        Ok(owners.find(|(logical_name, _)| *logical_name == name).map(|(_, id)| GroupId(id)))
     }
 
     async fn snapshot(
@@ -130,11 +130,11 @@ impl Restorer {
 fn versions_before(
     catalog: &Catalog,
     record: &Group,
-    whole: GroupId,
+    logical_group: GroupId,
     running: PluginDigest,
 ) -> Option<Vec<Version>> {
     let is_running = |digest: &[u8]| digest == running.as_bytes();
-    let Some(versions) = catalog.versions.iter().find(|versions| versions.group == whole.0) else {
+    let Some(versions) = catalog.versions.iter().find(|versions| versions.group == logical_group.0) else {
         return is_running(&record.plugin_digest).then(Vec::new);
     };
     let count = versions.plugins.iter().rposition(|plugin| is_running(&plugin.digest))?;

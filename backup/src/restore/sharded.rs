@@ -6,7 +6,7 @@
 use super::{
     RestoredGroup, Restorer,
     group::{GroupPlan, rollback_warning},
-    import::{Import, required},
+    import::{Import, require_group},
     plugins::Plugins,
     selection::RangePoints,
 };
@@ -38,28 +38,28 @@ impl Restorer {
         let previous = request.previous_plugins.clone();
         let response = self.client.begin_sharded_import(request).await?;
         restored.warnings.extend(rollback_warning(&previous, &response.previous_plugins));
-        let mut whole = Import::of(&self.client, &self.progress, required(response.group)?);
+        let mut group_import = Import::new(&self.client, &self.progress, require_group(response.group)?);
         let transfer = async {
             let mut uploads = Vec::new();
-            for (group, (point, piece)) in response.ranges.into_iter().zip(ranges) {
-                let mut import = Import::of(&self.client, &self.progress, group);
+            for (group, (point, cut_range)) in response.ranges.into_iter().zip(ranges) {
+                let mut import = Import::new(&self.client, &self.progress, group);
                 let state = tokio::select! {
-                    state = self.range_state(archive, point, piece) => state?,
+                    state = self.range_state(archive, point, cut_range) => state?,
                     never = import.keep_alive() => match never {},
                 };
                 uploads.push((self.upload(&mut import, plan, point, state, &mut restored).await?, import));
             }
             drop(plugins);
             for (address, import) in &uploads {
-                restored.count_replicas(&required(import.finish(address).await?.group)?);
+                restored.count_replicas(&require_group(import.finish(address).await?.group)?);
             }
             let address = uploads.pop().map(|(address, _)| address).unwrap_or_default();
-            whole.uploaded_to = Some(address.clone());
-            whole.finish(&address).await
+            group_import.uploaded_to = Some(address.clone());
+            group_import.finish(&address).await
         };
         let finished = match self.cancellable(transfer).await {
             Ok(finished) => finished,
-            Err(error) => whole.abort(error).await?,
+            Err(error) => group_import.abort(error).await?,
         };
         let mut seen = BTreeSet::new();
         restored.warnings.retain(|warning| seen.insert(warning.clone()));
@@ -81,19 +81,19 @@ impl Restorer {
             ..Default::default()
         };
         let (mut ranges, mut newest_ms, mut versions) = (Vec::new(), 0, BTreeSet::new());
-        for range @ (point, piece) in &points.ranges {
-            let mut state = self.range_state(archive, point, piece).await?;
-            let has_keys = !piece.bounds.is_empty();
+        for range @ (point, part) in &points.ranges {
+            let mut state = self.range_state(archive, point, part).await?;
+            let has_keys = !part.bounds.is_empty();
             if !has_keys && state.summary.tables.events.as_ref().is_none_or(|events| events.count() == 0) {
                 continue;
             }
-            let (import, record) = self.prepare(plugins, archive, plan, point, &state, warnings).await?;
+            let (import, record) = self.prepare_import(plugins, archive, plan, point, &state, warnings).await?;
             // Measure the state in advance. Exceeding the quota would purge the replaced group, so that the
             // restore could not be undone.
             while self.options.replace
-                && let Some(piece) = state.next_piece().await?
+                && let Some(part) = state.next_chunk().await?
             {
-                request.state_bytes += piece.len() as u64;
+                request.state_bytes += part.len() as u64;
             }
             let membership = record.group.range.unwrap_or_default();
             if record.read_ms >= newest_ms {
@@ -110,7 +110,7 @@ impl Restorer {
                 execution: import.execution,
                 source: import.source,
                 bounds: has_keys
-                    .then(|| Bounds { start: piece.bounds.start.clone(), end: piece.bounds.end.clone() }),
+                    .then(|| Bounds { start: part.bounds.start.clone(), end: part.bounds.end.clone() }),
                 manual: membership.manual,
             });
             ranges.push(range);
@@ -129,14 +129,14 @@ impl Restorer {
         &self,
         archive: &Archive,
         point: &RestorePoint,
-        piece: &Piece,
+        cut_range: &Piece,
     ) -> Result<ImportableState> {
-        let state = self.state(archive, point, piece.returns_outgoing).await?;
+        let state = self.load_state(archive, point, cut_range.returns_outgoing).await?;
         let bounds = Holding::of(state.summary.range.as_deref()).bounds;
-        if bounds != piece.bounds {
+        if bounds != cut_range.bounds {
             let message = format!(
                 "{} holds {bounds} at index {}, instead of {}",
-                point.history.id, point.index, piece.bounds
+                point.history.id, point.index, cut_range.bounds
             );
             return Err(BackupError::new(errors::REPLAY_DIVERGED, message));
         }

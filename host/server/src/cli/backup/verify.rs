@@ -14,7 +14,7 @@ use quorate_backup::{
     BackupError,
     plan::{ResolveError, Scope},
     replay::verify_history,
-    restore::Selecting,
+    restore::StateResolver,
 };
 use serde::Serialize;
 
@@ -70,7 +70,7 @@ pub(super) async fn run(arguments: &VerifyArguments, output: Output) -> Result<(
                 Err(error) => report.problems.push(error.context(&history.id).into()),
             }
         }
-        let selecting = Selecting {
+        let selecting = StateResolver {
             archive: &archive,
             inventory: &inventory,
             replay: &arguments.scratch.options(),

@@ -169,7 +169,7 @@ impl RestoreSummary {
     pub(super) fn new(report: RestoreReport, admin_token_file: Option<PathBuf>) -> Self {
         let admin_token_file = admin_token_file.map(|path| path.display().to_string());
         let mut warnings = report.warnings;
-        if report.needs_securing {
+        if report.needs_token_enforcement {
             let (first, file) = match &admin_token_file {
                 Some(file) => ("", file.as_str()),
                 None => ("create them with `quorate token create`, and ", "ADMIN-TOKEN-FILE"),
