@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// The keys for which a range stores state at one log index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Holding {
+pub struct KeyOwnership {
     /// The keys that the range serves.
     pub bounds: Bounds,
     /// The target range and the bounds of a slice that is released but not yet settled.
@@ -25,10 +25,10 @@ pub struct Holding {
     pub slice: Option<SliceId>,
 }
 
-impl Holding {
+impl KeyOwnership {
     /// Extracts the ownership from a range's state. A group that is not sharded yet (`None`) owns all keys.
     #[must_use]
-    pub fn of(range: Option<&RangeState>) -> Self {
+    pub fn from_range_state(range: Option<&RangeState>) -> Self {
         range.map_or_else(Self::default, |range| Self {
             bounds: range.bounds.clone(),
             outgoing: range.outgoing.as_ref().map(|slice| (slice.target, slice.bounds.clone())),
@@ -42,7 +42,7 @@ impl Holding {
     }
 
     /// Returns the bounds that the range would have after taking its outgoing slice back.
-    fn with_outgoing(&self) -> Bounds {
+    fn bounds_with_outgoing(&self) -> Bounds {
         match &self.outgoing {
             None => self.bounds.clone(),
             Some((_, slice)) if self.bounds.is_empty() => slice.clone(),
@@ -53,39 +53,39 @@ impl Holding {
 
 /// A log entry that changed which keys a range owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
+pub struct TimelineStep {
     pub index: u64,
     /// The entry's log time.
     pub time_ms: u64,
     /// The ownership after the entry.
-    pub holding: Holding,
+    pub ownership: KeyOwnership,
 }
 
 /// The changes of a range's key ownership, from a base up to the last index that may be restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timeline {
     /// The ownership in the base.
-    pub initial: Holding,
+    pub initial: KeyOwnership,
     /// The later changes, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<TimelineStep>,
     /// The last index that may be restored.
     pub last: u64,
 }
 
 impl Timeline {
     /// Returns the ownership after the first `steps` steps.
-    fn after(&self, steps: usize) -> &Holding {
-        self.steps[..steps].last().map_or(&self.initial, |step| &step.holding)
+    fn ownership_after(&self, steps: usize) -> &KeyOwnership {
+        self.steps[..steps].last().map_or(&self.initial, |step| &step.ownership)
     }
 
-    fn current(&self) -> &Holding {
-        self.after(self.steps.len())
+    fn current(&self) -> &KeyOwnership {
+        self.ownership_after(self.steps.len())
     }
 
     /// Returns the index of the step in which the range last gained `position` (if `is_gain`) or lost it.
     /// Returns `None` if there is no such step, or if the change was later reversed.
     fn last_change(&self, position: &[u8], is_gain: bool) -> Option<usize> {
-        let holds = |steps| self.after(steps).with_outgoing().contains(position);
+        let holds = |steps| self.ownership_after(steps).bounds_with_outgoing().contains(position);
         let current = self.steps.len();
         (0..current).rfind(|steps| holds(*steps) != is_gain).filter(|_| holds(current) == is_gain)
     }
@@ -93,7 +93,7 @@ impl Timeline {
 
 /// One range of a [`Cut`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Piece {
+pub struct CutRange {
     /// The range's group ID.
     pub group: GroupId,
     /// The index of the last entry to restore.
@@ -108,7 +108,7 @@ pub struct Piece {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
     /// The ranges in key order, followed by those without keys.
-    pub pieces: Vec<Piece>,
+    pub ranges: Vec<CutRange>,
     /// The log time of the earliest entry that had to be excluded; `None` if no log was truncated.
     pub omitted_from_ms: Option<u64>,
 }
@@ -119,21 +119,21 @@ pub struct Cut {
 pub fn latest(mut timelines: BTreeMap<GroupId, Timeline>) -> Option<Cut> {
     let mut omitted_from_ms = None;
     loop {
-        let pieces = pieces(&timelines);
-        let (group, step) = if let Some((position, is_overlap)) = first_fault(&pieces) {
+        let ranges = ranges(&timelines);
+        let (group, step) = if let Some((position, is_overlap)) = first_gap_or_overlap(&ranges) {
             // Drop the newest change of the position's owner, because its counterpart is missing from another
             // log.
             timelines
                 .iter()
                 .filter_map(|(group, timeline)| Some((*group, timeline.last_change(position, is_overlap)?)))
-                .max_by_key(|(group, step)| timelines[group].steps[*step].holding.generation)?
+                .max_by_key(|(group, step)| timelines[group].steps[*step].ownership.generation)?
         } else if let Some(settlement) = unadopted_settlement(&timelines) {
             settlement
         } else {
-            return Some(Cut { pieces, omitted_from_ms });
+            return Some(Cut { ranges, omitted_from_ms });
         };
         let timeline = timelines.get_mut(&group)?;
-        let Step { index, time_ms, .. } = timeline.steps[step];
+        let TimelineStep { index, time_ms, .. } = timeline.steps[step];
         timeline.steps.truncate(step);
         timeline.last = index.saturating_sub(1);
         omitted_from_ms = Some(time_ms.min(omitted_from_ms.unwrap_or(u64::MAX)));
@@ -146,42 +146,42 @@ pub fn latest(mut timelines: BTreeMap<GroupId, Timeline>) -> Option<Cut> {
 fn unadopted_settlement(timelines: &BTreeMap<GroupId, Timeline>) -> Option<(GroupId, usize)> {
     timelines.iter().find_map(|(&group, timeline)| {
         (0..timeline.steps.len()).find_map(|step| {
-            let (target, slice) = timeline.after(step).outgoing.as_ref()?;
+            let (target, slice) = timeline.ownership_after(step).outgoing.as_ref()?;
             // A range's lower bound never rises, so it proves an adoption even after the keys have moved on.
             let target = timelines.get(target)?.current();
             let is_adopted = target.generation > 0 && target.bounds.start <= slice.start;
-            let holds = |later: &Step| later.holding.with_outgoing().contains(&slice.start);
+            let holds = |later: &TimelineStep| later.ownership.bounds_with_outgoing().contains(&slice.start);
             (!is_adopted && !timeline.steps[step..].iter().any(holds)).then_some((group, step))
         })
     })
 }
 
-fn pieces(timelines: &BTreeMap<GroupId, Timeline>) -> Vec<Piece> {
+fn ranges(timelines: &BTreeMap<GroupId, Timeline>) -> Vec<CutRange> {
     let is_adopted = |(target, slice): &(GroupId, Bounds), id| {
         timelines.get(target).is_some_and(|target| {
             // The target may have refused this slice, and adopted the same keys in a later slice.
             let gain = target.last_change(&slice.start, true);
-            target.current().with_outgoing().contains(&slice.start)
-                && gain.is_none_or(|step| target.steps[step].holding.slice == id)
+            target.current().bounds_with_outgoing().contains(&slice.start)
+                && gain.is_none_or(|step| target.steps[step].ownership.slice == id)
         })
     };
-    let pieces = timelines.iter().map(|(&group, timeline)| {
-        let holding = timeline.current();
+    let ranges = timelines.iter().map(|(&group, timeline)| {
+        let ownership = timeline.current();
         let returns_outgoing =
-            holding.outgoing.as_ref().is_some_and(|outgoing| !is_adopted(outgoing, holding.slice));
-        let bounds = if returns_outgoing { holding.with_outgoing() } else { holding.bounds.clone() };
-        Piece { group, index: timeline.last, bounds, returns_outgoing }
+            ownership.outgoing.as_ref().is_some_and(|outgoing| !is_adopted(outgoing, ownership.slice));
+        let bounds = if returns_outgoing { ownership.bounds_with_outgoing() } else { ownership.bounds.clone() };
+        CutRange { group, index: timeline.last, bounds, returns_outgoing }
     });
-    let mut pieces: Vec<_> = pieces.collect();
-    pieces.sort_by_key(|piece| (piece.bounds.is_empty(), piece.bounds.start.clone()));
-    pieces
+    let mut ranges: Vec<_> = ranges.collect();
+    ranges.sort_by_key(|range| (range.bounds.is_empty(), range.bounds.start.clone()));
+    ranges
 }
 
 /// Returns the lowest position that is not in exactly one range, with `true` for an overlap and `false` for a
 /// gap.
-fn first_fault(pieces: &[Piece]) -> Option<(&[u8], bool)> {
+fn first_gap_or_overlap(ranges: &[CutRange]) -> Option<(&[u8], bool)> {
     let mut next: Option<&[u8]> = Some(&[]);
-    for Bounds { start, end } in pieces.iter().map(|piece| &piece.bounds).filter(|bounds| !bounds.is_empty())
+    for Bounds { start, end } in ranges.iter().map(|range| &range.bounds).filter(|bounds| !bounds.is_empty())
     {
         match next {
             Some(expected) if expected == &start[..] => next = end.as_deref(),

@@ -10,6 +10,6 @@ mod schedule;
 #[cfg(test)]
 mod tests;
 
-pub use follower::{Action, Fetched, Follower};
-pub use poll::{Poll, Position, Report};
+pub use follower::{Action, FetchResult, HistoryFollower};
+pub use poll::{Poll, Position, PositionReport};
 pub use schedule::{CatalogWrite, Schedule};

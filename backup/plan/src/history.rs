@@ -1,6 +1,6 @@
 //! Computes the restorable ranges of one history (one group's log in one epoch) from its archived objects.
 
-use crate::{BaseName, HistoryId, LogName, Mark, Part, Target};
+use crate::{BaseName, HistoryId, LogName, Mark, HistoryPart, Target};
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// The archived objects of one history.
@@ -21,18 +21,18 @@ pub struct History {
     pub stored_bytes: u64,
     /// The start times of the backups that uploaded chunks. There are too many chunks to track them by name.
     pub(crate) chunk_times: BTreeSet<u64>,
-    pub(crate) has_retired: bool,
+    pub(crate) has_retired_manifest: bool,
     /// The time intervals in which this range lagged behind other ranges of its sharded group. Each comes
     /// from one backup service record, and holds the time of this range's mark and of the newest mark in the
     /// group.
-    pub(crate) lags: BTreeSet<(u64, u64)>,
+    pub(crate) lag_intervals: BTreeSet<(u64, u64)>,
     /// In a summary, the last of the log objects whose names were merged.
     pub(crate) last_merged: Option<LogName>,
 }
 
 /// A span of a history in which every index and every time can be restored. All bounds are inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Range {
+pub struct RestorableRange {
     /// The first index, which is always the index of a base.
     pub first: u64,
     pub last: u64,
@@ -42,7 +42,7 @@ pub struct Range {
     pub until_ms: u64,
 }
 
-impl Range {
+impl RestorableRange {
     /// Returns the distance to the target, in entries or milliseconds; 0 if the range covers the target.
     #[must_use]
     pub fn distance(&self, target: Target) -> u64 {
@@ -67,49 +67,49 @@ impl History {
             local_marks: BTreeSet::new(),
             stored_bytes: 0,
             chunk_times: BTreeSet::new(),
-            has_retired: false,
-            lags: BTreeSet::new(),
+            has_retired_manifest: false,
+            lag_intervals: BTreeSet::new(),
             last_merged: None,
         }
     }
 
     /// Records a listed object of `bytes` bytes.
-    pub fn add(&mut self, part: Part, bytes: u64) {
+    pub fn add(&mut self, part: HistoryPart, bytes: u64) {
         self.stored_bytes = self.stored_bytes.saturating_add(bytes);
         match part {
-            Part::Base(base) => _ = self.bases.insert(base),
-            Part::Log(log) => _ = self.logs.insert(log),
-            Part::Mark(mark) => _ = self.marks.insert(mark),
-            Part::LocalMark(mark) => _ = self.local_marks.insert(mark),
-            Part::Chunk(chunk) => _ = self.chunk_times.insert(chunk.taken_ms),
-            Part::Retired { .. } => self.has_retired = true,
+            HistoryPart::Base(base) => _ = self.bases.insert(base),
+            HistoryPart::Log(log) => _ = self.logs.insert(log),
+            HistoryPart::Mark(mark) => _ = self.marks.insert(mark),
+            HistoryPart::LocalMark(mark) => _ = self.local_marks.insert(mark),
+            HistoryPart::Chunk(chunk) => _ = self.chunk_times.insert(chunk.taken_ms),
+            HistoryPart::Retired { .. } => self.has_retired_manifest = true,
         }
     }
 
     /// Returns the object names of all marks, including local marks.
     #[must_use]
-    pub fn mark_parts(&self) -> Vec<Part> {
-        let local = self.local_marks.iter().copied().map(Part::LocalMark);
-        self.marks.iter().copied().map(Part::Mark).chain(local).collect()
+    pub fn mark_parts(&self) -> Vec<HistoryPart> {
+        let local = self.local_marks.iter().copied().map(HistoryPart::LocalMark);
+        self.marks.iter().copied().map(HistoryPart::Mark).chain(local).collect()
     }
 
     /// Whether the history contains only leftovers of unfinished or expired backups.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.promised().next().is_none()
+        self.expected_indexes().next().is_none()
     }
 
     /// The restorable ranges, in order. Within a range, the log is complete.
     #[must_use]
-    pub fn ranges(&self) -> Vec<Range> {
-        let mut ranges: Vec<Range> = Vec::new();
+    pub fn ranges(&self) -> Vec<RestorableRange> {
+        let mut ranges: Vec<RestorableRange> = Vec::new();
         let mut logs = self.logs.iter().peekable();
         for base in &self.bases {
             if ranges.last().is_some_and(|range| base.index <= range.last) {
                 continue;
             }
             let mut range =
-                Range { first: base.index, last: base.index, from_ms: base.time_ms, until_ms: base.time_ms };
+                RestorableRange { first: base.index, last: base.index, from_ms: base.time_ms, until_ms: base.time_ms };
             while let Some(log) = logs.next_if(|log| log.first <= range.last + 1) {
                 range.last = range.last.max(log.last);
                 range.until_ms = range.until_ms.max(log.time_ms);
@@ -124,7 +124,7 @@ impl History {
 
     /// The range that contains `index`.
     #[must_use]
-    pub fn range_of(&self, index: u64) -> Option<Range> {
+    pub fn range_of(&self, index: u64) -> Option<RestorableRange> {
         self.ranges().into_iter().find(|range| (range.first..=range.last).contains(&index))
     }
 
@@ -138,7 +138,7 @@ impl History {
     /// Returns the base to use if `damaged` cannot be read: the previous base, provided that the log connects
     /// the two.
     #[must_use]
-    pub fn base_instead_of(&self, damaged: BaseName) -> Option<BaseName> {
+    pub fn fallback_base(&self, damaged: BaseName) -> Option<BaseName> {
         let range = self.range_of(damaged.index)?;
         self.bases.range(..damaged).next_back().filter(|base| base.index >= range.first).copied()
     }
@@ -168,7 +168,7 @@ impl History {
     /// Returns the highest index in `range` that is known from object names alone to be at or before
     /// `time_ms`. The exact index for that time is either this index or in the next log object.
     #[must_use]
-    pub fn index_before(&self, range: Range, time_ms: u64) -> u64 {
+    pub fn index_before(&self, range: RestorableRange, time_ms: u64) -> u64 {
         let earlier = self.logs.iter().filter(|log| log.time_ms <= time_ms && log.last <= range.last);
         earlier.map(|log| log.last).fold(range.first, u64::max)
     }
@@ -176,12 +176,12 @@ impl History {
     /// Returns the index spans that cannot be restored because a manifest or a log object is lost.
     /// Interrupted backups, interrupted pruning and periods without log archiving do not count as losses.
     #[must_use]
-    pub fn missing(&self) -> Vec<RangeInclusive<u64>> {
-        let (ranges, promised) = (self.ranges(), self.promised().collect::<BTreeSet<_>>());
+    pub fn missing_spans(&self) -> Vec<RangeInclusive<u64>> {
+        let (ranges, expected_indexes) = (self.ranges(), self.expected_indexes().collect::<BTreeSet<_>>());
         if ranges.is_empty() {
-            return promised
+            return expected_indexes
                 .first()
-                .zip(promised.last())
+                .zip(expected_indexes.last())
                 .map(|(first, last)| *first..=*last)
                 .into_iter()
                 .collect();
@@ -189,24 +189,24 @@ impl History {
         // Objects before the first range are left over from pruning.
         let ends = ranges.iter().skip(1).map(|range| range.first).chain([u64::MAX]);
         let gaps = ranges.iter().zip(ends).map(|(range, end)| range.last + 1..end);
-        gaps.filter(|gap| !self.was_oldest(gap.end))
-            .filter_map(|gap| Some(gap.start..=*promised.range(gap).next_back()?))
+        gaps.filter(|gap| !self.predates_lower_bases(gap.end))
+            .filter_map(|gap| Some(gap.start..=*expected_indexes.range(gap).next_back()?))
             .collect()
     }
 
     /// Whether the base at `index` was taken before all bases with lower indexes. If so, those bases came
     /// from a stale replica, and the log up to `index` may already have been pruned.
-    fn was_oldest(&self, index: u64) -> bool {
+    fn predates_lower_bases(&self, index: u64) -> bool {
         let earliest = self.bases.iter().filter(|base| base.index <= index).min_by_key(|base| base.taken_ms);
         earliest.is_some_and(|base| base.index == index)
     }
 
     /// Returns the indexes that must have been restorable when one of the listed objects was written.
-    fn promised(&self) -> impl Iterator<Item = u64> {
-        let followed = self.logs.iter().filter(|log| log.export_ms.is_none());
+    fn expected_indexes(&self) -> impl Iterator<Item = u64> {
+        let continuous_logs = self.logs.iter().filter(|log| log.export_ms.is_none());
         let bases = self.bases.iter().map(|base| base.end);
         bases
-            .chain(followed.flat_map(|log| [log.first.saturating_sub(1), log.last]))
+            .chain(continuous_logs.flat_map(|log| [log.first.saturating_sub(1), log.last]))
             .chain(self.marks.union(&self.local_marks).map(|mark| mark.index))
     }
 }

@@ -43,7 +43,7 @@ impl Inventory {
             ObjectName::Catalog(cluster, scope, time) => {
                 _ = self.catalogs.entry((cluster, scope)).or_default().insert(time);
             }
-            ObjectName::Run(cluster, scope, keep) => _ = self.runs.insert((cluster, scope, keep)),
+            ObjectName::Run(cluster, scope, retention_ms) => _ = self.runs.insert((cluster, scope, retention_ms)),
             ObjectName::Plugin(cluster, tenant, digest) => _ = self.plugins.insert((cluster, tenant, digest)),
             ObjectName::Part(id, part) => {
                 self.histories.entry(id).or_insert_with_key(|id| History::new(id.clone())).add(part, bytes);
@@ -58,15 +58,15 @@ impl Inventory {
         // have since been removed.
         let mut newest = BTreeMap::new();
         for (id, mark) in marks {
-            let time_ms = newest.entry(id.whole()).or_insert(mark.time_ms);
+            let time_ms = newest.entry(id.logical_group()).or_insert(mark.time_ms);
             *time_ms = mark.time_ms.max(*time_ms);
         }
         for (id, mark) in marks {
             if let Some(history) = self.histories.get_mut(id).filter(|history| !history.is_empty()) {
                 history.marks.insert(*mark);
-                let newest_ms = newest[&id.whole()];
+                let newest_ms = newest[&id.logical_group()];
                 if mark.time_ms < newest_ms {
-                    history.lags.insert((mark.time_ms, newest_ms));
+                    history.lag_intervals.insert((mark.time_ms, newest_ms));
                 }
             }
         }
@@ -82,7 +82,7 @@ impl Inventory {
         };
         self.histories.values().filter(move |history| {
             scope.contains(&history.id.name)
-                && group.is_none_or(|id| id == history.id.whole())
+                && group.is_none_or(|id| id == history.id.logical_group())
                 && !history.is_empty()
         })
     }

@@ -6,7 +6,7 @@
 pub mod cut;
 pub mod follow;
 mod history;
-mod holders;
+mod name_owners;
 mod inventory;
 mod names;
 mod resolve;
@@ -18,9 +18,9 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
-pub use history::{History, Range};
+pub use history::{History, RestorableRange};
 pub use inventory::{Inventory, UnarchivedRange};
-pub use names::{BaseName, ChunkName, HistoryId, LogName, Mark, ObjectName, Part};
-pub use resolve::{ResolveError, Selector, Target, time_text};
+pub use names::{BaseName, ChunkName, HistoryId, LogName, Mark, ObjectName, HistoryPart};
+pub use resolve::{ResolveError, Selector, Target, format_time};
 pub use retention::{BACKUP_DURATION_MS_MAX, GRACE_MS, is_past_grace};
 pub use scope::Scope;

@@ -29,7 +29,7 @@ impl HistoryId {
     /// Returns the ID of the sharded group if this is the history of a range, and otherwise the group's own
     /// ID.
     #[must_use]
-    pub fn whole(&self) -> GroupId {
+    pub fn logical_group(&self) -> GroupId {
         self.sharded.unwrap_or(self.group)
     }
 
@@ -47,7 +47,7 @@ impl HistoryId {
 
     /// The full name of one of the history's objects.
     #[must_use]
-    pub fn object(&self, part: Part) -> ObjectName {
+    pub fn object(&self, part: HistoryPart) -> ObjectName {
         ObjectName::Part(self.clone(), part)
     }
 }
@@ -108,7 +108,7 @@ pub struct ChunkName {
 
 /// The name of an object within a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Part {
+pub enum HistoryPart {
     /// The manifest of a base.
     Base(BaseName),
     /// A chunk of data that one or more bases refer to.
@@ -141,7 +141,7 @@ pub enum ObjectName {
     /// A plugin's bytes.
     Plugin(ClusterId, TenantName, PluginDigest),
     /// An object of a history.
-    Part(HistoryId, Part),
+    Part(HistoryId, HistoryPart),
 }
 
 impl ObjectName {
@@ -161,7 +161,7 @@ impl ObjectName {
         let name = match (scope, segments) {
             (scope, ["format"]) => Self::Format(cluster, scope),
             (scope, ["catalog", time]) => Self::Catalog(cluster, scope, time.parse().ok()?),
-            (scope, ["runs", keep]) => Self::Run(cluster, scope, keep.parse().ok()),
+            (scope, ["runs", retention_ms]) => Self::Run(cluster, scope, retention_ms.parse().ok()),
             (Scope::Tenant(tenant), ["plugins", digest]) => {
                 Self::Plugin(cluster, tenant, digest.parse().ok()?)
             }
@@ -175,7 +175,7 @@ impl ObjectName {
                 };
                 Self::Part(
                     HistoryId { cluster, name, group: GroupId(group), epoch, sharded },
-                    Part::parse(kind, file)?,
+                    HistoryPart::parse(kind, file)?,
                 )
             }
             _ => return None,
@@ -209,15 +209,15 @@ fn numbers(text: &str) -> Option<Vec<u64>> {
     text.split('-').map(|number| number.parse().ok()).collect()
 }
 
-impl Part {
+impl HistoryPart {
     fn parse(kind: &str, file: &str) -> Option<Self> {
         // The last index must be below `u64::MAX`, so that arithmetic on index ranges cannot overflow.
-        let is_span = |first, last| first <= last && last < u64::MAX;
+        let is_valid_span = |first, last| first <= last && last < u64::MAX;
         Some(match (kind, &numbers(file)?[..]) {
-            ("base", &[index, time_ms, end, taken_ms, state_bytes]) if is_span(index, end) => {
+            ("base", &[index, time_ms, end, taken_ms, state_bytes]) if is_valid_span(index, end) => {
                 Self::Base(BaseName { index, time_ms, end, taken_ms, state_bytes })
             }
-            ("log", &[first, last, time_ms, ref export @ ..]) if first > 0 && is_span(first, last) => {
+            ("log", &[first, last, time_ms, ref export @ ..]) if first > 0 && is_valid_span(first, last) => {
                 Self::Log(LogName { first, last, time_ms, export_ms: export.first().copied() })
             }
             ("chunks", &[taken_ms, id]) => Self::Chunk(ChunkName { taken_ms, id }),
@@ -229,7 +229,7 @@ impl Part {
     }
 }
 
-impl fmt::Display for Part {
+impl fmt::Display for HistoryPart {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Base(BaseName { index, time_ms, end, taken_ms, state_bytes }) => {
@@ -254,8 +254,8 @@ impl fmt::Display for ObjectName {
             Self::Catalog(cluster, scope, time) => {
                 write!(formatter, "{}/catalog/{time}", scope.prefix(*cluster))
             }
-            Self::Run(cluster, scope, Some(keep)) => {
-                write!(formatter, "{}/runs/{keep}", scope.prefix(*cluster))
+            Self::Run(cluster, scope, Some(retention_ms)) => {
+                write!(formatter, "{}/runs/{retention_ms}", scope.prefix(*cluster))
             }
             Self::Run(cluster, scope, None) => write!(formatter, "{}/runs/forever", scope.prefix(*cluster)),
             Self::Plugin(cluster, tenant, digest) => {

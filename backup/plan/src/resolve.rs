@@ -1,6 +1,6 @@
 //! Resolves a group name and a time or index to an archived history.
 
-use crate::{History, HistoryId, Inventory, Mark, Range, Scope};
+use crate::{History, HistoryId, Inventory, Mark, RestorableRange, Scope};
 use quorate_types::{ClusterId, GroupName};
 use std::{
     cmp::Reverse,
@@ -14,7 +14,7 @@ const TIME_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Formats a time as RFC 3339 in UTC, with milliseconds.
 #[must_use]
-pub fn time_text(time_ms: u64) -> String {
+pub fn format_time(time_ms: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms.min(TIME_MS_MAX))).to_string()
 }
 
@@ -68,7 +68,7 @@ pub enum ResolveError {
     NotFound(Scope, Option<u64>),
     /// No restorable range covers the target. Holds the nearest range.
     #[error("the archive does not cover {1} of {0}; the nearest range is {2}")]
-    NotCovered(Scope, Target, Range),
+    NotCovered(Scope, Target, RestorableRange),
     /// Several histories or clusters match. Holds a description of each.
     #[error("the archive has more than one match: {}", .0.join(", "))]
     Ambiguous(Vec<String>),
@@ -91,7 +91,7 @@ impl Inventory {
         &self,
         cluster: Option<ClusterId>,
         selector: &Selector,
-    ) -> Result<(&History, Range), ResolveError> {
+    ) -> Result<(&History, RestorableRange), ResolveError> {
         let (scope, target) = (Scope::Group(selector.name.clone()), selector.target);
         let (candidates, ranges): (Vec<&History>, Vec<&History>) = self
             .histories_named(cluster, selector)
@@ -99,14 +99,14 @@ impl Inventory {
             .filter(|history| selector.epoch.is_none_or(|epoch| epoch == history.id.epoch))
             .partition(|history| history.id.name == selector.name.base());
         let mut matches: Vec<_> =
-            candidates.iter().filter_map(|history| Some((*history, history.find(target)?))).collect();
+            candidates.iter().filter_map(|history| Some((*history, history.find_range(target)?))).collect();
         if let (Target::Index(_), None, &[(unsharded, _)]) =
             (target, selector.name.detached_id(), &matches[..])
         {
             // The index may refer to the log of a range. Only the first range continues the log from before
             // the group was sharded.
             let others = ranges.iter().filter(|range| range.id.group != unsharded.id.group);
-            matches.extend(others.filter_map(|range| Some((*range, range.find(target)?))));
+            matches.extend(others.filter_map(|range| Some((*range, range.find_range(target)?))));
         }
         let spans_clusters = matches.windows(2).any(|pair| pair[0].0.id.cluster != pair[1].0.id.cluster);
         if spans_clusters || matches!(target, Target::Index(_)) && matches.len() > 1 {
@@ -117,7 +117,7 @@ impl Inventory {
         let chosen = match target {
             // A recovered group's first state dates from before the recovery, when the earlier epoch was still serving.
             Target::Time(time) | Target::Before(time) => matches.into_iter().max_by_key(|(history, _)| {
-                let point = if target == Target::Before(time) { history.point_before(time) } else { None };
+                let point = if target == Target::Before(time) { history.archived_time_before(time) } else { None };
                 (point, history.id.group, Reverse(history.id.epoch))
             }),
             _ => matches.into_iter().next_back(),
@@ -125,7 +125,7 @@ impl Inventory {
         match chosen {
             Some((history, Ok(range))) => Ok((history, range)),
             Some((history, Err(span))) => Err(ResolveError::Missing(history.id.clone(), span)),
-            None => Err(match nearest(candidates.into_iter(), target) {
+            None => Err(match nearest_range(candidates.into_iter(), target) {
                 Some(range) => ResolveError::NotCovered(scope, target, range),
                 None if !ranges.is_empty() => ResolveError::Sharded(selector.name.clone()),
                 None => ResolveError::NotFound(scope, selector.epoch),
@@ -136,7 +136,7 @@ impl Inventory {
     /// Returns the group's previous epoch and its last archived index, if that epoch has entries that the
     /// recovery discarded.
     #[must_use]
-    pub fn longer_epoch(&self, history: &History) -> Option<(u64, u64)> {
+    pub fn epoch_with_discarded_entries(&self, history: &History) -> Option<(u64, u64)> {
         let id = &history.id;
         let start = history.bases.iter().map(|base| base.end).min()?;
         let previous = HistoryId { epoch: id.epoch.checked_sub(1)?, ..id.clone() };
@@ -156,9 +156,9 @@ impl Inventory {
     ) -> Result<ClusterId, ResolveError> {
         let (mut matches, mut error) = (Vec::new(), ResolveError::NotFound(scope.clone(), None));
         for (id, _) in
-            self.catalogs.keys().filter(|(id, of)| of == scope && cluster.is_none_or(|only| only == *id))
+            self.catalogs.keys().filter(|(id, catalog_scope)| catalog_scope == scope && cluster.is_none_or(|selected| selected == *id))
         {
-            match nearest(self.histories_in(scope).filter(|history| history.id.cluster == *id), target) {
+            match nearest_range(self.histories_in(scope).filter(|history| history.id.cluster == *id), target) {
                 Some(range) if range.distance(target) > 0 => {
                     error = ResolveError::NotCovered(scope.clone(), target, range);
                 }
@@ -173,45 +173,45 @@ impl Inventory {
     }
 }
 
-fn nearest<'a>(histories: impl Iterator<Item = &'a History>, target: Target) -> Option<Range> {
+fn nearest_range<'a>(histories: impl Iterator<Item = &'a History>, target: Target) -> Option<RestorableRange> {
     histories.flat_map(History::ranges).min_by_key(|range| range.distance(target))
 }
 
 impl History {
     /// Returns the latest time up to `time_ms` that was archived, even if its objects have since been lost.
-    pub(crate) fn point_before(&self, time_ms: u64) -> Option<u64> {
-        if self.find(Target::Time(time_ms)).is_some() {
+    pub(crate) fn archived_time_before(&self, time_ms: u64) -> Option<u64> {
+        if self.find_range(Target::Time(time_ms)).is_some() {
             return Some(time_ms);
         }
-        let missing = self.missing();
-        let lost = self.points().filter(|point| missing.iter().any(|span| span.contains(&point.index)));
+        let missing = self.missing_spans();
+        let lost = self.known_points().filter(|point| missing.iter().any(|span| span.contains(&point.index)));
         let ends = self.ranges().into_iter().map(|range| range.until_ms);
         ends.chain(lost.map(|point| point.time_ms)).filter(|time| *time <= time_ms).max()
     }
 
     /// Returns the indexes whose times are known from the names of log objects and marks.
-    fn points(&self) -> impl Iterator<Item = Mark> {
+    fn known_points(&self) -> impl Iterator<Item = Mark> {
         let logs = self.logs.iter().map(|log| Mark { index: log.last, time_ms: log.time_ms });
         logs.chain(self.marks.iter().copied())
     }
 
     /// Returns the restorable range that covers the target, or `Err` with the lost span that would have
     /// covered it.
-    pub(crate) fn find(&self, target: Target) -> Option<Result<Range, RangeInclusive<u64>>> {
+    pub(crate) fn find_range(&self, target: Target) -> Option<Result<RestorableRange, RangeInclusive<u64>>> {
         let target = match target {
-            Target::Before(time) => Target::Time(self.point_before(time)?),
+            Target::Before(time) => Target::Time(self.archived_time_before(time)?),
             exact => exact,
         };
         let ranges = self.ranges();
         let covering = ranges.iter().rfind(|range| range.distance(target) == 0);
-        let lost = self.missing().into_iter().find(|span| match target {
+        let lost = self.missing_spans().into_iter().find(|span| match target {
             Target::Latest => covering.is_none_or(|range| range.last < *span.start()),
             Target::Index(index) => span.contains(&index),
             Target::Time(time) | Target::Before(time) => {
                 let before = ranges.iter().rfind(|range| range.last < *span.start());
                 covering.is_none()
                     && before.is_none_or(|range| range.until_ms < time)
-                    && self.points().any(|point| span.contains(&point.index) && time <= point.time_ms)
+                    && self.known_points().any(|point| span.contains(&point.index) && time <= point.time_ms)
             }
         });
         lost.map(Err).or(covering.copied().map(Ok))
@@ -222,16 +222,16 @@ impl fmt::Display for Target {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Latest => formatter.write_str("the latest state"),
-            Self::Time(time) => write!(formatter, "time {}", time_text(*time)),
-            Self::Before(time) => write!(formatter, "any time up to {}", time_text(*time)),
+            Self::Time(time) => write!(formatter, "time {}", format_time(*time)),
+            Self::Before(time) => write!(formatter, "any time up to {}", format_time(*time)),
             Self::Index(index) => write!(formatter, "index {index}"),
         }
     }
 }
 
-impl fmt::Display for Range {
+impl fmt::Display for RestorableRange {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (from, until) = (time_text(self.from_ms), time_text(self.until_ms));
+        let (from, until) = (format_time(self.from_ms), format_time(self.until_ms));
         write!(formatter, "{from} to {until} (indexes {} to {})", self.first, self.last)
     }
 }

@@ -1,7 +1,7 @@
 //! Adapts a restored group to the target cluster: its voter counts, plugin name, settings and rollback
 //! history.
 
-use crate::{HistoryId, Inventory, Range, Scope, Target};
+use crate::{HistoryId, Inventory, RestorableRange, Scope, Target};
 use quorate_types::PluginDigest;
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ impl NeededPlugin<'_> {
 /// Returns the time as of which the restored group's settings are looked up. `entry_ms` is the log time of
 /// the entry at `index`.
 #[must_use]
-pub fn settings_time_ms(target: Target, range: Range, index: u64, entry_ms: u64) -> u64 {
+pub fn settings_time_ms(target: Target, range: RestorableRange, index: u64, entry_ms: u64) -> u64 {
     match target {
         Target::Latest => u64::MAX,
         Target::Time(time_ms) | Target::Before(time_ms) => time_ms,

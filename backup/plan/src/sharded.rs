@@ -1,13 +1,13 @@
 //! Finds the times at which a sharded group may be restorable, and the ranges that it had at those times.
 
-use crate::{BaseName, History, Inventory, Part, Range, ResolveError, Selector, Target};
+use crate::{BaseName, History, Inventory, HistoryPart, RestorableRange, ResolveError, Selector, Target};
 use quorate_types::{ClusterId, GroupId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A candidate restore time of a sharded group. Only a [cut](crate::cut) shows whether the archived ranges
 /// cover all keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Moment {
+pub struct ShardedInstant {
     pub time_ms: u64,
     /// The ID of the sharded group.
     pub sharded: GroupId,
@@ -15,26 +15,26 @@ pub struct Moment {
 
 /// A range whose archived log covers a [`ShardedInstant`].
 #[derive(Clone, Copy, Debug)]
-pub struct Member<'a> {
+pub struct ArchivedRange<'a> {
     pub history: &'a History,
     /// The restorable span that includes the instant.
-    pub span: Range,
+    pub span: RestorableRange,
     /// The last base before the instant.
     pub base: BaseName,
 }
 
-impl Member<'_> {
+impl ArchivedRange<'_> {
     /// Returns the mark whose list of ranges applies at `time_ms`: the first mark at or after that time, or
     /// else the last mark.
     #[must_use]
-    pub fn mark_for(&self, time_ms: u64) -> Option<Part> {
+    pub fn mark_for(&self, time_ms: u64) -> Option<HistoryPart> {
         let History { marks, local_marks, .. } = self.history;
         if let Some(mark) = local_marks.iter().rfind(|mark| mark.time_ms == time_ms) {
-            return Some(Part::LocalMark(*mark));
+            return Some(HistoryPart::LocalMark(*mark));
         }
         let nearest =
             marks.iter().rev().min_by_key(|mark| (mark.time_ms < time_ms, mark.time_ms.abs_diff(time_ms)));
-        nearest.copied().map(Part::Mark)
+        nearest.copied().map(HistoryPart::Mark)
     }
 }
 
@@ -44,7 +44,7 @@ pub struct RangeHistories<'a> {
     histories: Vec<&'a History>,
     target: Target,
     /// The instant that the selector matches in an unsharded group with the same name, if any.
-    unsharded: Option<Moment>,
+    unsharded: Option<ShardedInstant>,
 }
 
 impl Inventory {
@@ -54,13 +54,13 @@ impl Inventory {
     pub fn unarchived_range(
         &self,
         cluster: ClusterId,
-        moment: Moment,
-        members: &[GroupId],
+        instant: ShardedInstant,
+        archived: &[GroupId],
     ) -> Option<GroupId> {
-        self.unarchived.iter().find_map(|&(of, range, recorded_ms)| {
-            let is_absent = (of, range.sharded) == (cluster, moment.sharded)
-                && (range.created_ms..=recorded_ms).contains(&moment.time_ms)
-                && !members.contains(&range.group);
+        self.unarchived.iter().find_map(|&(range_cluster, range, recorded_ms)| {
+            let is_absent = (range_cluster, range.sharded) == (cluster, instant.sharded)
+                && (range.created_ms..=recorded_ms).contains(&instant.time_ms)
+                && !archived.contains(&range.group);
             is_absent.then_some(range.group)
         })
     }
@@ -76,11 +76,11 @@ impl Inventory {
         selector: &Selector,
     ) -> Result<RangeHistories<'_>, ResolveError> {
         let target = selector.target;
-        let is_whole = selector.name.range_id().is_none()
+        let selects_whole_group = selector.name.range_id().is_none()
             && selector.epoch.is_none()
             && !matches!(target, Target::Index(_));
-        let all = if is_whole { self.histories_named(cluster, selector) } else { Vec::new() };
-        let matching = all.iter().filter(|history| history.find(target).is_some());
+        let all = if selects_whole_group { self.histories_named(cluster, selector) } else { Vec::new() };
+        let matching = all.iter().filter(|history| history.find_range(target).is_some());
         let clusters: BTreeSet<_> = matching.map(|history| history.id.cluster).collect();
         let (histories, others): (Vec<&History>, Vec<&History>) = (all.into_iter())
             .filter(|history| clusters.is_empty() || clusters.contains(&history.id.cluster))
@@ -89,9 +89,9 @@ impl Inventory {
             return Err(ResolveError::Ambiguous(clusters.iter().map(|id| format!("cluster {id}")).collect()));
         }
         let unsharded =
-            others.iter().filter(|history| history.find(target).is_some()).filter_map(|history| {
-                Some(Moment {
-                    time_ms: history.point_before(target.time_ms().unwrap_or(u64::MAX))?,
+            others.iter().filter(|history| history.find_range(target).is_some()).filter_map(|history| {
+                Some(ShardedInstant {
+                    time_ms: history.archived_time_before(target.time_ms().unwrap_or(u64::MAX))?,
                     sharded: history.id.group,
                 })
             });
@@ -103,26 +103,26 @@ impl<'a> RangeHistories<'a> {
     /// Returns the instants to try, newest first. Instants that a newer unsharded group with the same name
     /// supersedes are omitted.
     #[must_use]
-    pub fn moments(&self) -> Vec<Moment> {
-        let (limit, mut moments) = (self.target.time_ms(), BTreeSet::new());
+    pub fn candidate_instants(&self) -> Vec<ShardedInstant> {
+        let (limit, mut instants) = (self.target.time_ms(), BTreeSet::new());
         for history in &self.histories {
             // Only a mark proves that an idle range still existed, so entry timestamps are not candidates.
             let marks = history
                 .marks
                 .union(&history.local_marks)
                 .map(|mark| mark.time_ms)
-                .filter(|_| !self.is_exact());
+                .filter(|_| !self.has_exact_time());
             let times = marks.filter(|time| limit.is_none_or(|limit| *time <= limit)).chain(limit);
-            moments.extend(times.map(|time_ms| Moment { time_ms, sharded: history.id.whole() }));
+            instants.extend(times.map(|time_ms| ShardedInstant { time_ms, sharded: history.id.logical_group() }));
         }
-        moments.into_iter().rev().filter(|moment| Some(*moment) >= self.unsharded).collect()
+        instants.into_iter().rev().filter(|instant| Some(*instant) >= self.unsharded).collect()
     }
 
     /// Whether a `--local` backup ended at this instant.
     #[must_use]
-    pub fn is_local(&self, Moment { time_ms, sharded }: Moment) -> bool {
+    pub fn is_local(&self, ShardedInstant { time_ms, sharded }: ShardedInstant) -> bool {
         self.histories.iter().any(|history| {
-            history.id.whole() == sharded && history.local_marks.iter().any(|mark| mark.time_ms == time_ms)
+            history.id.logical_group() == sharded && history.local_marks.iter().any(|mark| mark.time_ms == time_ms)
         })
     }
 
@@ -131,36 +131,36 @@ impl<'a> RangeHistories<'a> {
     ///
     /// # Errors
     /// Fails if an object that covers the instant is lost.
-    pub fn members(&self, Moment { time_ms, sharded }: Moment) -> Result<Vec<Member<'a>>, ResolveError> {
-        let mut members = BTreeMap::new();
-        for history in self.histories.iter().copied().filter(|history| history.id.whole() == sharded) {
+    pub fn ranges_at(&self, ShardedInstant { time_ms, sharded }: ShardedInstant) -> Result<Vec<ArchivedRange<'a>>, ResolveError> {
+        let mut archived = BTreeMap::new();
+        for history in self.histories.iter().copied().filter(|history| history.id.logical_group() == sharded) {
             match self.span_at(history, time_ms)? {
                 // If two epochs cover the time, the earlier one was still serving, as for unsharded groups.
-                Some(span) => _ = members.entry(history.id.group).or_insert((history, span)),
-                None if history.lags.iter().any(|&(own, newest)| own < time_ms && time_ms <= newest) => {
+                Some(span) => _ = archived.entry(history.id.group).or_insert((history, span)),
+                None if history.lag_intervals.iter().any(|&(own_ms, newest_ms)| own_ms < time_ms && time_ms <= newest_ms) => {
                     return Ok(Vec::new());
                 }
                 None => {}
             }
         }
-        let members = members.into_values().filter_map(|(history, span)| {
+        let archived = archived.into_values().filter_map(|(history, span)| {
             let is_earlier = |base: &&BaseName| {
                 base.index == span.first || base.index <= span.last && base.time_ms <= time_ms
             };
-            Some(Member { history, span, base: *history.bases.iter().rfind(is_earlier)? })
+            Some(ArchivedRange { history, span, base: *history.bases.iter().rfind(is_earlier)? })
         });
-        Ok(members.collect())
+        Ok(archived.collect())
     }
 
-    fn span_at(&self, history: &History, time_ms: u64) -> Result<Option<Range>, ResolveError> {
+    fn span_at(&self, history: &History, time_ms: u64) -> Result<Option<RestorableRange>, ResolveError> {
         // If the leader's clock is ahead, a base has a later timestamp than the mark that follows it.
         let marks = history.marks.union(&history.local_marks);
-        let mark = marks.filter(|mark| mark.time_ms == time_ms && !self.is_exact()).max();
-        let found = history.find(mark.map_or(Target::Time(time_ms), |mark| Target::Index(mark.index)));
+        let mark = marks.filter(|mark| mark.time_ms == time_ms && !self.has_exact_time()).max();
+        let found = history.find_range(mark.map_or(Target::Time(time_ms), |mark| Target::Index(mark.index)));
         found.transpose().map_err(|lost| ResolveError::Missing(history.id.clone(), lost))
     }
 
-    fn is_exact(&self) -> bool {
+    fn has_exact_time(&self) -> bool {
         matches!(self.target, Target::Time(_))
     }
 }
@@ -184,72 +184,72 @@ mod tests {
         let cluster = "1".repeat(32).parse().unwrap();
         let history = HistoryId { cluster, name, group, epoch: 0, sharded: is_range.then_some(GroupId(1)) };
         let base = BaseName { index: time_ms, time_ms, end: time_ms, taken_ms: time_ms, state_bytes: 0 };
-        for part in [Part::Base(base), Part::Mark(Mark { index: time_ms, time_ms: marked_ms })] {
+        for part in [HistoryPart::Base(base), HistoryPart::Mark(Mark { index: time_ms, time_ms: marked_ms })] {
             inventory.add(ObjectName::parse(&history.object(part).to_string()).unwrap(), 0);
         }
         history
     }
 
-    fn moments(inventory: &Inventory, target: Target) -> Vec<(u64, Vec<u64>)> {
+    fn instants(inventory: &Inventory, target: Target) -> Vec<(u64, Vec<u64>)> {
         let ranges =
             inventory.range_histories(None, &Selector::new("a/kv".parse().unwrap(), target)).unwrap();
         let ids =
-            |moment| ranges.members(moment).unwrap().iter().map(|member| member.history.id.group.0).collect();
-        ranges.moments().into_iter().map(|moment| (moment.time_ms, ids(moment))).collect()
+            |instant| ranges.ranges_at(instant).unwrap().iter().map(|range| range.history.id.group.0).collect();
+        ranges.candidate_instants().into_iter().map(|instant| (instant.time_ms, ids(instant))).collect()
     }
 
     #[test]
-    fn each_backup_has_its_own_ranges_until_an_unsharded_group_takes_the_name() {
+    fn backups_keep_their_ranges_until_unsharded_group_reuses_name() {
         let mut inventory = Inventory::default();
         for (id, time_ms, marked_ms) in [(1, 10, 20), (2, 12, 20), (2, 30, 40), (3, 45, 40)] {
             back_up(&mut inventory, id, true, time_ms, marked_ms);
         }
-        assert_eq!(moments(&inventory, Target::Latest), [(40, vec![2, 3]), (20, vec![1, 2])]);
+        assert_eq!(instants(&inventory, Target::Latest), [(40, vec![2, 3]), (20, vec![1, 2])]);
         back_up(&mut inventory, 4, false, 50, 60);
-        assert_eq!(moments(&inventory, Target::Latest), []);
-        assert_eq!(moments(&inventory, Target::Before(25)), [(25, vec![]), (20, vec![1, 2])]);
-        assert_eq!(moments(&inventory, Target::Time(15)), [(15, vec![1, 2])]);
+        assert_eq!(instants(&inventory, Target::Latest), []);
+        assert_eq!(instants(&inventory, Target::Before(25)), [(25, vec![]), (20, vec![1, 2])]);
+        assert_eq!(instants(&inventory, Target::Time(15)), [(15, vec![1, 2])]);
     }
 
     #[test]
-    fn a_range_that_a_service_lags_on_is_not_taken_for_deleted() {
+    fn lagging_range_is_not_treated_as_deleted() {
         let mut inventory = Inventory::default();
         let marks = [(1, 30), (2, 20)]
             .map(|(id, time_ms)| (back_up(&mut inventory, id, true, 10, 10), Mark { index: 10, time_ms }));
         inventory.add_run_marks(&marks);
-        assert_eq!(moments(&inventory, Target::Latest)[..2], [(30, vec![]), (20, vec![1, 2])]);
+        assert_eq!(instants(&inventory, Target::Latest)[..2], [(30, vec![]), (20, vec![1, 2])]);
     }
 
     #[test]
-    fn the_record_of_a_stopped_service_does_not_block_later_moments() {
+    fn stopped_service_record_does_not_block_later_instants() {
         let mut inventory = Inventory::default();
         let [kept, removed] = [1, 2].map(|id| back_up(&mut inventory, id, true, 10, 10));
         let mark = |time_ms| Mark { index: 10, time_ms };
         inventory.add_run_marks(&[(kept.clone(), mark(21)), (removed, mark(20))]);
         inventory.add_run_marks(&[(kept, mark(50))]);
-        assert_eq!(moments(&inventory, Target::Latest)[..2], [(50, vec![1]), (21, vec![])]);
-        assert_eq!(moments(&inventory, Target::Time(40)), [(40, vec![1])]);
+        assert_eq!(instants(&inventory, Target::Latest)[..2], [(50, vec![1]), (21, vec![])]);
+        assert_eq!(instants(&inventory, Target::Time(40)), [(40, vec![1])]);
     }
 
     #[test]
-    fn a_local_backup_is_restorable_but_does_not_make_a_stale_range_current() {
+    fn local_backup_restores_without_making_stale_range_current() {
         let mut inventory = Inventory::default();
         for (id, index) in [(1, 10), (2, 30)] {
             let history = back_up(&mut inventory, id, true, index, index);
-            let path = history.object(Part::LocalMark(Mark { index, time_ms: 30 })).to_string();
+            let path = history.object(HistoryPart::LocalMark(Mark { index, time_ms: 30 })).to_string();
             inventory.add(ObjectName::parse(&path).unwrap(), 0);
         }
-        assert_eq!(moments(&inventory, Target::Latest)[0], (30, vec![1, 2]));
-        assert_eq!(moments(&inventory, Target::Time(30)), [(30, vec![2])]);
+        assert_eq!(instants(&inventory, Target::Latest)[0], (30, vec![1, 2]));
+        assert_eq!(instants(&inventory, Target::Time(30)), [(30, vec![2])]);
     }
 
     #[test]
-    fn a_range_that_a_service_has_no_base_of_is_reported() {
+    fn range_without_base_is_reported() {
         let mut inventory = Inventory::default();
         let cluster = back_up(&mut inventory, 1, true, 10, 50).cluster;
         let (sharded, group) = (GroupId(1), GroupId(2));
         inventory.unarchived.push((cluster, crate::UnarchivedRange { sharded, group, created_ms: 20 }, 50));
-        let absent = |time_ms| inventory.unarchived_range(cluster, Moment { time_ms, sharded }, &[sharded]);
+        let absent = |time_ms| inventory.unarchived_range(cluster, ShardedInstant { time_ms, sharded }, &[sharded]);
         assert_eq!([19, 20, 50, 51].map(absent), [None, Some(group), Some(group), None]);
     }
 
@@ -257,17 +257,17 @@ mod tests {
     fn a_local_mark_expires_with_its_base() {
         let mut inventory = Inventory::default();
         let id = back_up(&mut inventory, 1, true, 10, 10);
-        let mark = Part::LocalMark(Mark { index: 10, time_ms: 20 });
+        let mark = HistoryPart::LocalMark(Mark { index: 10, time_ms: 20 });
         inventory.add(id.object(mark), 0);
         back_up(&mut inventory, 1, true, 30, 30);
         let expires = |exists, cutoff_ms| {
-            inventory.expired(&inventory.histories[&id], exists, cutoff_ms, 100).concat().contains(&mark)
+            inventory.plan_expiry(&inventory.histories[&id], exists, cutoff_ms, 100).concat().contains(&mark)
         };
         assert_eq!([expires(true, 29), expires(true, 30), expires(false, 31)], [false, true, true]);
     }
 
     #[test]
-    fn the_history_from_before_sharding_expires_once_its_range_precedes_the_window() {
+    fn unsharded_history_expires_once_range_predates_retention_window() {
         let mut inventory = Inventory::default();
         let unsharded = back_up(&mut inventory, 1, false, 10, 10);
         let range = back_up(&mut inventory, 1, true, 30, 30);
@@ -275,7 +275,7 @@ mod tests {
         // epoch.
         back_up(&mut inventory, 2, false, 40, 40);
         let expired = |id: &HistoryId, cutoff_ms| {
-            inventory.expired(&inventory.histories[id], true, cutoff_ms, 100).concat().len()
+            inventory.plan_expiry(&inventory.histories[id], true, cutoff_ms, 100).concat().len()
         };
         assert_eq!([expired(&unsharded, 29), expired(&unsharded, 30), expired(&range, 50)], [0, 2, 0]);
     }

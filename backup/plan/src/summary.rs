@@ -4,13 +4,13 @@
 //! therefore has the same restorable ranges as the full history, but cannot be used to read or delete the
 //! log.
 
-use crate::{History, Inventory, LogName, ObjectName, Part};
+use crate::{History, Inventory, LogName, ObjectName, HistoryPart};
 
 impl Inventory {
     /// Like [`add`](Self::add), but merges the names of consecutive log objects, which may arrive in any order.
     pub fn add_summarized(&mut self, name: ObjectName, bytes: u64) {
         match name {
-            ObjectName::Part(id, Part::Log(log)) if log.export_ms.is_none() => {
+            ObjectName::Part(id, HistoryPart::Log(log)) if log.export_ms.is_none() => {
                 self.histories.entry(id).or_insert_with_key(|id| History::new(id.clone())).merge(log, bytes);
             }
             name => self.add(name, bytes),
@@ -50,18 +50,18 @@ impl History {
         if self.last_merged.is_none_or(|end| end.last < log.last) {
             self.last_merged = Some(log);
         }
-        while let Some(other) = self.touching(log) {
+        while let Some(other) = self.find_mergeable(log) {
             self.logs.remove(&other);
             log.first = log.first.min(other.first);
             log.last = log.last.max(other.last);
             log.time_ms = log.time_ms.max(other.time_ms);
         }
-        self.add(Part::Log(log), bytes);
+        self.add(HistoryPart::Log(log), bytes);
     }
 
     /// Returns a merged name that overlaps or adjoins `log`. Merged names are disjoint, so only the nearest
     /// needs checking.
-    fn touching(&self, log: LogName) -> Option<LogName> {
+    fn find_mergeable(&self, log: LogName) -> Option<LogName> {
         let bound = LogName { first: log.last + 1, last: u64::MAX, ..log };
         let nearest = self.logs.range(..bound).rfind(|other| other.export_ms.is_none())?;
         (nearest.last >= log.first.saturating_sub(1)).then_some(*nearest)

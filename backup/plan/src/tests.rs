@@ -9,23 +9,23 @@ fn id(cluster: u8, group: u64, epoch: u64) -> HistoryId {
 }
 
 // In these histories, entry N has the timestamp 10 × N.
-fn base(index: u64, end: u64) -> Part {
-    Part::Base(BaseName { index, time_ms: index * 10, end, taken_ms: end * 10, state_bytes: 1 })
+fn base(index: u64, end: u64) -> HistoryPart {
+    HistoryPart::Base(BaseName { index, time_ms: index * 10, end, taken_ms: end * 10, state_bytes: 1 })
 }
 
-fn log(first: u64, last: u64) -> Part {
-    Part::Log(LogName { first, last, time_ms: last * 10, export_ms: None })
+fn log(first: u64, last: u64) -> HistoryPart {
+    HistoryPart::Log(LogName { first, last, time_ms: last * 10, export_ms: None })
 }
 
-fn exported(first: u64, last: u64) -> Part {
-    Part::Log(LogName { first, last, time_ms: last * 10, export_ms: Some(last * 10) })
+fn exported_log(first: u64, last: u64) -> HistoryPart {
+    HistoryPart::Log(LogName { first, last, time_ms: last * 10, export_ms: Some(last * 10) })
 }
 
-fn mark(index: u64) -> Part {
-    Part::Mark(Mark { index, time_ms: index * 10 + 5 })
+fn mark(index: u64) -> HistoryPart {
+    HistoryPart::Mark(Mark { index, time_ms: index * 10 + 5 })
 }
 
-fn inventory(histories: &[(HistoryId, &[Part])]) -> Inventory {
+fn inventory(histories: &[(HistoryId, &[HistoryPart])]) -> Inventory {
     let mut inventory = Inventory::default();
     for (id, parts) in histories {
         parts.iter().for_each(|part| inventory.add(id.object(*part), 1));
@@ -33,7 +33,7 @@ fn inventory(histories: &[(HistoryId, &[Part])]) -> Inventory {
     inventory
 }
 
-fn history(parts: &[Part]) -> History {
+fn history(parts: &[HistoryPart]) -> History {
     let mut history = History::new(id(1, 1, 0));
     parts.iter().for_each(|part| history.add(*part, 1));
     history
@@ -47,24 +47,24 @@ fn resolve(inventory: &Inventory, name: &str, target: Target) -> Result<HistoryI
 
 /// Returns the objects of two restorable ranges with overlapping logs, in the order in which they are
 /// written.
-fn sample() -> Vec<Part> {
+fn sample() -> Vec<HistoryPart> {
     let first = [
-        exported(3, 5),
+        exported_log(3, 5),
         base(2, 5),
         mark(5),
         log(6, 8),
-        exported(3, 9),
+        exported_log(3, 9),
         base(2, 9),
         log(9, 12),
         base(10, 10),
     ];
-    [first.as_slice(), &[log(13, 14), exported(21, 22), base(20, 22), log(23, 25), mark(25)]].concat()
+    [first.as_slice(), &[log(13, 14), exported_log(21, 22), base(20, 22), log(23, 25), mark(25)]].concat()
 }
 
 #[test]
 fn names_round_trip_and_foreign_files_are_ignored() {
     let id = id(1, 7, 2);
-    let parts = [Part::Chunk(ChunkName { taken_ms: 1, id: u64::MAX }), Part::Retired { time_ms: 1, id: 2 }];
+    let parts = [HistoryPart::Chunk(ChunkName { taken_ms: 1, id: u64::MAX }), HistoryPart::Retired { time_ms: 1, id: 2 }];
     let others = [
         ObjectName::Format(id.cluster, Scope::Cluster),
         ObjectName::Catalog(id.cluster, Scope::Tenant(id.tenant()), 5),
@@ -91,21 +91,21 @@ fn ranges_join_overlapping_logs_and_end_at_gaps() {
         [9, 10, 15].map(|index| history.base_for(index).map(|base| base.index)),
         [Some(2), Some(10), None]
     );
-    let logs = history.logs_for(3, 13).unwrap().into_iter().map(Part::Log);
-    assert_eq!(logs.collect::<Vec<_>>(), [exported(3, 9), log(9, 12), log(13, 14)]);
+    let logs = history.logs_for(3, 13).unwrap().into_iter().map(HistoryPart::Log);
+    assert_eq!(logs.collect::<Vec<_>>(), [exported_log(3, 9), log(9, 12), log(13, 14)]);
     assert_eq!(history.logs_for(11, 21), Err(15));
 }
 
 #[test]
-fn an_interrupted_writer_leaves_nothing_missing() {
+fn interrupted_backup_is_not_reported_as_data_loss() {
     for written in 0..=sample().len() {
-        assert_eq!(history(&sample()[..written]).missing(), [], "{written}");
+        assert_eq!(history(&sample()[..written]).missing_spans(), [], "{written}");
     }
 }
 
 #[test]
 fn a_lost_object_is_reported_instead_of_an_older_state() {
-    for lost in [exported(21, 22), base(20, 22), log(23, 25)] {
+    for lost in [exported_log(21, 22), base(20, 22), log(23, 25)] {
         let parts: Vec<_> = sample().into_iter().filter(|part| *part != lost).collect();
         let inventory = inventory(&[(id(1, 1, 0), &parts)]);
         for target in [Target::Latest, Target::Index(24), Target::Time(240)] {
@@ -124,14 +124,14 @@ fn targets_resolve_across_groups_epochs_and_clusters() {
         (id(1, 1, 0), &[base(1, 1), log(2, 9)]),
         (id(1, 1, 1), &[base(7, 7), log(8, 12)]),
         (id(1, 2, 0), &[base(20, 20)]),
-        (id(1, 3, 0), &[exported(1, 30)]),
+        (id(1, 3, 0), &[exported_log(1, 30)]),
     ]);
     let orders = |target| resolve(&inventory, "acme/orders", target);
     assert_eq!(orders(Target::Latest), Ok(id(1, 2, 0)));
     assert_eq!(orders(Target::Time(80)), Ok(id(1, 1, 0)));
     assert_eq!(orders(Target::Time(91)), Ok(id(1, 1, 1)));
     assert!(matches!(orders(Target::Index(8)), Err(ResolveError::Ambiguous(_))));
-    assert!(matches!(orders(Target::Time(121)), Err(ResolveError::NotCovered(_, _, Range { last: 12, .. }))));
+    assert!(matches!(orders(Target::Time(121)), Err(ResolveError::NotCovered(_, _, RestorableRange { last: 12, .. }))));
     assert_eq!(resolve(&inventory, "acme/orders~1", Target::Latest), Ok(id(1, 1, 1)));
     assert!(matches!(resolve(&inventory, "acme/other", Target::Latest), Err(ResolveError::NotFound(..))));
 
@@ -141,21 +141,21 @@ fn targets_resolve_across_groups_epochs_and_clusters() {
 }
 
 #[test]
-fn pruning_keeps_the_window_wherever_it_stops() {
+fn interrupted_pruning_keeps_retention_window_restorable() {
     let (before, inventory) = (history(&sample()), inventory(&[(id(1, 1, 0), &sample())]));
     let covers = |history: &History, time| {
         history.ranges().iter().any(|range| range.distance(Target::Time(time)) == 0)
     };
     for (exists, reversed) in [(true, false), (true, true), (false, false), (false, true)] {
         for cutoff in (0..=260).step_by(5) {
-            let (mut parts, mut steps) = (sample(), inventory.expired(&before, exists, cutoff, 300));
+            let (mut parts, mut steps) = (sample(), inventory.plan_expiry(&before, exists, cutoff, 300));
             if reversed {
                 steps.iter_mut().for_each(|step| step.reverse());
             }
             for deleted in steps.concat() {
                 parts.retain(|part| *part != deleted);
                 let after = history(&parts);
-                assert_eq!(after.missing(), [], "{deleted} at {cutoff}");
+                assert_eq!(after.missing_spans(), [], "{deleted} at {cutoff}");
                 assert!(
                     (cutoff..260).all(|time| covers(&after, time) == covers(&before, time)),
                     "{deleted} at {cutoff}"
@@ -169,18 +169,18 @@ fn pruning_keeps_the_window_wherever_it_stops() {
 }
 
 #[test]
-fn pruning_spares_the_entries_of_a_running_backup() {
-    let parts = [base(10, 10), exported(3, 9)];
+fn pruning_keeps_entries_of_running_backup() {
+    let parts = [base(10, 10), exported_log(3, 9)];
     let expired =
-        |now| inventory(&[(id(1, 1, 0), &parts)]).expired(&history(&parts), true, 200, now).concat();
+        |now| inventory(&[(id(1, 1, 0), &parts)]).plan_expiry(&history(&parts), true, 200, now).concat();
     assert_eq!(expired(200), []);
-    assert_eq!(expired(200 + GRACE_MS), [exported(3, 9)]);
+    assert_eq!(expired(200 + GRACE_MS), [exported_log(3, 9)]);
 }
 
 #[test]
-fn an_epoch_expires_once_its_successor_precedes_the_window() {
+fn epoch_expires_once_successor_predates_retention_window() {
     let inventory = inventory(&[(id(1, 1, 0), &[base(1, 1)]), (id(1, 1, 1), &[base(5, 5)])]);
-    let expired = |cutoff| inventory.expired(&history(&[base(1, 1)]), true, cutoff, 100).concat();
+    let expired = |cutoff| inventory.plan_expiry(&history(&[base(1, 1)]), true, cutoff, 100).concat();
     assert_eq!((expired(49), expired(50)), (vec![], vec![base(1, 1)]));
 }
 
@@ -194,14 +194,14 @@ fn the_longest_overlapping_retention_applies() {
 }
 
 #[test]
-fn a_stale_base_does_not_turn_pruned_entries_into_a_loss() {
-    let stale = Part::Base(BaseName { index: 37, time_ms: 370, end: 37, taken_ms: 500, state_bytes: 1 });
-    assert_eq!(history(&[stale, base(42, 42), log(42, 43)]).missing(), []);
-    assert_eq!(history(&[base(37, 37), base(42, 42), log(42, 43)]).missing(), [38..=41]);
+fn stale_base_does_not_make_pruned_entries_appear_lost() {
+    let stale = HistoryPart::Base(BaseName { index: 37, time_ms: 370, end: 37, taken_ms: 500, state_bytes: 1 });
+    assert_eq!(history(&[stale, base(42, 42), log(42, 43)]).missing_spans(), []);
+    assert_eq!(history(&[base(37, 37), base(42, 42), log(42, 43)]).missing_spans(), [38..=41]);
 }
 
 #[test]
-fn before_selects_the_newest_earlier_backup_unless_it_is_lost() {
+fn before_target_selects_newest_earlier_backup_unless_lost() {
     let inventory = inventory(&[(id(1, 1, 0), &[base(1, 1), base(5, 5), mark(7), base(9, 9)])]);
     let before = |time| {
         let selector = Selector::new(id(1, 1, 0).name, Target::Before(time));
@@ -213,19 +213,19 @@ fn before_selects_the_newest_earlier_backup_unless_it_is_lost() {
 }
 
 #[test]
-fn a_summary_has_the_same_ranges_with_few_names() {
+fn summary_preserves_restorable_ranges_with_fewer_names() {
     let shuffled = (0..1_000).map(|number| 26 + number * 7 % 1_000).map(|index| log(index, index));
     let parts: Vec<_> = sample().into_iter().chain(shuffled).chain([log(30, 40)]).collect();
     let (full, mut inventory) = (history(&parts), Inventory::default());
     parts.iter().for_each(|part| inventory.add_summarized(full.id.object(*part), 1));
     let summary = &inventory.histories[&full.id];
     assert_eq!((summary.logs.len(), summary.ranges()), (5, full.ranges()));
-    assert_eq!(summary.log_ending_at(1_025).map(Part::Log), Some(log(1_025, 1_025)));
+    assert_eq!(summary.log_ending_at(1_025).map(HistoryPart::Log), Some(log(1_025, 1_025)));
     assert_eq!(summary.expanded(full.logs.iter().copied()), full);
 }
 
 #[test]
-fn a_retained_group_does_not_match_the_name_that_it_lost() {
+fn deleted_group_does_not_match_its_former_name() {
     // Group 1 is replaced at time 50, but elections extend its log. Group 2 has a gap from 60 to 80.
     let inventory = inventory(&[
         (id(1, 1, 0), &[base(1, 1), log(2, 20)]),
@@ -241,7 +241,7 @@ fn a_retained_group_does_not_match_the_name_that_it_lost() {
 }
 
 #[test]
-fn an_epoch_does_not_select_a_predecessor() {
+fn epoch_selector_does_not_match_previous_name_owner() {
     let inventory = inventory(&[(id(1, 1, 1), &[base(1, 1)]), (id(1, 2, 0), &[base(5, 5)])]);
     let selector = Selector { epoch: Some(1), ..Selector::new(id(1, 1, 0).name, Target::Latest) };
     assert!(matches!(inventory.resolve(None, &selector), Err(ResolveError::NotFound(_, Some(1)))));
@@ -254,17 +254,17 @@ fn range(group: u64) -> HistoryId {
 }
 
 #[test]
-fn a_retained_sharded_group_does_not_match_the_name_that_it_lost() {
+fn deleted_sharded_group_does_not_match_its_former_name() {
     let inventory =
         inventory(&[(range(1), &[base(1, 1), log(2, 20), mark(20)]), (id(1, 2, 0), &[base(5, 5)])]);
     for target in [Target::Latest, Target::Before(999), Target::Time(70)] {
         let ranges = inventory.range_histories(None, &Selector::new(id(1, 1, 0).name, target)).unwrap();
-        assert_eq!(ranges.moments(), [], "{target}");
+        assert_eq!(ranges.candidate_instants(), [], "{target}");
     }
 }
 
 #[test]
-fn an_index_of_a_range_does_not_select_the_log_from_before_sharding() {
+fn range_index_does_not_select_log_from_before_sharding() {
     let inventory = inventory(&[
         (id(1, 1, 0), &[base(1, 1), log(2, 50)]),
         (range(1), &[base(45, 45), log(46, 60)]),
@@ -276,7 +276,7 @@ fn an_index_of_a_range_does_not_select_the_log_from_before_sharding() {
 }
 
 #[test]
-fn a_name_passes_on_at_the_creation_of_a_group_rather_than_at_its_first_base() {
+fn name_changes_owner_at_group_creation_not_first_base() {
     let mut inventory = inventory(&[(id(1, 1, 0), &[base(1, 1), log(2, 20)]), (id(1, 2, 0), &[base(9, 9)])]);
     assert_eq!(inventory.successors(), [&inventory.histories[&id(1, 2, 0)]]);
     inventory.created_ms.insert((id(1, 2, 0).cluster, GroupId(2)), 50);
@@ -285,33 +285,33 @@ fn a_name_passes_on_at_the_creation_of_a_group_rather_than_at_its_first_base() {
         assert!(matches!(resolve(&inventory, "acme/orders", target), Err(ResolveError::NotCovered(..))));
     }
     let HistoryId { cluster, name, .. } = id(1, 1, 0);
-    let holder = |time| inventory.last_archived_holder(cluster, &name, time);
-    assert_eq!([9, 89, 90].map(holder), [None, Some(GroupId(1)), Some(GroupId(2))]);
+    let owner = |time| inventory.last_archived_owner(cluster, &name, time);
+    assert_eq!([9, 89, 90].map(owner), [None, Some(GroupId(1)), Some(GroupId(2))]);
 }
 
 #[test]
-fn an_older_base_replaces_a_damaged_one_only_within_a_range() {
+fn fallback_base_stays_within_restorable_range() {
     let history = history(&sample());
-    let instead = |base: &BaseName| history.base_instead_of(*base).map(Part::Base);
+    let fallback = |base: &BaseName| history.fallback_base(*base).map(HistoryPart::Base);
     assert_eq!(
-        history.bases.iter().map(instead).collect::<Vec<_>>(),
+        history.bases.iter().map(fallback).collect::<Vec<_>>(),
         [None, Some(base(2, 5)), Some(base(2, 9)), None]
     );
 }
 
 #[test]
-fn an_epoch_with_entries_that_a_recovery_discarded_is_found() {
+fn epoch_with_entries_discarded_by_recovery_is_found() {
     for (recovered_at, expected) in [(7, Some((0, 9))), (10, None)] {
         let inventory = inventory(&[
             (id(1, 1, 0), &[base(1, 1), log(2, 9)]),
             (id(1, 1, 1), &[base(recovered_at, recovered_at)]),
         ]);
-        assert_eq!(inventory.longer_epoch(&inventory.histories[&id(1, 1, 1)]), expected);
+        assert_eq!(inventory.epoch_with_discarded_entries(&inventory.histories[&id(1, 1, 1)]), expected);
     }
 }
 
 #[test]
-fn settings_are_looked_up_in_the_snapshots_of_the_group_and_its_tenant() {
+fn settings_lookup_uses_group_and_tenant_snapshots() {
     let (id, mut inventory) = (id(1, 1, 0), Inventory::default());
     let (group, tenant) = (Scope::Group(id.name.clone()), Scope::Tenant(id.tenant()));
     for (scope, time) in [(&tenant, 10), (&tenant, 20), (&group, 30), (&tenant, 40), (&tenant, 50)] {

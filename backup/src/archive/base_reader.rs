@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     Result,
-    plan::{BaseName, History, HistoryId, Inventory, ObjectName, Part},
+    plan::{BaseName, History, HistoryId, Inventory, ObjectName, HistoryPart},
 };
 use bytes::Bytes;
 use quorate_proto::v1::{ExportDescription, LogPosition};
@@ -28,8 +28,8 @@ const HEADER_BYTES_MAX: u64 = 3 << 30;
 
 impl wire::Chunk {
     /// Whether `sizes`, a listing of the archive, contains this chunk with its full size.
-    pub(super) fn is_listed_in(&self, sizes: &BTreeMap<Part, u64>) -> bool {
-        sizes.get(&Part::Chunk(self.name())) == Some(&self.size_bytes.saturating_add(OVERHEAD_BYTES))
+    pub(super) fn is_listed_in(&self, sizes: &BTreeMap<HistoryPart, u64>) -> bool {
+        sizes.get(&HistoryPart::Chunk(self.name())) == Some(&self.size_bytes.saturating_add(OVERHEAD_BYTES))
     }
 }
 
@@ -62,7 +62,7 @@ impl Archive {
     }
 
     async fn read_manifest(&self, history: &HistoryId, name: BaseName) -> Result<Base> {
-        let object = history.object(Part::Base(name));
+        let object = history.object(HistoryPart::Base(name));
         let manifest: wire::Manifest = self.get_message(&object).await?;
         let (description, end) = (manifest.description.unwrap_or_default(), manifest.end.unwrap_or_default());
         check_level(format!("object {object}"), description.level)?;
@@ -182,7 +182,7 @@ impl StateReader {
             let download = self
                 .archive
                 .clone()
-                .read_chunk(self.history.object(Part::Chunk(chunk.name())), chunk.size_bytes);
+                .read_chunk(self.history.object(HistoryPart::Chunk(chunk.name())), chunk.size_bytes);
             downloads.push_back(AbortOnDropHandle::new(tokio::spawn(download)));
         }
         let Some(download) = downloads.pop_front() else { return Ok(None) };

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     BackupError, Result,
-    plan::{BACKUP_DURATION_MS_MAX, BaseName, ChunkName, HistoryId, Part},
+    plan::{BACKUP_DURATION_MS_MAX, BaseName, ChunkName, HistoryId, HistoryPart},
 };
 use bytes::Bytes;
 use prost::Message;
@@ -176,7 +176,7 @@ impl BaseWriter {
             state_bytes,
         };
         let manifest = wire::Manifest { description: Some(self.description), end: Some(end), header, state };
-        let manifest_bytes = archive.put_message(&history.object(Part::Base(name)), &manifest).await?;
+        let manifest_bytes = archive.put_message(&history.object(HistoryPart::Base(name)), &manifest).await?;
         Ok(BaseSummary {
             name,
             state_bytes,

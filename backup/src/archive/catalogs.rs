@@ -4,7 +4,7 @@
 use super::{Archive, envelope::sha256, objects::check_level};
 use crate::{
     BackupError, Progress, Result,
-    plan::{Inventory, ObjectName, Scope, Target, time_text},
+    plan::{Inventory, ObjectName, Scope, Target, format_time},
 };
 use prost::Message;
 use quorate_proto::{
@@ -100,7 +100,7 @@ impl Archive {
                 catalog => {
                     if let Some(error) = damage {
                         progress
-                            .warn(format!("{error}; using the catalog of {} instead", time_text(time_ms)));
+                            .warn(format!("{error}; using the catalog of {} instead", format_time(time_ms)));
                     }
                     return catalog.map(Some);
                 }

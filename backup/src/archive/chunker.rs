@@ -5,7 +5,7 @@
 use super::{Archive, envelope::sha256, key::random_bytes, wire};
 use crate::{
     Result,
-    plan::{ChunkName, HistoryId, Part},
+    plan::{ChunkName, HistoryId, HistoryPart},
 };
 use bytes::{Bytes, BytesMut};
 use fastcdc::v2020::FastCDC;
@@ -44,7 +44,7 @@ impl Destination {
             Some(name) => (*name, 0),
             None => {
                 let name = ChunkName { taken_ms: self.taken_ms, id: u64::from_le_bytes(random_bytes()?) };
-                (name, self.archive.put(&self.history.object(Part::Chunk(name)), content).await?)
+                (name, self.archive.put(&self.history.object(HistoryPart::Chunk(name)), content).await?)
             }
         };
         Ok((wire::Chunk { taken_ms, id, size_bytes, sha256 }, uploaded))

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     BackupError, Result,
-    plan::{BaseName, History, HistoryId, Inventory, ObjectName, Part, Range, Scope, Selector, Target},
+    plan::{BaseName, History, HistoryId, Inventory, ObjectName, HistoryPart, RestorableRange, Scope, Selector, Target},
 };
 use quorate_proto::{entry::EntryBody, errors};
 use quorate_types::{ClusterId, GroupId};
@@ -21,7 +21,7 @@ pub struct RestorePoint {
     /// The history that contains the point. It is a summary if the inventory held a summary.
     pub history: History,
     /// The restorable range that contains the point.
-    pub range: Range,
+    pub range: RestorableRange,
     /// The nearest base at or before the point.
     pub base: BaseName,
     /// The index of the last entry to include.
@@ -57,7 +57,7 @@ impl Archive {
         // A listing is not atomic: it can show a new object and miss the one that was written just before.
         for _ in 0..RELISTINGS_MAX {
             let suspects: Vec<_> =
-                inventory.histories.extract_if(.., |_, history| !history.missing().is_empty()).collect();
+                inventory.histories.extract_if(.., |_, history| !history.missing_spans().is_empty()).collect();
             for (id, _) in suspects {
                 self.list(id.prefix(), |name, size| inventory.add(name, size)).await?;
             }
@@ -82,7 +82,7 @@ impl Archive {
                 Err(error) if is_damage(&error) => continue,
                 base => base?.description.group.unwrap_or_default(),
             };
-            times.extend((group.created_ms > 0).then_some(((id.cluster, id.whole()), group.created_ms)));
+            times.extend((group.created_ms > 0).then_some(((id.cluster, id.logical_group()), group.created_ms)));
         }
         Ok(times)
     }
@@ -93,7 +93,7 @@ impl Archive {
         let mut logs = Vec::new();
         if history.is_summary() {
             self.list(format!("{}/log", history.id.prefix()), |name, _| {
-                if let ObjectName::Part(_, Part::Log(log)) = name {
+                if let ObjectName::Part(_, HistoryPart::Log(log)) = name {
                     logs.push(log);
                 }
             })
@@ -128,7 +128,7 @@ impl Archive {
         self.cluster
     }
 
-    pub(crate) async fn index_at(&self, history: &History, range: Range, time_ms: u64) -> Result<u64> {
+    pub(crate) async fn index_at(&self, history: &History, range: RestorableRange, time_ms: u64) -> Result<u64> {
         if time_ms >= range.until_ms {
             return Ok(range.last);
         }
@@ -206,7 +206,7 @@ impl Archive {
         &self,
         history: &HistoryId,
         directory: &str,
-    ) -> Result<BTreeMap<Part, u64>> {
+    ) -> Result<BTreeMap<HistoryPart, u64>> {
         let mut parts = BTreeMap::new();
         self.list(format!("{}/{directory}", history.prefix()), |name, size| {
             if let ObjectName::Part(_, part) = name {

@@ -3,7 +3,7 @@
 use super::{Archive, envelope::corrupt, objects::is_damage, wire};
 use crate::{
     BackupError, Result,
-    plan::{History, HistoryId, LogName, Mark, Part, ResolveError},
+    plan::{History, HistoryId, LogName, Mark, HistoryPart, ResolveError},
 };
 use bytes::{Bytes, BytesMut};
 use quorate_proto::{
@@ -64,7 +64,7 @@ impl Archive {
         let times = entries.entries.iter().filter_map(|entry| EntryBody::peek_time_ms(&entry.data));
         let (last, time_ms) =
             (previous.index + entries.entries.len() as u64, times.fold(previous.time_ms, u64::max));
-        let name = history.object(Part::Log(LogName { first: entries.first, last, time_ms, export_ms }));
+        let name = history.object(HistoryPart::Log(LogName { first: entries.first, last, time_ms, export_ms }));
         let bytes =
             self.put_message(&name, &wire::Log { entries: Some(entries), digest: digest.clone() }).await?;
         Ok((LogPosition { epoch: history.epoch, index: last, term, time_ms, digest }, bytes))
@@ -73,7 +73,7 @@ impl Archive {
     /// Stores a progress mark, whose index must be restorable. The mark extends the restorable range in time,
     /// and reveals a later loss of the range's last objects.
     pub async fn write_mark(&self, history: &HistoryId, mark: Mark) -> Result<()> {
-        self.put(&history.object(Part::Mark(mark)), BytesMut::new()).await.map(drop)
+        self.put(&history.object(HistoryPart::Mark(mark)), BytesMut::new()).await.map(drop)
     }
 
     /// Stores a mark that lists the IDs and creation times of a sharded group's ranges. Without that list, a
@@ -81,7 +81,7 @@ impl Archive {
     pub(crate) async fn write_mark_with_ranges(
         &self,
         history: &HistoryId,
-        mark: Part,
+        mark: HistoryPart,
         ranges: &[(GroupId, u64)],
     ) -> Result<()> {
         let ranges =
@@ -93,7 +93,7 @@ impl Archive {
     pub(crate) async fn read_mark_ranges(
         &self,
         history: &HistoryId,
-        mark: Part,
+        mark: HistoryPart,
         time_ms: u64,
     ) -> Result<Vec<GroupId>> {
         let content = match self.get_message::<wire::MarkContent>(&history.object(mark)).await {
@@ -148,7 +148,7 @@ impl Archive {
     }
 
     pub(super) async fn get_log(self, history: HistoryId, name: LogName) -> Result<LogBatch> {
-        let object = history.object(Part::Log(name));
+        let object = history.object(HistoryPart::Log(name));
         let log: wire::Log = self.get_message(&object).await?;
         let LogEntries { first, entries, plugins } = log.entries.unwrap_or_default();
         if first != name.first || entries.len() as u64 != name.last - name.first + 1 {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     BackupError, RecoveryHint, Result,
-    plan::{ObjectName, Part, Scope},
+    plan::{ObjectName, HistoryPart, Scope},
 };
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
@@ -157,7 +157,7 @@ fn bytes_max(name: &ObjectName) -> u64 {
     OVERHEAD_BYTES
         + match name {
             ObjectName::Plugin(..) => PLUGIN_BYTES_MAX,
-            ObjectName::Part(_, Part::Chunk(_)) => super::chunker::CHUNK_BYTES_MAX as u64,
+            ObjectName::Part(_, HistoryPart::Chunk(_)) => super::chunker::CHUNK_BYTES_MAX as u64,
             _ => RECORD_BYTES_MAX,
         }
 }

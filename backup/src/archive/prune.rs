@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Result,
-    plan::{History, HistoryId, Inventory, ObjectName, Part, Scope, is_past_grace},
+    plan::{History, HistoryId, Inventory, ObjectName, HistoryPart, Scope, is_past_grace},
 };
 use quorate_proto::v1::ExportCatalogResponse;
 use std::collections::BTreeSet;
@@ -76,7 +76,7 @@ impl Archive {
         // The listing for `tenant/name~ID` includes all groups with that name, so filter by ID.
         let selected_group = if let Scope::Group(name) = scope { name.detached_id() } else { None };
         for (id, history) in
-            inventory.histories.iter().filter(|(id, _)| selected_group.is_none_or(|selected_group| id.whole() == selected_group))
+            inventory.histories.iter().filter(|(id, _)| selected_group.is_none_or(|selected_group| id.logical_group() == selected_group))
         {
             let cutoff_ms = inventory.cutoff_ms(cluster, &Scope::Group(id.name.clone()), retention_ms, now_ms);
             let pruned = async {
@@ -84,7 +84,7 @@ impl Archive {
                     || existing.contains(&id.group.0)
                     || self.existed_at(&inventory, id, cutoff_ms).await?;
                 let history = &self.expand(history).await?;
-                let steps = inventory.expired(history, exists, cutoff_ms, now_ms);
+                let steps = inventory.plan_expiry(history, exists, cutoff_ms, now_ms);
                 self.prune_history(history, steps, now_ms, retention.is_immediate).await
             };
             match pruned.await {
@@ -126,14 +126,14 @@ impl Archive {
     async fn prune_history(
         &self,
         history: &History,
-        steps: Vec<Vec<Part>>,
+        steps: Vec<Vec<HistoryPart>>,
         now_ms: u64,
         is_immediate: bool,
     ) -> Result<u64> {
         let mut objects = 0;
         for step in steps {
             for part in &step {
-                if matches!(part, Part::Base(_)) && !is_immediate {
+                if matches!(part, HistoryPart::Base(_)) && !is_immediate {
                     self.retire_manifest(&history.id, *part, now_ms).await?;
                 }
             }
@@ -150,13 +150,13 @@ impl Archive {
         Ok(objects)
     }
 
-    async fn retire_manifest(&self, history: &HistoryId, base: Part, now_ms: u64) -> Result<()> {
+    async fn retire_manifest(&self, history: &HistoryId, base: HistoryPart, now_ms: u64) -> Result<()> {
         match self.get(&history.object(base)).await {
             // Either another process has retired the manifest, or it is corrupt and no backup can reuse its
             // chunks.
             Err(error) if error.is_lost_object() => Ok(()),
             manifest => {
-                let retired = Part::Retired { time_ms: now_ms, id: u64::from_le_bytes(random_bytes()?) };
+                let retired = HistoryPart::Retired { time_ms: now_ms, id: u64::from_le_bytes(random_bytes()?) };
                 self.put(&history.object(retired), manifest?.into()).await.map(drop)
             }
         }
@@ -164,12 +164,12 @@ impl Archive {
 
     async fn collect_garbage(&self, history: &HistoryId, now_ms: u64) -> Result<u64> {
         let mut garbage = self.list_parts(history, "chunks").await?;
-        garbage.retain(|part, _| matches!(part, Part::Chunk(chunk) if is_past_grace(chunk.taken_ms, now_ms)));
+        garbage.retain(|part, _| matches!(part, HistoryPart::Chunk(chunk) if is_past_grace(chunk.taken_ms, now_ms)));
         // Listing in this order ensures that a manifest that another process is retiring is seen at least
         // once.
         for directory in ["base", "retired"] {
             for (part, size) in self.list_parts(history, directory).await? {
-                if matches!(part, Part::Retired { time_ms, .. } if is_past_grace(time_ms, now_ms)) {
+                if matches!(part, HistoryPart::Retired { time_ms, .. } if is_past_grace(time_ms, now_ms)) {
                     garbage.insert(part, size);
                     continue;
                 }
@@ -177,7 +177,7 @@ impl Archive {
                 // The listing is out of date. The next call collects the garbage.
                 let Some(manifest) = manifest else { return Ok(0) };
                 for chunk in manifest.chunks() {
-                    garbage.remove(&Part::Chunk(chunk.name()));
+                    garbage.remove(&HistoryPart::Chunk(chunk.name()));
                 }
             }
         }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     BackupError, Progress, Result, Task, Unit,
-    plan::{History, HistoryId, Inventory, ObjectName, Part, ResolveError, Scope},
+    plan::{History, HistoryId, Inventory, ObjectName, HistoryPart, ResolveError, Scope},
 };
 use futures::{StreamExt, stream};
 use quorate_proto::{errors, v1::GroupPhase};
@@ -69,7 +69,7 @@ impl Archive {
     }
 
     async fn verify_chunk(&self, history: &HistoryId, chunk: wire::Chunk) -> Result<usize> {
-        let name = history.object(Part::Chunk(chunk.name()));
+        let name = history.object(HistoryPart::Chunk(chunk.name()));
         let content = self.clone().read_chunk(name.clone(), chunk.size_bytes).await?;
         let size = content.len();
         if tokio::task::spawn_blocking(move || sha256(&[&content])).await? != *chunk.sha256 {
@@ -111,7 +111,7 @@ impl Verifier<'_> {
 
     async fn verify_log(&mut self, history: &History) -> Result<()> {
         let (archive, id) = (self.archive, &history.id);
-        for span in history.missing() {
+        for span in history.missing_spans() {
             self.report(ResolveError::Missing(id.clone(), span).into())?;
         }
         let mut batches = stream::iter(archive.expand(history).await?.logs)

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     BackupError, Unit,
     archive::history_of,
-    plan::{HistoryId, Mark, Part, follow::Position},
+    plan::{HistoryId, Mark, HistoryPart, follow::Position},
 };
 use quorate_client::ExportPart;
 use quorate_proto::{errors, v1::ExportRequest};
@@ -122,7 +122,7 @@ impl Capture {
         let summary = writer.finish(end.clone()).await.map_err(TransferError::Archive)?;
         // A local export may be stale, and a deleted group's name may belong to another group by now.
         let time_ms = if options.local || group.is_deleted { end.time_ms.min(taken_ms) } else { taken_ms };
-        let mark = Part::Mark(Mark { index: end.index, time_ms });
+        let mark = HistoryPart::Mark(Mark { index: end.index, time_ms });
         self.archive.write_mark_with_ranges(&history, mark, &group.ranges).await.map_err(TransferError::Archive)?;
         let (state_bytes, uploaded_bytes) = (summary.state_bytes, summary.uploaded_bytes);
         Ok(ExportedBase { history, end: from_wire(&end), taken_ms, node, state_bytes, uploaded_bytes })

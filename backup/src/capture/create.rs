@@ -69,7 +69,7 @@ pub async fn create(
     };
     let sharded: BTreeMap<_, _> = groups
         .extract_if(.., |(group, _)| group.history.sharded.is_some())
-        .map(|(range, _)| (range.history.whole(), range.logical_name()))
+        .map(|(range, _)| (range.history.logical_group(), range.logical_name()))
         .collect();
     let capture = Capture::prepare(client, archive, scope, &view, progress).await?;
     let capture = &Capture { rewrites_plugins: options.full, ..capture };

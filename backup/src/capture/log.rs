@@ -9,7 +9,7 @@ use super::{
 use crate::{
     BackupError,
     archive::LOG_OBJECT_BYTES_TARGET,
-    plan::follow::{Fetched, Position},
+    plan::follow::{FetchResult, Position},
 };
 use prost::Message;
 use quorate_proto::{
@@ -32,21 +32,21 @@ impl Capture {
         group: &SourceGroup,
         after: Position,
         sources: &[NodeId],
-    ) -> Result<Fetched, BackupError> {
+    ) -> Result<FetchResult, BackupError> {
         let _permit = self.log_objects.acquire().await;
         let after = to_wire(group.history.epoch, after);
         let (mut has_gap, mut failure) = (false, None);
         for node in sources {
             let Some(address) = group.replicas.get(node) else { continue };
             match self.fetch_from(*node, address, group, &after).await {
-                Ok(Fetched::Gap) => has_gap = true,
+                Ok(FetchResult::Gap) => has_gap = true,
                 // Entries cannot be replayed without their plugin, so only a new base helps.
                 Err(TransferError::Node(error)) if error.is(errors::PLUGIN_NOT_FOUND) => has_gap = true,
                 Err(TransferError::Node(error)) => failure = failure.or(Some(error)),
                 result => return Ok(result?),
             }
         }
-        if has_gap { Ok(Fetched::Gap) } else { Err(failure.unwrap_or_else(|| group.unreachable_error())) }
+        if has_gap { Ok(FetchResult::Gap) } else { Err(failure.unwrap_or_else(|| group.unreachable_error())) }
     }
 
     async fn fetch_from(
@@ -55,7 +55,7 @@ impl Capture {
         address: &str,
         group: &SourceGroup,
         after: &LogPosition,
-    ) -> Result<Fetched, TransferError> {
+    ) -> Result<FetchResult, TransferError> {
         let mut unresponsive = self.unresponsive.subscribe();
         let read = tokio::select! {
             biased;
@@ -64,9 +64,9 @@ impl Capture {
             _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable_error()),
             read = self.read_batch(address, group, after) => read,
         };
-        let Some(Batch { entries, end }) = read.map_err(TransferError::Node)? else { return Ok(Fetched::Gap) };
+        let Some(Batch { entries, end }) = read.map_err(TransferError::Node)? else { return Ok(FetchResult::Gap) };
         self.store_plugins(address, &group.history.tenant(), &entries.plugins).await?;
-        let fetched = if end.is_some() { Fetched::All } else { Fetched::Part };
+        let fetched = if end.is_some() { FetchResult::CaughtUp } else { FetchResult::Partial };
         let digest = end.unwrap_or_default().digest;
         let stored =
             self.archive.write_log(&group.history, after, entries, digest).await.map_err(TransferError::Archive)?;

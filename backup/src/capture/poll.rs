@@ -4,7 +4,7 @@
 use super::{Capture, from_wire, to_wire, view::SourceGroup};
 use crate::{
     BackupError,
-    plan::follow::{Poll, Position, Report},
+    plan::follow::{Poll, Position, PositionReport},
 };
 use futures::future::join_all;
 use quorate_client::ClientError;
@@ -88,7 +88,7 @@ fn build_poll(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
     for (node, FollowResponse { part, is_current, is_leader, .. }) in responses {
         match part {
             Some(Part::Applied(applied)) => {
-                poll.add(Report {
+                poll.add(PositionReport {
                     node,
                     epoch: applied.epoch,
                     applied: from_wire(&applied),

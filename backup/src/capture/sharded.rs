@@ -12,8 +12,8 @@ use super::{
 use crate::{
     BackupError, Result,
     plan::{
-        HistoryId, Inventory, Mark, Part,
-        follow::{Fetched, Poll, Position},
+        HistoryId, Inventory, Mark, HistoryPart,
+        follow::{FetchResult, Poll, Position},
     },
 };
 use futures::{StreamExt, stream};
@@ -122,7 +122,7 @@ impl ShardedBackup<'_> {
             let mark = Mark { index: end.index, time_ms };
             // A newer entry in another range does not prove that a replica read with `--local` was current at
             // that time.
-            let mark = if self.options.local { Part::LocalMark(mark) } else { Part::Mark(mark) };
+            let mark = if self.options.local { HistoryPart::LocalMark(mark) } else { HistoryPart::Mark(mark) };
             self.capture.archive.write_mark_with_ranges(&range.history, mark, &range.ranges).await?;
             outcomes.push((range.name.clone(), outcome));
         }
@@ -195,11 +195,11 @@ impl ShardedBackup<'_> {
                 return Err(no_leader());
             }
             match self.capture.store_log(range, cursor, &sources).await? {
-                Fetched::All(end) | Fetched::Part(end) => {
+                FetchResult::CaughtUp(end) | FetchResult::Partial(end) => {
                     self.archived().entry(range.history.clone()).and_modify(|(cursor, _)| *cursor = end);
                     goal.ok_or_else(no_leader)?;
                 }
-                Fetched::Gap | Fetched::Failed => _ = self.archived().remove(&range.history),
+                FetchResult::Gap | FetchResult::Failed => _ = self.archived().remove(&range.history),
             }
         }
         Ok(())

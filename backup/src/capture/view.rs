@@ -179,7 +179,7 @@ impl SourceGroup {
     /// Returns the current name of the sharded group if this is a range, and otherwise the group's own name.
     pub(super) fn logical_name(&self) -> GroupName {
         let name = self.name.logical();
-        if self.is_deleted { name.detached(self.history.whole()) } else { name }
+        if self.is_deleted { name.detached(self.history.logical_group()) } else { name }
     }
 
     pub(super) fn unreachable_error(&self) -> BackupError {

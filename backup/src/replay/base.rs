@@ -81,7 +81,7 @@ pub(super) fn base_for(history: &History, index: u64) -> Result<BaseName, Backup
 /// caused it and the log connects an older base to it.
 pub(crate) fn older_base(history: &History, error: &BackupError) -> Result<BaseName, BackupError> {
     let damaged = error.damaged_base().filter(|(id, _)| **id == history.id);
-    damaged.and_then(|(_, base)| history.base_instead_of(base)).ok_or_else(|| error.clone())
+    damaged.and_then(|(_, base)| history.fallback_base(base)).ok_or_else(|| error.clone())
 }
 
 /// Returns the warning to show when [`older_base`] replaces a damaged base.

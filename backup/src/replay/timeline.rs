@@ -6,8 +6,8 @@ use crate::{
     archive::Archive,
     plan::{
         BaseName, History,
-        cut::{Holding, Step, Timeline},
-        sharded::Member,
+        cut::{KeyOwnership, TimelineStep, Timeline},
+        sharded::ArchivedRange,
     },
 };
 use quorate_replica::{EntryBody, Order};
@@ -16,7 +16,7 @@ use quorate_replica::{EntryBody, Order};
 /// the log must be replayed, but only up to its last resharding entry.
 pub(crate) async fn read_timeline(
     archive: &Archive,
-    range: &Member<'_>,
+    range: &ArchivedRange<'_>,
     last: u64,
     options: &ReplayOptions,
     progress: &Progress,
@@ -40,7 +40,7 @@ async fn read_timeline_from(
     progress: &Progress,
 ) -> Result<Timeline> {
     let base = DecodedBase::read(archive, history, name).await?;
-    let initial = Holding::of(base.header.point.range.as_deref());
+    let initial = KeyOwnership::from_range_state(base.header.point.range.as_deref());
     let steps = match last_range_order_index(archive, history, name.index + 1, last).await? {
         Some(end) => {
             run(archive, history, options, progress, move |context| steps(context, &base, end)).await?
@@ -67,17 +67,17 @@ async fn last_range_order_index(
     Ok(found)
 }
 
-fn steps(context: &ReplayContext, base: &DecodedBase, last: u64) -> Result<Vec<Step>> {
+fn steps(context: &ReplayContext, base: &DecodedBase, last: u64) -> Result<Vec<TimelineStep>> {
     let (mut replay, mut steps) = (Replay::start(context, base, last)?, Vec::new());
     let mut previous = base.header.point.range.clone();
     while replay.step()?.is_some() {
         let point = replay.machine.replayer.applied();
         if point.range != previous {
             previous.clone_from(&point.range);
-            steps.push(Step {
+            steps.push(TimelineStep {
                 index: point.index,
                 time_ms: point.time_ms,
-                holding: Holding::of(previous.as_deref()),
+                ownership: KeyOwnership::from_range_state(previous.as_deref()),
             });
         }
     }

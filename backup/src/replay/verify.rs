@@ -4,7 +4,7 @@ use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, error::scra
 use crate::{
     BackupError, Progress, Unit,
     archive::Archive,
-    plan::{History, Range},
+    plan::{History, RestorableRange},
 };
 use bytes::Bytes;
 use quorate_proto::errors;
@@ -44,7 +44,7 @@ pub async fn verify_history(
 
 fn verify_range(
     context: &ReplayContext,
-    range: Range,
+    range: RestorableRange,
     verified: &mut ReplayVerification,
 ) -> Result<(), BackupError> {
     let ReplayContext { archive, history, .. } = context;

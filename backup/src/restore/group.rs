@@ -12,7 +12,7 @@ use crate::{
     BackupError,
     archive::{Archive, RestorePoint},
     limits,
-    plan::{Inventory, Scope, Selector, Target, restore::rollback_targets, time_text},
+    plan::{Inventory, Scope, Selector, Target, restore::rollback_targets, format_time},
     replay::{ImportableState, fallback_warning, older_base, state_at},
 };
 use bytes::Bytes;
@@ -81,11 +81,11 @@ impl Restorer {
         let Some(point) = points.first().filter(|_| name.detached_id().is_none()) else { return Ok(None) };
         let (id, time_ms) = (&point.history.id, target.time_ms().unwrap_or(u64::MAX));
         let listed = self.owner_in_catalog(archive, &plan.inventory, id.cluster, name, time_ms).await?;
-        let owner = listed.max(plan.inventory.last_archived_holder(id.cluster, name, time_ms));
-        Ok(owner.filter(|owner| *owner > id.whole()).map(|owner| {
+        let owner = listed.max(plan.inventory.last_archived_owner(id.cluster, name, time_ms));
+        Ok(owner.filter(|owner| *owner > id.logical_group()).map(|owner| {
             format!(
                 "the state is that of {}, whose name now belongs to group {owner}",
-                name.detached(id.whole())
+                name.detached(id.logical_group())
             )
         }))
     }
@@ -321,8 +321,8 @@ fn clock_warning(point: &RestorePoint, now_ms: u64) -> Option<String> {
         format!(
             "the cluster's clock ({}) is behind the source's history ({}), so indexes and fencing tokens may repeat; \
              correct the clock and restore again",
-            time_text(now_ms),
-            time_text(archived_ms)
+            format_time(now_ms),
+            format_time(archived_ms)
         )
     })
 }

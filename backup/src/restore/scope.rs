@@ -10,7 +10,7 @@ use super::{
 use crate::{
     BackupError, Unit,
     archive::{Archive, RestorePoint, logical_identity},
-    plan::{Inventory, Scope, Selector, Target, time_text},
+    plan::{Inventory, Scope, Selector, Target, format_time},
 };
 use futures::{StreamExt, stream};
 use quorate_proto::{
@@ -171,7 +171,7 @@ impl Restorer {
             let name: GroupName = parse(text)?;
             // A backup of only this group or its tenant may be newer than the snapshot.
             let successor = inventory
-                .last_archived_holder(cluster, &name, target.time_ms().unwrap_or(u64::MAX))
+                .last_archived_owner(cluster, &name, target.time_ms().unwrap_or(u64::MAX))
                 .filter(|owner| owner.0 > id);
             report.warnings.extend(successor.map(|owner| {
                 format!("{name} is restored from group {owner}, which replaced group {id} after the catalog was archived")
@@ -269,10 +269,10 @@ fn restrict_to_tenant(mut catalog: ExportCatalogResponse, tenant: Option<&Tenant
 }
 
 fn empty_backup_error(scope: &Scope, time_ms: u64, earlier_ms: Option<u64>) -> BackupError {
-    let message = format!("the backup of {scope} at {} is empty", time_text(time_ms));
+    let message = format!("the backup of {scope} at {} is empty", format_time(time_ms));
     let error = BackupError::new(errors::BACKUP_NOT_FOUND, message)
         .with_cause("it had been deleted by then, or had no content yet");
-    match earlier_ms.map(time_text) {
+    match earlier_ms.map(format_time) {
         Some(time) => error.with_remedy(format!("restore its last groups with --before {time}")),
         None => error,
     }
@@ -293,7 +293,7 @@ fn omitted_groups(
     for (name, _) in catalog.groups.iter().filter_map(logical_identity) {
         names.remove(name);
     }
-    let time = time_text(catalog.time_ms);
+    let time = format_time(catalog.time_ms);
     let warning = |name: String| {
         format!("group {name} is omitted, because it did not exist at {time}; you can restore it by name")
     };

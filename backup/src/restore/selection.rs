@@ -6,9 +6,9 @@ use crate::{
     archive::{Archive, RestorePoint},
     plan::{
         HistoryId, Inventory, Scope, Selector, Target,
-        cut::{self, Piece, Timeline},
-        sharded::{Member, Moment},
-        time_text,
+        cut::{self, CutRange, Timeline},
+        sharded::{ArchivedRange, ShardedInstant},
+        format_time,
     },
     replay::{ReplayOptions, read_timeline},
 };
@@ -32,7 +32,7 @@ pub(super) enum Selection {
 /// One restore point for each range of a sharded group. Together they hold every key exactly once.
 pub(super) struct RangePoints {
     /// The ranges in key order, followed by the ranges without keys.
-    pub(super) ranges: Vec<(RestorePoint, Piece)>,
+    pub(super) ranges: Vec<(RestorePoint, CutRange)>,
     /// Every command that was acknowledged before this time is included, unless the backup was local.
     pub(super) time_ms: u64,
 }
@@ -43,7 +43,7 @@ impl RangePoints {
         let archived_ranges: Vec<_> = self.ranges.iter().map(|(_, cut_range)| cut_range.group).collect();
         inventory.unarchived_range(
             id.cluster,
-            Moment { time_ms: self.time_ms, sharded: id.whole() },
+            ShardedInstant { time_ms: self.time_ms, sharded: id.logical_group() },
             &archived_ranges,
         )
     }
@@ -103,7 +103,7 @@ impl Restorer {
         }
         let is_latest = selector.target == Target::Latest && selector.epoch.is_none();
         for RestorePoint { history, .. } in selection.points().into_iter().filter(|_| is_latest) {
-            if let Some((epoch, last)) = inventory.longer_epoch(history) {
+            if let Some((epoch, last)) = inventory.epoch_with_discarded_entries(history) {
                 self.progress.warn(format!(
                     "the recovery of {} discarded entries that the archive has, up to index {last}; to get them, \
                      restore the group with `--epoch {epoch}`, or with `--at` and a time just before it lost its quorum",
@@ -143,7 +143,7 @@ impl StateResolver<'_> {
             return Err(refused(format!("{name} is only one range of a sharded group"), &remedy));
         }
         let histories = inventory.range_histories(archive.selected_cluster(), selector)?;
-        let (instants, mut timelines) = (histories.moments(), TimelineCache::new());
+        let (instants, mut timelines) = (histories.candidate_instants(), TimelineCache::new());
         let (mut best, mut newest_ms) = (None::<RangePoints>, 0);
         // The newest cut that has all keys but lacks a range, and the newest local backup that has no complete cut.
         let (mut partial, mut unusable_ms) = (None::<(RangePoints, GroupId)>, 0);
@@ -151,7 +151,7 @@ impl StateResolver<'_> {
             if best.as_ref().is_some_and(|best| best.time_ms >= instant.time_ms) {
                 break;
             }
-            let archived_ranges = histories.members(instant)?;
+            let archived_ranges = histories.ranges_at(instant)?;
             if !archived_ranges.is_empty() || *target == Target::Latest {
                 newest_ms = newest_ms.max(instant.time_ms);
             }
@@ -191,7 +191,7 @@ impl StateResolver<'_> {
                 (point.range.until_ms, Selection::Single(Box::new(point)))
             }
         };
-        let time = time_text(time_ms);
+        let time = format_time(time_ms);
         if problem.is_none() && unusable_ms > time_ms {
             problem = Some(format!(
                 "the ranges in a local backup of {name} are inconsistent; a restore falls back to {time}"
@@ -206,7 +206,7 @@ impl StateResolver<'_> {
 
     /// Returns a range that existed at `time_ms` but is not in `archived_ranges`. A cut cannot detect a
     /// missing range that has no keys.
-    async fn absent_range(self, archived_ranges: &[Member<'_>], time_ms: u64) -> Result<Option<GroupId>> {
+    async fn absent_range(self, archived_ranges: &[ArchivedRange<'_>], time_ms: u64) -> Result<Option<GroupId>> {
         let mut absent = BTreeSet::<GroupId>::new();
         for archived_range in archived_ranges {
             if let Some(mark) = archived_range.mark_for(time_ms) {
@@ -221,7 +221,7 @@ impl StateResolver<'_> {
 
     async fn find_cut(
         self,
-        archived_ranges: &[Member<'_>],
+        archived_ranges: &[ArchivedRange<'_>],
         time_ms: u64,
         target: Target,
         cache: &mut TimelineCache,
@@ -237,15 +237,15 @@ impl StateResolver<'_> {
             }
             timelines.insert(archived_range.history.id.group, cache[&key].clone());
         }
-        let point = |cut_range: Piece| {
-            let &Member { history, span, .. } =
+        let point = |cut_range: CutRange| {
+            let &ArchivedRange { history, span, .. } =
                 archived_ranges.iter().find(|archived_range| archived_range.history.id.group == cut_range.group)?;
             let base = history.base_for(cut_range.index)?;
             Some((RestorePoint { history: history.clone(), range: span, base, index: cut_range.index }, cut_range))
         };
         Ok(cut::latest(timelines).and_then(|cut| {
             let time_ms = cut.omitted_from_ms.map_or(time_ms, |omitted_ms| omitted_ms.min(time_ms));
-            Some(RangePoints { ranges: cut.pieces.into_iter().map(point).collect::<Option<_>>()?, time_ms })
+            Some(RangePoints { ranges: cut.ranges.into_iter().map(point).collect::<Option<_>>()?, time_ms })
         }))
     }
 }

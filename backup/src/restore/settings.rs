@@ -55,7 +55,7 @@ impl Restorer {
             is_best = false;
             // An upgrade is in the log before it is in a catalog snapshot, so this snapshot may not list the
             // restored version yet.
-            if let Some(previous) = versions_before(&catalog, record, id.whole(), summary.plugin) {
+            if let Some(previous) = versions_before(&catalog, record, id.logical_group(), summary.plugin) {
                 return Ok(SourceRecord { group, read_ms, previous });
             }
         }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     BackupError, Result,
     archive::{Archive, RestorePoint},
-    plan::cut::{Holding, Piece},
+    plan::cut::{KeyOwnership, CutRange},
     replay::ImportableState,
 };
 use quorate_proto::{
@@ -74,7 +74,7 @@ impl Restorer {
         plan: &GroupPlan,
         points: &'a RangePoints,
         warnings: &mut Vec<String>,
-    ) -> Result<(BeginShardedImportRequest, Vec<&'a (RestorePoint, Piece)>)> {
+    ) -> Result<(BeginShardedImportRequest, Vec<&'a (RestorePoint, CutRange)>)> {
         let mut request = BeginShardedImportRequest {
             replace: self.options.replace,
             paused: plan.paused,
@@ -129,10 +129,10 @@ impl Restorer {
         &self,
         archive: &Archive,
         point: &RestorePoint,
-        cut_range: &Piece,
+        cut_range: &CutRange,
     ) -> Result<ImportableState> {
         let state = self.load_state(archive, point, cut_range.returns_outgoing).await?;
-        let bounds = Holding::of(state.summary.range.as_deref()).bounds;
+        let bounds = KeyOwnership::from_range_state(state.summary.range.as_deref()).bounds;
         if bounds != cut_range.bounds {
             let message = format!(
                 "{} holds {bounds} at index {}, instead of {}",

@@ -23,21 +23,21 @@ fn bounds(keys: Range<u64>) -> Bounds {
 }
 
 #[derive(Default)]
-struct World {
+struct ShardedGroupModel {
     random: DefaultHasher,
     now: u64,
-    logs: BTreeMap<GroupId, Vec<Step>>,
+    logs: BTreeMap<GroupId, Vec<TimelineStep>>,
     /// The ranges that own keys, in order.
     map: Vec<(GroupId, Range<u64>)>,
 }
 
-impl World {
+impl ShardedGroupModel {
     fn new(seed: u64) -> Self {
-        let mut world = Self { map: vec![(GroupId(0), 0..KEYS)], ..Self::default() };
-        seed.hash(&mut world.random);
-        world.log(0, None, 1);
-        (1..12).for_each(|id| world.reshard(GroupId(id)));
-        world
+        let mut model = Self { map: vec![(GroupId(0), 0..KEYS)], ..Self::default() };
+        seed.hash(&mut model.random);
+        model.log(0, None, 1);
+        (1..12).for_each(|id| model.reshard(GroupId(id)));
+        model
     }
 
     fn pick(&mut self, range: Range<u64>) -> u64 {
@@ -47,25 +47,25 @@ impl World {
 
     /// Appends the current bounds of the range at `map_index` to its log. Returns its new generation, which
     /// exceeds `seen_generation`.
-    fn log(&mut self, place: usize, outgoing: Option<(GroupId, Bounds)>, seen: u64) -> u64 {
-        let (group, keys) = self.map[place].clone();
+    fn log(&mut self, map_index: usize, outgoing: Option<(GroupId, Bounds)>, seen_generation: u64) -> u64 {
+        let (group, keys) = self.map[map_index].clone();
         let log = self.logs.entry(group).or_default();
-        let generation = log.last().map_or(0, |step| step.holding.generation).max(seen) + 1;
+        let generation = log.last().map_or(0, |step| step.ownership.generation).max(seen_generation) + 1;
         self.now += 1;
-        log.push(Step {
+        log.push(TimelineStep {
             index: self.now,
             time_ms: self.now,
-            holding: Holding { bounds: bounds(keys), outgoing, generation, slice: None },
+            ownership: KeyOwnership { bounds: bounds(keys), outgoing, generation, slice: None },
         });
         generation
     }
 
-    fn reshard(&mut self, unused: GroupId) {
+    fn reshard(&mut self, new_range: GroupId) {
         let source = usize::try_from(self.pick(0..self.map.len() as u64)).unwrap();
         let Range { start: mut goal, mut end } = self.map[source].1;
         if source + 1 == self.map.len() || self.pick(0..2) == 0 {
             goal = self.pick(goal..end);
-            self.map.insert(source + 1, (unused, end..end));
+            self.map.insert(source + 1, (new_range, end..end));
             self.log(source + 1, None, 0);
         }
         while end > goal {
@@ -84,85 +84,85 @@ impl World {
         self.map.retain(|(_, keys)| !keys.is_empty());
     }
 
-    fn holding_at(&self, group: GroupId, index: u64) -> Holding {
+    fn ownership_at(&self, group: GroupId, index: u64) -> KeyOwnership {
         let log = &self.logs[&group];
-        log.iter().rfind(|step| step.index <= index).unwrap_or(&log[0]).holding.clone()
+        log.iter().rfind(|step| step.index <= index).unwrap_or(&log[0]).ownership.clone()
     }
 
     /// Archives a range from a random base at or before `instant`, up to a random entry at or after it.
     fn archive(&mut self, group: GroupId, instant: u64) -> (GroupId, Timeline) {
         let (base, last) = (self.pick(0..instant + 1), self.pick(instant..self.now + 1));
         let steps = self.logs[&group].iter().filter(|step| base < step.index && step.index <= last);
-        (group, Timeline { initial: self.holding_at(group, base), steps: steps.cloned().collect(), last })
+        (group, Timeline { initial: self.ownership_at(group, base), steps: steps.cloned().collect(), last })
     }
 
     /// Asserts that the cut holds each key exactly once, using the logs rather than the bounds that the cut
     /// reports.
     fn assert_each_key_once(&self, cut: &Cut, seed: u64) {
         for key in (0..KEYS).map(key) {
-            let holders = cut.pieces.iter().filter(|piece| {
-                let Holding { bounds, outgoing, .. } = self.holding_at(piece.group, piece.index);
+            let owners = cut.ranges.iter().filter(|range| {
+                let KeyOwnership { bounds, outgoing, .. } = self.ownership_at(range.group, range.index);
                 let holds =
-                    bounds.contains(&key) || piece.returns_outgoing && outgoing.unwrap().1.contains(&key);
-                assert_eq!(holds, piece.bounds.contains(&key), "seed {seed}");
+                    bounds.contains(&key) || range.returns_outgoing && outgoing.unwrap().1.contains(&key);
+                assert_eq!(holds, range.bounds.contains(&key), "seed {seed}");
                 holds
             });
-            assert_eq!(holders.count(), 1, "seed {seed}, key {}", key.len());
+            assert_eq!(owners.count(), 1, "seed {seed}, key {}", key.len());
         }
     }
 }
 
 #[test]
-fn logs_that_share_an_instant_give_a_cut_that_loses_nothing_before_it() {
+fn cut_loses_nothing_before_instant_shared_by_all_logs() {
     let (mut shortened, mut returned) = (0, 0);
     for seed in 0..SEEDS {
-        let mut world = World::new(seed);
-        let instant = world.pick(1..world.now + 1);
-        let mut groups: Vec<_> = world.logs.keys().copied().collect();
-        groups.retain(|group| world.logs[group][0].index <= instant || world.pick(0..2) == 0);
-        let cut = latest(groups.into_iter().map(|group| world.archive(group, instant)).collect());
+        let mut model = ShardedGroupModel::new(seed);
+        let instant = model.pick(1..model.now + 1);
+        let mut groups: Vec<_> = model.logs.keys().copied().collect();
+        groups.retain(|group| model.logs[group][0].index <= instant || model.pick(0..2) == 0);
+        let cut = latest(groups.into_iter().map(|group| model.archive(group, instant)).collect());
         let cut = cut.unwrap_or_else(|| panic!("seed {seed} has no cut"));
-        world.assert_each_key_once(&cut, seed);
-        assert!(cut.pieces.iter().all(|piece| piece.index >= instant), "seed {seed}: {cut:?}");
+        model.assert_each_key_once(&cut, seed);
+        assert!(cut.ranges.iter().all(|range| range.index >= instant), "seed {seed}: {cut:?}");
         shortened += u64::from(cut.omitted_from_ms.is_some());
-        returned += u64::from(cut.pieces.iter().any(|piece| piece.returns_outgoing));
+        returned += u64::from(cut.ranges.iter().any(|range| range.returns_outgoing));
     }
     assert!(shortened.min(returned) > SEEDS / 10, "{shortened} shortened, {returned} returned");
 }
 
 #[test]
-fn keys_do_not_skip_a_range_whose_log_lags() {
-    let holding = |bounds, generation| Holding { bounds, outgoing: None, generation, slice: None };
-    let timeline = |initial, next: Option<Holding>| Timeline {
+fn cut_excludes_key_moves_through_range_with_lagging_log() {
+    let ownership = |bounds, generation| KeyOwnership { bounds, outgoing: None, generation, slice: None };
+    let timeline = |initial, next: Option<KeyOwnership>| Timeline {
         initial,
-        steps: Vec::from_iter(next.map(|holding| Step { index: 5, time_ms: 5, holding })),
+        steps: Vec::from_iter(next.map(|ownership| TimelineStep { index: 5, time_ms: 5, ownership })),
         last: 9,
     };
-    let released = Holding { outgoing: Some((GroupId(2), bounds(4..KEYS))), ..holding(bounds(0..4), 2) };
+    let released = KeyOwnership { outgoing: Some((GroupId(2), bounds(4..KEYS))), ..ownership(bounds(0..4), 2) };
     let timelines = [
-        timeline(released, Some(holding(bounds(0..4), 2))),
-        timeline(holding(Bounds::empty(), 0), None),
-        timeline(holding(Bounds::empty(), 0), Some(holding(bounds(4..KEYS), 5))),
+        timeline(released, Some(ownership(bounds(0..4), 2))),
+        timeline(ownership(Bounds::empty(), 0), None),
+        timeline(ownership(Bounds::empty(), 0), Some(ownership(bounds(4..KEYS), 5))),
     ];
     let cut = latest((1..).map(GroupId).zip(timelines).collect()).unwrap();
     assert_eq!(
-        cut.pieces[0],
-        Piece { group: GroupId(1), index: 4, bounds: Bounds::all(), returns_outgoing: true }
+        cut.ranges[0],
+        CutRange { group: GroupId(1), index: 4, bounds: Bounds::all(), returns_outgoing: true }
     );
 }
 
 #[test]
-fn unrelated_logs_give_an_exact_cover_or_no_cut() {
+fn unaligned_logs_yield_exact_cover_or_no_cut() {
     let mut found = 0;
     for seed in 0..SEEDS {
-        let mut world = World::new(seed);
-        let groups: Vec<_> = world.logs.keys().copied().collect();
+        let mut model = ShardedGroupModel::new(seed);
+        let groups: Vec<_> = model.logs.keys().copied().collect();
         let timelines = groups.into_iter().map(|group| {
-            let instant = world.pick(1..world.now + 1);
-            world.archive(group, instant)
+            let instant = model.pick(1..model.now + 1);
+            model.archive(group, instant)
         });
         if let Some(cut) = latest(timelines.collect()) {
-            world.assert_each_key_once(&cut, seed);
+            model.assert_each_key_once(&cut, seed);
             found += 1;
         }
     }

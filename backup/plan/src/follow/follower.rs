@@ -37,11 +37,11 @@ pub enum Action {
 
 /// The result of an [`Action::Fetch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fetched {
+pub enum FetchResult {
     /// The entries up to this position are durable, and the replica had no more.
-    All(Position),
+    CaughtUp(Position),
     /// The entries up to this position are durable, and more may follow.
-    Part(Position),
+    Partial(Position),
     /// No source delivered the next entry, and at least one reported that the entry is permanently
     /// unavailable.
     Gap,
@@ -54,7 +54,7 @@ pub enum Fetched {
 /// Entries are archived only if they continue a durable base, but a scheduled base never delays them. A
 /// recovery starts a new history, which needs a new `HistoryFollower`.
 #[derive(Clone, Debug, Default)]
-pub struct Follower {
+pub struct HistoryFollower {
     is_continuous: bool,
     /// The last index of the newest base, and the latest time at which that index was still the group's last.
     base: Option<Mark>,
@@ -64,7 +64,7 @@ pub struct Follower {
     log: Option<Position>,
     /// The position of the state that is being exported.
     export_state: Option<Position>,
-    fetch: Option<Fetch>,
+    fetch: Option<PendingFetch>,
     is_exporting: bool,
     is_checking: bool,
     /// The last time at which the newest base was written, or was verified to be in the archive.
@@ -74,7 +74,7 @@ pub struct Follower {
 }
 
 #[derive(Clone, Debug)]
-struct Fetch {
+struct PendingFetch {
     after: Position,
     sources: Vec<NodeId>,
     /// The index that the leader confirmed in the poll that triggered this fetch, with the time of that poll.
@@ -83,7 +83,7 @@ struct Fetch {
     polled_ms: u64,
 }
 
-impl Follower {
+impl HistoryFollower {
     /// Creates a follower for a history that is not in the archive yet. It archives the log only if
     /// `is_continuous`.
     #[must_use]
@@ -147,7 +147,7 @@ impl Follower {
     /// Handles a poll that was sent at `now_ms`, and returns the actions to execute. A new base is due unless
     /// the newest base was still current at or after `due_ms`. In that case the base is checked instead,
     /// because nothing else would reveal that an idle group's base was lost.
-    pub fn polled(&mut self, poll: &Poll, now_ms: u64, due_ms: u64) -> Vec<Action> {
+    pub fn on_poll(&mut self, poll: &Poll, now_ms: u64, due_ms: u64) -> Vec<Action> {
         let confirmed = poll.confirmed_index().map(|index| Mark { index, time_ms: now_ms });
         for mark in [&mut self.base, &mut self.restorable].into_iter().flatten() {
             if confirmed.is_some_and(|confirmed| confirmed.index <= mark.index) {
@@ -160,7 +160,7 @@ impl Follower {
             && confirmed.is_none_or(|confirmed| confirmed.index > after.index)
         {
             let sources = poll.sources_after(after.index);
-            actions.extend(self.start_fetch(Fetch { after, sources, goal: confirmed, polled_ms: now_ms }));
+            actions.extend(self.start_fetch(PendingFetch { after, sources, goal: confirmed, polled_ms: now_ms }));
         }
         let holds_log = self.is_continuous && self.log.is_none();
         let is_due = holds_log || self.base.is_none_or(|base| base.time_ms < due_ms);
@@ -177,43 +177,43 @@ impl Follower {
         actions
     }
 
-    fn start_fetch(&mut self, fetch: Fetch) -> Option<Action> {
+    fn start_fetch(&mut self, fetch: PendingFetch) -> Option<Action> {
         self.fetch = (!fetch.sources.is_empty()).then_some(fetch);
         self.fetch.as_ref().map(|fetch| Action::Fetch { after: fetch.after, sources: fetch.sources.clone() })
     }
 
     /// Handles the result of a fetch. Returns the next fetch if a backlog remains.
-    pub fn fetched(&mut self, result: Fetched) -> Option<Action> {
+    pub fn on_fetch_finished(&mut self, result: FetchResult) -> Option<Action> {
         // If `log` is `None`, a check found the base missing while this fetch was in flight.
         let fetch = self.fetch.take().filter(|_| self.log.is_some())?;
         match result {
-            Fetched::All(end) | Fetched::Part(end) => {
+            FetchResult::CaughtUp(end) | FetchResult::Partial(end) => {
                 self.log = Some(end);
                 let reached = fetch.goal.filter(|goal| goal.index <= end.index);
                 // An entry's timestamp shows progress through a backlog, unless it comes from a clock that is
                 // ahead.
-                let stamped_ms = if end.time_ms <= fetch.polled_ms { end.time_ms } else { 0 };
-                self.advance(end, reached.map_or(stamped_ms, |goal| goal.time_ms));
+                let entry_time_ms = if end.time_ms <= fetch.polled_ms { end.time_ms } else { 0 };
+                self.advance_restorable(end, reached.map_or(entry_time_ms, |goal| goal.time_ms));
             }
-            Fetched::Gap => self.log = None,
-            Fetched::Failed => {}
+            FetchResult::Gap => self.log = None,
+            FetchResult::Failed => {}
         }
-        let Fetched::Part(after) = result else { return None };
-        self.start_fetch(Fetch { after, ..fetch })
+        let FetchResult::Partial(after) = result else { return None };
+        self.start_fetch(PendingFetch { after, ..fetch })
     }
 
     /// Records the position of the state being exported, so that polls make the replicas retain the later
     /// entries, however long the export takes.
-    pub fn export_started(&mut self, state: Position) {
+    pub fn on_export_started(&mut self, state: Position) {
         self.export_state = (self.is_continuous && self.is_exporting).then_some(state);
     }
 
     /// Handles a durable base that ends at `end`, and whose export was requested at `taken_ms`.
-    pub fn exported(&mut self, end: Position, taken_ms: u64) {
+    pub fn on_export_finished(&mut self, end: Position, taken_ms: u64) {
         (self.is_exporting, self.export_state, self.backoff_ms) = (false, None, 0);
         self.base = Some(Mark { index: end.index, time_ms: taken_ms });
         self.checked_ms = taken_ms;
-        self.advance(end, taken_ms);
+        self.advance_restorable(end, taken_ms);
         if self.is_continuous {
             // If the archived log has no gap, its cursor must not jump ahead to the base, because that would
             // create a gap.
@@ -222,14 +222,14 @@ impl Follower {
     }
 
     /// Handles a failed export. A later poll retries it.
-    pub fn export_failed(&mut self, now_ms: u64) {
+    pub fn on_export_failed(&mut self, now_ms: u64) {
         (self.is_exporting, self.export_state) = (false, None);
         self.back_off(now_ms);
     }
 
     /// Handles the result of a check that ended at `now_ms`. If the base was lost, archiving restarts with a
     /// new base.
-    pub fn checked(&mut self, is_restorable: bool, now_ms: u64) {
+    pub fn on_check_finished(&mut self, is_restorable: bool, now_ms: u64) {
         (self.is_checking, self.checked_ms) = (false, now_ms);
         if !is_restorable {
             (self.base, self.restorable, self.log) = (None, None, None);
@@ -237,7 +237,7 @@ impl Follower {
     }
 
     /// Handles a check that could not read the archive. A later poll retries it.
-    pub fn check_failed(&mut self, now_ms: u64) {
+    pub fn on_check_failed(&mut self, now_ms: u64) {
         self.is_checking = false;
         self.back_off(now_ms);
     }
@@ -252,7 +252,7 @@ impl Follower {
         self.retry_at_ms = now_ms.saturating_add(self.backoff_ms);
     }
 
-    fn advance(&mut self, end: Position, confirmed_ms: u64) {
+    fn advance_restorable(&mut self, end: Position, confirmed_ms: u64) {
         let mark = self.restorable.get_or_insert(Mark { index: 0, time_ms: 0 });
         mark.index = mark.index.max(end.index);
         mark.time_ms = mark.time_ms.max(confirmed_ms);

@@ -18,7 +18,7 @@ pub struct Position {
 
 /// A replica's applied position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Report {
+pub struct PositionReport {
     pub node: NodeId,
     /// The number of recoveries that the replica has applied.
     pub epoch: u64,
@@ -34,7 +34,7 @@ pub struct Report {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Poll {
     epoch: u64,
-    reports: Vec<Report>,
+    reports: Vec<PositionReport>,
     gaps: Vec<NodeId>,
 }
 
@@ -46,7 +46,7 @@ impl Poll {
     }
 
     /// Adds a report. A report from another epoch is ignored, because its indexes identify different entries.
-    pub fn add(&mut self, report: Report) {
+    pub fn add(&mut self, report: PositionReport) {
         if report.epoch == self.epoch {
             self.reports.push(report);
         }
@@ -74,14 +74,14 @@ impl Poll {
     /// date first.
     #[must_use]
     pub fn sources(&self) -> Vec<NodeId> {
-        self.ranked().map(|report| report.node).collect()
+        self.ranked_reports().map(|report| report.node).collect()
     }
 
     /// Returns the nodes by descending applied index. In this order, an export without a quorum loses the
     /// least data.
     #[must_use]
     pub fn newest_sources(&self) -> Vec<NodeId> {
-        let mut reports: Vec<_> = self.ranked().collect();
+        let mut reports: Vec<_> = self.ranked_reports().collect();
         reports.sort_by_key(|report| Reverse(report.applied.index));
         reports.iter().map(|report| report.node).collect()
     }
@@ -90,16 +90,16 @@ impl Poll {
     /// reported a gap.
     #[must_use]
     pub fn sources_after(&self, index: u64) -> Vec<NodeId> {
-        let ahead = self.ranked().filter(|report| report.applied.index > index);
+        let ahead = self.ranked_reports().filter(|report| report.applied.index > index);
         ahead.map(|report| report.node).chain(self.gaps.iter().copied()).collect()
     }
 
-    fn ranked(&self) -> impl Iterator<Item = Report> {
+    fn ranked_reports(&self) -> impl Iterator<Item = PositionReport> {
         let (newest, mut reports) = (self.newest(), self.reports.clone());
         reports.sort_by_key(|report| {
-            let lags = newest.index - report.applied.index > LAG_ENTRIES_MAX
+            let is_lagging = newest.index - report.applied.index > LAG_ENTRIES_MAX
                 && newest.time_ms.saturating_sub(report.applied.time_ms) > LAG_MS_MAX;
-            ((lags || !report.is_current).then_some(Reverse(report.applied.index)), report.is_leader)
+            ((is_lagging || !report.is_current).then_some(Reverse(report.applied.index)), report.is_leader)
         });
         reports.into_iter()
     }

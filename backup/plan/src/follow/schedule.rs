@@ -1,6 +1,6 @@
 //! Orders the writes of a scheduled backup: bases, then the catalog, and then retention.
 
-use super::Follower;
+use super::HistoryFollower;
 use std::mem;
 
 /// The maximum time for which a changed catalog waits for the first bases of new groups.
@@ -25,7 +25,7 @@ pub struct Schedule {
     /// The time of the oldest catalog change that the write in flight includes.
     writing_changed_ms: Option<u64>,
     is_writing_catalog: bool,
-    is_retention_due: bool,
+    is_pruning_due: bool,
 }
 
 impl Schedule {
@@ -38,7 +38,7 @@ impl Schedule {
             catalog_changed_ms: Some(now_ms),
             writing_changed_ms: None,
             is_writing_catalog: false,
-            is_retention_due: false,
+            is_pruning_due: false,
         };
         schedule.pending_ms = schedule.due_ms(now_ms);
         schedule
@@ -70,9 +70,9 @@ impl Schedule {
 
     /// Decides whether to archive the catalog now, given the followers of all groups that are not deleted.
     /// Report the result with [`Self::catalog_written`] or [`Self::catalog_failed`].
-    pub fn next_catalog<'a>(
+    pub fn next_catalog_write<'a>(
         &mut self,
-        followers: impl IntoIterator<Item = &'a Follower>,
+        followers: impl IntoIterator<Item = &'a HistoryFollower>,
         now_ms: u64,
     ) -> Option<CatalogWrite> {
         let (mut oldest_ms, mut awaits_base) = (now_ms, false);
@@ -97,7 +97,7 @@ impl Schedule {
         if let Some(completed_ms) = write.completes_ms {
             self.pending_ms =
                 (completed_ms - completed_ms % self.interval_ms).saturating_add(self.interval_ms);
-            self.is_retention_due = true;
+            self.is_pruning_due = true;
         }
     }
 
@@ -109,7 +109,7 @@ impl Schedule {
 
     /// Returns `true` once after each complete backup, to trigger pruning. Nothing expires while backups
     /// fail.
-    pub fn take_retention(&mut self) -> bool {
-        mem::take(&mut self.is_retention_due)
+    pub fn take_pruning_due(&mut self) -> bool {
+        mem::take(&mut self.is_pruning_due)
     }
 }

@@ -4,16 +4,16 @@ use super::*;
 use crate::Mark;
 use quorate_types::NodeId;
 
-fn at(index: u64) -> Position {
+fn position(index: u64) -> Position {
     Position { index, term: 1, time_ms: index }
 }
 
 /// Builds a replica's report. Node 1 is the leader.
-fn report(node: u64, index: u64) -> Report {
-    Report { node: NodeId(node), epoch: 0, applied: at(index), is_current: true, is_leader: node == 1 }
+fn report(node: u64, index: u64) -> PositionReport {
+    PositionReport { node: NodeId(node), epoch: 0, applied: position(index), is_current: true, is_leader: node == 1 }
 }
 
-fn poll(reports: &[Report]) -> Poll {
+fn poll(reports: &[PositionReport]) -> Poll {
     let mut poll = Poll::new(0);
     reports.iter().for_each(|report| poll.add(*report));
     poll
@@ -24,7 +24,7 @@ fn leader_at(index: u64) -> Poll {
 }
 
 fn fetch(after: u64) -> Action {
-    Action::Fetch { after: at(after), sources: vec![NodeId(1)] }
+    Action::Fetch { after: position(after), sources: vec![NodeId(1)] }
 }
 
 fn export(holds_log: bool) -> Action {
@@ -36,18 +36,18 @@ fn mark(index: u64, time_ms: u64) -> Option<Mark> {
 }
 
 /// A follower with a base at index 10, taken at time 100.
-fn with_base(is_continuous: bool) -> Follower {
-    let mut follower = Follower::new(is_continuous);
-    assert_eq!(follower.polled(&leader_at(10), 100, 0), [export(is_continuous)]);
-    follower.export_started(at(10));
-    follower.exported(at(10), 100);
+fn follower_with_base(is_continuous: bool) -> HistoryFollower {
+    let mut follower = HistoryFollower::new(is_continuous);
+    assert_eq!(follower.on_poll(&leader_at(10), 100, 0), [export(is_continuous)]);
+    follower.on_export_started(position(10));
+    follower.on_export_finished(position(10), 100);
     follower
 }
 
 #[test]
-fn followers_are_preferred_unless_they_lag() {
-    let isolated = Report { is_current: false, ..report(4, 8_999) };
-    let recovered = Report { epoch: 1, ..report(5, 9_500) };
+fn follower_replicas_are_preferred_unless_lagging() {
+    let isolated = PositionReport { is_current: false, ..report(4, 8_999) };
+    let recovered = PositionReport { epoch: 1, ..report(5, 9_500) };
     let poll = poll(&[report(1, 9_000), report(2, 100), report(3, 8_900), isolated, recovered]);
     assert_eq!(poll.sources(), [3, 1, 4, 2].map(NodeId));
     assert_eq!(poll.newest_sources(), [1, 4, 3, 2].map(NodeId));
@@ -55,154 +55,154 @@ fn followers_are_preferred_unless_they_lag() {
 }
 
 #[test]
-fn an_idle_group_needs_only_a_check_when_a_backup_is_due() {
-    for mut follower in [with_base(false), with_base(true)] {
-        assert_eq!(follower.polled(&leader_at(10), 900, 800), [Action::Check { index: 10 }]);
-        assert_eq!(follower.polled(&leader_at(10), 910, 800), []);
-        follower.checked(true, 920);
-        assert_eq!(follower.polled(&leader_at(10), 930, 800), []);
+fn idle_group_is_checked_instead_of_exported() {
+    for mut follower in [follower_with_base(false), follower_with_base(true)] {
+        assert_eq!(follower.on_poll(&leader_at(10), 900, 800), [Action::Check { index: 10 }]);
+        assert_eq!(follower.on_poll(&leader_at(10), 910, 800), []);
+        follower.on_check_finished(true, 920);
+        assert_eq!(follower.on_poll(&leader_at(10), 930, 800), []);
         assert_eq!(follower.restorable(), mark(10, 930));
     }
 }
 
 #[test]
-fn a_backup_is_not_complete_until_a_lost_base_is_replaced() {
+fn backup_is_incomplete_until_lost_base_is_replaced() {
     for is_continuous in [false, true] {
-        let (mut schedule, mut follower) = (Schedule::new(100, 900), with_base(is_continuous));
-        follower.polled(&leader_at(10), 900, 900);
-        let write = schedule.next_catalog([&follower], 900).expect("the first catalog");
+        let (mut schedule, mut follower) = (Schedule::new(100, 900), follower_with_base(is_continuous));
+        follower.on_poll(&leader_at(10), 900, 900);
+        let write = schedule.next_catalog_write([&follower], 900).expect("the first catalog");
         assert_eq!(write.completes_ms, None);
         schedule.catalog_written(write);
 
-        follower.checked(false, 910);
-        assert_eq!((follower.restorable(), schedule.next_catalog([&follower], 910)), (None, None));
-        assert_eq!(follower.polled(&leader_at(10), 920, 900), [export(is_continuous)]);
-        follower.exported(at(10), 920);
-        assert_eq!(schedule.next_catalog([&follower], 930), Some(CatalogWrite { completes_ms: Some(920) }));
+        follower.on_check_finished(false, 910);
+        assert_eq!((follower.restorable(), schedule.next_catalog_write([&follower], 910)), (None, None));
+        assert_eq!(follower.on_poll(&leader_at(10), 920, 900), [export(is_continuous)]);
+        follower.on_export_finished(position(10), 920);
+        assert_eq!(schedule.next_catalog_write([&follower], 930), Some(CatalogWrite { completes_ms: Some(920) }));
     }
 }
 
 #[test]
 fn entries_that_continue_a_lost_base_are_not_restorable() {
-    let mut follower = with_base(true);
+    let mut follower = follower_with_base(true);
     follower.request_check();
-    assert_eq!(follower.polled(&leader_at(20), 200, 100), [fetch(10), Action::Check { index: 10 }]);
-    follower.checked(false, 210);
-    follower.fetched(Fetched::All(at(20)));
+    assert_eq!(follower.on_poll(&leader_at(20), 200, 100), [fetch(10), Action::Check { index: 10 }]);
+    follower.on_check_finished(false, 210);
+    follower.on_fetch_finished(FetchResult::CaughtUp(position(20)));
     assert_eq!(follower.restorable(), None);
-    assert_eq!(follower.polled(&leader_at(20), 300, 100), [export(true)]);
+    assert_eq!(follower.on_poll(&leader_at(20), 300, 100), [export(true)]);
 }
 
 #[test]
-fn only_a_current_leader_extends_the_restorable_time() {
-    let mut follower = with_base(true);
-    let deposed = Report { is_current: false, ..report(1, 10) };
-    follower.polled(&poll(&[deposed, report(2, 10)]), 900, 0);
+fn only_current_leader_extends_restorable_time() {
+    let mut follower = follower_with_base(true);
+    let deposed = PositionReport { is_current: false, ..report(1, 10) };
+    follower.on_poll(&poll(&[deposed, report(2, 10)]), 900, 0);
     assert_eq!(follower.restorable(), mark(10, 100));
 }
 
 #[test]
-fn without_log_archiving_changes_wait_for_the_schedule() {
-    let mut follower = with_base(false);
-    assert_eq!(follower.polled(&leader_at(20), 200, 100), []);
+fn changes_wait_for_schedule_without_log_archiving() {
+    let mut follower = follower_with_base(false);
+    assert_eq!(follower.on_poll(&leader_at(20), 200, 100), []);
     assert_eq!((follower.cursor(), follower.restorable()), (None, mark(10, 100)));
-    assert_eq!(follower.polled(&leader_at(20), 300, 300), [export(false)]);
+    assert_eq!(follower.on_poll(&leader_at(20), 300, 300), [export(false)]);
 }
 
 #[test]
-fn the_cursor_moves_only_over_durable_entries() {
-    let mut follower = with_base(true);
-    assert_eq!(follower.polled(&leader_at(30), 200, 0), [fetch(10)]);
-    assert_eq!(follower.polled(&leader_at(30), 250, 0), []);
-    assert_eq!(follower.fetched(Fetched::Failed), None);
-    assert_eq!(follower.polled(&leader_at(30), 300, 0), [fetch(10)]);
-    assert_eq!(follower.fetched(Fetched::Part(at(20))), Some(fetch(20)));
+fn cursor_advances_only_over_durable_entries() {
+    let mut follower = follower_with_base(true);
+    assert_eq!(follower.on_poll(&leader_at(30), 200, 0), [fetch(10)]);
+    assert_eq!(follower.on_poll(&leader_at(30), 250, 0), []);
+    assert_eq!(follower.on_fetch_finished(FetchResult::Failed), None);
+    assert_eq!(follower.on_poll(&leader_at(30), 300, 0), [fetch(10)]);
+    assert_eq!(follower.on_fetch_finished(FetchResult::Partial(position(20))), Some(fetch(20)));
     assert_eq!(follower.restorable(), mark(20, 100));
-    assert_eq!(follower.fetched(Fetched::All(at(30))), None);
+    assert_eq!(follower.on_fetch_finished(FetchResult::CaughtUp(position(30))), None);
     assert_eq!(follower.restorable(), mark(30, 300));
 }
 
 #[test]
 fn a_scheduled_base_neither_delays_the_log_nor_leaves_a_gap() {
-    let mut follower = with_base(true);
-    assert_eq!(follower.polled(&leader_at(20), 200, 200), [fetch(10), export(false)]);
-    follower.export_started(at(25));
-    follower.fetched(Fetched::All(at(20)));
+    let mut follower = follower_with_base(true);
+    assert_eq!(follower.on_poll(&leader_at(20), 200, 200), [fetch(10), export(false)]);
+    follower.on_export_started(position(25));
+    follower.on_fetch_finished(FetchResult::CaughtUp(position(20)));
     assert_eq!(follower.restorable(), mark(20, 200));
-    follower.exported(at(25), 210);
-    assert_eq!(follower.polled(&leader_at(25), 300, 200), [fetch(20)]);
+    follower.on_export_finished(position(25), 210);
+    assert_eq!(follower.on_poll(&leader_at(25), 300, 200), [fetch(20)]);
     assert!(!follower.is_flushed(300));
-    follower.fetched(Fetched::All(at(25)));
+    follower.on_fetch_finished(FetchResult::CaughtUp(position(25)));
     assert!(follower.is_flushed(300));
 }
 
 #[test]
-fn entries_after_a_gap_are_held_until_a_new_base_is_durable() {
-    let mut follower = with_base(true);
+fn entries_after_gap_are_retained_until_new_base_is_durable() {
+    let mut follower = follower_with_base(true);
     let mut compacted = Poll::new(0);
     compacted.add_gap(NodeId(1));
-    assert_eq!(follower.polled(&compacted, 200, 0), [fetch(10)]);
-    follower.fetched(Fetched::Gap);
-    assert_eq!(follower.polled(&leader_at(50), 300, 0), [export(true)]);
-    follower.export_started(at(50));
-    assert_eq!(follower.polled(&leader_at(60), 400, 0), []);
-    assert_eq!((follower.cursor(), follower.restorable()), (Some(at(50)), mark(10, 100)));
-    follower.exported(at(50), 300);
-    assert_eq!(follower.polled(&leader_at(60), 500, 0), [fetch(50)]);
+    assert_eq!(follower.on_poll(&compacted, 200, 0), [fetch(10)]);
+    follower.on_fetch_finished(FetchResult::Gap);
+    assert_eq!(follower.on_poll(&leader_at(50), 300, 0), [export(true)]);
+    follower.on_export_started(position(50));
+    assert_eq!(follower.on_poll(&leader_at(60), 400, 0), []);
+    assert_eq!((follower.cursor(), follower.restorable()), (Some(position(50)), mark(10, 100)));
+    follower.on_export_finished(position(50), 300);
+    assert_eq!(follower.on_poll(&leader_at(60), 500, 0), [fetch(50)]);
 }
 
 #[test]
 fn failed_exports_back_off() {
-    let mut follower = Follower::new(false);
+    let mut follower = HistoryFollower::new(false);
     let mut attempts = Vec::new();
     for second in 0..16 {
-        if !follower.polled(&leader_at(10), second * 1_000, 0).is_empty() {
+        if !follower.on_poll(&leader_at(10), second * 1_000, 0).is_empty() {
             attempts.push(second);
-            follower.export_failed(second * 1_000);
+            follower.on_export_failed(second * 1_000);
         }
     }
     assert_eq!(attempts, [0, 1, 3, 7, 15]);
 }
 
 #[test]
-fn retention_follows_the_catalog_which_follows_the_bases() {
-    let (mut schedule, healthy, mut new) = (Schedule::new(100, 150), with_base(false), Follower::new(false));
-    new.polled(&leader_at(5), 150, 100);
-    assert_eq!(schedule.next_catalog([&healthy, &new], 150), None);
+fn bases_are_written_before_catalog_and_pruning() {
+    let (mut schedule, healthy, mut new) = (Schedule::new(100, 150), follower_with_base(false), HistoryFollower::new(false));
+    new.on_poll(&leader_at(5), 150, 100);
+    assert_eq!(schedule.next_catalog_write([&healthy, &new], 150), None);
 
-    new.export_failed(160);
-    let partial = schedule.next_catalog([&healthy, &new], 160).expect("the healthy group needs its catalog");
+    new.on_export_failed(160);
+    let partial = schedule.next_catalog_write([&healthy, &new], 160).expect("the healthy group needs its catalog");
     schedule.catalog_written(partial);
-    assert!(!schedule.take_retention());
+    assert!(!schedule.take_pruning_due());
 
-    new.exported(at(5), 170);
-    schedule.next_catalog([&healthy, &new], 170).expect("all groups have a base");
+    new.on_export_finished(position(5), 170);
+    schedule.next_catalog_write([&healthy, &new], 170).expect("all groups have a base");
     schedule.catalog_failed(175);
-    assert!(!schedule.take_retention());
-    let complete = schedule.next_catalog([&healthy, &new], 180).expect("a retry");
+    assert!(!schedule.take_pruning_due());
+    let complete = schedule.next_catalog_write([&healthy, &new], 180).expect("a retry");
     schedule.catalog_written(complete);
-    assert_eq!([schedule.take_retention(), schedule.take_retention()], [true, false]);
-    assert_eq!(schedule.next_catalog([&healthy, &new], 250), None, "the bases predate the next backup");
+    assert_eq!([schedule.take_pruning_due(), schedule.take_pruning_due()], [true, false]);
+    assert_eq!(schedule.next_catalog_write([&healthy, &new], 250), None, "the bases predate the next backup");
 }
 
 #[test]
-fn an_entry_from_the_future_does_not_hide_lag() {
-    let (mut follower, ahead) = (with_base(true), |index| Position { time_ms: 3_600_000, ..at(index) });
-    follower.polled(&leader_at(30), 200, 0);
-    follower.fetched(Fetched::Part(ahead(20)));
+fn future_entry_timestamp_does_not_hide_lag() {
+    let (mut follower, ahead) = (follower_with_base(true), |index| Position { time_ms: 3_600_000, ..position(index) });
+    follower.on_poll(&leader_at(30), 200, 0);
+    follower.on_fetch_finished(FetchResult::Partial(ahead(20)));
     assert_eq!(follower.restorable(), mark(20, 100));
-    follower.fetched(Fetched::All(ahead(30)));
+    follower.on_fetch_finished(FetchResult::CaughtUp(ahead(30)));
     assert_eq!(follower.restorable(), mark(30, 200));
-    follower.exported(ahead(30), 300);
+    follower.on_export_finished(ahead(30), 300);
     assert_eq!(follower.restorable(), mark(30, 300));
 }
 
 #[test]
-fn a_catalog_change_keeps_its_age_until_it_is_written() {
-    let (mut schedule, follower) = (Schedule::new(100, 150), with_base(false));
-    schedule.next_catalog([&follower], 160).expect("a write");
+fn catalog_change_counts_as_unarchived_until_written() {
+    let (mut schedule, follower) = (Schedule::new(100, 150), follower_with_base(false));
+    schedule.next_catalog_write([&follower], 160).expect("a write");
     schedule.catalog_failed(170);
-    let retry = schedule.next_catalog([&follower], 180).expect("a retry");
+    let retry = schedule.next_catalog_write([&follower], 180).expect("a retry");
     schedule.catalog_changed(190);
     assert_eq!(schedule.unarchived_since_ms(), Some(150));
     schedule.catalog_written(retry);

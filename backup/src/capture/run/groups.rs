@@ -7,7 +7,7 @@ use crate::{
     capture::{ExportOptions, ExportedBase, SMALL_REQUESTS_MAX, base::BaseRequest, from_wire, view::SourceGroup},
     plan::{
         HistoryId, Mark,
-        follow::{Action, Fetched, Follower, Position},
+        follow::{Action, FetchResult, HistoryFollower, Position},
     },
 };
 use futures::{StreamExt, TryStreamExt, stream};
@@ -15,7 +15,7 @@ use std::mem;
 
 pub(super) struct TrackedGroup {
     pub(super) source: SourceGroup,
-    pub(super) follower: Follower,
+    pub(super) follower: HistoryFollower,
     /// When the service first saw the group, or saw it deleted or undeleted.
     phase_seen_ms: u64,
     /// Whether the last log fetch failed. Suppresses repeated warnings during an outage.
@@ -48,7 +48,7 @@ impl BackupService {
         for source in &self.view.groups {
             let mut group = previous.remove(&source.history).unwrap_or_else(|| TrackedGroup {
                 source: source.clone(),
-                follower: Follower::new(self.options.archives_log(&source.history)),
+                follower: HistoryFollower::new(self.options.archives_log(&source.history)),
                 phase_seen_ms: now_ms,
                 is_fetch_failing: false,
             });
@@ -90,8 +90,8 @@ impl BackupService {
                 && let Some(tip) = archive.tip(history).await?
                 && archive.has_base_for(history, tip.index).await?
             {
-                group.follower = Follower::resume(options.archives_log(id), history, from_wire(&tip));
-                group.follower.checked(true, now_ms);
+                group.follower = HistoryFollower::resume(options.archives_log(id), history, from_wire(&tip));
+                group.follower.on_check_finished(true, now_ms);
             }
             Ok(())
         });
@@ -116,7 +116,7 @@ impl BackupService {
                 (true, false) => group.phase_seen_ms.min(now_ms),
                 _ => 0,
             };
-            for action in group.follower.polled(poll, now_ms, due_ms) {
+            for action in group.follower.on_poll(poll, now_ms, due_ms) {
                 self.execute(history, action);
             }
         }
@@ -156,7 +156,7 @@ impl BackupService {
     pub(super) fn on_export_started(&mut self, history: &HistoryId, state: Position) {
         if let Some(group) = self.groups.get_mut(history) {
             tracing::info!(group = %group.source.name, index = state.index, "started a base");
-            group.follower.export_started(state);
+            group.follower.on_export_started(state);
         }
     }
 
@@ -166,10 +166,10 @@ impl BackupService {
             Ok(ExportedBase { end, taken_ms, node, uploaded_bytes, .. }) => {
                 tracing::info!(group = %group.source.name, index = end.index, %node, uploaded_bytes, "archived a base");
                 self.published.retire_mark(group);
-                group.follower.exported(end, taken_ms);
+                group.follower.on_export_finished(end, taken_ms);
             }
             Err(error) => {
-                group.follower.export_failed(self.view.clock.now_ms());
+                group.follower.on_export_failed(self.view.clock.now_ms());
                 self.report_failure(format_args!("back up group {}", history.name), &error);
             }
         }
@@ -179,27 +179,27 @@ impl BackupService {
         let (Some(group), now_ms) = (self.groups.get_mut(history), self.view.clock.now_ms()) else { return };
         match result {
             Ok(is_restorable) => {
-                group.follower.checked(is_restorable, now_ms);
+                group.follower.on_check_finished(is_restorable, now_ms);
                 if !is_restorable {
                     self.metrics.gaps.inc();
                     tracing::warn!(group = %history.name, "the archive has lost the latest backup; a new base will follow");
                 }
             }
             Err(error) => {
-                group.follower.check_failed(now_ms);
+                group.follower.on_check_failed(now_ms);
                 self.report_failure(format_args!("check the backup of group {}", history.name), &error);
             }
         }
     }
 
-    pub(super) fn on_fetch_finished(&mut self, history: &HistoryId, result: Result<Fetched>) {
+    pub(super) fn on_fetch_finished(&mut self, history: &HistoryId, result: Result<FetchResult>) {
         let Some(group) = self.groups.get_mut(history) else { return };
         let was_failing = mem::replace(&mut group.is_fetch_failing, result.is_err());
-        if let Some(action) = group.follower.fetched(*result.as_ref().unwrap_or(&Fetched::Failed)) {
+        if let Some(action) = group.follower.on_fetch_finished(*result.as_ref().unwrap_or(&FetchResult::Failed)) {
             self.execute(history, action);
         }
         match result {
-            Ok(Fetched::Gap) => {
+            Ok(FetchResult::Gap) => {
                 self.metrics.gaps.inc();
                 tracing::warn!(group = %history.name, "no replica has the next entry; a new base will follow the gap");
             }

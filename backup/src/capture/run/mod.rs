@@ -15,7 +15,7 @@ use crate::{
     archive::{Archive, PruneResult, Retention},
     plan::{
         HistoryId, Scope,
-        follow::{CatalogWrite, Fetched, Position, Schedule},
+        follow::{CatalogWrite, FetchResult, Position, Schedule},
     },
 };
 use groups::TrackedGroup;
@@ -71,7 +71,7 @@ impl ServiceOptions {
 enum Event {
     ViewRefreshed(Result<Box<CatalogView>>),
     Exported(HistoryId, Result<ExportedBase>),
-    Fetched(HistoryId, Result<Fetched>),
+    Fetched(HistoryId, Result<FetchResult>),
     /// A check has finished. Carries whether the history is still restorable.
     Checked(HistoryId, Result<bool>),
     /// A catalog write has finished. Carries the plugins of the archived catalog.

@@ -9,7 +9,7 @@ use crate::{
         EXPORTS_MAX, SMALL_REQUESTS_MAX,
         view::{ViewOptions, millis},
     },
-    plan::{HistoryId, Mark, UnarchivedRange, follow::CatalogWrite, time_text},
+    plan::{HistoryId, Mark, UnarchivedRange, follow::CatalogWrite, format_time},
 };
 use futures::future::try_join_all;
 use quorate_proto::v1::{Plugin, RecordBackupRequest};
@@ -117,8 +117,8 @@ impl BackupService {
             Some(group) if group.live_mark().is_none() => {
                 format!("group {} has no base yet", group.source.name)
             }
-            Some(group) => format!("group {} is archived until {}", group.source.name, time_text(until_ms)),
-            None => format!("the catalog is archived until {}", time_text(until_ms)),
+            Some(group) => format!("group {} is archived until {}", group.source.name, format_time(until_ms)),
+            None => format!("the catalog is archived until {}", format_time(until_ms)),
         }
     }
 
@@ -203,7 +203,7 @@ impl BackupService {
         }
         let followers =
             self.groups.values().filter(|group| !group.source.is_deleted).map(|group| &group.follower);
-        let Some(write) = self.schedule.next_catalog(followers, self.view.clock.now_ms()) else { return };
+        let Some(write) = self.schedule.next_catalog_write(followers, self.view.clock.now_ms()) else { return };
         // A complete backup must not rely on objects that were written earlier, because they may have been
         // deleted.
         let is_complete = write.completes_ms.is_some();
@@ -244,7 +244,7 @@ impl BackupService {
         let published = &mut self.published;
         let is_immediate = published.is_archive_full
             && published.last_full_prune.is_none_or(|last| last.elapsed() >= FULL_PRUNE_INTERVAL);
-        if published.is_pruning || self.is_stopping || !(self.schedule.take_retention() || is_immediate) {
+        if published.is_pruning || self.is_stopping || !(self.schedule.take_pruning_due() || is_immediate) {
             return;
         }
         published.is_pruning = true;

@@ -6,7 +6,7 @@ mod writes;
 pub(crate) use replay::State;
 
 use bytes::Bytes;
-use quorate_backup_plan::{BaseName, ChunkName, History, HistoryId, Inventory, Part, follow::Position};
+use quorate_backup_plan::{BaseName, ChunkName, History, HistoryId, Inventory, HistoryPart, follow::Position};
 use quorate_consensus::LogEntry;
 use quorate_replica::replayer::ReplayIdentity;
 use std::collections::BTreeMap;
@@ -42,14 +42,14 @@ impl Manifest {
 /// One atomic request to the store.
 #[derive(Clone, Debug)]
 pub(crate) enum Write {
-    Put(Part, Object),
-    Delete(Part),
+    Put(HistoryPart, Object),
+    Delete(HistoryPart),
 }
 
 /// The objects of all histories.
 #[derive(Debug, Default)]
 pub(crate) struct Archive {
-    histories: BTreeMap<HistoryId, BTreeMap<Part, Object>>,
+    histories: BTreeMap<HistoryId, BTreeMap<HistoryPart, Object>>,
 }
 
 impl Archive {
@@ -78,8 +78,8 @@ impl Archive {
     pub(crate) fn tip(&self, history: &History) -> Option<Position> {
         let index = history.ranges().pop()?.last;
         self.objects(&history.id).find_map(|object| match object {
-            (Part::Base(base), Object::Manifest(manifest)) if base.end == index => Some(manifest.end),
-            (Part::Log(log), Object::Log(entries)) if log.last == index => {
+            (HistoryPart::Base(base), Object::Manifest(manifest)) if base.end == index => Some(manifest.end),
+            (HistoryPart::Log(log), Object::Log(entries)) if log.last == index => {
                 Some(Position { index, term: entries.last()?.term, time_ms: log.time_ms })
             }
             _ => None,
@@ -92,21 +92,21 @@ impl Archive {
         manifests.flat_map(Manifest::chunks).find(|chunk| self.chunk(&history.id, *chunk).is_none())
     }
 
-    fn objects(&self, id: &HistoryId) -> impl Iterator<Item = (&Part, &Object)> {
+    fn objects(&self, id: &HistoryId) -> impl Iterator<Item = (&HistoryPart, &Object)> {
         self.histories.get(id).into_iter().flatten()
     }
 
-    fn get(&self, id: &HistoryId, part: Part) -> Option<&Object> {
+    fn get(&self, id: &HistoryId, part: HistoryPart) -> Option<&Object> {
         self.histories.get(id)?.get(&part)
     }
 
     fn manifest(&self, id: &HistoryId, base: BaseName) -> Option<&Manifest> {
-        let Object::Manifest(manifest) = self.get(id, Part::Base(base))? else { return None };
+        let Object::Manifest(manifest) = self.get(id, HistoryPart::Base(base))? else { return None };
         Some(manifest)
     }
 
     fn chunk(&self, id: &HistoryId, chunk: ChunkName) -> Option<&Bytes> {
-        let Object::Chunk(bytes) = self.get(id, Part::Chunk(chunk))? else { return None };
+        let Object::Chunk(bytes) = self.get(id, HistoryPart::Chunk(chunk))? else { return None };
         Some(bytes)
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     machine::Versions,
 };
 use bytes::Bytes;
-use quorate_backup_plan::{BaseName, History, Part};
+use quorate_backup_plan::{BaseName, History, HistoryPart};
 use quorate_consensus::CommittedEntry;
 use quorate_replica::{
     in_memory::MemoryDisk,
@@ -55,7 +55,7 @@ impl Archive {
         for log in
             history.logs_for(base.index + 1, index).map_err(|index| format!("entry {index} is missing"))?
         {
-            let Some(Object::Log(entries)) = self.get(&history.id, Part::Log(log)) else {
+            let Some(Object::Log(entries)) = self.get(&history.id, HistoryPart::Log(log)) else {
                 return Err("a log object is missing".into());
             };
             let wanted = replayer.applied().index + 1..=index;

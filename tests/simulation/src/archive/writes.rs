@@ -4,7 +4,7 @@ use super::{Archive, Manifest, Object, TIME_SCALE, Write};
 use crate::{node::Export, random::Random};
 use bytes::Bytes;
 use quorate_backup_plan::{
-    BaseName, ChunkName, HistoryId, LogName, Mark, Part, follow::Position, is_past_grace,
+    BaseName, ChunkName, HistoryId, LogName, Mark, HistoryPart, follow::Position, is_past_grace,
 };
 use quorate_consensus::{EntryBody, LogEntry};
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ impl Write {
         let time_ms = times.map(|time_ms| time_ms * TIME_SCALE).fold(after.time_ms, u64::max);
         let name = LogName { first: after.index + 1, last: last.index, time_ms, export_ms };
         Some((
-            Self::Put(Part::Log(name), Object::Log(entries)),
+            Self::Put(HistoryPart::Log(name), Object::Log(entries)),
             Position { index: last.index, term: last.term, time_ms },
         ))
     }
@@ -48,7 +48,7 @@ impl Archive {
                 .find(|chunk| self.chunk(id, *chunk).is_some_and(|stored| stored == bytes))
                 .unwrap_or_else(|| {
                     let chunk = ChunkName { taken_ms, id: random.next() };
-                    writes.push(Write::Put(Part::Chunk(chunk), Object::Chunk(Bytes::copy_from_slice(bytes))));
+                    writes.push(Write::Put(HistoryPart::Chunk(chunk), Object::Chunk(Bytes::copy_from_slice(bytes))));
                     chunk
                 })
         };
@@ -58,10 +58,10 @@ impl Archive {
         let name =
             BaseName { index: start.index, time_ms: start.time_ms, end: end.index, taken_ms, state_bytes };
         writes.push(Write::Put(
-            Part::Base(name),
+            HistoryPart::Base(name),
             Object::Manifest(Box::new(Manifest { identity, header, chunks, end })),
         ));
-        writes.push(Write::Put(Part::Mark(Mark { index: end.index, time_ms: taken_ms }), Object::Mark));
+        writes.push(Write::Put(HistoryPart::Mark(Mark { index: end.index, time_ms: taken_ms }), Object::Mark));
         writes
     }
 
@@ -69,7 +69,7 @@ impl Archive {
     pub(crate) fn prune_writes(
         &self,
         id: &HistoryId,
-        steps: Vec<Vec<Part>>,
+        steps: Vec<Vec<HistoryPart>>,
         now_ms: u64,
         random: &mut Random,
     ) -> Vec<Write> {
@@ -79,7 +79,7 @@ impl Archive {
             for part in step {
                 if let Some(manifest @ Object::Manifest(_)) = self.get(id, part) {
                     writes.push(Write::Put(
-                        Part::Retired { time_ms: now_ms, id: random.next() },
+                        HistoryPart::Retired { time_ms: now_ms, id: random.next() },
                         manifest.clone(),
                     ));
                 }
@@ -94,12 +94,12 @@ impl Archive {
         let (mut old, mut needed) = (BTreeSet::new(), BTreeSet::new());
         for (part, object) in self.objects(id) {
             match (*part, object) {
-                (Part::Retired { time_ms, .. } | Part::Chunk(ChunkName { taken_ms: time_ms, .. }), _)
+                (HistoryPart::Retired { time_ms, .. } | HistoryPart::Chunk(ChunkName { taken_ms: time_ms, .. }), _)
                     if is_past_grace(time_ms, now_ms) =>
                 {
                     old.insert(*part);
                 }
-                (_, Object::Manifest(manifest)) => needed.extend(manifest.chunks().map(Part::Chunk)),
+                (_, Object::Manifest(manifest)) => needed.extend(manifest.chunks().map(HistoryPart::Chunk)),
                 _ => {}
             }
         }

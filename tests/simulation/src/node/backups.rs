@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_backup_plan::{
     HistoryId,
-    follow::{Position, Report},
+    follow::{Position, PositionReport},
 };
 use quorate_catalog::Group;
 use quorate_consensus::{Configuration, LogEntry};
@@ -83,12 +83,12 @@ impl Simulation {
         id: NodeId,
         history: &HistoryId,
         stored: Option<Position>,
-    ) -> Result<(Report, Option<RangeInclusive<u64>>), Gap> {
+    ) -> Result<(PositionReport, Option<RangeInclusive<u64>>), Gap> {
         let is_current = self.status(id, history.group).is_some_and(|status| status.leader.is_some());
         let local = self.backup_source(id, history.group).ok_or(Gap::NoReplica)?;
         let applied = Cursor::from(local.applied());
         let is_leader = local.leads() && local.term == applied.term;
-        let report = Report {
+        let report = PositionReport {
             node: id,
             epoch: applied.epoch,
             applied: position(local.applied()),

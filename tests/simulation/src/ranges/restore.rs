@@ -2,7 +2,7 @@
 
 use super::{KEYS, key};
 use crate::{checks::Invariant, cluster::Simulation};
-use quorate_backup_plan::cut::{self, Cut, Holding, Step, Timeline};
+use quorate_backup_plan::cut::{self, Cut, KeyOwnership, TimelineStep, Timeline};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupId, Partitioning};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,11 +48,11 @@ impl Simulation {
         let last = self.ranges.entries[..end].iter().rfind(|entry| entry.range == range);
         let last = last.map_or(AppliedPoint::FIRST, |entry| entry.index);
         let mut points = self.checks.points(range);
-        let (initial, mut steps) = (Holding::of(points.next()?.range.as_deref()), Vec::<Step>::new());
+        let (initial, mut steps) = (KeyOwnership::from_range_state(points.next()?.range.as_deref()), Vec::<TimelineStep>::new());
         for point in points.take_while(|point| point.index <= last) {
-            let holding = Holding::of(point.range.as_deref());
-            if holding != *steps.last().map_or(&initial, |step| &step.holding) {
-                steps.push(Step { index: point.index, time_ms: point.time_ms, holding });
+            let holding = KeyOwnership::from_range_state(point.range.as_deref());
+            if holding != *steps.last().map_or(&initial, |step| &step.ownership) {
+                steps.push(TimelineStep { index: point.index, time_ms: point.time_ms, ownership: holding });
             }
         }
         Some(Timeline { initial, steps, last })
@@ -62,12 +62,12 @@ impl Simulation {
     /// the key's history.
     fn is_consistent(&self, cut: &Cut, partitioning: Partitioning) -> bool {
         let is_omitted = |entry: &Recorded| {
-            !cut.pieces.iter().any(|piece| piece.group == entry.range && entry.index <= piece.index)
+            !cut.ranges.iter().any(|piece| piece.group == entry.range && entry.index <= piece.index)
         };
         (0..KEYS).map(key).all(|key| {
             let position = partitioning.position(key.as_bytes());
             let history = self.ranges.entries.iter().filter(|entry| entry.keys.contains(&key));
-            cut.pieces.iter().filter(|piece| piece.bounds.contains(&position)).count() == 1
+            cut.ranges.iter().filter(|piece| piece.bounds.contains(&position)).count() == 1
                 && history.map(is_omitted).is_sorted()
         })
     }

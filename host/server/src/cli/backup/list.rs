@@ -8,7 +8,7 @@ use crate::cli::{
 use clap::Args;
 use quorate_backup::{
     archive::RunRecord,
-    plan::{History, Scope, time_text},
+    plan::{History, Scope, format_time},
 };
 use quorate_types::{GroupId, GroupName, TenantName};
 use serde::Serialize;
@@ -135,7 +135,7 @@ impl From<&History> for GroupReport {
             until_ms: range.until_ms,
         });
         let missing = history
-            .missing()
+            .missing_spans()
             .into_iter()
             .map(|span| Indexes { first_index: *span.start(), last_index: *span.end() });
         Self {
@@ -188,7 +188,7 @@ impl Listing {
         let catalog =
             self.catalogs.iter().find(|catalog| catalog.cluster == cluster && catalog.scope == self.scope);
         if let Some(time) = catalog.and_then(|catalog| catalog.times_ms.last()) {
-            lines.push(format!("latest catalog snapshot: {}", time_text(*time)));
+            lines.push(format!("latest catalog snapshot: {}", format_time(*time)));
         }
         lines.extend(self.runs.iter().filter(|run| run.cluster == cluster).map(RunReport::line));
         for GroupReport { name, id, missing, .. } in groups {
@@ -210,8 +210,8 @@ impl GroupReport {
             self.name.to_string(),
             self.id.to_string(),
             self.epoch.to_string(),
-            time_text(range.from_ms),
-            time_text(range.until_ms),
+            format_time(range.from_ms),
+            format_time(range.until_ms),
             if first == last { first.to_string() } else { format!("{first}-{last}") },
             bases.len().to_string(),
             size(bases.last().map_or(0, |base| base.state_bytes)),
@@ -227,7 +227,7 @@ impl RunReport {
         );
         let progress = match self.archived_until_ms {
             0 => "no complete backup yet".to_owned(),
-            time => format!("archived until {}", time_text(time)),
+            time => format!("archived until {}", format_time(time)),
         };
         format!("backup service for {}: keeps {keep}, {progress}", self.scope)
     }

@@ -14,7 +14,7 @@ use humantime::{format_duration, parse_duration};
 use quorate_backup::{
     BackupError,
     capture::{ServiceOptions, BackupService},
-    plan::time_text,
+    plan::format_time,
 };
 use quorate_client::ClientConfig;
 use quorate_proto::errors;
@@ -127,6 +127,6 @@ struct RunReport {
 
 impl Report for RunReport {
     fn human(&self) -> String {
-        format!("stopped; all changes until {} are archived", time_text(self.archived_until_ms))
+        format!("stopped; all changes until {} are archived", format_time(self.archived_until_ms))
     }
 }

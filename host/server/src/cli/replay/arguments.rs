@@ -101,7 +101,7 @@ impl ReplayArguments {
             let ranges = inventory
                 .range_histories(archive.selected_cluster(), &selector(end))
                 .map_err(BackupError::from)?;
-            if !ranges.moments().is_empty() {
+            if !ranges.candidate_instants().is_empty() {
                 return Err(BackupError::from(ResolveError::Sharded(self.group.clone())).into());
             }
         }

@@ -1,7 +1,7 @@
 //! Formats replayed commands and timers, and their results.
 
 use crate::cli::payload::Payload;
-use quorate_backup::plan::time_text;
+use quorate_backup::plan::format_time;
 use quorate_replica::{
     Command, ConsumerChange, ConsumerCommand,
     ports::{Call, LogLine, Outcome, RetentionAnswer, SessionAnswer, TrapKind},
@@ -106,7 +106,7 @@ impl Heading {
 impl Display for Heading {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
         let ordinal = self.ordinal.map(|ordinal| format!(".{ordinal}")).unwrap_or_default();
-        write!(out, "{}{ordinal}  {}  ", self.index, time_text(self.time_ms))?;
+        write!(out, "{}{ordinal}  {}  ", self.index, format_time(self.time_ms))?;
         match &self.subject {
             Subject::Command(command) => {
                 let key = self.idempotency_key.as_ref().map(|key| format!(" (idempotency key {key:?})"));
@@ -264,7 +264,7 @@ impl Effects {
             lines.push(format!("event {}: {}", one_line(topic), one_line(payload)));
         }
         lines.extend(self.timers.iter().map(|TimerReport { id, at_ms }| match at_ms {
-            Some(at_ms) => format!("timer {id}: set to {}", time_text(*at_ms)),
+            Some(at_ms) => format!("timer {id}: set to {}", format_time(*at_ms)),
             None => format!("timer {id}: cancelled"),
         }));
         lines.extend(self.logs.iter().map(ToString::to_string));

@@ -6,7 +6,7 @@ use crate::cli::{
     output::{Report, count},
 };
 use quorate_backup::{
-    plan::time_text,
+    plan::format_time,
     replay::{Change, Span},
 };
 use quorate_replica::{
@@ -172,7 +172,7 @@ impl Report for Line {
             Self::Change { heading, before, after, restore_index, restore_time_ms, other_commands } => {
                 let point = restore_time_ms.map_or_else(
                     || format!("--index {restore_index}"),
-                    |time| format!("--at {}", time_text(time)),
+                    |time| format!("--at {}", format_time(time)),
                 );
                 let mut lines = vec![
                     format!("before  {before}"),

@@ -5,8 +5,8 @@ use crate::{
     archive::Write, checks::Invariant, cluster::Simulation, faults::FaultKind, plan::BackupPlan, planted::Bug,
 };
 use quorate_backup_plan::{
-    BACKUP_DURATION_MS_MAX, HistoryId, Part,
-    follow::{Action, Fetched, Follower, Poll, Position, Schedule},
+    BACKUP_DURATION_MS_MAX, HistoryId, HistoryPart,
+    follow::{Action, FetchResult, HistoryFollower, Poll, Position, Schedule},
 };
 use quorate_catalog::{CatalogState, Group, Phase};
 use quorate_node::backup::Gap;
@@ -36,7 +36,7 @@ pub(super) struct Process {
     delays_fetches: bool,
     hangs_until: Duration,
     schedule: Schedule,
-    followers: BTreeMap<HistoryId, Follower>,
+    followers: BTreeMap<HistoryId, HistoryFollower>,
     jobs: Vec<(HistoryId, Job)>,
 }
 
@@ -60,7 +60,7 @@ enum Job {
 #[derive(Clone, Copy)]
 enum Goal {
     Exported(Position),
-    Fetched(Fetched),
+    Fetched(FetchResult),
     Pruned,
 }
 
@@ -70,7 +70,7 @@ impl Simulation {
         let (archive, random) = (&self.backups.archive, &mut self.random.backups);
         let is_continuous = random.chance(700);
         let followers = archive.inventory().histories.into_iter().filter_map(|(id, history)| {
-            Some((id, Follower::resume(is_continuous, &history, archive.tip(&history)?)))
+            Some((id, HistoryFollower::resume(is_continuous, &history, archive.tip(&history)?)))
         });
         Process {
             id: random.next(),
@@ -107,11 +107,11 @@ impl Simulation {
         // Pruning by an old catalog would treat newer groups as purged.
         if self.random.backups.chance(POLLS_PER_MILLE) && self.is_catalog_current() {
             self.poll_groups(process, catalog);
-            if let Some(write) = process.schedule.next_catalog(process.followers.values(), self.archive_ms())
+            if let Some(write) = process.schedule.next_catalog_write(process.followers.values(), self.archive_ms())
             {
                 process.schedule.catalog_written(write);
             }
-            if process.schedule.take_retention() {
+            if process.schedule.take_pruning_due() {
                 self.prune(process, plan, catalog);
             }
         }
@@ -122,9 +122,9 @@ impl Simulation {
         let (mut previous, now_ms) = (mem::take(&mut process.followers), self.archive_ms());
         for group in catalog.groups().filter(|group| !matches!(group.phase, Phase::Importing(_))) {
             let Some(id) = history_of(catalog, group) else { continue };
-            let mut follower = previous.remove(&id).unwrap_or_else(|| Follower::new(process.is_continuous));
+            let mut follower = previous.remove(&id).unwrap_or_else(|| HistoryFollower::new(process.is_continuous));
             let poll = self.poll(process.id, group, &id, follower.cursor());
-            let actions = follower.polled(&poll, now_ms, process.schedule.due_ms(now_ms));
+            let actions = follower.on_poll(&poll, now_ms, process.schedule.due_ms(now_ms));
             process.jobs.extend(actions.into_iter().map(|action| (id.clone(), Job::Queued(action))));
             let archived = self.backups.archive.history(&id).ranges().pop().map(|range| range.last);
             let claimed = follower.restorable().map(|mark| mark.index);
@@ -173,7 +173,7 @@ impl Simulation {
             }
             Job::Queued(Action::Check { index }) => {
                 let is_restorable = self.backups.archive.history(id).range_of(index).is_some();
-                process.followers.get_mut(id)?.checked(is_restorable, now_ms);
+                process.followers.get_mut(id)?.on_check_finished(is_restorable, now_ms);
                 return None;
             }
             Job::Writing { writes, started_ms, goal } => (writes, started_ms, goal),
@@ -187,10 +187,10 @@ impl Simulation {
         let follower = process.followers.get_mut(id)?;
         match goal {
             Goal::Fetched(result) => {
-                return follower.fetched(if is_ok { result } else { Fetched::Failed }).map(Job::Queued);
+                return follower.on_fetch_finished(if is_ok { result } else { FetchResult::Failed }).map(Job::Queued);
             }
-            Goal::Exported(end) if is_ok => follower.exported(end, started_ms),
-            Goal::Exported(_) => follower.export_failed(now_ms),
+            Goal::Exported(end) if is_ok => follower.on_export_finished(end, started_ms),
+            Goal::Exported(_) => follower.on_export_failed(now_ms),
             Goal::Pruned => {}
         }
         None
@@ -206,17 +206,17 @@ impl Simulation {
         let (follower, started_ms) = (process.followers.get_mut(id)?, self.archive_ms());
         let Some((node, export)) = sources.iter().find_map(|node| Some((*node, self.export(*node, id)?)))
         else {
-            follower.export_failed(started_ms);
+            follower.on_export_failed(started_ms);
             return None;
         };
-        follower.export_started(export.start);
+        follower.on_export_started(export.start);
         if holds_log {
             self.hold_log(node, id.group, process.id, export.end.index);
         }
         let goal = Goal::Exported(export.end);
         let mut writes = self.backups.archive.base_writes(id, export, started_ms, &mut self.random.backups);
         if self.settings.bug == Some(Bug::ManifestBeforeChunks) {
-            writes.sort_by_key(|write| matches!(write, Write::Put(Part::Chunk(_), _)));
+            writes.sort_by_key(|write| matches!(write, Write::Put(HistoryPart::Chunk(_), _)));
         }
         Some(Job::Writing { writes: writes.into(), started_ms, goal })
     }
@@ -226,8 +226,8 @@ impl Simulation {
         id: &HistoryId,
         after: Position,
         sources: &[NodeId],
-    ) -> (Option<Write>, Fetched) {
-        let mut failure = Fetched::Failed;
+    ) -> (Option<Write>, FetchResult) {
+        let mut failure = FetchResult::Failed;
         for &node in sources {
             match self.follow(node, id, Some(after)) {
                 Ok((report, Some(indexes))) => {
@@ -235,14 +235,14 @@ impl Simulation {
                     let Some((write, end)) = Write::log(after, entries, None) else { continue };
                     return (
                         Some(write),
-                        if end.index < report.applied.index { Fetched::Part(end) } else { Fetched::All(end) },
+                        if end.index < report.applied.index { FetchResult::Partial(end) } else { FetchResult::CaughtUp(end) },
                     );
                 }
                 Ok(_) | Err(Gap::NoReplica) => {}
-                Err(_) => failure = Fetched::Gap,
+                Err(_) => failure = FetchResult::Gap,
             }
         }
-        self.coverage.archive_gaps += u64::from(failure == Fetched::Gap);
+        self.coverage.archive_gaps += u64::from(failure == FetchResult::Gap);
         (None, failure)
     }
 
@@ -250,14 +250,14 @@ impl Simulation {
         let (archive, now_ms) = (&self.backups.archive, self.archive_ms());
         let (inventory, cutoff_ms) = (archive.inventory(), now_ms - plan.keep_ms);
         for (id, history) in &inventory.histories {
-            let mut steps = inventory.expired(history, catalog.group(id.group).is_some(), cutoff_ms, now_ms);
+            let mut steps = inventory.plan_expiry(history, catalog.group(id.group).is_some(), cutoff_ms, now_ms);
             if self.settings.bug == Some(Bug::PruneNeededBase) {
                 steps.extend(
                     history
                         .bases
                         .iter()
                         .filter(|base| base.taken_ms <= cutoff_ms)
-                        .map(|base| vec![Part::Base(*base)]),
+                        .map(|base| vec![HistoryPart::Base(*base)]),
                 );
             }
             let mut writes = archive.prune_writes(id, steps, now_ms, &mut self.random.backups);

@@ -6,7 +6,7 @@ use crate::{
     cluster::Simulation,
     faults::FaultKind,
 };
-use quorate_backup_plan::{BaseName, History, HistoryId, ObjectName, Part};
+use quorate_backup_plan::{BaseName, History, HistoryId, ObjectName, HistoryPart};
 
 const FAILURES_PER_MILLE: u64 = 40;
 
@@ -42,17 +42,17 @@ impl Simulation {
                 self.coverage.logs_archived += 1;
                 self.checks.archived(id, entries);
             }
-            Write::Put(Part::Base(base), _) => {
+            Write::Put(HistoryPart::Base(base), _) => {
                 self.coverage.bases_archived += 1;
                 if before.bases.first().is_some_and(|first| base.index < first.index) {
                     self.backups.backfilled.insert(id.clone());
                 }
             }
-            Write::Delete(Part::Base(base)) if before.bases.contains(base) => {
+            Write::Delete(HistoryPart::Base(base)) if before.bases.contains(base) => {
                 self.coverage.bases_pruned += 1;
                 self.verify_base(&before, *base);
             }
-            Write::Delete(Part::Chunk(_)) => self.coverage.chunks_collected += 1,
+            Write::Delete(HistoryPart::Chunk(_)) => self.coverage.chunks_collected += 1,
             _ => {}
         }
         self.backups.archive.apply(id, write);
@@ -71,7 +71,7 @@ impl Simulation {
             return None;
         }
         // After a backfilled base, a listing cannot distinguish pruned objects from lost ones.
-        if let Some(span) = after.missing().first().filter(|_| !self.backups.backfilled.contains(&after.id)) {
+        if let Some(span) = after.missing_spans().first().filter(|_| !self.backups.backfilled.contains(&after.id)) {
             return Some(format!("indexes {span:?} are reported as lost"));
         }
         let (kept, cutoff_ms) = (after.ranges(), self.archive_ms() - self.plan.backups?.keep_ms);

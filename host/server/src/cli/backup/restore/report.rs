@@ -5,7 +5,7 @@ use crate::cli::{
     output::{Output, Report, count, note, size},
 };
 use quorate_backup::{
-    plan::time_text,
+    plan::format_time,
     restore::{RestoreReport, RestoredGroup},
 };
 use quorate_proto::reason;
@@ -97,7 +97,7 @@ impl Report for RestoredGroupReport {
     fn human(&self) -> String {
         let Self { name, id, plugin, source, .. } = self;
         let time =
-            if source.time_ms == 0 { String::new() } else { format!(" ({})", time_text(source.time_ms)) };
+            if source.time_ms == 0 { String::new() } else { format!(" ({})", format_time(source.time_ms)) };
         let origin = match (self.ranges, source.name.split_once(':')) {
             (Some(ranges), Some((whole, _))) => {
                 format!("{} of {whole}", count(ranges.into(), "range", "ranges"))

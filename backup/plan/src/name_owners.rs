@@ -19,7 +19,7 @@ impl Inventory {
             let first = names
                 .entry((id.cluster, id.name.logical()))
                 .or_default()
-                .entry(id.whole())
+                .entry(id.logical_group())
                 .or_insert(history);
             if id.group < first.id.group {
                 *first = history;
@@ -30,7 +30,7 @@ impl Inventory {
 
     /// Returns the last group with this name that has a base from `time_ms` or earlier.
     #[must_use]
-    pub fn last_archived_holder(
+    pub fn last_archived_owner(
         &self,
         cluster: ClusterId,
         name: &GroupName,
@@ -39,7 +39,7 @@ impl Inventory {
         self.histories_in(&Scope::Group(name.clone()))
             .filter(|history| history.id.cluster == cluster)
             .filter(|history| history.bases.iter().any(|base| base.time_ms <= time_ms))
-            .map(|history| history.id.whole())
+            .map(|history| history.id.logical_group())
             .max()
     }
 
@@ -53,22 +53,22 @@ impl Inventory {
         // Selecting by index skips this filter, so that a group that a restore has replaced can still be
         // selected.
         if !matches!(selector.target, Target::Index(_)) {
-            let (time_ms, mut holders) = (selector.target.time_ms().unwrap_or(u64::MAX), BTreeMap::new());
+            let (time_ms, mut owners) = (selector.target.time_ms().unwrap_or(u64::MAX), BTreeMap::new());
             for History { id, .. } in
                 histories.iter().filter(|history| self.exists_since_ms(history) <= time_ms)
             {
-                let holder = holders.entry(id.cluster).or_insert(id.whole());
-                *holder = id.whole().max(*holder);
+                let owner = owners.entry(id.cluster).or_insert(id.logical_group());
+                *owner = id.logical_group().max(*owner);
             }
             histories.retain(|History { id, .. }| {
-                holders.get(&id.cluster).is_none_or(|holder| id.whole() >= *holder)
+                owners.get(&id.cluster).is_none_or(|owner| id.logical_group() >= *owner)
             });
         }
         histories
     }
 
     fn exists_since_ms(&self, history: &History) -> u64 {
-        let created_ms = self.created_ms.get(&(history.id.cluster, history.id.whole())).copied();
+        let created_ms = self.created_ms.get(&(history.id.cluster, history.id.logical_group())).copied();
         let first_ms = history.bases.iter().map(|base| base.time_ms).chain(created_ms).min();
         // Marks are used only if all bases are lost, because the mark of a local backup may predate the
         // group's creation.
