@@ -10,14 +10,14 @@ const VERSION_DIGITS: usize = 12;
 
 /// The number of a group's voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Voters {
+pub struct VoterCounts {
     /// The voters that hold data.
     pub replicas: u32,
     /// The voters that hold no data.
     pub witnesses: u32,
 }
 
-impl Voters {
+impl VoterCounts {
     /// Chooses the voters of a copy of this group in a cluster with `nodes` usable nodes.
     ///
     /// Requested counts are returned unchanged, even if they do not fit. The others follow the source as far as the
@@ -41,7 +41,7 @@ impl Voters {
 
 /// The plugin that a restored group must run.
 #[derive(Clone, Copy, Debug)]
-pub struct NeededPlugin<'a> {
+pub struct RequiredPlugin<'a> {
     /// The digest of the component.
     pub digest: PluginDigest,
     /// The plugin's name in the source cluster, as `tenant/name@version`; empty if unknown.
@@ -52,7 +52,7 @@ pub struct NeededPlugin<'a> {
     pub tenant: &'a str,
 }
 
-impl NeededPlugin<'_> {
+impl RequiredPlugin<'_> {
     /// Chooses the name under which the new group runs the plugin, given the target cluster's plugins.
     ///
     /// A name that is not published yet is always in the group's own tenant.
@@ -96,7 +96,7 @@ impl Inventory {
     /// current at that time, then the snapshots current at the end of its restorable range (`until_ms`) in
     /// case the group was purged, and then the first snapshots after `time_ms`.
     #[must_use]
-    pub fn snapshots_of(&self, id: &HistoryId, time_ms: u64, until_ms: u64) -> Vec<(u64, Scope)> {
+    pub fn candidate_snapshots(&self, id: &HistoryId, time_ms: u64, until_ms: u64) -> Vec<(u64, Scope)> {
         let (mut earlier, mut later) = (Vec::new(), Vec::new());
         for scope in [Scope::Group(id.name.logical()), Scope::Tenant(id.tenant())] {
             let Some(times) = self.catalogs.get(&(id.cluster, scope.clone())) else { continue };
@@ -113,7 +113,7 @@ impl Inventory {
 }
 
 /// A plugin version in the source cluster: its name, and its digest if it was still published.
-pub type Version = (String, Option<PluginDigest>);
+pub type SourceVersion = (String, Option<PluginDigest>);
 
 /// Returns the plugin versions that a restored group can be rolled back to, oldest first, given those of its
 /// source (`previous`).
@@ -122,11 +122,11 @@ pub type Version = (String, Option<PluginDigest>);
 /// first version that the target cluster lacks. A group can use only the plugins of `tenants`.
 #[must_use]
 pub fn rollback_targets(
-    previous: &[Version],
+    previous: &[SourceVersion],
     tenants: [&str; 2],
     published: &BTreeMap<String, PluginDigest>,
 ) -> Vec<String> {
-    let is_usable = |(reference, digest): &Version| {
+    let is_usable = |(reference, digest): &SourceVersion| {
         reference.split_once('/').is_some_and(|(tenant, _)| tenants.contains(&tenant))
             && digest.is_some_and(|digest| published.get(reference) == Some(&digest))
     };
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_come_from_the_newest_record_up_to_the_restored_time() {
+    fn settings_come_from_newest_record_up_to_restored_time() {
         // The snapshot is from time 20.
         for (taken_ms, time_ms, expected) in
             [(10, u64::MAX, true), (30, u64::MAX, false), (30, 25, true), (10, 15, false), (30, 15, false)]
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn rollbacks_end_at_a_version_that_is_missing_different_or_foreign() {
+    fn rollback_targets_stop_at_unusable_version() {
         let [digest, other] = [0xab, 1].map(|byte| PluginDigest::from([byte; 32]));
         let published = [("a/kv@1", digest), ("a/kv@2", other), ("a/kv@3", digest), ("b/kv@1", digest)];
         let published = published.map(|(name, digest)| (name.to_owned(), digest)).into();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_follow_the_source_unless_requested() {
+    fn voter_counts_match_source_unless_overridden() {
         for (source, replicas, witnesses, nodes, expected) in [
             ((5, 0), None, None, 7, (5, 0)),
             ((5, 0), None, None, 3, (3, 0)),
@@ -175,13 +175,13 @@ mod tests {
             ((1, 0), Some(3), None, 1, (3, 0)),
             ((0, 0), None, None, 0, (1, 0)),
         ] {
-            let voters = Voters { replicas: source.0, witnesses: source.1 }.fit(replicas, witnesses, nodes);
+            let voters = VoterCounts { replicas: source.0, witnesses: source.1 }.fit(replicas, witnesses, nodes);
             assert_eq!((voters.replicas, voters.witnesses), expected, "{source:?} on {nodes} nodes");
         }
     }
 
     #[test]
-    fn a_plugin_keeps_its_name_unless_that_means_other_bytes_or_another_tenant() {
+    fn plugin_keeps_name_unless_digest_or_tenant_differs() {
         let [digest, other] = [0xab, 1].map(|byte| PluginDigest::from([byte; 32]));
         let published = [("a/kv@1", digest), ("a/kv@2", other), ("shared/kv@3", digest)];
         let published = published.map(|(name, digest)| (name.to_owned(), digest)).into();
@@ -195,7 +195,7 @@ mod tests {
             ("", "a", "a/plugin@restored-abababababab"),
         ] {
             let reference =
-                NeededPlugin { digest, original, source_tenant: "a", tenant }.reference(&published);
+                RequiredPlugin { digest, original, source_tenant: "a", tenant }.reference(&published);
             assert_eq!(reference, expected);
             assert!(reference.parse::<quorate_types::PluginReference>().is_ok(), "{reference}");
         }

@@ -318,7 +318,7 @@ fn settings_lookup_uses_group_and_tenant_snapshots() {
         inventory.add(ObjectName::Catalog(id.cluster, scope.clone(), time), 1);
     }
     let times = |time, until| -> Vec<_> {
-        inventory.snapshots_of(&id, time, until).iter().map(|found| found.0).collect()
+        inventory.candidate_snapshots(&id, time, until).iter().map(|found| found.0).collect()
     };
     assert_eq!(times(35, 99), [30, 20, 40]);
     assert_eq!(times(u64::MAX, 15), [50, 30, 10]);

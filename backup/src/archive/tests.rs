@@ -321,7 +321,7 @@ async fn group_snapshot_contains_only_own_records() {
     catalog.versions = [1, 2].map(|group| v1::GroupVersions { group, plugins: Vec::new() }).into();
     archive.write_catalog(&scope, &catalog).await.unwrap();
     assert_eq!(
-        archive.inventory(&scope).await.unwrap().snapshots_of(&id(), u64::MAX, 0),
+        archive.inventory(&scope).await.unwrap().candidate_snapshots(&id(), u64::MAX, 0),
         [(100, scope.clone())]
     );
     let stored = archive.get_catalog(id().cluster, &scope, 100).await.unwrap();

@@ -1,7 +1,7 @@
 //! Chooses the number and the nodes of a new group's replicas.
 
 use super::{Restorer, refused};
-use crate::{BackupError, plan::restore::Voters};
+use crate::{BackupError, plan::restore::VoterCounts};
 use quorate_client::{Group, MemberRole, NodeUse};
 
 /// The requested replicas. By default, a group has as many as its source, as far as the cluster's nodes allow.
@@ -56,10 +56,10 @@ impl Restorer {
         Ok(())
     }
 
-    pub(super) fn voters(&self, source: &Group, warnings: &mut Vec<String>) -> Voters {
+    pub(super) fn voters(&self, source: &Group, warnings: &mut Vec<String>) -> VoterCounts {
         let with_role = |role| count(nodes_with_role(source, role));
         let original =
-            Voters { replicas: with_role(MemberRole::Voter), witnesses: with_role(MemberRole::Witness) };
+            VoterCounts { replicas: with_role(MemberRole::Voter), witnesses: with_role(MemberRole::Witness) };
         let (replicas, witnesses) = (self.options.placement.replicas(), self.options.placement.witnesses());
         let voters = original.fit(replicas, witnesses, count(self.usable_nodes()));
         if replicas.or(witnesses).is_none() && voters.total() < original.total() {

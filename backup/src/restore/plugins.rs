@@ -4,7 +4,7 @@ use super::{Restorer, counters::Probe, group::GroupPlan};
 use crate::{
     BackupError,
     archive::{Archive, RestorePoint},
-    plan::restore::NeededPlugin,
+    plan::restore::RequiredPlugin,
     replay::{self, ImportableState},
 };
 use bytes::Bytes;
@@ -78,7 +78,7 @@ impl Restorer {
         warnings.extend(warning);
 
         let (original, tenant) = (state.plugin_reference.as_str(), plan.name.tenant());
-        let needed = NeededPlugin { digest, original, source_tenant: source_tenant.as_str(), tenant };
+        let needed = RequiredPlugin { digest, original, source_tenant: source_tenant.as_str(), tenant };
         let reference = needed.reference(&plugins.published);
         if reference != original && !original.is_empty() && tenant == needed.source_tenant {
             warnings.push(format!(

@@ -7,7 +7,7 @@ use crate::{
     archive::{Archive, RestorePoint, logical_identity},
     plan::{
         Inventory, ObjectName, Scope,
-        restore::{Version, prefers_snapshot, settings_time_ms},
+        restore::{SourceVersion, prefers_snapshot, settings_time_ms},
     },
     replay::ImportableState,
 };
@@ -25,7 +25,7 @@ pub(super) struct SourceRecord {
     /// The time at which `group` was read from the catalog.
     pub(super) read_ms: u64,
     /// The plugin versions that the group could be rolled back to, oldest first.
-    pub(super) previous: Vec<Version>,
+    pub(super) previous: Vec<SourceVersion>,
 }
 
 impl Restorer {
@@ -44,7 +44,7 @@ impl Restorer {
         let (mut group, mut read_ms) =
             (state.description.group.clone().unwrap_or_default(), point.base.taken_ms);
         let mut is_best = true;
-        for (snapshot_ms, scope) in plan.inventory.snapshots_of(id, time_ms, point.range.until_ms) {
+        for (snapshot_ms, scope) in plan.inventory.candidate_snapshots(id, time_ms, point.range.until_ms) {
             let Some(catalog) = self.snapshot(archive, id.cluster, scope, snapshot_ms).await? else {
                 continue;
             };
@@ -132,7 +132,7 @@ fn versions_before(
     record: &Group,
     logical_group: GroupId,
     running: PluginDigest,
-) -> Option<Vec<Version>> {
+) -> Option<Vec<SourceVersion>> {
     let is_running = |digest: &[u8]| digest == running.as_bytes();
     let Some(versions) = catalog.versions.iter().find(|versions| versions.group == logical_group.0) else {
         return is_running(&record.plugin_digest).then(Vec::new);
