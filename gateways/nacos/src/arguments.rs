@@ -1,7 +1,7 @@
 //! Defines the gateway's command line, and reads the files and environment variables that it refers to.
 
 use crate::callers::Secret;
-use crate::division::{Division, GROUPS_MAX};
+use crate::partitioning::{Partitioning, GROUPS_MAX};
 use crate::network::Network;
 use crate::nodes::Nodes;
 use crate::text_file;
@@ -13,7 +13,7 @@ use std::{env, fs, io};
 
 const SERVER_VARIABLE: &str = "QUORATE_SERVER";
 /// The environment variable that names the CA certificate file if `--authorities` is not given.
-const AUTHORITIES_VARIABLE: &str = "QUORATE_AUTHORITIES";
+const CA_FILE_VARIABLE: &str = "QUORATE_AUTHORITIES";
 const DEFAULT_SERVER: &str = "127.0.0.1:7300";
 const TOKEN_VARIABLE: &str = "QUORATE_TOKEN";
 /// The default connection limit for each protocol.
@@ -132,17 +132,17 @@ pub(crate) enum ArgumentError {
 impl Arguments {
     /// Returns the addresses of the cluster's nodes, and the CA certificates if TLS is configured.
     pub(crate) fn nodes(&self) -> Result<Nodes, ArgumentError> {
-        let named = self.authorities.clone().or_else(|| env::var_os(AUTHORITIES_VARIABLE).map(PathBuf::from));
+        let path = self.authorities.clone().or_else(|| env::var_os(CA_FILE_VARIABLE).map(PathBuf::from));
         let read = |file: PathBuf| {
             fs::read(&file).map_err(|error| ArgumentError::UnreadableAuthorities { file, error })
         };
-        let authorities = named.filter(|file| !file.as_os_str().is_empty()).map(read).transpose()?;
-        Ok(Nodes { addresses: self.servers(), authorities })
+        let ca_certificates = path.filter(|file| !file.as_os_str().is_empty()).map(read).transpose()?;
+        Ok(Nodes { addresses: self.servers(), authorities: ca_certificates })
     }
 
     /// Returns the partitioning to use if the tenant has no Nacos groups yet.
-    pub(crate) fn division(&self) -> Division {
-        Division::of(self.groups)
+    pub(crate) fn partitioning(&self) -> Partitioning {
+        Partitioning::new(self.groups)
     }
 
     /// Returns the limit on concurrent connections for each protocol.
@@ -158,12 +158,12 @@ impl Arguments {
             return if text.trim().is_empty() {
                 Ok(None)
             } else {
-                read_token(&text, TOKEN_VARIABLE).map(Some)
+                parse_token(&text, TOKEN_VARIABLE).map(Some)
             };
         };
         let text = text_file::read(file)
             .map_err(|error| ArgumentError::UnreadableToken { file: file.clone(), error })?;
-        read_token(&text, &file.display().to_string()).map(Some)
+        parse_token(&text, &file.display().to_string()).map(Some)
     }
 
     /// Returns the node addresses from `--server`, the environment or the default, with the same precedence
@@ -182,7 +182,7 @@ pub(crate) fn read_password(file: &Path) -> Result<String, ArgumentError> {
     text_file::read(file).map_err(|error| ArgumentError::UnreadablePassword { file: file.to_owned(), error })
 }
 
-fn read_token(text: &str, place: &str) -> Result<Secret, ArgumentError> {
+fn parse_token(text: &str, place: &str) -> Result<Secret, ArgumentError> {
     let text = text.trim().trim_matches(QUOTES);
     if Secret::is_token(text) {
         return Ok(Secret::new(text));
@@ -215,11 +215,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_known_without_the_quotes_around_it() {
+    fn token_is_parsed_without_surrounding_quotes() {
         for text in ["quorate_1", " quorate_1\r\n", "\"quorate_1\"\n", "\u{201c}quorate_1\u{201d}"] {
-            let token = read_token(text, "a file").expect("a token");
+            let token = parse_token(text, "a file").expect("a token");
             assert_eq!(token.reveal(), "quorate_1", "{text:?}");
         }
-        assert!(matches!(read_token("\"other\"", "a file"), Err(ArgumentError::NoToken { .. })));
+        assert!(matches!(parse_token("\"other\"", "a file"), Err(ArgumentError::NoToken { .. })));
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn contains_token(text: &str) -> bool {
 pub(crate) const COUNT_MAX: usize = 0x7fff_ffff;
 /// The metadata key that stores a client's own instance ID. Released plugins and gateways would reject a new field.
 pub(crate) const INSTANCE_ID_KEY: &str = "preserved.instance.id";
-pub(crate) const DEFAULT_BEAT_INTERVAL_MS: u64 = 5_000;
+pub(crate) const DEFAULT_HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
 /// Typed accessors for the fields of a JSON object.
 #[derive(Clone, Copy, Debug)]
@@ -23,17 +23,17 @@ pub(crate) struct Fields<'value>(pub(crate) &'value Value);
 
 impl<'value> Fields<'value> {
     /// Returns a string field, or `None` if it is missing or not a string.
-    pub(crate) fn given(self, name: &str) -> Option<&'value str> {
+    pub(crate) fn optional_text(self, name: &str) -> Option<&'value str> {
         self.0[name].as_str()
     }
 
     /// Returns a string field, or an empty string if it is missing or not a string.
     pub(crate) fn text(self, name: &str) -> &'value str {
-        self.given(name).unwrap_or_default()
+        self.optional_text(name).unwrap_or_default()
     }
 
     /// Returns the first non-empty string among the aliases of a parameter.
-    pub(crate) fn any(self, names: [&str; 2]) -> &'value str {
+    pub(crate) fn aliased_text(self, names: [&str; 2]) -> &'value str {
         names.into_iter().map(|name| self.text(name)).find(|text| !text.is_empty()).unwrap_or_default()
     }
 
@@ -125,20 +125,20 @@ impl<'value> Fields<'value> {
         self.0[name].as_array().into_iter().flatten().map(Fields)
     }
 
-    pub(crate) fn inner(self, name: &str) -> Fields<'value> {
+    pub(crate) fn object(self, name: &str) -> Fields<'value> {
         Fields(&self.0[name])
     }
 
     /// Returns the `metadata` field, which is an object, or a string that contains JSON or `a=1,b=2`.
     pub(crate) fn metadata(self) -> Result<BTreeMap<String, String>, Refusal> {
-        let of_json = |value: &Value| (value.is_object() || value.is_null()).then(|| texts(value));
+        let from_json = |value: &Value| (value.is_object() || value.is_null()).then(|| string_map(value));
         let pair = |pair: &str| {
             pair.split_once('=').map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()))
         };
-        let metadata = match self.given("metadata").map(str::trim) {
-            None => of_json(&self.0["metadata"]),
+        let metadata = match self.optional_text("metadata").map(str::trim) {
+            None => from_json(&self.0["metadata"]),
             Some(text) => match serde_json::from_str(text) {
-                Ok(value) => of_json(&value),
+                Ok(value) => from_json(&value),
                 Err(_) if text.starts_with('{') => None,
                 Err(_) => text.split_terminator(',').map(pair).collect(),
             },
@@ -150,7 +150,7 @@ impl<'value> Fields<'value> {
 }
 
 /// Converts a JSON object to a map of strings, omitting null values.
-pub(crate) fn texts(value: &Value) -> BTreeMap<String, String> {
+pub(crate) fn string_map(value: &Value) -> BTreeMap<String, String> {
     let text = |value: &Value| match value {
         Value::Null => None,
         Value::String(text) => Some(text.clone()),
@@ -166,7 +166,7 @@ pub(crate) fn or_default(text: &str, default: &str) -> String {
 
 /// Builds and validates a service name. The group in `group@@service` takes precedence over the `group`
 /// argument.
-pub(crate) fn service_name(namespace: &str, group: &str, service: &str) -> Result<ServiceName, Refusal> {
+pub(crate) fn parse_service_name(namespace: &str, group: &str, service: &str) -> Result<ServiceName, Refusal> {
     if service.is_empty() {
         return Err(Kind::Missing.because("Param 'serviceName' is required."));
     }
@@ -176,22 +176,22 @@ pub(crate) fn service_name(namespace: &str, group: &str, service: &str) -> Resul
         group: or_default(group, DEFAULT_GROUP),
         name: name.to_owned(),
     };
-    service.check().map_err(|why| Kind::Invalid.because(why))?;
+    service.check().map_err(|reason| Kind::Invalid.because(reason))?;
     Ok(service)
 }
 
-pub(crate) fn port(number: Option<f64>) -> Result<u16, Refusal> {
+pub(crate) fn parse_port(number: Option<f64>) -> Result<u16, Refusal> {
     let number = number.ok_or_else(|| Kind::Missing.because("Param 'port' is required."))?;
     format!("{number}").parse().map_err(|_| Kind::Invalid.because(format!("{number} is not a valid port")))
 }
 
 /// Parses and validates an instance in the JSON format of Nacos clients.
-pub(crate) fn instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
+pub(crate) fn parse_instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
     fields.check()?;
-    let cluster = fields.any(["clusterName", "cluster"]);
+    let cluster = fields.aliased_text(["clusterName", "cluster"]);
     let mut instance = Instance {
         ip: fields.text("ip").to_owned(),
-        port: port(fields.number("port"))?,
+        port: parse_port(fields.number("port"))?,
         cluster: or_default(cluster, DEFAULT_CLUSTER),
         weight: fields.number("weight").unwrap_or(1.0),
         healthy: fields.flag("healthy", true),
@@ -206,33 +206,33 @@ pub(crate) fn instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
     if !id.is_empty() && !is_generated {
         instance.metadata.insert(INSTANCE_ID_KEY.to_owned(), id.to_owned());
     }
-    instance.check().map_err(|why| Kind::Invalid.because(why))?;
-    patience(&instance.metadata)?;
+    instance.check().map_err(|reason| Kind::Invalid.because(reason))?;
+    heartbeat_timeouts(&instance.metadata)?;
     Ok(instance)
 }
 
 /// Returns the heartbeat interval in an instance's metadata, or the default.
-pub(crate) fn beat_interval_ms(metadata: &BTreeMap<String, String>) -> u64 {
+pub(crate) fn heartbeat_interval_ms(metadata: &BTreeMap<String, String>) -> u64 {
     let interval = metadata.get("preserved.heart.beat.interval");
-    interval.and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_BEAT_INTERVAL_MS)
+    interval.and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_HEARTBEAT_INTERVAL_MS)
 }
 
 /// Returns the seconds without a heartbeat after which an instance becomes unhealthy, and after which it is
 /// removed.
-pub(crate) fn patience(metadata: &BTreeMap<String, String>) -> Result<(u16, u16), Refusal> {
-    let time = |name: &str, default: u64| {
+pub(crate) fn heartbeat_timeouts(metadata: &BTreeMap<String, String>) -> Result<(u16, u16), Refusal> {
+    let timeout_ms = |name: &str, default: u64| {
         metadata.get(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(default)
     };
-    let interval_ms = beat_interval_ms(metadata);
-    let unhealthy_ms = time("preserved.heart.beat.timeout", 15_000);
-    let gone_ms = time("preserved.ip.delete.timeout", 30_000);
-    if unhealthy_ms < interval_ms || gone_ms < interval_ms {
+    let interval_ms = heartbeat_interval_ms(metadata);
+    let unhealthy_ms = timeout_ms("preserved.heart.beat.timeout", 15_000);
+    let removal_ms = timeout_ms("preserved.ip.delete.timeout", 30_000);
+    if unhealthy_ms < interval_ms || removal_ms < interval_ms {
         return Err(Kind::Invalid.because(
             "Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete timeout'.",
         ));
     }
     let seconds = |milliseconds: u64| u16::try_from(milliseconds.div_ceil(1000)).unwrap_or(u16::MAX);
-    Ok((seconds(unhealthy_ms), seconds(gone_ms)))
+    Ok((seconds(unhealthy_ms), seconds(removal_ms)))
 }
 
 #[cfg(test)]
@@ -241,36 +241,36 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_missing_or_null_has_a_default() {
+    fn missing_and_null_fields_use_defaults() {
         let value = json!({ "ip": "10.0.0.1", "port": 80, "weight": null, "metadata": { "a": 1, "b": null }, "enabled": "True" });
-        let read = instance(Fields(&value)).expect("an instance");
+        let parsed = parse_instance(Fields(&value)).expect("an instance");
         assert_eq!(
-            read,
+            parsed,
             Instance { metadata: [("a".into(), "1".into())].into(), ..Instance::at("10.0.0.1", 80) }
         );
-        for wrong in
+        for invalid in
             [json!({ "ip": "10.0.0.1" }), json!({ "ip": "10.0.0.1", "port": 70000 }), json!({ "port": 1 })]
         {
-            assert!(instance(Fields(&wrong)).is_err(), "{wrong}");
+            assert!(parse_instance(Fields(&invalid)).is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn a_service_may_be_named_with_its_group() {
+    fn service_name_may_include_its_group() {
         let name = |group: &str, service: &str| {
-            let name = service_name("", group, service).expect("a name");
+            let name = parse_service_name("", group, service).expect("a name");
             format!("{} {} {}", name.namespace, name.group, name.name)
         };
         assert_eq!(name("", "a"), "public DEFAULT_GROUP a");
         assert_eq!(name("x", "g@@a"), "public g a");
-        assert_eq!(service_name("", "", "").expect_err("no name").kind, Kind::Missing);
+        assert_eq!(parse_service_name("", "", "").expect_err("no name").kind, Kind::Missing);
     }
 
     #[test]
-    fn an_instance_may_not_time_out_between_two_beats() {
+    fn heartbeat_timeout_below_the_interval_is_refused() {
         let metadata = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), value.to_owned())]);
-        assert_eq!(patience(&BTreeMap::new()), Ok((15, 30)));
-        assert_eq!(patience(&metadata("preserved.heart.beat.timeout", "20001")), Ok((21, 30)));
-        assert!(patience(&metadata("preserved.heart.beat.timeout", "4000")).is_err());
+        assert_eq!(heartbeat_timeouts(&BTreeMap::new()), Ok((15, 30)));
+        assert_eq!(heartbeat_timeouts(&metadata("preserved.heart.beat.timeout", "20001")), Ok((21, 30)));
+        assert!(heartbeat_timeouts(&metadata("preserved.heart.beat.timeout", "4000")).is_err());
     }
 }

@@ -3,7 +3,7 @@
 use crate::callers::Callers;
 use crate::configs::Configs;
 use crate::connections::{Connection, Connections};
-use crate::division::{Divided, Division};
+use crate::partitioning::{Partitioned, Partitioning};
 use crate::naming::Naming;
 use crate::places::{Place, Places, REFUSED_PATIENCE};
 use std::net::SocketAddr;
@@ -17,13 +17,13 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug)]
 pub(crate) struct Gateway {
     pub(crate) callers: Callers,
-    pub(crate) naming: Divided<Naming>,
-    pub(crate) configs: Divided<Configs>,
+    pub(crate) naming: Partitioned<Naming>,
+    pub(crate) configs: Partitioned<Configs>,
     pub(crate) connections: Connections,
-    pub(crate) grpc_places: Places,
-    pub(crate) http_places: Places,
+    pub(crate) grpc_limiter: Places,
+    pub(crate) http_limiter: Places,
     /// The last ID assigned to a connection or a long poll.
-    last_number: AtomicU64,
+    last_id: AtomicU64,
     /// Shutdown has begun: the gateway reports that it is not ready, but still serves.
     pub(crate) draining: CancellationToken,
     /// Cancelled when the gateway stops serving, and redirects its clients to other gateways.
@@ -35,69 +35,69 @@ impl Gateway {
     pub(crate) fn new(
         callers: Callers,
         tenant: &str,
-        division: Division,
+        partitioning: Partitioning,
         connections_max: usize,
         draining: CancellationToken,
     ) -> Arc<Self> {
-        let itself = callers.itself();
+        let identity = callers.gateway_identity();
         Arc::new(Self {
-            naming: Divided::new(division, |part| Naming::new(itself, tenant, part)),
-            configs: Divided::new(division, |part| Configs::new(itself, tenant, part)),
+            naming: Partitioned::new(partitioning, |partition| Naming::new(identity, tenant, partition)),
+            configs: Partitioned::new(partitioning, |partition| Configs::new(identity, tenant, partition)),
             callers,
             connections: Connections::default(),
-            grpc_places: Places::new("gRPC", connections_max),
-            http_places: Places::new("HTTP", connections_max),
-            last_number: AtomicU64::new(0),
+            grpc_limiter: Places::new("gRPC", connections_max),
+            http_limiter: Places::new("HTTP", connections_max),
+            last_id: AtomicU64::new(0),
             draining,
             stopping: CancellationToken::new(),
         })
     }
 
-    pub(crate) fn next_number(&self) -> u64 {
-        self.last_number.fetch_add(1, Ordering::Relaxed) + 1
+    pub(crate) fn next_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Admits a new gRPC connection. A connection over the limit is kept only to return an error. Returns
     /// `None` if it must be closed immediately.
-    pub(crate) fn connected(&self, remote: SocketAddr) -> Option<(Arc<Connection>, Place)> {
-        let place = self.grpc_places.take()?;
-        let connection = Connection::new(self.next_number(), remote);
-        if place.is_served() {
+    pub(crate) fn admit_connection(&self, remote: SocketAddr) -> Option<(Arc<Connection>, Place)> {
+        let permit = self.grpc_limiter.take()?;
+        let connection = Connection::new(self.next_id(), remote);
+        if permit.is_served() {
             let connection = Arc::new(connection);
             self.connections.add(&connection);
-            return Some((connection, place));
+            return Some((connection, permit));
         }
-        let connection = Arc::new(connection.refused(self.grpc_places.refusal()));
+        let connection = Arc::new(connection.with_refusal(self.grpc_limiter.refusal()));
         let refused = connection.clone();
         tokio::spawn(async move {
             // Most clients disconnect by themselves once they receive the error.
-            timeout(REFUSED_PATIENCE, refused.ended().cancelled()).await.ok();
-            refused.end();
+            timeout(REFUSED_PATIENCE, refused.closed().cancelled()).await.ok();
+            refused.close();
         });
-        Some((connection, place))
+        Some((connection, permit))
     }
 
     /// Cleans up after each disconnected client, and deregisters its instances. During shutdown the instances
     /// are kept: their clients are about to reconnect to another gateway, and this gateway's lease covers the
     /// gap.
-    pub(crate) async fn let_go(&self, mut gone: mpsc::UnboundedReceiver<Arc<Connection>>) {
-        while let Some(connection) = gone.recv().await {
+    pub(crate) async fn handle_disconnects(&self, mut disconnects: mpsc::UnboundedReceiver<Arc<Connection>>) {
+        while let Some(connection) = disconnects.recv().await {
             self.connections.remove(&connection);
             let (services, configs) = connection.subjects();
             for service in services {
-                self.naming.of(&service.namespace).unsubscribe(&connection, &service);
+                self.naming.for_namespace(&service.namespace).unsubscribe(&connection, &service);
             }
-            configs.iter().for_each(|config| self.configs.ignore(&connection, config));
-            let published_in = connection.published_in();
+            configs.iter().for_each(|config| self.configs.unlisten(&connection, config));
+            let namespaces = connection.published_namespaces();
             if self.stopping.is_cancelled() {
                 continue;
             }
-            for (part, naming) in self.naming.all() {
-                if published_in.iter().any(|namespace| part.holds(namespace)) {
+            for (partition, naming) in self.naming.entries() {
+                if namespaces.iter().any(|namespace| partition.contains(namespace)) {
                     // Spawned, so that waiting for this client's in-flight operations does not delay other
                     // cleanups.
                     let (naming, connection) = (naming.clone(), connection.clone());
-                    tokio::spawn(async move { naming.close(&connection).await });
+                    tokio::spawn(async move { naming.remove_client(&connection).await });
                 }
             }
         }

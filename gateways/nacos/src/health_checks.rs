@@ -13,131 +13,131 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-const PERIOD: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-const CHECKS_AT_ONCE_MAX: usize = 64;
+const CONCURRENT_CHECKS_MAX: usize = 64;
 /// The number of consecutive equal results that changes an instance's health. A refused connection counts
 /// immediately.
-const RESULTS_IN_A_ROW: u32 = 3;
+const STREAK_THRESHOLD: u32 = 3;
 
 /// Identifies an instance by its service and address.
-type Checked = (ServiceName, Address);
+type CheckTarget = (ServiceName, Address);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Result {
+enum CheckResult {
     Connected,
     /// Nothing listens on the port.
     Refused,
-    Silent,
+    Unreachable,
 }
 
 /// Counts the consecutive equal results of an instance's latest checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Results {
+struct Streak {
     connected: u32,
-    silent: u32,
+    unreachable: u32,
 }
 
-impl Results {
+impl Streak {
     /// Records a result, and returns the instance's new health if it changes.
-    fn add(&mut self, result: Result, is_healthy: bool) -> Option<bool> {
+    fn record(&mut self, result: CheckResult, is_healthy: bool) -> Option<bool> {
         *self = match result {
-            Result::Connected => Self { connected: self.connected + 1, silent: 0 },
-            Result::Refused => Self::default(),
-            Result::Silent => Self { connected: 0, silent: self.silent + 1 },
+            CheckResult::Connected => Self { connected: self.connected + 1, unreachable: 0 },
+            CheckResult::Refused => Self::default(),
+            CheckResult::Unreachable => Self { connected: 0, unreachable: self.unreachable + 1 },
         };
-        let fails = result == Result::Refused || self.silent >= RESULTS_IN_A_ROW;
+        let fails = result == CheckResult::Refused || self.unreachable >= STREAK_THRESHOLD;
         match is_healthy {
             true if fails => Some(false),
-            false if self.connected >= RESULTS_IN_A_ROW => Some(true),
+            false if self.connected >= STREAK_THRESHOLD => Some(true),
             _ => None,
         }
     }
 }
 
-async fn connect(address: SocketAddr) -> Result {
+async fn connect(address: SocketAddr) -> CheckResult {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
-        Ok(Ok(_)) => Result::Connected,
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Result::Refused,
-        Ok(Err(_)) | Err(_) => Result::Silent,
+        Ok(Ok(_)) => CheckResult::Connected,
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => CheckResult::Refused,
+        Ok(Err(_)) | Err(_) => CheckResult::Unreachable,
     }
 }
 
 /// Returns whether the gateway called `name` checks `address`, as determined by rendezvous hashing.
-fn is_mine(address: &SocketAddr, name: &str, gateways: &[String]) -> bool {
+fn is_assigned(address: &SocketAddr, name: &str, gateways: &[String]) -> bool {
     let score =
         |gateway: &str| (crc32c::crc32c(format!("{gateway} {address}").as_bytes()), gateway.to_owned());
     gateways.iter().map(|gateway| score(gateway)).max().is_none_or(|highest| highest.1 == name)
 }
 
 /// Returns the address to check, if it is an IP address within `networks`. Host names are never resolved.
-fn reached(instance: &Instance, networks: &[Network]) -> Option<SocketAddr> {
+fn check_address(instance: &Instance, networks: &[Network]) -> Option<SocketAddr> {
     let ip: IpAddr = instance.ip.parse().ok()?;
     networks.iter().any(|network| network.contains(ip)).then(|| SocketAddr::new(ip, instance.port))
 }
 
 /// Checks the persistent instances of one naming group periodically. Returns only if `networks` is empty.
-pub(crate) async fn check(naming: Arc<Naming>, networks: Vec<Network>) {
+pub(crate) async fn run(naming: Arc<Naming>, networks: Vec<Network>) {
     if networks.is_empty() {
         return;
     }
-    let mut ticks = interval(PERIOD);
+    let mut ticks = interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut known: HashMap<Checked, Results> = HashMap::new();
+    let mut streaks: HashMap<CheckTarget, Streak> = HashMap::new();
     loop {
         ticks.tick().await;
         let mut after = None;
-        let mut seen = HashMap::new();
+        let mut next_streaks = HashMap::new();
         loop {
-            let some = match naming.persistent(after).await {
-                Ok(some) => some,
+            let page = match naming.persistent_services(after).await {
+                Ok(page) => page,
                 Err(refusal) => {
                     tracing::warn!("failed to list persistent instances: {refusal}");
                     break;
                 }
             };
-            let (name, gateways) = (naming.name(), naming.gateways());
-            let all = some
+            let (name, gateways) = (naming.gateway_name(), naming.gateways());
+            let instances = page
                 .services
                 .iter()
-                .flat_map(|view| view.instances.iter().map(move |one| (&view.service, one)));
-            let mine: Vec<_> = all
-                .filter_map(|(service, instance)| Some((service, instance, reached(instance, &networks)?)))
-                .filter(|(_, _, address)| is_mine(address, &name, &gateways))
+                .flat_map(|view| view.instances.iter().map(move |entry| (&view.service, entry)));
+            let assigned: Vec<_> = instances
+                .filter_map(|(service, instance)| Some((service, instance, check_address(instance, &networks)?)))
+                .filter(|(_, _, address)| is_assigned(address, &name, &gateways))
                 .map(|(service, instance, address)| {
                     ((service.clone(), instance.address()), instance.healthy, address)
                 })
                 .collect();
-            for (checked, is_healthy, result) in connect_all(mine).await {
-                let mut results = known.remove(&checked).unwrap_or_default();
-                if let Some(healthy) = results.add(result, is_healthy) {
-                    let (service, address) = checked.clone();
-                    if let Err(refusal) = naming.checked(service, address, healthy).await {
+            for (target, is_healthy, result) in connect_all(assigned).await {
+                let mut streak = streaks.remove(&target).unwrap_or_default();
+                if let Some(healthy) = streak.record(result, is_healthy) {
+                    let (service, address) = target.clone();
+                    if let Err(refusal) = naming.report_health(service, address, healthy).await {
                         tracing::warn!("failed to update instance health: {refusal}");
                     }
                 }
-                seen.insert(checked, results);
+                next_streaks.insert(target, streak);
             }
-            after = some.left.into_iter().next();
+            after = page.left.into_iter().next();
             if after.is_none() {
                 break;
             }
         }
-        known = seen;
+        streaks = next_streaks;
     }
 }
 
 /// Checks all targets, with at most `CONCURRENT_CHECKS_MAX` connection attempts in flight.
-async fn connect_all(all: Vec<(Checked, bool, SocketAddr)>) -> Vec<(Checked, bool, Result)> {
-    let mut results = Vec::with_capacity(all.len());
-    let mut under_way = JoinSet::new();
-    for (checked, is_healthy, address) in all {
-        if under_way.len() == CHECKS_AT_ONCE_MAX {
-            results.extend(under_way.join_next().await.and_then(std::result::Result::ok));
+async fn connect_all(targets: Vec<(CheckTarget, bool, SocketAddr)>) -> Vec<(CheckTarget, bool, CheckResult)> {
+    let mut results = Vec::with_capacity(targets.len());
+    let mut in_flight = JoinSet::new();
+    for (target, is_healthy, address) in targets {
+        if in_flight.len() == CONCURRENT_CHECKS_MAX {
+            results.extend(in_flight.join_next().await.and_then(Result::ok));
         }
-        under_way.spawn(async move { (checked, is_healthy, connect(address).await) });
+        in_flight.spawn(async move { (target, is_healthy, connect(address).await) });
     }
-    while let Some(result) = under_way.join_next().await {
+    while let Some(result) = in_flight.join_next().await {
         results.extend(result.ok());
     }
     results
@@ -148,26 +148,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_counts_at_once_and_the_rest_at_the_third_time() {
-        let mut results = Results::default();
-        assert_eq!(results.add(Result::Silent, true), None);
-        assert_eq!(results.add(Result::Silent, true), None);
-        assert_eq!(results.add(Result::Silent, true), Some(false));
-        assert_eq!(results.add(Result::Connected, false), None);
-        assert_eq!(results.add(Result::Connected, false), None);
-        assert_eq!(results.add(Result::Connected, false), Some(true));
-        assert_eq!(results.add(Result::Refused, true), Some(false));
-        assert_eq!(results.add(Result::Connected, false), None, "the streak starts over");
+    fn refused_connection_counts_immediately_and_other_results_after_three() {
+        let mut streak = Streak::default();
+        assert_eq!(streak.record(CheckResult::Unreachable, true), None);
+        assert_eq!(streak.record(CheckResult::Unreachable, true), None);
+        assert_eq!(streak.record(CheckResult::Unreachable, true), Some(false));
+        assert_eq!(streak.record(CheckResult::Connected, false), None);
+        assert_eq!(streak.record(CheckResult::Connected, false), None);
+        assert_eq!(streak.record(CheckResult::Connected, false), Some(true));
+        assert_eq!(streak.record(CheckResult::Refused, true), Some(false));
+        assert_eq!(streak.record(CheckResult::Connected, false), None, "the streak starts over");
     }
 
     #[test]
-    fn only_addresses_in_the_networks_are_connected_to_and_names_never() {
+    fn only_ip_addresses_in_configured_networks_are_checked() {
         let networks = ["127.0.0.0/8".parse().expect("a network")];
-        assert!(reached(&Instance::at("127.0.0.1", 80), &networks).is_some());
+        assert!(check_address(&Instance::at("127.0.0.1", 80), &networks).is_some());
         for other in ["10.0.0.1", "localhost", "::1"] {
-            assert_eq!(reached(&Instance::at(other, 80), &networks), None, "{other}");
+            assert_eq!(check_address(&Instance::at(other, 80), &networks), None, "{other}");
         }
-        assert_eq!(reached(&Instance::at("127.0.0.1", 80), &[]), None);
+        assert_eq!(check_address(&Instance::at("127.0.0.1", 80), &[]), None);
     }
 
     #[test]
@@ -176,10 +176,10 @@ mod tests {
         let mut counts = [0; 3];
         for port in 1..=300 {
             let address = SocketAddr::from(([127, 0, 0, 1], port));
-            let mine: Vec<usize> =
-                (0..3).filter(|one| is_mine(&address, &gateways[*one], &gateways)).collect();
-            assert_eq!(mine.len(), 1);
-            counts[mine[0]] += 1;
+            let assigned: Vec<usize> =
+                (0..3).filter(|index| is_assigned(&address, &gateways[*index], &gateways)).collect();
+            assert_eq!(assigned.len(), 1);
+            counts[assigned[0]] += 1;
         }
         assert!(counts.iter().all(|count| *count > 30), "{counts:?}");
     }

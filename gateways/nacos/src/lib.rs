@@ -5,11 +5,11 @@
 //! state, so any number of gateways can run concurrently.
 
 mod arguments;
-mod audience;
+mod listener_index;
 mod callers;
 mod configs;
 mod connections;
-mod division;
+mod partitioning;
 mod fields;
 mod gateway;
 mod grpc;
@@ -18,7 +18,7 @@ mod health_checks;
 mod http;
 mod import;
 mod listeners;
-mod log_interval;
+mod log_throttle;
 mod naming;
 mod network;
 mod nodes;

@@ -2,7 +2,7 @@
 //! and the rest are closed.
 
 use crate::guarded::Guarded;
-use crate::log_interval::LogInterval;
+use crate::log_throttle::LogThrottle;
 use crate::refusal::{Kind, Refusal};
 use std::mem;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ struct Refused {
     count: u64,
     /// The value of `count` at the last log message.
     logged: u64,
-    log_interval: LogInterval,
+    log_interval: LogThrottle,
 }
 
 /// A permit that a connection holds for its lifetime.
@@ -73,7 +73,7 @@ impl Places {
     fn note_refused(&self) {
         let refused = &mut *self.refused.lock();
         refused.count += 1;
-        if refused.log_interval.is_over() {
+        if refused.log_interval.should_log() {
             let since = refused.count - mem::replace(&mut refused.logged, refused.count);
             tracing::warn!(protocol = self.protocol, refused = since, "{}", self.refusal());
         }

@@ -13,36 +13,36 @@ pub(crate) const TAG_LABEL: &str = "Vipserver-Tag";
 const TEXT_CHARACTERS_MAX: usize = 64;
 
 /// Makes a client's text safe to store: bounded, and free of tokens.
-pub(crate) fn bounded(text: &str) -> String {
+pub(crate) fn sanitize(text: &str) -> String {
     mask_tokens(text).chars().take(TEXT_CHARACTERS_MAX).collect()
 }
 
 /// Builds the labels that select a gray release. As in Nacos, the IP address that the client reports takes
 /// precedence, because the socket's may be that of a load balancer.
-fn labels(stated_ip: &str, remote: SocketAddr, tag: &str) -> Labels {
-    let ip = canonical_ip(stated_ip).unwrap_or_else(|| remote.ip().to_canonical().to_string());
-    Labels { ip, tag: bounded(tag) }
+fn labels(reported_ip: &str, remote: SocketAddr, tag: &str) -> Labels {
+    let ip = canonical_ip(reported_ip).unwrap_or_else(|| remote.ip().to_canonical().to_string());
+    Labels { ip, tag: sanitize(tag) }
 }
 
 /// Reads the profile in a `ConnectionSetupRequest`.
-pub(crate) fn of_setup(setup: Fields<'_>, stated_ip: &str, remote: SocketAddr) -> Profile {
-    let own = setup.inner("labels");
+pub(crate) fn from_setup(setup: Fields<'_>, reported_ip: &str, remote: SocketAddr) -> Profile {
+    let client_labels = setup.object("labels");
     Profile {
         // Clients prefix the labels that the application configures.
-        labels: labels(stated_ip, remote, own.any([&format!("app_{TAG_LABEL}"), TAG_LABEL])),
-        app: bounded(own.text("AppName")),
-        agent: bounded(setup.text("clientVersion")),
+        labels: labels(reported_ip, remote, client_labels.aliased_text([&format!("app_{TAG_LABEL}"), TAG_LABEL])),
+        app: sanitize(client_labels.text("AppName")),
+        agent: sanitize(setup.text("clientVersion")),
     }
 }
 
-pub(crate) fn of_headers(headers: &HeaderMap, remote: SocketAddr) -> Profile {
+pub(crate) fn from_headers(headers: &HeaderMap, remote: SocketAddr) -> Profile {
     let first = |names: &[&str]| {
         names.iter().find_map(|name| str::from_utf8(headers.get(*name)?.as_bytes()).ok()).unwrap_or_default()
     };
-    let stated_ip = first(&["X-Forwarded-For", "X-Real-IP"]).split(',').next().unwrap_or_default();
+    let reported_ip = first(&["X-Forwarded-For", "X-Real-IP"]).split(',').next().unwrap_or_default();
     Profile {
-        labels: labels(stated_ip, remote, first(&[TAG_LABEL])),
-        app: bounded(first(&["Client-AppName"])),
-        agent: bounded(first(&["User-Agent", "Client-Version"])),
+        labels: labels(reported_ip, remote, first(&[TAG_LABEL])),
+        app: sanitize(first(&["Client-AppName"])),
+        agent: sanitize(first(&["User-Agent", "Client-Version"])),
     }
 }

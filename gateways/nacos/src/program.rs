@@ -2,7 +2,7 @@
 
 use crate::arguments::{Arguments, Command, read_password};
 use crate::fields::contains_token;
-use crate::import::{Imported, import};
+use crate::import::{ImportSummary, import};
 use crate::serve::serve;
 use crate::upgrade::upgrade;
 use clap::{CommandFactory, FromArgMatches};
@@ -28,7 +28,7 @@ pub fn command(release: &'static str) -> clap::Command {
 pub fn main(release: &'static str) -> ExitCode {
     // Checked before parsing, because usage errors and logs quote arguments.
     if env::args_os().any(|argument| contains_token(&argument.to_string_lossy())) {
-        return failed(
+        return report_failure(
             "an argument contains a token; put it in QUORATE_TOKEN, or in a file named by --token-file",
         );
     }
@@ -36,13 +36,13 @@ pub fn main(release: &'static str) -> ExitCode {
         Arguments::from_arg_matches(&command(release).get_matches()).unwrap_or_else(|error| error.exit());
     let filter = match EnvFilter::try_new(&arguments.log) {
         Ok(filter) => filter,
-        Err(error) => return failed(&format!("invalid --log filter {:?}: {error}", arguments.log)),
+        Err(error) => return report_failure(&format!("invalid --log filter {:?}: {error}", arguments.log)),
     };
     let colored = io::stderr().is_terminal();
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(colored).init();
     match run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => failed(&error.to_string()),
+        Err(error) => report_failure(&error.to_string()),
     }
 }
 
@@ -77,10 +77,10 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
         Some(Command::Import { from, user, password_file }) => {
             let password = password_file.as_deref().map(read_password).transpose()?.unwrap_or_default();
             let login = user.as_deref().map(|user| (user, password.as_str()));
-            let imported = stop.run_until_cancelled(import(arguments, &from, login)).await;
-            let imported = imported.ok_or("interrupted; run it again to continue")??;
-            tell(&imported);
-            if !imported.refused.is_empty() {
+            let summary = stop.run_until_cancelled(import(arguments, &from, login)).await;
+            let summary = summary.ok_or("interrupted; run it again to continue")??;
+            print_summary(&summary);
+            if !summary.refused.is_empty() {
                 return Err("the import is incomplete; see the items listed as refused".into());
             }
         }
@@ -89,15 +89,15 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
 }
 
 #[expect(clippy::print_stdout, reason = "the output of the command")]
-fn tell(imported: &Imported) {
-    for refused in &imported.refused {
+fn print_summary(summary: &ImportSummary) {
+    for refused in &summary.refused {
         println!("refused: {refused}");
     }
-    println!("imported {} configurations and {} persistent instances", imported.configs, imported.instances);
+    println!("imported {} configurations and {} persistent instances", summary.configs, summary.instances);
 }
 
 #[expect(clippy::print_stderr, reason = "reports a fatal error before exiting")]
-fn failed(why: &str) -> ExitCode {
-    eprintln!("error: {}", mask_tokens(why));
+fn report_failure(message: &str) -> ExitCode {
+    eprintln!("error: {}", mask_tokens(message));
     ExitCode::FAILURE
 }

@@ -4,8 +4,8 @@ use crate::arguments::{ArgumentError, Arguments};
 use crate::callers::Callers;
 use crate::connections::{Connection, Socket};
 use crate::gateway::Gateway;
-use crate::grpc::{Service, payload::request};
-use crate::log_interval::LogInterval;
+use crate::grpc::{GrpcService, payload::server_request};
+use crate::log_throttle::LogThrottle;
 use crate::wire::{bi_request_stream_server::BiRequestStreamServer, request_server::RequestServer};
 use crate::{health_checks, http, listeners, open_files, setup, systemd};
 use quorate_client::ClientError;
@@ -27,11 +27,11 @@ const GRPC_PORT_OFFSET: u16 = 1000;
 /// The largest gRPC message that clients send.
 const MESSAGE_BYTES_MAX: usize = 10 * 1024 * 1024 + 64 * 1024;
 /// The delay after a failed `accept`.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long clients have to switch to another gateway during shutdown.
-const MOVE_PATIENCE: Duration = Duration::from_secs(1);
+const REDIRECT_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// How long shutdown waits for requests in flight.
-const STOP_PATIENCE: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An error that prevents the gateway from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
@@ -74,9 +74,9 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     // systemd unit.
     systemd::ready(stop.clone());
     let tenant = &arguments.tenant;
-    let set_up = setup::set_up(callers.itself().client(), tenant, arguments.division());
-    let division = match stop.run_until_cancelled(set_up).await {
-        Some(division) => division?,
+    let set_up = setup::set_up(callers.gateway_identity().client(), tenant, arguments.partitioning());
+    let partitioning = match stop.run_until_cancelled(set_up).await {
+        Some(partitioning) => partitioning?,
         None => return Ok(()),
     };
     let connections_max = open_files::allow(arguments.connections_max());
@@ -86,37 +86,37 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
             "connection limit reduced; raise the open file limit of this process (`ulimit -n`)"
         );
     }
-    let gateway = Gateway::new(callers, tenant, division, connections_max, stop.clone());
-    let (gone, let_go) = mpsc::unbounded_channel();
+    let gateway = Gateway::new(callers, tenant, partitioning, connections_max, stop.clone());
+    let (disconnect_sender, disconnect_receiver) = mpsc::unbounded_channel();
     let mut tasks = JoinSet::new();
-    let of = || gateway.clone();
-    for (_, naming) in gateway.naming.all() {
-        let (keeping, connected, telling) = (naming.clone(), of(), naming.clone());
-        tasks.spawn(async move { keeping.keep_lease(&connected.connections).await });
-        tasks.spawn(async move { telling.tell_news().await });
-        tasks.spawn(health_checks::check(naming.clone(), arguments.check_network.clone()));
+    let clone_gateway = || gateway.clone();
+    for (_, naming) in gateway.naming.entries() {
+        let (lease_naming, lease_gateway, watch_naming) = (naming.clone(), clone_gateway(), naming.clone());
+        tasks.spawn(async move { lease_naming.maintain_lease(&lease_gateway.connections).await });
+        tasks.spawn(async move { watch_naming.notify_subscribers().await });
+        tasks.spawn(health_checks::run(naming.clone(), arguments.check_network.clone()));
     }
     let address = listeners::display_address(arguments.listen);
-    for ((_, configs), (_, naming)) in gateway.configs.all().zip(gateway.naming.all()) {
+    for ((_, configs), (_, naming)) in gateway.configs.entries().zip(gateway.naming.entries()) {
         tasks.spawn(listeners::report(configs.clone(), naming.clone(), address.clone()));
         let configs = configs.clone();
-        tasks.spawn(async move { configs.tell_news().await });
+        tasks.spawn(async move { configs.notify_listeners().await });
     }
-    let (knowing, letting_go) = (of(), of());
-    tasks.spawn(async move { knowing.callers.keep_current(&knowing.connections).await });
-    tasks.spawn(async move { letting_go.let_go(let_go).await });
+    let (auth_gateway, cleanup_gateway) = (clone_gateway(), clone_gateway());
+    tasks.spawn(async move { auth_gateway.callers.run_revalidation(&auth_gateway.connections).await });
+    tasks.spawn(async move { cleanup_gateway.handle_disconnects(disconnect_receiver).await });
     let (stopping, delay) = (gateway.stopping.clone(), Duration::from_secs(arguments.shutdown_delay));
     tasks.spawn(async move {
         stop.cancelled().await;
         sleep(delay).await;
         stopping.cancel();
     });
-    let http = tokio::spawn(http::serve(of(), arguments.http.clone(), http_listener));
+    let http = tokio::spawn(http::serve(clone_gateway(), arguments.http.clone(), http_listener));
     let (accepted, sockets) = mpsc::channel(1);
-    tasks.spawn(accept(of(), grpc_listener, accepted, gone));
+    tasks.spawn(accept(clone_gateway(), grpc_listener, accepted, disconnect_sender));
     tracing::info!(http = %arguments.listen, grpc = grpc_port, tenant = arguments.tenant, "gateway started");
     serve_grpc(&gateway, sockets).await?;
-    timeout(STOP_PATIENCE, http).await.ok();
+    timeout(SHUTDOWN_TIMEOUT, http).await.ok();
     Ok(())
 }
 
@@ -125,23 +125,23 @@ async fn accept(
     gateway: Arc<Gateway>,
     listener: TcpListener,
     accepted: mpsc::Sender<io::Result<Socket>>,
-    gone: mpsc::UnboundedSender<Arc<Connection>>,
+    disconnect_sender: mpsc::UnboundedSender<Arc<Connection>>,
 ) {
-    let mut log_interval = LogInterval::default();
+    let mut log_throttle = LogThrottle::default();
     loop {
         let (stream, remote) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                if log_interval.is_over() {
+                if log_throttle.should_log() {
                     tracing::warn!("failed to accept a connection: {error}");
                 }
-                sleep(ACCEPT_PAUSE).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
         stream.set_nodelay(true).ok();
-        let Some((connection, place)) = gateway.connected(remote) else { continue };
-        if accepted.send(Ok(Socket::new(stream, connection, place, gone.clone()))).await.is_err() {
+        let Some((connection, permit)) = gateway.admit_connection(remote) else { continue };
+        if accepted.send(Ok(Socket::new(stream, connection, permit, disconnect_sender.clone()))).await.is_err() {
             return;
         }
     }
@@ -151,19 +151,19 @@ async fn serve_grpc(
     gateway: &Arc<Gateway>,
     sockets: mpsc::Receiver<io::Result<Socket>>,
 ) -> Result<(), StartError> {
-    let service = Service(gateway.clone());
-    let ended = CancellationToken::new();
-    let served = Server::builder()
+    let service = GrpcService(gateway.clone());
+    let shutdown = CancellationToken::new();
+    let server = Server::builder()
         .add_service(
             RequestServer::new(service.clone())
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(BiRequestStreamServer::new(service).max_encoding_message_size(MESSAGE_BYTES_MAX))
-        .serve_with_incoming_shutdown(ReceiverStream::new(sockets), ended.clone().cancelled_owned());
-    let mut served = std::pin::pin!(served);
+        .serve_with_incoming_shutdown(ReceiverStream::new(sockets), shutdown.clone().cancelled_owned());
+    let mut server = std::pin::pin!(server);
     tokio::select! {
-        done = served.as_mut() => return Ok(done?),
+        result = server.as_mut() => return Ok(result?),
         () = gateway.stopping.cancelled() => {}
     }
     tracing::info!("shutting down; redirecting clients to other gateways");
@@ -172,12 +172,12 @@ async fn serve_grpc(
     let mut resets = JoinSet::new();
     for connection in gateway.connections.all() {
         resets
-            .spawn(async move { connection.tell(request("ConnectResetRequest", "reset", json!({}))).await });
+            .spawn(async move { connection.send(server_request("ConnectResetRequest", "reset", json!({}))).await });
     }
-    sleep(MOVE_PATIENCE).await;
-    ended.cancel();
-    gateway.connections.all().iter().for_each(|connection| connection.end());
+    sleep(REDIRECT_GRACE_PERIOD).await;
+    shutdown.cancel();
+    gateway.connections.all().iter().for_each(|connection| connection.close());
     // Requests that are still running after the timeout are abandoned.
-    timeout(STOP_PATIENCE, served).await.unwrap_or(Ok(()))?;
+    timeout(SHUTDOWN_TIMEOUT, server).await.unwrap_or(Ok(()))?;
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Creates the tenant's `naming` and `config` groups, if no gateway has done so yet.
 
-use crate::division::{Data, Division};
+use crate::partitioning::{DataKind, Partitioning};
 use crate::upgrade;
 use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
 use quorate_client::{Client, ClientError, CreateGroupRequest, Group, GroupLimits, reason};
@@ -10,11 +10,11 @@ use tonic::Code;
 
 /// The version under which the built-in plugins are uploaded. Increase it when a released component changes.
 const VERSION: u32 = 3;
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Longer than `RETRY_DELAY`, because a node compiles the plugin for each attempt.
-const FINALIZATION_PAUSE: Duration = Duration::from_secs(5);
+const FINALIZATION_RETRY_DELAY: Duration = Duration::from_secs(5);
 const FINALIZE_REMEDY: &str = "the built-in config plugin needs a finalized cluster: start all nodes with the gateway's \
     release, then run `quorate cluster finalize`";
 
@@ -24,7 +24,7 @@ fn needs_finalization(error: &ClientError) -> bool {
     [reason::NOT_FINALIZED, reason::PLUGIN_FOREIGN_IMPORT].contains(&error.reason.as_str())
 }
 
-impl Data {
+impl DataKind {
     /// Returns the built-in plugin that stores this kind of data.
     fn component(self) -> &'static [u8] {
         match self {
@@ -63,85 +63,85 @@ impl Data {
 
 /// Creates the missing groups, retrying while the cluster is unavailable. Returns the tenant's partitioning.
 /// `wanted` applies only if the tenant has no Nacos groups yet.
-pub(crate) async fn set_up(client: &Client, tenant: &str, wanted: Division) -> Result<Division, ClientError> {
+pub(crate) async fn set_up(client: &Client, tenant: &str, wanted: Partitioning) -> Result<Partitioning, ClientError> {
     loop {
         match create_missing(client, tenant, wanted).await {
             Err(error) if error.outcome_unknown() || error.code == Code::Unavailable => {
                 tracing::warn!("waiting for the cluster: {error}");
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
             // A new cluster finalizes itself when its last node starts.
             Err(error) if needs_finalization(&error) => {
                 tracing::warn!("waiting for the cluster: {FINALIZE_REMEDY}");
-                sleep(FINALIZATION_PAUSE).await;
+                sleep(FINALIZATION_RETRY_DELAY).await;
             }
-            done => return done,
+            result => return result,
         }
     }
 }
 
-async fn create_missing(client: &Client, tenant: &str, wanted: Division) -> Result<Division, ClientError> {
-    let (division, groups) = decide(client, tenant, wanted).await?;
-    for data in Data::ALL {
-        for group in groups.iter().filter(|group| data.is_outdated(tenant, group)) {
+async fn create_missing(client: &Client, tenant: &str, wanted: Partitioning) -> Result<Partitioning, ClientError> {
+    let (partitioning, groups) = resolve_partitioning(client, tenant, wanted).await?;
+    for kind in DataKind::ALL {
+        for group in groups.iter().filter(|group| kind.is_outdated(tenant, group)) {
             tracing::warn!(group = group.name, "{}", upgrade::REMEDY);
         }
-        let names = division.parts().map(|part| part.group(tenant, data));
-        let missing = names.filter(|name| !groups.iter().any(|known| known.name == *name));
-        create(client, tenant, data, missing.collect()).await?;
+        let names = partitioning.partitions().map(|partition| partition.group_name(tenant, kind));
+        let missing = names.filter(|name| !groups.iter().any(|existing| existing.name == *name));
+        create_groups(client, tenant, kind, missing.collect()).await?;
     }
-    Ok(division)
+    Ok(partitioning)
 }
 
 /// Returns the tenant's partitioning and its existing groups. If it has no Nacos group yet, creates the first
 /// one.
-async fn decide(
+async fn resolve_partitioning(
     client: &Client,
     tenant: &str,
-    wanted: Division,
-) -> Result<(Division, Vec<Group>), ClientError> {
+    wanted: Partitioning,
+) -> Result<(Partitioning, Vec<Group>), ClientError> {
     let mut created = None;
     loop {
         let groups = client.list_groups(Some(tenant)).await?;
-        let Some(division) = Division::found(&groups) else {
+        let Some(partitioning) = Partitioning::from_groups(&groups) else {
             // Create the group only once: the node that answers the next listing may not know of it yet.
             if created.is_none() {
-                let first = wanted.parts().take(1).map(|part| part.group(tenant, Data::Config));
-                created = Some(create(client, tenant, Data::Config, first.collect()).await?);
+                let first = wanted.partitions().take(1).map(|partition| partition.group_name(tenant, DataKind::Config));
+                created = Some(create_groups(client, tenant, DataKind::Config, first.collect()).await?);
             }
-            sleep(PAUSE / 10).await;
+            sleep(RETRY_DELAY / 10).await;
             continue;
         };
-        if division != wanted {
-            tracing::info!("keeping the existing layout of {} groups of each kind", division.count());
-            for own in created.into_iter().flatten() {
+        if partitioning != wanted {
+            tracing::info!("keeping the existing layout of {} groups of each kind", partitioning.count());
+            for unused in created.into_iter().flatten() {
                 tracing::info!(
-                    group = own,
+                    group = unused,
                     "deleting an unused group: another gateway initialized the tenant first"
                 );
-                if let Err(error) = client.purge_group(&own).await {
-                    tracing::warn!(group = own, "failed to delete the unused group: {error}");
+                if let Err(error) = client.purge_group(&unused).await {
+                    tracing::warn!(group = unused, "failed to delete the unused group: {error}");
                 }
             }
         }
-        return Ok((division, groups));
+        return Ok((partitioning, groups));
     }
 }
 
 /// Creates the named groups for one kind of data. Returns the names of those that did not already exist.
-async fn create(
+async fn create_groups(
     client: &Client,
     tenant: &str,
-    data: Data,
+    kind: DataKind,
     names: Vec<String>,
 ) -> Result<Vec<String>, ClientError> {
     let mut created = Vec::new();
     if names.is_empty() {
         return Ok(created);
     }
-    let plugin = data.upload(client, tenant).await?;
+    let plugin = kind.upload(client, tenant).await?;
     let limits =
-        GroupLimits { command_bytes_max: Some(data.command_bytes_max() as u64), ..GroupLimits::default() };
+        GroupLimits { command_bytes_max: Some(kind.command_bytes_max() as u64), ..GroupLimits::default() };
     for name in names {
         tracing::info!(group = name, plugin, "creating the group");
         let (plugin, limits) = (plugin.clone(), Some(limits));
@@ -149,8 +149,8 @@ async fn create(
         match client.create_group(request).await {
             // Another gateway created the group first.
             Err(error) if error.code == Code::AlreadyExists => {}
-            done => {
-                done?;
+            result => {
+                result?;
                 created.push(name);
             }
         }

@@ -40,7 +40,7 @@ pub(crate) fn check_selector(fields: Fields<'_>) -> Result<(), Refusal> {
             || selector["type"] == "none"
             || selector.as_object().is_some_and(serde_json::Map::is_empty)
     };
-    let is_supported = match fields.given("selector") {
+    let is_supported = match fields.optional_text("selector") {
         None => selects_all(&fields.0["selector"]),
         Some("" | "none") => true,
         Some(text) => serde_json::from_str(text).is_ok_and(|selector| selects_all(&selector)),

@@ -2,7 +2,7 @@
 
 use crate::arguments::{ArgumentError, Arguments};
 use crate::callers::Callers;
-use crate::division::{Data, Division};
+use crate::partitioning::{DataKind, Partitioning};
 use quorate_client::{Client, ClientError};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -28,28 +28,28 @@ pub(crate) enum UpgradeError {
 }
 
 /// Appends the remedy to a plugin's refusal if an upgrade would avoid it.
-pub(crate) fn add_remedy(why: String) -> String {
-    if VERSION_1_REFUSALS.iter().any(|part| why.contains(part)) { format!("{why}; {REMEDY}") } else { why }
+pub(crate) fn add_remedy(message: String) -> String {
+    if VERSION_1_REFUSALS.iter().any(|part| message.contains(part)) { format!("{message}; {REMEDY}") } else { message }
 }
 
 /// Upgrades one group at a time. Groups that run a newer plugin, or one under another name, are left alone.
 #[expect(clippy::print_stdout, reason = "the output of the command")]
 pub(crate) async fn upgrade(arguments: &Arguments) -> Result<(), UpgradeError> {
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
-    let (client, tenant) = (callers.itself().client(), arguments.tenant.as_str());
+    let (client, tenant) = (callers.gateway_identity().client(), arguments.tenant.as_str());
     let groups = client.list_groups(Some(tenant)).await?;
-    let division = Division::found(&groups).ok_or_else(|| UpgradeError::NoGroups(tenant.to_owned()))?;
-    for data in Data::ALL {
-        let names: Vec<String> = division.parts().map(|part| part.group(tenant, data)).collect();
+    let partitioning = Partitioning::from_groups(&groups).ok_or_else(|| UpgradeError::NoGroups(tenant.to_owned()))?;
+    for kind in DataKind::ALL {
+        let names: Vec<String> = partitioning.partitions().map(|partition| partition.group_name(tenant, kind)).collect();
         for group in groups.iter().filter(|group| names.contains(&group.name)) {
-            if !data.is_outdated(tenant, group) {
+            if !kind.is_outdated(tenant, group) {
                 println!("{} runs {}; unchanged", group.name, group.plugin);
                 continue;
             }
-            let plugin = data.upload(client, tenant).await?;
+            let plugin = kind.upload(client, tenant).await?;
             let cause = format!("still in progress after {UPGRADE_TIMEOUT:?}");
-            let late = |_| UpgradeError::Failed { group: group.name.clone(), cause };
-            timeout(UPGRADE_TIMEOUT, upgrade_group(client, &group.name, &plugin)).await.map_err(late)??;
+            let timed_out = |_| UpgradeError::Failed { group: group.name.clone(), cause };
+            timeout(UPGRADE_TIMEOUT, upgrade_group(client, &group.name, &plugin)).await.map_err(timed_out)??;
             println!("upgraded {} to {plugin}", group.name);
         }
     }

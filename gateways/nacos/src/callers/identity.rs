@@ -20,13 +20,13 @@ pub(crate) struct Identity {
     /// The submitters, by group name.
     submitters: Guarded<HashMap<String, Arc<Submitter>>>,
     writers: Guarded<HashMap<String, Writer>>,
-    used: Guarded<Instant>,
+    last_used: Guarded<Instant>,
 }
 
 /// Returns whether `role` permits reading the data of its tenant, and also writing if `is_write` is set.
-fn lets(role: TokenRole, writes: bool) -> bool {
+fn role_permits(role: TokenRole, is_write: bool) -> bool {
     match role {
-        TokenRole::Read => !writes,
+        TokenRole::Read => !is_write,
         TokenRole::Write | TokenRole::Publish | TokenRole::Admin => true,
         TokenRole::Operator | TokenRole::Backup | TokenRole::Unspecified => false,
     }
@@ -43,7 +43,7 @@ impl Identity {
             role,
             submitters: Guarded::default(),
             writers: Guarded::default(),
-            used: Guarded::new(Instant::now()),
+            last_used: Guarded::new(Instant::now()),
         })
     }
 
@@ -57,32 +57,32 @@ impl Identity {
     }
 
     /// Returns the token's ID, or 0 without a token.
-    pub(crate) fn number(&self) -> u64 {
+    pub(crate) fn token_id(&self) -> u64 {
         self.token.as_ref().map_or(0, |token| token.id)
     }
 
     /// Returns the token's expiry time in milliseconds since the Unix epoch, if it has one.
-    pub(crate) fn ends_ms(&self) -> Option<u64> {
-        self.token.as_ref().map(|token| token.expires_ms).filter(|ends_ms| *ends_ms > 0)
+    pub(crate) fn expires_ms(&self) -> Option<u64> {
+        self.token.as_ref().map(|token| token.expires_ms).filter(|expires_ms| *expires_ms > 0)
     }
 
     /// Returns whether the token has the admin role for the whole cluster.
     pub(crate) fn is_admin(&self) -> bool {
-        let is_of_cluster = self.token.as_ref().is_some_and(|token| token.tenant.is_empty());
-        is_of_cluster && *self.role.lock() == TokenRole::Admin
+        let is_cluster_wide = self.token.as_ref().is_some_and(|token| token.tenant.is_empty());
+        is_cluster_wide && *self.role.lock() == TokenRole::Admin
     }
 
     /// Stores the token's current role. Returns whether the token has lost read or write permission.
-    pub(crate) fn takes_weaker_role(&self, role: TokenRole) -> bool {
-        let before = mem::replace(&mut *self.role.lock(), role);
-        [false, true].into_iter().any(|writes| lets(before, writes) && !lets(role, writes))
+    pub(crate) fn update_role(&self, role: TokenRole) -> bool {
+        let previous = mem::replace(&mut *self.role.lock(), role);
+        [false, true].into_iter().any(|is_write| role_permits(previous, is_write) && !role_permits(role, is_write))
     }
 
     /// Returns whether the token may read the data of `tenant`, and also write it if `is_write` is set. Used
     /// only for requests that do not reach the cluster with this token; the cluster authorizes all others.
-    pub(crate) fn may(&self, writes: bool, tenant: &str) -> bool {
+    pub(crate) fn permits(&self, is_write: bool, tenant: &str) -> bool {
         let Some(token) = &self.token else { return true };
-        lets(*self.role.lock(), writes) && (token.tenant.is_empty() || token.tenant == tenant)
+        role_permits(*self.role.lock(), is_write) && (token.tenant.is_empty() || token.tenant == tenant)
     }
 
     /// Returns this identity's command submitter for `group`, creating it on first use.
@@ -99,12 +99,12 @@ impl Identity {
     }
 
     /// Records that the identity has just made a request.
-    pub(crate) fn is_used(&self) {
-        *self.used.lock() = Instant::now();
+    pub(crate) fn mark_used(&self) {
+        *self.last_used.lock() = Instant::now();
     }
 
     pub(crate) fn was_used_within(&self, time: Duration) -> bool {
-        self.used.lock().elapsed() < time
+        self.last_used.lock().elapsed() < time
     }
 }
 
@@ -114,31 +114,31 @@ mod tests {
     use quorate_client::ClientConfig;
 
     #[test]
-    fn a_role_counts_in_its_tenant_alone() {
+    fn role_applies_only_in_its_tenant() {
         let client = Client::lazy(["127.0.0.1:1"], ClientConfig::default()).expect("an address");
-        let may = |tenant: &str, role: TokenRole| {
+        let permits = |tenant: &str, role: TokenRole| {
             let token = Token { tenant: tenant.to_owned(), role: role.into(), ..Token::default() };
             let identity = Identity::new(client.clone(), Some(token));
-            [identity.may(false, "nacos"), identity.may(true, "nacos")]
+            [identity.permits(false, "nacos"), identity.permits(true, "nacos")]
         };
-        assert_eq!(may("nacos", TokenRole::Read), [true, false]);
-        assert_eq!(may("nacos", TokenRole::Write), [true, true]);
-        assert_eq!(may("other", TokenRole::Admin), [false, false]);
-        assert_eq!(may("", TokenRole::Admin), [true, true]);
-        assert_eq!(may("", TokenRole::Operator), [false, false]);
+        assert_eq!(permits("nacos", TokenRole::Read), [true, false]);
+        assert_eq!(permits("nacos", TokenRole::Write), [true, true]);
+        assert_eq!(permits("other", TokenRole::Admin), [false, false]);
+        assert_eq!(permits("", TokenRole::Admin), [true, true]);
+        assert_eq!(permits("", TokenRole::Operator), [false, false]);
         assert!(
-            Identity::new(client, None).may(true, "nacos"),
+            Identity::new(client, None).permits(true, "nacos"),
             "the cluster, not the gateway, authorizes anonymous callers"
         );
     }
 
     #[test]
-    fn a_token_with_a_weaker_role_may_do_no_more_than_that() {
+    fn role_downgrade_reduces_permissions() {
         let client = Client::lazy(["127.0.0.1:1"], ClientConfig::default()).expect("an address");
         let token = Token { role: TokenRole::Write.into(), ..Token::default() };
         let identity = Identity::new(client, Some(token));
-        assert!(!identity.takes_weaker_role(TokenRole::Publish), "no permission is lost, so connections stay open");
-        assert!(identity.takes_weaker_role(TokenRole::Read));
-        assert_eq!([identity.may(false, "nacos"), identity.may(true, "nacos")], [true, false]);
+        assert!(!identity.update_role(TokenRole::Publish), "no permission is lost, so connections stay open");
+        assert!(identity.update_role(TokenRole::Read));
+        assert_eq!([identity.permits(false, "nacos"), identity.permits(true, "nacos")], [true, false]);
     }
 }

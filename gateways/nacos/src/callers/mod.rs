@@ -21,9 +21,9 @@ use tokio::time::{MissedTickBehavior, interval};
 
 /// How often cached tokens are revalidated. As on a node, a revoked token must lose its open connections
 /// within five seconds.
-const PERIOD: Duration = Duration::from_secs(2);
+const REVALIDATION_INTERVAL: Duration = Duration::from_secs(2);
 /// An identity without a connection is evicted from the cache after this long without a request.
-const IDLE: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The sender of a request.
 #[derive(Clone, Debug)]
@@ -47,63 +47,63 @@ impl From<Caller> for By {
 pub(crate) struct Callers {
     nodes: Nodes,
     /// The gateway's own identity.
-    itself: Arc<Identity>,
+    gateway_identity: Arc<Identity>,
     /// The identity shared by all callers without a token.
-    anyone: Arc<Identity>,
+    anonymous: Arc<Identity>,
     /// Whether the cluster refuses callers without a token, or `None` until that has been checked.
-    refuses_anyone: Guarded<Option<bool>>,
-    known: Guarded<HashMap<SecretDigest, Arc<Identity>>>,
+    refuses_anonymous: Guarded<Option<bool>>,
+    by_token: Guarded<HashMap<SecretDigest, Arc<Identity>>>,
 }
 
 impl Callers {
     /// Creates an empty cache for the cluster at `nodes`. `gateway_token` is the gateway's own token, if it
     /// has one.
-    pub(crate) fn new(nodes: Nodes, own: Option<&Secret>) -> Result<Self, ClientError> {
-        let itself = Identity::new(nodes.client()?, None);
-        let anyone = match own {
-            None => itself.clone(),
+    pub(crate) fn new(nodes: Nodes, gateway_token: Option<&Secret>) -> Result<Self, ClientError> {
+        let gateway_identity = Identity::new(nodes.client()?, None);
+        let anonymous = match gateway_token {
+            None => gateway_identity.clone(),
             Some(token) => {
-                itself.client().replace_token(token.reveal())?;
+                gateway_identity.client().replace_token(token.reveal())?;
                 Identity::new(nodes.client()?, None)
             }
         };
-        Ok(Self { nodes, itself, anyone, refuses_anyone: Guarded::default(), known: Guarded::default() })
+        Ok(Self { nodes, gateway_identity, anonymous, refuses_anonymous: Guarded::default(), by_token: Guarded::default() })
     }
 
-    pub(crate) fn itself(&self) -> &Arc<Identity> {
-        &self.itself
+    pub(crate) fn gateway_identity(&self) -> &Arc<Identity> {
+        &self.gateway_identity
     }
 
     /// Returns the identity for a credential. As on a node, a credential without the token prefix counts as
     /// absent, so that a cluster without authentication serves clients regardless of their login.
-    pub(crate) async fn find(&self, shown: Option<&str>) -> Result<Arc<Identity>, Refusal> {
-        let Some(text) = shown.filter(|text| Secret::is_token(text)) else {
-            return self.anyone().await;
+    pub(crate) async fn authenticate(&self, credential: Option<&str>) -> Result<Arc<Identity>, Refusal> {
+        let Some(text) = credential.filter(|text| Secret::is_token(text)) else {
+            return self.anonymous().await;
         };
-        let digest = SecretDigest::of(text);
-        let known = self.known.lock().get(&digest).cloned();
-        if let Some(known) = known {
-            known.is_used();
-            return Ok(known);
+        let digest = SecretDigest::new(text);
+        let cached = self.by_token.lock().get(&digest).cloned();
+        if let Some(cached) = cached {
+            cached.mark_used();
+            return Ok(cached);
         }
         let client = self.nodes.client()?;
         client.replace_token(text)?;
         let token = client.caller().await?;
         let identity = Identity::new(client, token);
-        Ok(self.known.lock().entry(digest).or_insert(identity).clone())
+        Ok(self.by_token.lock().entry(digest).or_insert(identity).clone())
     }
 
-    async fn anyone(&self) -> Result<Arc<Identity>, Refusal> {
-        self.anyone.is_used();
+    async fn anonymous(&self) -> Result<Arc<Identity>, Refusal> {
+        self.anonymous.mark_used();
         if !self.has_token() {
-            return Ok(self.anyone.clone());
+            return Ok(self.anonymous.clone());
         }
-        let known = *self.refuses_anyone.lock();
-        let is_refused = match known {
+        let cached = *self.refuses_anonymous.lock();
+        let is_refused = match cached {
             Some(is_refused) => is_refused,
-            None => match self.anyone.client().caller().await {
+            None => match self.anonymous.client().caller().await {
                 Err(error) if !is_of_rights(&error) => return Err(error.into()),
-                answered => *self.refuses_anyone.lock().insert(answered.is_err()),
+                result => *self.refuses_anonymous.lock().insert(result.is_err()),
             },
         };
         if is_refused {
@@ -111,30 +111,30 @@ impl Callers {
                 Kind::Forbidden.because("authentication required; log in with a username and password")
             );
         }
-        Ok(self.anyone.clone())
+        Ok(self.anonymous.clone())
     }
 
     /// Returns whether the gateway has its own token.
     fn has_token(&self) -> bool {
-        !Arc::ptr_eq(&self.anyone, &self.itself)
+        !Arc::ptr_eq(&self.anonymous, &self.gateway_identity)
     }
 
     /// Authenticates a login. The password is a token, and the user name must be that token's name.
     pub(crate) async fn log_in(&self, user: &str, password: &str) -> Result<Arc<Identity>, Refusal> {
-        let wrong = || {
+        let invalid_login = || {
             Kind::Forbidden
                 .because("unknown user, or wrong password; the username must be the name of a token")
         };
-        let identity = self.find(Some(password)).await.map_err(|refusal| match refusal.kind {
-            Kind::Forbidden => wrong(),
+        let identity = self.authenticate(Some(password)).await.map_err(|refusal| match refusal.kind {
+            Kind::Forbidden => invalid_login(),
             _ => refusal,
         })?;
         match identity.name() {
             Some(name) if name == user => Ok(identity),
-            Some(_) => Err(wrong()),
+            Some(_) => Err(invalid_login()),
             // A cluster without authentication has no users, so it accepts any login.
             None => match identity.client().caller().await {
-                Err(error) if is_of_rights(&error) => Err(wrong()),
+                Err(error) if is_of_rights(&error) => Err(invalid_login()),
                 Ok(_) | Err(_) => Ok(identity),
             },
         }
@@ -142,26 +142,26 @@ impl Callers {
 
     /// Revalidates cached tokens periodically, and disconnects clients whose token is invalid or has lost
     /// permissions. Never returns.
-    pub(crate) async fn keep_current(&self, connections: &Connections) {
-        let mut ticks = interval(PERIOD);
+    pub(crate) async fn run_revalidation(&self, connections: &Connections) {
+        let mut ticks = interval(REVALIDATION_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             // A cluster that is about to require tokens lists its anonymous callers, so check anonymously
             // only while there are anonymous clients.
-            let is_used = Arc::strong_count(&self.anyone) > 1 || self.anyone.was_used_within(2 * PERIOD);
+            let is_used = Arc::strong_count(&self.anonymous) > 1 || self.anonymous.was_used_within(2 * REVALIDATION_INTERVAL);
             if is_used && self.has_token() {
-                let is_refused = self.is_refused(&self.anyone, connections).await;
-                *self.refuses_anyone.lock() = Some(is_refused);
+                let is_refused = self.disconnect_if_revoked(&self.anonymous, connections).await;
+                *self.refuses_anonymous.lock() = Some(is_refused);
             }
-            let known: Vec<_> = self.known.lock().iter().map(|(token, one)| (*token, one.clone())).collect();
-            for (token, identity) in known {
+            let cached: Vec<_> = self.by_token.lock().iter().map(|(token, entry)| (*token, entry.clone())).collect();
+            for (token, identity) in cached {
                 // Any reference other than this clone and the map's belongs to a connection or a request.
-                let is_held = Arc::strong_count(&identity) > 2;
-                if self.is_refused(&identity, connections).await
-                    || !is_held && !identity.was_used_within(IDLE)
+                let is_referenced = Arc::strong_count(&identity) > 2;
+                if self.disconnect_if_revoked(&identity, connections).await
+                    || !is_referenced && !identity.was_used_within(IDLE_TIMEOUT)
                 {
-                    self.known.lock().remove(&token);
+                    self.by_token.lock().remove(&token);
                 }
             }
         }
@@ -169,13 +169,13 @@ impl Callers {
 
     /// Returns whether the cluster now refuses the identity or has reduced its permissions. If so, closes its
     /// connections.
-    async fn is_refused(&self, identity: &Arc<Identity>, connections: &Connections) -> bool {
+    async fn disconnect_if_revoked(&self, identity: &Arc<Identity>, connections: &Connections) -> bool {
         let is_refused = match identity.client().caller().await {
-            Ok(token) => token.is_some_and(|token| identity.takes_weaker_role(token.role())),
+            Ok(token) => token.is_some_and(|token| identity.update_role(token.role())),
             Err(error) => is_of_rights(&error),
         };
         if is_refused {
-            connections.end_those_of(identity);
+            connections.close_for_identity(identity);
         }
         is_refused
     }

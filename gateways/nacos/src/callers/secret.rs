@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 use std::fmt;
 
-const TOKEN_BEGIN: &str = "quorate_";
+const TOKEN_PREFIX: &str = "quorate_";
 
 /// The text of a token. Its `Debug` output is redacted.
 #[derive(Clone)]
@@ -16,7 +16,7 @@ impl Secret {
 
     /// Returns whether `text` starts with the token prefix. Does not validate the token.
     pub(crate) fn is_token(text: &str) -> bool {
-        text.starts_with(TOKEN_BEGIN)
+        text.starts_with(TOKEN_PREFIX)
     }
 
     pub(crate) fn reveal(&self) -> &str {
@@ -35,7 +35,7 @@ impl fmt::Debug for Secret {
 pub(crate) struct SecretDigest([u8; 32]);
 
 impl SecretDigest {
-    pub(crate) fn of(text: &str) -> Self {
+    pub(crate) fn new(text: &str) -> Self {
         Self(Sha256::digest(text).into())
     }
 }
@@ -51,10 +51,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_told_apart_without_their_texts() {
-        let [one, other] = ["quorate_1", "quorate_2"].map(SecretDigest::of);
-        assert!(one == SecretDigest::of("quorate_1") && one != other);
-        assert!(!one.0.windows(7).any(|part| part == b"quorate"));
-        assert_eq!(format!("{one:?}"), "SecretDigest(..)");
+    fn digest_distinguishes_tokens_without_revealing_them() {
+        let [first, second] = ["quorate_1", "quorate_2"].map(SecretDigest::new);
+        assert!(first == SecretDigest::new("quorate_1") && first != second);
+        assert!(!first.0.windows(7).any(|part| part == b"quorate"));
+        assert_eq!(format!("{first:?}"), "SecretDigest(..)");
     }
 }

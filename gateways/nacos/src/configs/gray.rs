@@ -1,6 +1,6 @@
 //! Gray releases: their request parameters, and reads on behalf of a client.
 
-use super::{Configs, version};
+use super::{Configs, parse_version};
 use crate::callers::Identity;
 use crate::refusal::{Kind, Refusal};
 use bytes::Bytes;
@@ -21,7 +21,7 @@ pub(crate) fn requested_rule(is_beta: bool, beta_ips: &str, tag: &str) -> Result
         Some(GrayName::Beta) => Rule::Beta(beta_ips.split_terminator(',').map(str::to_owned).collect()),
         Some(GrayName::Tag(tag)) => Rule::Tag(tag),
     };
-    rule.normalized().map(Some).map_err(|why| Kind::Invalid.because(why))
+    rule.normalized().map(Some).map_err(|reason| Kind::Invalid.because(reason))
 }
 
 /// Returns the gray release that a request names, if any.
@@ -33,7 +33,7 @@ pub(crate) fn requested_name(is_beta: bool, beta_ips: &str, tag: &str) -> Result
         (_, "") => Ok(is_beta.then_some(GrayName::Beta)),
         (true, _) => Err(Kind::Invalid.because("Param 'tag' cannot be combined with a beta release.")),
         (false, _) => {
-            let rule = Rule::Tag(tag.to_owned()).normalized().map_err(|why| Kind::Invalid.because(why))?;
+            let rule = Rule::Tag(tag.to_owned()).normalized().map_err(|reason| Kind::Invalid.because(reason))?;
             Ok(Some(rule.name()))
         }
     }
@@ -42,13 +42,13 @@ pub(crate) fn requested_name(is_beta: bool, beta_ips: &str, tag: &str) -> Result
 /// Remembers that the group's plugin lacks gray releases, so that reads do not need two queries each. That holds until
 /// the next change, because an upgraded group has no gray release before then.
 #[derive(Debug, Default)]
-pub(super) struct Support {
+pub(super) struct GraySupport {
     changes: AtomicU64,
     /// The plugin counts as version 1 while `changes` is below this.
-    lacking_until: AtomicU64,
+    unsupported_until: AtomicU64,
 }
 
-impl Support {
+impl GraySupport {
     pub(super) fn invalidate(&self) {
         self.changes.fetch_add(1, Ordering::SeqCst);
     }
@@ -56,23 +56,23 @@ impl Support {
 
 impl Configs {
     /// Runs a query with the client's labels, or without them on version 1 of the plugin.
-    pub(super) async fn ask_for(
+    pub(super) async fn query_with_labels(
         &self,
         identity: &Identity,
         client: &Labels,
         query: impl Fn(Option<Labels>) -> Query,
     ) -> Result<Bytes, Refusal> {
-        let Support { changes, lacking_until } = &self.gray_support;
+        let GraySupport { changes, unsupported_until } = &self.gray_support;
         let changes = changes.load(Ordering::SeqCst);
-        if changes >= lacking_until.load(Ordering::SeqCst) {
-            match self.ask(identity, &query(Some(client.clone()))).await {
+        if changes >= unsupported_until.load(Ordering::SeqCst) {
+            match self.query(identity, &query(Some(client.clone()))).await {
                 Err(refusal) if refusal.message.contains(LABELS_REJECTED) => {
-                    lacking_until.store(changes + 1, Ordering::SeqCst);
+                    unsupported_until.store(changes + 1, Ordering::SeqCst);
                 }
-                answer => return answer,
+                result => return result,
             }
         }
-        self.ask(identity, &query(None)).await
+        self.query(identity, &query(None)).await
     }
 
     /// Reads the named gray release, or else the version for the client, or else the published version.
@@ -84,10 +84,10 @@ impl Configs {
         client: Option<&Labels>,
     ) -> Result<Option<(Head, String)>, Refusal> {
         let get = |client| Query::Get { config: config.clone(), client };
-        version(&match (gray, client) {
-            (Some(gray), _) => self.ask(identity, &Query::GetGray { config: config.clone(), gray }).await?,
-            (None, Some(client)) => self.ask_for(identity, client, get).await?,
-            (None, None) => self.ask(identity, &get(None)).await?,
+        parse_version(&match (gray, client) {
+            (Some(gray), _) => self.query(identity, &Query::GetGray { config: config.clone(), gray }).await?,
+            (None, Some(client)) => self.query_with_labels(identity, client, get).await?,
+            (None, None) => self.query(identity, &get(None)).await?,
         })
     }
 }

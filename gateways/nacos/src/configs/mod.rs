@@ -1,14 +1,14 @@
 //! Reads and writes the configurations in one `config` group, and notifies listeners of changes.
 
 pub(crate) mod gray;
-mod held;
+mod listened;
 
-pub(crate) use held::Held;
+pub(crate) use listened::ListenedConfig;
 
-use crate::audience::{Audience, Listener, Presence};
+use crate::listener_index::{ListenerIndex, Listener, ListenerInfo};
 use crate::callers::{Caller, Identity};
 use crate::connections::{Connection, Subject};
-use crate::division::{Data, Part};
+use crate::partitioning::{DataKind, Partition};
 use crate::refusal::{Kind, Refusal};
 use crate::upstream::{News, ask, follow, read};
 use bytes::Bytes;
@@ -28,46 +28,46 @@ const MD5S_PER_QUERY: usize = 500;
 #[derive(Debug)]
 pub(crate) struct Configs {
     /// The gateway's own identity, used to watch for changes and to report listeners.
-    itself: Arc<Identity>,
+    gateway_identity: Arc<Identity>,
     group: String,
-    audience: Audience<ConfigName>,
-    gray_support: gray::Support,
+    listener_index: ListenerIndex<ConfigName>,
+    gray_support: gray::GraySupport,
 }
 
 /// Splits `bytes` into its first line and the remainder.
-fn split(bytes: &Bytes) -> (Bytes, Bytes) {
+fn split_first_line(bytes: &Bytes) -> (Bytes, Bytes) {
     match bytes.iter().position(|byte| *byte == b'\n') {
         Some(end) => (bytes.slice(..end), bytes.slice(end + 1..)),
         None => (bytes.clone(), Bytes::new()),
     }
 }
 
-fn text(content: &[u8]) -> String {
+fn decode_content(content: &[u8]) -> String {
     String::from_utf8_lossy(content).into_owned()
 }
 
 /// Parses the reply to `get` or `get-gray`.
-fn version(answer: &Bytes) -> Result<Option<(Head, String)>, Refusal> {
-    let (line, content) = split(answer);
-    Ok(read::<Option<Head>>(&line)?.map(|head| (head, text(&content))))
+fn parse_version(reply: &Bytes) -> Result<Option<(Head, String)>, Refusal> {
+    let (line, content) = split_first_line(reply);
+    Ok(read::<Option<Head>>(&line)?.map(|head| (head, decode_content(&content))))
 }
 
 impl Configs {
-    pub(crate) fn new(itself: &Arc<Identity>, tenant: &str, part: Part) -> Self {
-        let group = part.group(tenant, Data::Config);
+    pub(crate) fn new(gateway_identity: &Arc<Identity>, tenant: &str, partition: Partition) -> Self {
+        let group = partition.group_name(tenant, DataKind::Config);
         Self {
-            itself: itself.clone(),
+            gateway_identity: gateway_identity.clone(),
             group,
-            audience: Audience::new(),
-            gray_support: gray::Support::default(),
+            listener_index: ListenerIndex::new(),
+            gray_support: gray::GraySupport::default(),
         }
     }
 
-    pub(crate) fn audience(&self) -> &Audience<ConfigName> {
-        &self.audience
+    pub(crate) fn listener_index(&self) -> &ListenerIndex<ConfigName> {
+        &self.listener_index
     }
 
-    async fn ask(&self, identity: &Identity, query: &Query) -> Result<Bytes, Refusal> {
+    async fn query(&self, identity: &Identity, query: &Query) -> Result<Bytes, Refusal> {
         ask(identity.client(), &self.group, query).await
     }
 
@@ -76,12 +76,12 @@ impl Configs {
         identity: &Identity,
         command: &Command,
         content: &str,
-        harmless: bool,
+        is_idempotent: bool,
     ) -> Result<Answer, Refusal> {
         let line =
             serde_json::to_string(command).map_err(|error| Kind::Internal.because(error.to_string()))?;
         let submitter = identity.submitter(&self.group);
-        match read(&submitter.submit(format!("{line}\n{content}").into(), harmless).await?)? {
+        match read(&submitter.submit(format!("{line}\n{content}").into(), is_idempotent).await?)? {
             Answer::Refused(refused) => Err(refused.into()),
             answer => Ok(answer),
         }
@@ -97,14 +97,14 @@ impl Configs {
         caller: Caller,
     ) -> Result<(), Refusal> {
         if content.len() > CONTENT_BYTES_MAX {
-            let why = format!("the content is {} bytes; the limit is {CONTENT_BYTES_MAX}", content.len());
-            return Err(Kind::TooLarge.because(why));
+            let message = format!("the content is {} bytes; the limit is {CONTENT_BYTES_MAX}", content.len());
+            return Err(Kind::TooLarge.because(message));
         }
         // A repeated compare-and-set would fail against its own result.
-        let is_harmless = cas_md5.is_none();
+        let is_idempotent = cas_md5.is_none();
         let identity = caller.identity.clone();
         let publish = Command::Publish { config, cas_md5, expect: None, gray, about, by: caller.into() };
-        self.submit(&identity, &publish, content, is_harmless).await?;
+        self.submit(&identity, &publish, content, is_idempotent).await?;
         self.gray_support.invalidate();
         Ok(())
     }
@@ -129,7 +129,7 @@ impl Configs {
     }
 
     pub(crate) async fn report_listeners(&self, report: Report) -> Result<(), Refusal> {
-        self.submit(&self.itself, &Command::ReportListeners(report), "", true).await.map(drop)
+        self.submit(&self.gateway_identity, &Command::ReportListeners(report), "", true).await.map(drop)
     }
 
     pub(crate) async fn listeners(
@@ -137,7 +137,7 @@ impl Configs {
         identity: &Identity,
         config: ConfigName,
     ) -> Result<Listeners, Refusal> {
-        read(&self.ask(identity, &Query::Listeners(listeners::Subject::Config(config))).await?)
+        read(&self.query(identity, &Query::Listeners(listeners::Subject::Config(config))).await?)
     }
 
     /// Returns all configurations that match the patterns, fetching every page.
@@ -153,7 +153,7 @@ impl Configs {
         loop {
             let (namespace, data_id, group) = (namespace.to_owned(), data_id.to_owned(), group.to_owned());
             let search = Query::Search(Search { namespace, data_id, group, after, ..Search::default() });
-            let found: Found = read(&self.ask(identity, &search).await?)?;
+            let found: Found = read(&self.query(identity, &search).await?)?;
             all.extend(found.configs);
             after = found.after;
             if after.is_none() {
@@ -162,39 +162,39 @@ impl Configs {
         }
     }
 
-    pub(crate) async fn past(
+    pub(crate) async fn history(
         &self,
         identity: &Identity,
         config: &ConfigName,
         skip: usize,
         limit: usize,
     ) -> Result<History, Refusal> {
-        read(&self.ask(identity, &Query::Past { config: config.clone(), skip, limit }).await?)
+        read(&self.query(identity, &Query::Past { config: config.clone(), skip, limit }).await?)
     }
 
-    pub(crate) async fn past_content(
+    pub(crate) async fn history_entry(
         &self,
         identity: &Identity,
         config: &ConfigName,
         id: u64,
     ) -> Result<Option<(Past, String)>, Refusal> {
-        let answer = self.ask(identity, &Query::PastContent { config: config.clone(), id }).await?;
-        let (line, content) = split(&answer);
-        let past: Option<Past> = read(&line)?;
-        Ok(past.map(|past| (past, text(&content))))
+        let reply = self.query(identity, &Query::PastContent { config: config.clone(), id }).await?;
+        let (line, content) = split_first_line(&reply);
+        let entry: Option<Past> = read(&line)?;
+        Ok(entry.map(|entry| (entry, decode_content(&content))))
     }
 
     pub(crate) async fn namespaces(&self, identity: &Identity) -> Result<Vec<Namespace>, Refusal> {
-        read(&self.ask(identity, &Query::Namespaces).await?)
+        read(&self.query(identity, &Query::Namespaces).await?)
     }
 
     pub(crate) async fn describe_namespace(
         &self,
         identity: &Identity,
         namespace: Namespace,
-        new: bool,
+        is_new: bool,
     ) -> Result<(), Refusal> {
-        self.submit(identity, &Command::DescribeNamespace { namespace, new }, "", true).await.map(drop)
+        self.submit(identity, &Command::DescribeNamespace { namespace, new: is_new }, "", true).await.map(drop)
     }
 
     pub(crate) async fn remove_namespace(&self, identity: &Identity, id: &str) -> Result<(), Refusal> {
@@ -202,23 +202,23 @@ impl Configs {
     }
 
     /// Returns the entries whose MD5 differs from that of the version that this client should receive.
-    async fn differing(
+    async fn outdated(
         &self,
         identity: &Identity,
         profile: &Profile,
-        held: &[Held],
-    ) -> Result<Vec<Held>, Refusal> {
-        let mut differing = Vec::new();
-        for some in held.chunks(MD5S_PER_QUERY) {
+        listened: &[ListenedConfig],
+    ) -> Result<Vec<ListenedConfig>, Refusal> {
+        let mut outdated = Vec::new();
+        for chunk in listened.chunks(MD5S_PER_QUERY) {
             let query = |client| Query::Md5s {
-                configs: some.iter().map(|held| held.config.clone()).collect(),
+                configs: chunk.iter().map(|listened| listened.config.clone()).collect(),
                 client,
             };
-            let md5s: Vec<String> = read(&self.ask_for(identity, &profile.labels, query).await?)?;
-            let pairs = some.iter().zip(md5s);
-            differing.extend(pairs.filter(|(held, md5)| held.md5 != *md5).map(|(held, _)| held.clone()));
+            let md5s: Vec<String> = read(&self.query_with_labels(identity, &profile.labels, query).await?)?;
+            let pairs = chunk.iter().zip(md5s);
+            outdated.extend(pairs.filter(|(listened, md5)| listened.md5 != *md5).map(|(listened, _)| listened.clone()));
         }
-        Ok(differing)
+        Ok(outdated)
     }
 
     /// Subscribes a connection to these configurations, and returns those that are already outdated.
@@ -227,55 +227,55 @@ impl Configs {
         identity: &Identity,
         connection: &Arc<Connection>,
         profile: &Arc<Profile>,
-        held: &[Held],
-    ) -> Result<Vec<Held>, Refusal> {
-        for held in held {
-            connection.listen(&held.config, held.namespace.clone());
+        listened: &[ListenedConfig],
+    ) -> Result<Vec<ListenedConfig>, Refusal> {
+        for listened in listened {
+            connection.listen(&listened.config, listened.namespace.clone());
             let listener = Listener::Connection(connection.clone());
-            let presence = Presence::new(profile, &held.md5);
-            self.audience.enter(&held.config, connection.number(), listener, presence);
+            let info = ListenerInfo::new(profile, &listened.md5);
+            self.listener_index.insert(&listened.config, connection.local_id(), listener, info);
         }
-        let differing = self.differing(identity, profile, held).await;
-        let is_refused = differing.as_ref().is_err_and(|refusal| refusal.kind == Kind::Forbidden);
-        if is_refused || connection.ended().is_cancelled() {
-            held.iter().for_each(|held| self.ignore(connection, &held.config));
+        let outdated = self.outdated(identity, profile, listened).await;
+        let is_refused = outdated.as_ref().is_err_and(|refusal| refusal.kind == Kind::Forbidden);
+        if is_refused || connection.closed().is_cancelled() {
+            listened.iter().for_each(|listened| self.unlisten(connection, &listened.config));
         }
-        differing
+        outdated
     }
 
-    pub(crate) fn ignore(&self, connection: &Connection, config: &ConfigName) {
-        connection.ignore(config);
-        self.audience.leave(config, connection.number());
+    pub(crate) fn unlisten(&self, connection: &Connection, config: &ConfigName) {
+        connection.unlisten(config);
+        self.listener_index.remove(config, connection.local_id());
     }
 
     /// Registers a long poll, so that `changed` is notified when any of these configurations changes.
-    fn wait_for(&self, profile: &Arc<Profile>, held: &[Held], number: u64, changed: &Arc<Notify>) {
-        for held in held {
-            let presence = Presence::new(profile, &held.md5);
-            self.audience.enter(&held.config, number, Listener::Poll(changed.clone()), presence);
+    fn add_long_poll(&self, profile: &Arc<Profile>, listened: &[ListenedConfig], poll_id: u64, changed: &Arc<Notify>) {
+        for listened in listened {
+            let info = ListenerInfo::new(profile, &listened.md5);
+            self.listener_index.insert(&listened.config, poll_id, Listener::Poll(changed.clone()), info);
         }
     }
 
-    fn wait_no_more(&self, held: &[Held], number: u64) {
-        for held in held {
-            self.audience.leave(&held.config, number);
+    fn remove_long_poll(&self, listened: &[ListenedConfig], poll_id: u64) {
+        for listened in listened {
+            self.listener_index.remove(&listened.config, poll_id);
         }
     }
 
     /// Watches the group, and notifies the listeners of each changed configuration. Never returns.
-    pub(crate) async fn tell_news(&self) {
-        let (client, group) = (self.itself.client().clone(), self.group.clone());
-        follow(client, group, |news| {
+    pub(crate) async fn notify_listeners(&self) {
+        let (client, group) = (self.gateway_identity.client().clone(), self.group.clone());
+        follow(client, group, |notice| {
             self.gray_support.invalidate();
-            let names = match news {
+            let names = match notice {
                 News::Changed(names) => Some(names),
                 News::Anything => None,
             };
-            for config in self.audience.heard(names) {
-                for listener in self.audience.of(&config) {
+            for config in self.listener_index.names_with_listeners(names) {
+                for listener in self.listener_index.listeners(&config) {
                     match listener {
                         Listener::Connection(connection) => {
-                            connection.has_changed(Subject::Config(config.clone()), 0);
+                            connection.schedule_push(Subject::Config(config.clone()), 0);
                         }
                         Listener::Poll(changed) => changed.notify_one(),
                     }

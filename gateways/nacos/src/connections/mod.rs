@@ -5,13 +5,13 @@ mod connection;
 mod push;
 mod pushes;
 mod socket;
-mod under_way;
+mod operation_guard;
 
-pub(crate) use connection::{Connection, Stream};
-pub(crate) use push::push;
-pub(crate) use pushes::{Pushes, Subject};
+pub(crate) use connection::{Connection, PushSender};
+pub(crate) use push::run_push_loop;
+pub(crate) use pushes::{PendingPushes, Subject};
 pub(crate) use socket::Socket;
-pub(crate) use under_way::UnderWay;
+pub(crate) use operation_guard::OperationGuard;
 
 use crate::callers::Identity;
 use crate::guarded::Guarded;
@@ -24,11 +24,11 @@ pub(crate) struct Connections(Guarded<HashMap<u64, Arc<Connection>>>);
 
 impl Connections {
     pub(crate) fn add(&self, connection: &Arc<Connection>) {
-        self.0.lock().insert(connection.number(), connection.clone());
+        self.0.lock().insert(connection.local_id(), connection.clone());
     }
 
     pub(crate) fn remove(&self, connection: &Connection) {
-        self.0.lock().remove(&connection.number());
+        self.0.lock().remove(&connection.local_id());
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Connection>> {
@@ -36,13 +36,13 @@ impl Connections {
     }
 
     /// Closes the connections that publish, subscribe or listen with `identity`.
-    pub(crate) fn end_those_of(&self, identity: &Arc<Identity>) {
-        for connection in self.all().into_iter().filter(|connection| connection.is_served_for(identity)) {
+    pub(crate) fn close_for_identity(&self, identity: &Arc<Identity>) {
+        for connection in self.all().into_iter().filter(|connection| connection.relies_on(identity)) {
             tracing::info!(
                 client = connection.id(),
                 "closing connection: the client's token is no longer valid or has lost permissions"
             );
-            connection.end();
+            connection.close();
         }
     }
 }

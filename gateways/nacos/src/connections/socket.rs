@@ -17,28 +17,28 @@ use tonic::transport::server::Connected;
 pub(crate) struct Socket {
     stream: TcpStream,
     connection: Arc<Connection>,
-    ended: Pin<Box<WaitForCancellationFutureOwned>>,
-    gone: mpsc::UnboundedSender<Arc<Connection>>,
-    _place: Place,
+    closed: Pin<Box<WaitForCancellationFutureOwned>>,
+    disconnects: mpsc::UnboundedSender<Arc<Connection>>,
+    _permit: Place,
 }
 
 impl Socket {
     pub(crate) fn new(
         stream: TcpStream,
         connection: Arc<Connection>,
-        place: Place,
-        gone: mpsc::UnboundedSender<Arc<Connection>>,
+        permit: Place,
+        disconnects: mpsc::UnboundedSender<Arc<Connection>>,
     ) -> Self {
-        let ended = Box::pin(connection.ended().clone().cancelled_owned());
-        Self { stream, connection, ended, gone, _place: place }
+        let closed = Box::pin(connection.closed().clone().cancelled_owned());
+        Self { stream, connection, closed, disconnects, _permit: permit }
     }
 }
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        self.connection.end();
+        self.connection.close();
         // Sending fails only after the gateway has stopped.
-        let _ = self.gone.send(self.connection.clone());
+        let _ = self.disconnects.send(self.connection.clone());
     }
 }
 
@@ -56,7 +56,7 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.ended.as_mut().poll(context).is_ready() {
+        if self.closed.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         Pin::new(&mut self.stream).poll_read(context, buffer)

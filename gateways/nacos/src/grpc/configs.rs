@@ -1,8 +1,8 @@
 //! Handles the gRPC requests that query, publish, remove and listen to configurations.
 
-use super::Asked;
-use super::payload::{answered, refused};
-use crate::configs::{Held, gray};
+use super::GrpcRequest;
+use super::payload::{success_response, refusal_response};
+use crate::configs::{ListenedConfig, gray};
 use crate::fields::{Fields, or_default};
 use crate::refusal::{Kind, Refusal};
 use crate::unsupported::check_config;
@@ -27,7 +27,7 @@ pub(crate) fn config_name(namespace: &str, group: &str, data_id: &str) -> Result
         return Err(Kind::Missing.because("Param 'dataId' is required."));
     }
     let config = unchecked_name(namespace, group, data_id);
-    config.check().map_err(|why| Kind::Invalid.because(why))?;
+    config.check().map_err(|reason| Kind::Invalid.because(reason))?;
     Ok(config)
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn lookup_name(namespace: &str, group: &str, data_id: &str) -> Result
     })
 }
 
-fn named(fields: Fields<'_>) -> Result<ConfigName, Refusal> {
+fn requested_config(fields: Fields<'_>) -> Result<ConfigName, Refusal> {
     check_config(fields)?;
     config_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))
 }
@@ -50,12 +50,12 @@ fn gray_name(fields: Fields<'_>) -> Result<Option<GrayName>, Refusal> {
 }
 
 /// Reads a configuration's metadata from the Nacos request parameters.
-pub(crate) fn about(fields: Fields<'_>) -> About {
+pub(crate) fn parse_config_metadata(fields: Fields<'_>) -> About {
     let text = |name: &str| fields.text(name).to_owned();
     About {
         kind: text("type"),
-        app: fields.given("appName").map(str::to_owned),
-        tags: fields.given("config_tags").or(fields.given("configTags")).map(str::to_owned),
+        app: fields.optional_text("appName").map(str::to_owned),
+        tags: fields.optional_text("config_tags").or(fields.optional_text("configTags")).map(str::to_owned),
         description: text("desc"),
         purpose: text("use"),
         effect: text("effect"),
@@ -64,12 +64,12 @@ pub(crate) fn about(fields: Fields<'_>) -> About {
     }
 }
 
-impl Asked<'_> {
+impl GrpcRequest<'_> {
     async fn try_query(self) -> Result<(Head, String), Refusal> {
         let fields = self.fields;
         check_config(fields)?;
         let config = lookup_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))?;
-        let (configs, identity) = (self.gateway.configs.of(&config.namespace), self.identity().await?);
+        let (configs, identity) = (self.gateway.configs.for_namespace(&config.namespace), self.identity().await?);
         let found =
             configs.select(&identity, &config, gray_name(fields)?, Some(&self.profile().labels)).await?;
         found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
@@ -90,84 +90,84 @@ impl Asked<'_> {
                 if !head.about.encrypted_data_key.is_empty() {
                     fields["encryptedDataKey"] = head.about.encrypted_data_key.into();
                 }
-                answered(NAME, fields)
+                success_response(NAME, fields)
             }
-            Err(refusal) => refused(NAME, &refusal, json!({ "lastModified": 0, "beta": false })),
+            Err(refusal) => refusal_response(NAME, &refusal, json!({ "lastModified": 0, "beta": false })),
         }
     }
 
     async fn try_publish_config(self) -> Result<(), Refusal> {
-        let config = named(self.fields)?;
-        let more = self.fields.inner("additionMap");
-        more.check()?;
-        check_config(more)?;
+        let config = requested_config(self.fields)?;
+        let additions = self.fields.object("additionMap");
+        additions.check()?;
+        check_config(additions)?;
         let about = About {
-            encrypted_data_key: more
-                .given("encryptedDataKey")
+            encrypted_data_key: additions
+                .optional_text("encryptedDataKey")
                 .unwrap_or(self.fields.text("encryptedDataKey"))
                 .to_owned(),
-            ..about(more)
+            ..parse_config_metadata(additions)
         };
-        let cas_md5 = self.fields.given("casMd5").filter(|md5| !md5.is_empty()).map(str::to_owned);
-        let text = |name| more.given(name).filter(|text| !text.is_empty()).unwrap_or(self.fields.text(name));
-        let is_beta = more.flag("beta", false) || self.fields.flag("beta", false);
+        let cas_md5 = self.fields.optional_text("casMd5").filter(|md5| !md5.is_empty()).map(str::to_owned);
+        let text = |name| additions.optional_text(name).filter(|text| !text.is_empty()).unwrap_or(self.fields.text(name));
+        let is_beta = additions.flag("beta", false) || self.fields.flag("beta", false);
         let rule = gray::requested_rule(is_beta, text("betaIps"), text("tag"))?;
         let content = self.fields.text("content");
-        let (configs, caller) = (self.gateway.configs.of(&config.namespace), self.caller().await?);
+        let (configs, caller) = (self.gateway.configs.for_namespace(&config.namespace), self.caller().await?);
         configs.publish(config, rule, content, cas_md5, about, caller).await
     }
 
     pub(super) async fn publish_config(self) -> Payload {
-        done("ConfigPublishResponse", self.try_publish_config().await)
+        empty_response("ConfigPublishResponse", self.try_publish_config().await)
     }
 
     async fn try_remove_config(self) -> Result<(), Refusal> {
-        let config = named(self.fields)?;
-        let (configs, caller) = (self.gateway.configs.of(&config.namespace), self.caller().await?);
+        let config = requested_config(self.fields)?;
+        let (configs, caller) = (self.gateway.configs.for_namespace(&config.namespace), self.caller().await?);
         configs.remove(config, gray_name(self.fields)?, caller).await
     }
 
     pub(super) async fn remove_config(self) -> Payload {
-        done("ConfigRemoveResponse", self.try_remove_config().await)
+        empty_response("ConfigRemoveResponse", self.try_remove_config().await)
     }
 
     async fn try_listen(self) -> Result<Vec<Value>, Refusal> {
-        let held = self.fields.list("configListenContexts").map(|fields| {
-            let namespace = fields.given("tenant").map(str::to_owned);
+        let listened = self.fields.list("configListenContexts").map(|fields| {
+            let namespace = fields.optional_text("tenant").map(str::to_owned);
             let config = unchecked_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"));
-            Held { config, namespace, md5: fields.text("md5").to_owned() }
+            ListenedConfig { config, namespace, md5: fields.text("md5").to_owned() }
         });
-        let held: Vec<Held> = held.collect();
+        let listened: Vec<ListenedConfig> = listened.collect();
         if !self.fields.flag("listen", true) {
-            held.iter().for_each(|held| self.gateway.configs.ignore(self.connection, &held.config));
+            listened.iter().for_each(|listened| self.gateway.configs.unlisten(self.connection, &listened.config));
             return Ok(Vec::new());
         }
         let (identity, profile) = (self.identity().await?, self.profile());
-        let differing = self.gateway.configs.listen(&identity, self.connection, &profile, &held).await?;
-        let changed = |held: Held| {
-            let mut changed = json!({ "dataId": held.config.data_id, "group": held.config.group });
+        let outdated = self.gateway.configs.listen(&identity, self.connection, &profile, &listened).await?;
+        let changed = |listened: ListenedConfig| {
+            let mut changed = json!({ "dataId": listened.config.data_id, "group": listened.config.group });
             // Clients compare the namespace with the one they sent, so echo it unchanged.
-            if let Some(namespace) = held.namespace {
+            if let Some(namespace) = listened.namespace {
                 changed["tenant"] = namespace.into();
             }
             changed
         };
-        Ok(differing.into_iter().map(changed).collect())
+        Ok(outdated.into_iter().map(changed).collect())
     }
 
     pub(super) async fn listen_to_configs(self) -> Payload {
         const NAME: &str = "ConfigChangeBatchListenResponse";
         match self.try_listen().await {
-            Ok(changed) => answered(NAME, json!({ "changedConfigs": changed })),
-            Err(refusal) => refused(NAME, &refusal, json!({ "changedConfigs": [] })),
+            Ok(changed) => success_response(NAME, json!({ "changedConfigs": changed })),
+            Err(refusal) => refusal_response(NAME, &refusal, json!({ "changedConfigs": [] })),
         }
     }
 }
 
 /// Builds a response that carries only success or a refusal.
-pub(super) fn done(name: &str, done: Result<(), Refusal>) -> Payload {
-    match done {
-        Ok(()) => answered(name, json!({})),
-        Err(refusal) => refused(name, &refusal, json!({})),
+pub(super) fn empty_response(name: &str, result: Result<(), Refusal>) -> Payload {
+    match result {
+        Ok(()) => success_response(name, json!({})),
+        Err(refusal) => refusal_response(name, &refusal, json!({})),
     }
 }

@@ -1,8 +1,8 @@
 //! Handles the gRPC requests that register instances, and that query, list and subscribe to services.
 
-use super::Asked;
-use super::payload::{answered, refused};
-use crate::fields::{COUNT_MAX, instance, or_default, patience, service_name};
+use super::GrpcRequest;
+use super::payload::{success_response, refusal_response};
+use crate::fields::{COUNT_MAX, parse_instance, or_default, heartbeat_timeouts, parse_service_name};
 use crate::refusal::{Kind, Refusal};
 use crate::service_info::{PUSHED_CACHE_MS, service_info};
 use crate::unsupported::check_selector;
@@ -13,39 +13,39 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// The number of services per page if the client gives no page size.
-const PAGE_SIZE: usize = 10;
+const DEFAULT_PAGE_SIZE: usize = 10;
 
 /// Returns the `serviceInfo` of an empty service. Some clients read that field even in an error response.
-fn nothing(service: &str, group: &str) -> Value {
+fn empty_service_info(service: &str, group: &str) -> Value {
     json!({ "serviceInfo": {
         "name": service, "groupName": group, "clusters": "", "cacheMillis": PUSHED_CACHE_MS, "hosts": [],
         "lastRefTime": 0, "checksum": "", "reachProtectionThreshold": false, "valid": true, "allIPs": false,
     } })
 }
 
-impl Asked<'_> {
+impl GrpcRequest<'_> {
     fn service(&self) -> Result<ServiceName, Refusal> {
         let fields = self.fields;
-        service_name(fields.text("namespace"), fields.text("groupName"), fields.text("serviceName"))
+        parse_service_name(fields.text("namespace"), fields.text("groupName"), fields.text("serviceName"))
     }
 
-    fn changed(&self, name: &str, changed: Result<(), Refusal>) -> Payload {
+    fn instance_response(&self, name: &str, result: Result<(), Refusal>) -> Payload {
         let fields = json!({ "type": self.fields.text("type") });
-        match changed {
-            Ok(()) => answered(name, fields),
-            Err(refusal) => refused(name, &refusal, fields),
+        match result {
+            Ok(()) => success_response(name, fields),
+            Err(refusal) => refusal_response(name, &refusal, fields),
         }
     }
 
     async fn publish(&self, service: &ServiceName, instances: Vec<Instance>) -> Result<(), Refusal> {
-        let (naming, identity) = (self.gateway.naming.of(&service.namespace), self.identity().await?);
+        let (naming, identity) = (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
         naming.publish(&identity, self.connection, service, instances).await
     }
 
     async fn try_change_instance(self) -> Result<(), Refusal> {
         let service = self.service()?;
         let instances = match self.fields.text("type") {
-            "registerInstance" => vec![instance(self.fields.inner("instance"))?],
+            "registerInstance" => vec![parse_instance(self.fields.object("instance"))?],
             // A connection has one registration per service, which is removed regardless of the address in
             // the request.
             "deregisterInstance" => Vec::new(),
@@ -55,17 +55,17 @@ impl Asked<'_> {
     }
 
     pub(super) async fn change_instance(self) -> Payload {
-        self.changed("InstanceResponse", self.try_change_instance().await)
+        self.instance_response("InstanceResponse", self.try_change_instance().await)
     }
 
     async fn try_change_persistent_instance(self) -> Result<(), Refusal> {
         let service = self.service()?;
-        let instance = instance(self.fields.inner("instance"))?;
-        let (naming, identity) = (self.gateway.naming.of(&service.namespace), self.identity().await?);
+        let instance = parse_instance(self.fields.object("instance"))?;
+        let (naming, identity) = (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
         match self.fields.text("type") {
             "registerInstance" => {
-                let patience = patience(&instance.metadata)?;
-                naming.register(&identity, &service, instance, true, patience).await
+                let timeouts = heartbeat_timeouts(&instance.metadata)?;
+                naming.register(&identity, &service, instance, true, timeouts).await
             }
             "deregisterInstance" => {
                 naming.deregister(&identity, &service, &instance.ip, instance.port, Some(false)).await
@@ -75,7 +75,7 @@ impl Asked<'_> {
     }
 
     pub(super) async fn change_persistent_instance(self) -> Payload {
-        self.changed("InstanceResponse", self.try_change_persistent_instance().await)
+        self.instance_response("InstanceResponse", self.try_change_persistent_instance().await)
     }
 
     async fn try_change_instances(self) -> Result<(), Refusal> {
@@ -84,23 +84,23 @@ impl Asked<'_> {
         if !["", "batchRegisterInstance", "registerInstance"].contains(&kind) {
             return Err(Kind::Invalid.because(format!("Unsupported request type {kind}")));
         }
-        let instances = self.fields.list("instances").map(instance).collect::<Result<Vec<Instance>, _>>()?;
+        let instances = self.fields.list("instances").map(parse_instance).collect::<Result<Vec<Instance>, _>>()?;
         self.publish(&service, instances).await
     }
 
     pub(super) async fn change_instances(self) -> Payload {
-        self.changed("BatchInstanceResponse", self.try_change_instances().await)
+        self.instance_response("BatchInstanceResponse", self.try_change_instances().await)
     }
 
-    fn seen(&self, name: &str, seen: Result<(&View, &str, bool), &Refusal>) -> Payload {
-        match seen {
+    fn service_response(&self, name: &str, result: Result<(&View, &str, bool), &Refusal>) -> Payload {
+        match result {
             Ok((view, clusters, healthy_only)) => {
                 let info = service_info(view, &view.service.name, clusters, healthy_only, PUSHED_CACHE_MS);
-                answered(name, json!({ "serviceInfo": info }))
+                success_response(name, json!({ "serviceInfo": info }))
             }
             Err(refusal) => {
-                let fields = nothing(self.fields.text("serviceName"), self.fields.text("groupName"));
-                refused(name, refusal, fields)
+                let fields = empty_service_info(self.fields.text("serviceName"), self.fields.text("groupName"));
+                refusal_response(name, refusal, fields)
             }
         }
     }
@@ -110,26 +110,26 @@ impl Asked<'_> {
         let clusters = self.fields.text("clusters");
         let service = match self.service() {
             Ok(service) => service,
-            Err(refusal) => return self.seen(NAME, Err(&refusal)),
+            Err(refusal) => return self.service_response(NAME, Err(&refusal)),
         };
-        let naming = self.gateway.naming.of(&service.namespace);
+        let naming = self.gateway.naming.for_namespace(&service.namespace);
         if !self.fields.flag("subscribe", true) {
             naming.unsubscribe(self.connection, &service);
-            return answered(NAME, nothing(&service.name, &service.group));
+            return success_response(NAME, empty_service_info(&service.name, &service.group));
         }
         let subscribed = match self.identity().await {
             Ok(identity) => naming.subscribe(&identity, self.connection, &service, clusters).await,
             Err(refusal) => Err(refusal),
         };
         match subscribed {
-            Ok(view) => self.seen(NAME, Ok((&*view, clusters, false))),
-            Err(refusal) => self.seen(NAME, Err(&refusal)),
+            Ok(view) => self.service_response(NAME, Ok((&*view, clusters, false))),
+            Err(refusal) => self.service_response(NAME, Err(&refusal)),
         }
     }
 
     async fn view(&self) -> Result<Arc<View>, Refusal> {
         let service = self.service()?;
-        self.gateway.naming.of(&service.namespace).view(&*self.identity().await?, &service).await
+        self.gateway.naming.for_namespace(&service.namespace).view(&*self.identity().await?, &service).await
     }
 
     pub(super) async fn query_service(self) -> Payload {
@@ -137,18 +137,18 @@ impl Asked<'_> {
         // One client library spells this flag `healthOnly`.
         let healthy_only = self.fields.flag("healthyOnly", self.fields.flag("healthOnly", false));
         match self.view().await {
-            Ok(view) => self.seen(NAME, Ok((&*view, self.fields.text("cluster"), healthy_only))),
-            Err(refusal) => self.seen(NAME, Err(&refusal)),
+            Ok(view) => self.service_response(NAME, Ok((&*view, self.fields.text("cluster"), healthy_only))),
+            Err(refusal) => self.service_response(NAME, Err(&refusal)),
         }
     }
 
     async fn try_list(self) -> Result<Listed, Refusal> {
         let fields = self.fields;
         check_selector(fields)?;
-        let (skip, page_size) = fields.page(PAGE_SIZE, COUNT_MAX);
+        let (skip, page_size) = fields.page(DEFAULT_PAGE_SIZE, COUNT_MAX);
         let namespace = or_default(fields.text("namespace"), DEFAULT_NAMESPACE);
         let group = or_default(fields.text("groupName"), DEFAULT_GROUP);
-        let (naming, identity) = (self.gateway.naming.of(&namespace), self.identity().await?);
+        let (naming, identity) = (self.gateway.naming.for_namespace(&namespace), self.identity().await?);
         naming.list(&identity, &namespace, Some(group), skip, page_size).await
     }
 
@@ -157,9 +157,9 @@ impl Asked<'_> {
         match self.try_list().await {
             Ok(listed) => {
                 let names: Vec<String> = listed.services.into_iter().map(|service| service.name).collect();
-                answered(NAME, json!({ "count": listed.count, "serviceNames": names }))
+                success_response(NAME, json!({ "count": listed.count, "serviceNames": names }))
             }
-            Err(refusal) => refused(NAME, &refusal, json!({ "count": 0, "serviceNames": [] })),
+            Err(refusal) => refusal_response(NAME, &refusal, json!({ "count": 0, "serviceNames": [] })),
         }
     }
 }

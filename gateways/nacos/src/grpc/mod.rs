@@ -4,17 +4,17 @@ mod configs;
 mod instances;
 pub(crate) mod payload;
 
-pub(crate) use configs::{about, config_name, lookup_name, unchecked_name};
+pub(crate) use configs::{parse_config_metadata, config_name, lookup_name, unchecked_name};
 
 use crate::callers::{Caller, Identity};
-use crate::connections::{Connection, Stream, push};
+use crate::connections::{Connection, PushSender, run_push_loop};
 use crate::fields::Fields;
 use crate::gateway::Gateway;
 use crate::profile;
 use crate::refusal::{Kind, Refusal};
 use crate::wire::{Metadata, Payload, bi_request_stream_server::BiRequestStream, request_server::Request};
 use nacos_rules::listeners::Profile;
-use payload::{answered, failed, request};
+use payload::{success_response, error_response, server_request};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -26,11 +26,11 @@ const UNREAD_MESSAGES_MAX: usize = 64;
 
 /// Implements both Nacos gRPC services, on the same `Gateway` state as the HTTP server.
 #[derive(Clone, Debug)]
-pub(crate) struct Service(pub(crate) Arc<Gateway>);
+pub(crate) struct GrpcService(pub(crate) Arc<Gateway>);
 
 /// A unary request, with the connection that it arrived on.
 #[derive(Clone, Copy, Debug)]
-struct Asked<'request> {
+struct GrpcRequest<'request> {
     gateway: &'request Gateway,
     connection: &'request Arc<Connection>,
     /// The envelope, which contains the request's headers.
@@ -38,30 +38,30 @@ struct Asked<'request> {
     fields: Fields<'request>,
 }
 
-impl Asked<'_> {
+impl GrpcRequest<'_> {
     fn header(&self, name: &str) -> Option<&str> {
         let header = self.metadata.and_then(|metadata| metadata.headers.get(name));
-        header.map(String::as_str).or_else(|| self.fields.inner("headers").given(name))
+        header.map(String::as_str).or_else(|| self.fields.object("headers").optional_text(name))
     }
 
     /// Returns the connection's profile, with the request's own tag if it has one.
     fn profile(&self) -> Arc<Profile> {
         let mut profile = self.connection.profile();
         if let Some(tag) = self.header(profile::TAG_LABEL).filter(|tag| !tag.is_empty()) {
-            Arc::make_mut(&mut profile).labels.tag = profile::bounded(tag);
+            Arc::make_mut(&mut profile).labels.tag = profile::sanitize(tag);
         }
         profile
     }
 
     /// Authenticates the request. Its identity also becomes that of the whole connection.
     async fn identity(&self) -> Result<Arc<Identity>, Refusal> {
-        let identity = self.gateway.callers.find(self.header("accessToken")).await?;
-        self.connection.belongs_to(&identity);
+        let identity = self.gateway.callers.authenticate(self.header("accessToken")).await?;
+        self.connection.set_identity(&identity);
         Ok(identity)
     }
 
     async fn caller(&self) -> Result<Caller, Refusal> {
-        let user = self.fields.inner("additionMap").text("src_user").to_owned();
+        let user = self.fields.object("additionMap").text("src_user").to_owned();
         let ip = self.connection.remote().ip().to_string();
         Ok(Caller { identity: self.identity().await?, user, ip })
     }
@@ -79,7 +79,7 @@ fn connection<Message>(request: &tonic::Request<Message>) -> Result<Arc<Connecti
 }
 
 /// Decodes a payload into its type name and JSON fields.
-pub(crate) fn read(payload: &Payload) -> Result<(&str, Value), Refusal> {
+pub(crate) fn decode_payload(payload: &Payload) -> Result<(&str, Value), Refusal> {
     let name = payload.metadata.as_ref().map(|metadata| metadata.r#type.as_str()).unwrap_or_default();
     let body = payload.body.as_ref().map(|body| &body.value[..]).unwrap_or_default();
     let fields = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };
@@ -88,58 +88,58 @@ pub(crate) fn read(payload: &Payload) -> Result<(&str, Value), Refusal> {
 }
 
 #[tonic::async_trait]
-impl Request for Service {
+impl Request for GrpcService {
     async fn request(&self, request: tonic::Request<Payload>) -> Result<Response<Payload>, Status> {
         let connection = connection(&request)?;
-        connection.was_heard();
+        connection.record_contact();
         let payload = request.into_inner();
-        let answer = match read(&payload) {
+        let response = match decode_payload(&payload) {
             Ok((name, fields)) => {
                 let metadata = payload.metadata.as_ref();
-                let asked =
-                    Asked { gateway: &self.0, connection: &connection, metadata, fields: Fields(&fields) };
-                answer(asked, name).await
+                let call =
+                    GrpcRequest { gateway: &self.0, connection: &connection, metadata, fields: Fields(&fields) };
+                dispatch(call, name).await
             }
-            Err(refusal) => failed(502, &refusal.message),
+            Err(refusal) => error_response(502, &refusal.message),
         };
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 }
 
 /// Dispatches a unary request by its type name, and returns the response.
-async fn answer(asked: Asked<'_>, name: &str) -> Payload {
-    let connection = asked.connection;
+async fn dispatch(call: GrpcRequest<'_>, name: &str) -> Payload {
+    let connection = call.connection;
     match name {
         "ServerCheckRequest" => {
             let fields = json!({ "connectionId": connection.id(), "supportAbilityNegotiation": true });
-            return answered("ServerCheckResponse", fields);
+            return success_response("ServerCheckResponse", fields);
         }
-        "HealthCheckRequest" => return answered("HealthCheckResponse", json!({})),
+        "HealthCheckRequest" => return success_response("HealthCheckResponse", json!({})),
         _ => {}
     }
-    if !connection.is_set_up().await {
-        return failed(301, "Connection is unregistered.");
+    if !connection.setup_done().await {
+        return error_response(301, "Connection is unregistered.");
     }
-    if let Err(refusal) = asked.fields.check() {
-        return failed(refusal.kind.codes().grpc, &refusal.message);
+    if let Err(refusal) = call.fields.check() {
+        return error_response(refusal.kind.codes().grpc, &refusal.message);
     }
     match name {
-        "ConfigQueryRequest" => asked.query_config().await,
-        "ConfigPublishRequest" => asked.publish_config().await,
-        "ConfigRemoveRequest" => asked.remove_config().await,
-        "ConfigBatchListenRequest" => asked.listen_to_configs().await,
-        "InstanceRequest" => asked.change_instance().await,
-        "PersistentInstanceRequest" => asked.change_persistent_instance().await,
-        "BatchInstanceRequest" => asked.change_instances().await,
-        "SubscribeServiceRequest" => asked.subscribe().await,
-        "ServiceQueryRequest" => asked.query_service().await,
-        "ServiceListRequest" => asked.list_services().await,
-        _ => failed(302, &format!("{name} is not supported")),
+        "ConfigQueryRequest" => call.query_config().await,
+        "ConfigPublishRequest" => call.publish_config().await,
+        "ConfigRemoveRequest" => call.remove_config().await,
+        "ConfigBatchListenRequest" => call.listen_to_configs().await,
+        "InstanceRequest" => call.change_instance().await,
+        "PersistentInstanceRequest" => call.change_persistent_instance().await,
+        "BatchInstanceRequest" => call.change_instances().await,
+        "SubscribeServiceRequest" => call.subscribe().await,
+        "ServiceQueryRequest" => call.query_service().await,
+        "ServiceListRequest" => call.list_services().await,
+        _ => error_response(302, &format!("{name} is not supported")),
     }
 }
 
 #[tonic::async_trait]
-impl BiRequestStream for Service {
+impl BiRequestStream for GrpcService {
     type requestBiStreamStream = ReceiverStream<Result<Payload, Status>>;
 
     async fn request_bi_stream(
@@ -147,28 +147,28 @@ impl BiRequestStream for Service {
         request: tonic::Request<Streaming<Payload>>,
     ) -> Result<Response<Self::requestBiStreamStream>, Status> {
         let connection = connection(&request)?;
-        let (stream, told) = mpsc::channel(UNREAD_MESSAGES_MAX);
-        tokio::spawn(hear(self.0.clone(), connection, stream, request.into_inner()));
-        Ok(Response::new(ReceiverStream::new(told)))
+        let (stream, receiver) = mpsc::channel(UNREAD_MESSAGES_MAX);
+        tokio::spawn(read_stream(self.0.clone(), connection, stream, request.into_inner()));
+        Ok(Response::new(ReceiverStream::new(receiver)))
     }
 }
 
 /// Processes the messages on a client's stream: the connection setup, and acknowledgments of pushes.
-async fn hear(
+async fn read_stream(
     gateway: Arc<Gateway>,
     connection: Arc<Connection>,
-    stream: Stream,
+    stream: PushSender,
     mut messages: Streaming<Payload>,
 ) {
     while let Ok(Some(payload)) = messages.message().await {
-        connection.was_heard();
-        let Ok((name, fields)) = read(&payload) else { continue };
+        connection.record_contact();
+        let Ok((name, fields)) = decode_payload(&payload) else { continue };
         if name != "ConnectionSetupRequest" {
             // Clients acknowledge with arbitrary message types, so only the request ID is checked.
             if fields["resultCode"] == 200
-                && let Ok(request) = Fields(&fields).text("requestId").parse()
+                && let Ok(request_id) = Fields(&fields).text("requestId").parse()
             {
-                connection.answered(request);
+                connection.acknowledge_push(request_id);
             }
             continue;
         }
@@ -177,16 +177,16 @@ async fn hear(
             version = Fields(&fields).text("clientVersion"),
             "connected"
         );
-        let stated_ip = payload.metadata.as_ref().map_or("", |metadata| &metadata.client_ip);
-        connection.set_profile(profile::of_setup(Fields(&fields), stated_ip, connection.remote()));
-        if connection.set_up(stream.clone()) {
-            tokio::spawn(push(gateway.clone(), connection.clone()));
+        let reported_ip = payload.metadata.as_ref().map_or("", |metadata| &metadata.client_ip);
+        connection.set_profile(profile::from_setup(Fields(&fields), reported_ip, connection.remote()));
+        if connection.add_stream(stream.clone()) {
+            tokio::spawn(run_push_loop(gateway.clone(), connection.clone()));
         }
         // Clients that sent no ability table treat a `SetupAckRequest` as an error.
         if fields["abilityTable"].is_object() {
             let abilities = json!({ "abilityTable": { "supportPersistentInstanceByGrpc": true } });
-            let _ = stream.send(Ok(request("SetupAckRequest", "setup", abilities))).await;
+            let _ = stream.send(Ok(server_request("SetupAckRequest", "setup", abilities))).await;
         }
     }
-    connection.end_stream(&stream);
+    connection.remove_stream(&stream);
 }

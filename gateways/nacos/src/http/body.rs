@@ -18,8 +18,8 @@ pub(super) async fn read(headers: &HeaderMap, body: Incoming, time_max: Duration
     if headers.contains_key(EXPECT) && body.size_hint().lower() > BODY_BYTES_MAX as u64 {
         return Err(too_large());
     }
-    let late = |_| Kind::Timeout.because(format!("the body did not arrive within {time_max:?}"));
-    let body = timeout(time_max, collect(body)).await.map_err(late)??;
+    let timed_out = |_| Kind::Timeout.because(format!("the body did not arrive within {time_max:?}"));
+    let body = timeout(time_max, collect(body)).await.map_err(timed_out)??;
     if headers
         .get_all(TRANSFER_ENCODING)
         .iter()

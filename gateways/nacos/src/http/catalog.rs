@@ -1,8 +1,8 @@
 //! Listings for operators, which include disabled instances and ignore the protection threshold.
 
-use super::configs::page;
+use super::configs::page_json;
 use super::reply::Reply;
-use super::request::Asked;
+use super::request::HttpRequest;
 use super::services::PAGE_SIZE;
 use crate::fields::{COUNT_MAX, or_default};
 use crate::refusal::Refusal;
@@ -14,7 +14,7 @@ use nacos_rules::naming::{Instance, View};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-fn described(view: &View, with_instances: bool) -> Value {
+fn service_json(view: &View, with_instances: bool) -> Value {
     let mut clusters: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for instance in &view.instances {
         clusters.entry(&instance.cluster).or_default().push(host(view, instance));
@@ -37,7 +37,7 @@ fn described(view: &View, with_instances: bool) -> Value {
     })
 }
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     /// Converts a name filter, which Nacos reads as an unanchored regular expression, to a wildcard pattern.
     fn name_pattern(&self, parameter: &str) -> Result<String, Refusal> {
         let text = self.fields().text(parameter);
@@ -52,12 +52,12 @@ impl Asked<'_> {
         let fields = self.fields();
         let (name, group) = (self.name_pattern("serviceNameParam")?, self.name_pattern("groupNameParam")?);
         let namespace = or_default(self.namespace(), DEFAULT_NAMESPACE);
-        let (naming, identity) = (self.gateway.naming.of(&namespace), self.identity().await?);
+        let (naming, identity) = (self.gateway.naming.for_namespace(&namespace), self.identity().await?);
         let mut names = naming.list_all(&identity, &namespace).await?;
-        names.retain(|one| {
-            is_like(&one.name, &name)
-                && is_like(&one.group, &group)
-                && ["", &one.group].contains(&fields.text("groupName"))
+        names.retain(|candidate| {
+            is_like(&candidate.name, &name)
+                && is_like(&candidate.group, &group)
+                && ["", &candidate.group].contains(&fields.text("groupName"))
         });
         let address = fields.text("instance");
         if address.is_empty() && !fields.flag("hasIpCount", fields.flag("ignoreEmptyService", false)) {
@@ -67,8 +67,8 @@ impl Asked<'_> {
                 naming.views(&identity, names.into_iter().skip(skip).take(size).collect()).await?,
             ));
         }
-        let matches = |one: &Instance| {
-            ["", &one.ip].contains(&address) || format!("{}:{}", one.ip, one.port) == address
+        let matches = |candidate: &Instance| {
+            ["", &candidate.ip].contains(&address) || format!("{}:{}", candidate.ip, candidate.port) == address
         };
         let mut views = naming.views(&identity, names).await?;
         views.retain(|view| view.instances.iter().any(matches));
@@ -79,20 +79,20 @@ impl Asked<'_> {
         let range = self.fields().page(PAGE_SIZE, COUNT_MAX);
         let (count, views) = self.matching_services(range).await?;
         let with_instances = self.fields().flag("withInstances", false);
-        let services: Vec<Value> = views.iter().map(|view| described(view, with_instances)).collect();
+        let services: Vec<Value> = views.iter().map(|view| service_json(view, with_instances)).collect();
         Ok(Reply::Value(match (self.path.starts_with("/v1/"), with_instances) {
             (true, true) => json!(services),
             (true, false) => json!({ "count": count, "serviceList": services }),
-            (false, _) => page(count, range, &services),
+            (false, _) => page_json(count, range, &services),
         }))
     }
 
     async fn matching_instances(&self) -> Result<Vec<Value>, Refusal> {
         let (view, fields) = (self.view().await?, self.fields());
-        let clusters = clusters(&or_default(fields.any(["clusterName", "cluster"]), fields.text("clusters")));
+        let clusters = clusters(&or_default(fields.aliased_text(["clusterName", "cluster"]), fields.text("clusters")));
         let healthy_only = fields.flag("healthyOnly", false);
-        let matches = |one: &&Instance| {
-            (clusters.is_empty() || clusters.contains(&one.cluster)) && (one.healthy || !healthy_only)
+        let matches = |candidate: &&Instance| {
+            (clusters.is_empty() || clusters.contains(&candidate.cluster)) && (candidate.healthy || !healthy_only)
         };
         Ok(view.instances.iter().filter(matches).map(|instance| host(&view, instance)).collect())
     }

@@ -2,8 +2,8 @@
 
 use super::gray::describe_rule;
 use super::reply::{Reply, response};
-use super::request::Asked;
-use crate::grpc::{about, config_name, lookup_name};
+use super::request::HttpRequest;
+use crate::grpc::{parse_config_metadata, config_name, lookup_name};
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::config::{Change, ConfigName, Head, Past};
 use nacos_rules::gray::Rule;
@@ -26,7 +26,7 @@ fn content_type(kind: &str) -> &'static str {
 }
 
 /// Builds a page in Nacos' JSON format. `count` is the total number of items on all pages.
-pub(crate) fn page(count: usize, (skip, size): (usize, usize), items: &[Value]) -> Value {
+pub(crate) fn page_json(count: usize, (skip, size): (usize, usize), items: &[Value]) -> Value {
     json!({
         "totalCount": count,
         "pageNumber": skip / size + 1,
@@ -35,7 +35,7 @@ pub(crate) fn page(count: usize, (skip, size): (usize, usize), items: &[Value]) 
     })
 }
 
-pub(super) fn described(head: &Head, content: &str) -> Value {
+pub(super) fn config_json(head: &Head, content: &str) -> Value {
     let about = &head.about;
     let mut description = json!({
         "id": head.id.to_string(),
@@ -65,37 +65,37 @@ pub(super) fn described(head: &Head, content: &str) -> Value {
     description
 }
 
-fn remembered(past: &Past, content: &str) -> Value {
-    let change = match past.change {
+fn history_entry_json(entry: &Past, content: &str) -> Value {
+    let change = match entry.change {
         Change::Created => "I",
         Change::Updated => "U",
         Change::Removed => "D",
     };
     json!({
-        "id": past.id.to_string(),
+        "id": entry.id.to_string(),
         "lastId": -1,
-        "dataId": past.head.config.data_id,
-        "group": past.head.config.group,
-        "tenant": past.head.config.namespace,
-        "appName": past.head.about.app.as_deref().unwrap_or_default(),
-        "md5": past.head.md5,
+        "dataId": entry.head.config.data_id,
+        "group": entry.head.config.group,
+        "tenant": entry.head.config.namespace,
+        "appName": entry.head.about.app.as_deref().unwrap_or_default(),
+        "md5": entry.head.md5,
         "content": content,
-        "srcIp": past.by.ip,
-        "srcUser": past.user(),
+        "srcIp": entry.by.ip,
+        "srcUser": entry.user(),
         "opType": change,
-        "createdTime": past.head.created_ms,
-        "lastModifiedTime": past.at_ms,
+        "createdTime": entry.head.created_ms,
+        "lastModifiedTime": entry.at_ms,
     })
 }
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     pub(super) fn config(&self) -> Result<ConfigName, Refusal> {
         config_name(self.namespace(), self.group(), self.fields().text("dataId"))
     }
 
-    pub(super) async fn found(&self) -> Result<(Head, String), Refusal> {
+    pub(super) async fn read_config(&self) -> Result<(Head, String), Refusal> {
         let config = lookup_name(self.namespace(), self.group(), self.fields().text("dataId"))?;
-        let configs = self.gateway.configs.of(&config.namespace);
+        let configs = self.gateway.configs.for_namespace(&config.namespace);
         // An editor must get the published version, even at an address that is in a beta release.
         let is_admin = self.path.contains("/admin/") || self.fields().text("show") == "all";
         let client = (!is_admin).then(|| self.profile().labels);
@@ -105,8 +105,8 @@ impl Asked<'_> {
     }
 
     /// Returns the raw content as the response body, with the metadata in headers.
-    pub(crate) async fn get_config_itself(&self) -> Result<Reply, Refusal> {
-        let (head, content) = self.found().await?;
+    pub(crate) async fn get_raw_config(&self) -> Result<Reply, Refusal> {
+        let (head, content) = self.read_config().await?;
         let mut response = response(200, content_type(&head.about.kind), content);
         let modified_at = SystemTime::UNIX_EPOCH + Duration::from_millis(head.modified_ms);
         let (gray_header, gray) = match &head.gray {
@@ -126,29 +126,29 @@ impl Asked<'_> {
                 response.headers_mut().insert(name, value);
             }
         }
-        Ok(Reply::Whole(response))
+        Ok(Reply::Raw(response))
     }
 
     pub(crate) async fn get_content(&self) -> Result<Reply, Refusal> {
-        Ok(json!(self.found().await?.1).into())
+        Ok(json!(self.read_config().await?.1).into())
     }
 
     pub(crate) async fn get_config(&self) -> Result<Reply, Refusal> {
-        let (head, content) = self.found().await?;
-        Ok(described(&head, &content).into())
+        let (head, content) = self.read_config().await?;
+        Ok(config_json(&head, &content).into())
     }
 
     pub(crate) async fn publish_config(&self) -> Result<Reply, Refusal> {
         let fields = self.fields();
         let cas_md5 =
-            self.header("casMd5").into_iter().chain(fields.given("casMd5")).find(|md5| !md5.is_empty());
+            self.header("casMd5").into_iter().chain(fields.optional_text("casMd5")).find(|md5| !md5.is_empty());
         let (config, content) = (self.config()?, fields.text("content"));
         let cas_md5 = cas_md5.map(str::to_owned);
-        let (configs, caller) = (self.gateway.configs.of(&config.namespace), self.caller().await?);
-        match configs.publish(config, self.gray_rule()?, content, cas_md5, about(fields), caller).await {
+        let (configs, caller) = (self.gateway.configs.for_namespace(&config.namespace), self.caller().await?);
+        match configs.publish(config, self.gray_rule()?, content, cas_md5, parse_config_metadata(fields), caller).await {
             Ok(()) => Ok(json!(true).into()),
             Err(refusal) if refusal.kind == Kind::OtherMd5 && self.path.starts_with("/v1/") => {
-                Ok(Reply::Whole(response(refusal.kind.codes().http, content_type("json"), "false")))
+                Ok(Reply::Raw(response(refusal.kind.codes().http, content_type("json"), "false")))
             }
             Err(refusal) => Err(refusal),
         }
@@ -156,38 +156,38 @@ impl Asked<'_> {
 
     pub(crate) async fn remove_config(&self) -> Result<Reply, Refusal> {
         let config = self.config()?;
-        let configs = self.gateway.configs.of(&config.namespace);
+        let configs = self.gateway.configs.for_namespace(&config.namespace);
         configs.remove(config, self.gray_name()?, self.caller().await?).await?;
         Ok(json!(true).into())
     }
 
-    async fn remembered(&self, past: &Past) -> Result<Value, Refusal> {
-        let config = &past.head.config;
-        let configs = self.gateway.configs.of(&config.namespace);
-        let found = configs.past_content(&*self.identity().await?, config, past.id).await?;
-        Ok(remembered(past, &found.map(|(_, content)| content).unwrap_or_default()))
+    async fn load_history_entry(&self, entry: &Past) -> Result<Value, Refusal> {
+        let config = &entry.head.config;
+        let configs = self.gateway.configs.for_namespace(&config.namespace);
+        let found = configs.history_entry(&*self.identity().await?, config, entry.id).await?;
+        Ok(history_entry_json(entry, &found.map(|(_, content)| content).unwrap_or_default()))
     }
 
     pub(crate) async fn history(&self) -> Result<Reply, Refusal> {
         let (skip, size) = self.fields().page(PAGE_SIZE, HISTORY_PAGE_SIZE_MAX);
         let (config, identity) = (self.config()?, self.identity().await?);
-        let history = self.gateway.configs.of(&config.namespace).past(&identity, &config, skip, size).await?;
+        let history = self.gateway.configs.for_namespace(&config.namespace).history(&identity, &config, skip, size).await?;
         let mut items = Vec::new();
-        for past in &history.entries {
-            items.push(self.remembered(past).await?);
+        for entry in &history.entries {
+            items.push(self.load_history_entry(entry).await?);
         }
-        Ok(page(history.count, (skip, size), &items).into())
+        Ok(page_json(history.count, (skip, size), &items).into())
     }
 
-    pub(crate) async fn get_past(&self) -> Result<Reply, Refusal> {
+    pub(crate) async fn get_history_entry(&self) -> Result<Reply, Refusal> {
         let id = self
-            .any(["nid", "id"])
+            .aliased_text(["nid", "id"])
             .parse()
             .map_err(|_| Kind::Invalid.because("Param 'nid' must be a number."))?;
         let (config, identity) = (self.config()?, self.identity().await?);
-        let found = self.gateway.configs.of(&config.namespace).past_content(&identity, &config, id).await?;
-        let (past, content) = found.ok_or_else(|| Kind::NoSuchConfig.because("history entry not found"))?;
-        Ok(remembered(&past, &content).into())
+        let found = self.gateway.configs.for_namespace(&config.namespace).history_entry(&identity, &config, id).await?;
+        let (entry, content) = found.ok_or_else(|| Kind::NoSuchConfig.because("history entry not found"))?;
+        Ok(history_entry_json(&entry, &content).into())
     }
 
     /// Returns the latest history entry of the configuration with the given ID, or the entry before the
@@ -196,12 +196,12 @@ impl Asked<'_> {
         let id = self.fields().count("id").ok_or_else(|| Kind::Missing.because("Param 'id' is required."))?;
         let id = u64::try_from(id).unwrap_or(u64::MAX);
         let (config, identity) = (self.config()?, self.identity().await?);
-        let configs = self.gateway.configs.of(&config.namespace);
+        let configs = self.gateway.configs.for_namespace(&config.namespace);
         let mut skip = 0;
         loop {
-            let history = configs.past(&identity, &config, skip, PAGE_SIZE).await?;
-            if let Some(past) = history.entries.iter().find(|past| past.head.id == id || past.id < id) {
-                return Ok(self.remembered(past).await?.into());
+            let history = configs.history(&identity, &config, skip, PAGE_SIZE).await?;
+            if let Some(entry) = history.entries.iter().find(|entry| entry.head.id == id || entry.id < id) {
+                return Ok(self.load_history_entry(entry).await?.into());
             }
             skip += PAGE_SIZE;
             if history.entries.len() < PAGE_SIZE {

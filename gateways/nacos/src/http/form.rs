@@ -29,7 +29,7 @@ pub(super) fn parameters(query: &str, content_type: &str, body: &[u8]) -> Result
     let fields = Fields(&all);
     fields.check()?;
     for [name, alias] in ALIASES {
-        if fields.any([name, alias]) != fields.any([alias, name]) {
+        if fields.aliased_text([name, alias]) != fields.aliased_text([alias, name]) {
             return Err(Kind::Invalid.because(format!("Param '{name}' and '{alias}' differ; pass only one.")));
         }
     }

@@ -1,8 +1,8 @@
 //! Fuzz target for forms, gRPC payloads and listener records. See `tests/fuzz/README.md`.
 
-use super::polling::{changed, records};
-use super::request::decode;
-use crate::fields::{Fields, instance, service_name};
+use super::polling::{encode_changed, parse_records};
+use super::request::url_decode;
+use crate::fields::{Fields, parse_instance, parse_service_name};
 use crate::service_info::grouped;
 use crate::wire::{Body, Payload};
 use nacos_rules::naming::Instance;
@@ -33,7 +33,7 @@ pub fn run(input: &[u8]) -> bool {
     let parameters = if content_type == b"application/grpc" {
         let body = Body { type_url: String::new(), value: body.to_vec().into() };
         let payload = Payload { metadata: None, body: Some(body) };
-        crate::grpc::read(&payload).ok().map(|(_, fields)| fields)
+        crate::grpc::decode_payload(&payload).ok().map(|(_, fields)| fields)
     } else {
         form(&String::from_utf8_lossy(query), &String::from_utf8_lossy(content_type), body)
             .inspect(check_form)
@@ -41,7 +41,7 @@ pub fn run(input: &[u8]) -> bool {
     let Some(parameters) = parameters else { return false };
     let fields = Fields(&parameters);
     let mut is_accepted = check_service(fields) | check_listeners(fields.text("Listening-Configs"));
-    for fields in fields.list("instances").chain([fields, fields.inner("instance")]) {
+    for fields in fields.list("instances").chain([fields, fields.object("instance")]) {
         is_accepted |= check_instance(fields);
     }
     is_accepted
@@ -54,7 +54,7 @@ fn form(query: &str, content_type: &str, body: &[u8]) -> Option<Value> {
 /// Encoding the parameters again, in the query or in the body, must not change them.
 fn check_form(parameters: &Value) {
     let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-    let pairs = crate::fields::texts(parameters);
+    let pairs = crate::fields::string_map(parameters);
     let pairs: Vec<_> = pairs.iter().map(|(name, value)| [encode(name), encode(value)].join("=")).collect();
     let text = pairs.join("&");
     assert_eq!(form(&text, "", b"").as_ref(), Some(parameters));
@@ -64,16 +64,16 @@ fn check_form(parameters: &Value) {
 /// Clients send back the `group@@service` name of a response, which must identify the same service.
 fn check_service(fields: Fields<'_>) -> bool {
     let namespace = fields.text("namespaceId");
-    let Ok(service) = service_name(namespace, fields.text("groupName"), fields.text("serviceName")) else {
+    let Ok(service) = parse_service_name(namespace, fields.text("groupName"), fields.text("serviceName")) else {
         return false;
     };
-    assert_eq!(service_name(namespace, "", &grouped(&service)).ok(), Some(service));
+    assert_eq!(parse_service_name(namespace, "", &grouped(&service)).ok(), Some(service));
     true
 }
 
 /// The plugin must decode and accept every instance that the gateway accepts.
 fn check_instance(fields: Fields<'_>) -> bool {
-    let Ok(parsed) = instance(fields) else { return false };
+    let Ok(parsed) = parse_instance(fields) else { return false };
     assert_eq!(Some(f64::from(parsed.port)), fields.number("port"));
     let command = serde_json::to_vec(&parsed).expect("JSON");
     let decoded: Instance = serde_json::from_slice(&command).expect("it was just encoded");
@@ -86,8 +86,8 @@ fn check_instance(fields: Fields<'_>) -> bool {
 
 /// A change notification must name the configurations of the request, in order.
 fn check_listeners(text: &str) -> bool {
-    let Ok(held) = records(text) else { return false };
-    let notification = decode(&changed(&held));
+    let Ok(listened) = parse_records(text) else { return false };
+    let notification = url_decode(&encode_changed(&listened));
     let requested: Vec<_> = text.split('\u{1}').filter(|record| !record.is_empty()).collect();
     assert_eq!(notification.split_terminator('\u{1}').count(), requested.len());
     for (notified, requested) in notification.split_terminator('\u{1}').zip(requested) {
@@ -99,7 +99,7 @@ fn check_listeners(text: &str) -> bool {
         }
         assert_eq!(notified, expected.join("\u{2}"));
     }
-    !held.is_empty()
+    !listened.is_empty()
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! Beta and tag releases, and the listeners that show whether a release has arrived.
 
-use super::configs::described;
+use super::configs::config_json;
 use super::reply::Reply;
-use super::request::Asked;
+use super::request::HttpRequest;
 use crate::configs::gray;
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::gray::{GrayName, Rule};
 use serde_json::{Map, Value, json};
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     /// Returns the IP addresses of a beta release. Nacos reads them from a header, and some clients send a
     /// parameter.
     fn beta_ips(&self) -> Result<&str, Refusal> {
@@ -44,8 +44,8 @@ impl Asked<'_> {
     }
 
     pub(super) async fn get_beta(&self) -> Result<Reply, Refusal> {
-        let data = match self.found().await {
-            Ok((head, content)) => described(&head, &content),
+        let data = match self.read_config().await {
+            Ok((head, content)) => config_json(&head, &content),
             Err(refusal) if refusal.kind == Kind::NoSuchConfig => Value::Null,
             Err(refusal) => return Err(refusal),
         };
@@ -61,7 +61,7 @@ impl Asked<'_> {
         self.refuse_gray()?;
         let (config, identity) = (self.config()?, self.identity().await?);
         let mut clients =
-            self.gateway.configs.of(&config.namespace).listeners(&identity, config).await?.clients;
+            self.gateway.configs.for_namespace(&config.namespace).listeners(&identity, config).await?.clients;
         // Nacos' format has one hash per address. Outdated clients sort last, so that their hash is the one
         // reported.
         clients.sort_by_key(|status| status.current == Some(false));

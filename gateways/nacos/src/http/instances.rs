@@ -1,9 +1,9 @@
 //! Handles the HTTP requests that register, update and list instances, and their heartbeats.
 
 use super::reply::Reply;
-use super::request::Asked;
+use super::request::HttpRequest;
 use crate::fields::{
-    DEFAULT_BEAT_INTERVAL_MS, Fields, beat_interval_ms, instance, or_default, patience, port, service_name,
+    DEFAULT_HEARTBEAT_INTERVAL_MS, Fields, heartbeat_interval_ms, parse_instance, or_default, heartbeat_timeouts, parse_port, parse_service_name,
 };
 use crate::refusal::{Kind, Refusal};
 use crate::service_info::{ASKED_CACHE_MS, clusters, grouped, host, instance_id, metadata, service_info};
@@ -13,43 +13,43 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// The result codes of a heartbeat response.
-const HEARD: u16 = 10_200;
-const UNKNOWN: u16 = 20_404;
+const HEARTBEAT_OK: u16 = 10_200;
+const HEARTBEAT_UNKNOWN_INSTANCE: u16 = 20_404;
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     /// Executes a registry operation in the group that holds `namespace`, and replies `ok`.
-    pub(crate) async fn operate(&self, namespace: &str, operation: &Operation) -> Result<Reply, Refusal> {
-        self.gateway.naming.of(namespace).operate(&*self.identity().await?, operation).await?;
+    pub(crate) async fn execute(&self, namespace: &str, operation: &Operation) -> Result<Reply, Refusal> {
+        self.gateway.naming.for_namespace(namespace).execute(&*self.identity().await?, operation).await?;
         Ok(json!("ok").into())
     }
 
     pub(crate) fn service(&self) -> Result<ServiceName, Refusal> {
-        service_name(self.namespace(), self.group(), self.fields().text("serviceName"))
+        parse_service_name(self.namespace(), self.group(), self.fields().text("serviceName"))
     }
 
     pub(crate) async fn view(&self) -> Result<Arc<View>, Refusal> {
         let service = self.service()?;
-        self.gateway.naming.of(&service.namespace).view(&*self.identity().await?, &service).await
+        self.gateway.naming.for_namespace(&service.namespace).view(&*self.identity().await?, &service).await
     }
 
     fn address(&self) -> Result<Address, Refusal> {
         let fields = self.fields();
-        let ip = fields.given("ip").ok_or_else(|| Kind::Missing.because("Param 'ip' is required."))?;
-        let cluster = or_default(self.any(["clusterName", "cluster"]), DEFAULT_CLUSTER);
-        let address = Address { ip: ip.to_owned(), port: port(fields.number("port"))?, cluster };
-        address.check().map_err(|why| Kind::Invalid.because(why))?;
+        let ip = fields.optional_text("ip").ok_or_else(|| Kind::Missing.because("Param 'ip' is required."))?;
+        let cluster = or_default(self.aliased_text(["clusterName", "cluster"]), DEFAULT_CLUSTER);
+        let address = Address { ip: ip.to_owned(), port: parse_port(fields.number("port"))?, cluster };
+        address.check().map_err(|reason| Kind::Invalid.because(reason))?;
         Ok(address)
     }
 
     pub(crate) async fn register(&self) -> Result<Reply, Refusal> {
         let fields = self.fields();
         let enabled = fields.flag("enabled", fields.flag("enable", true));
-        let instance = Instance { enabled, ..instance(fields)? };
-        let patience = patience(&instance.metadata)?;
+        let instance = Instance { enabled, ..parse_instance(fields)? };
+        let timeouts = heartbeat_timeouts(&instance.metadata)?;
         let is_persistent = !fields.flag("ephemeral", true);
         let (service, identity) = (self.service()?, self.identity().await?);
-        let naming = self.gateway.naming.of(&service.namespace);
-        naming.register(&identity, &service, instance, is_persistent, patience).await?;
+        let naming = self.gateway.naming.for_namespace(&service.namespace);
+        naming.register(&identity, &service, instance, is_persistent, timeouts).await?;
         Ok(json!("ok").into())
     }
 
@@ -59,19 +59,19 @@ impl Asked<'_> {
         let ephemeral = self.fields().optional_flag("ephemeral");
         self.gateway
             .naming
-            .of(&service.namespace)
+            .for_namespace(&service.namespace)
             .deregister(&identity, &service, &ip, port, ephemeral)
             .await?;
         Ok(json!("ok").into())
     }
 
-    pub(crate) async fn override_instance(&self, whole: bool) -> Result<Reply, Refusal> {
+    pub(crate) async fn override_instance(&self, replace_all: bool) -> Result<Reply, Refusal> {
         let fields = self.fields();
         let enabled = fields.optional_flag("enabled").or_else(|| fields.optional_flag("enable"));
         let metadata = Some(fields.metadata()?).filter(|metadata| !metadata.is_empty());
         let (service, address, weight) = (self.service()?, self.address()?, fields.number("weight"));
         let namespace = service.namespace.clone();
-        self.operate(&namespace, &Operation::Override { service, address, weight, enabled, metadata, whole })
+        self.execute(&namespace, &Operation::Override { service, address, weight, enabled, metadata, whole: replace_all })
             .await
     }
 
@@ -83,7 +83,7 @@ impl Asked<'_> {
             fields.optional_flag("healthy").or_else(|| fields.optional_flag("valid")).ok_or_else(missing)?;
         let (service, address) = (self.service()?, self.address()?);
         let namespace = service.namespace.clone();
-        let reply = self.operate(&namespace, &Operation::Checked { service, address, healthy }).await?;
+        let reply = self.execute(&namespace, &Operation::Checked { service, address, healthy }).await?;
         // The plugin silently skips unknown and ephemeral instances.
         let view = self.view().await?;
         self.find_instance(&view)?;
@@ -120,7 +120,7 @@ impl Asked<'_> {
     pub(crate) async fn list_instances(&self) -> Result<Reply, Refusal> {
         let view = self.view().await?;
         let (clusters, healthy_only) =
-            (self.any(["clusters", "clusterName"]), self.fields().flag("healthyOnly", false));
+            (self.aliased_text(["clusters", "clusterName"]), self.fields().flag("healthyOnly", false));
         Ok(service_info(&view, &grouped(&view.service), clusters, healthy_only, ASKED_CACHE_MS).into())
     }
 
@@ -128,47 +128,47 @@ impl Asked<'_> {
     pub(crate) async fn list_hosts(&self) -> Result<Reply, Refusal> {
         let view = self.view().await?;
         let healthy_only = self.fields().flag("healthyOnly", false);
-        let selected = select(&view, &clusters(self.any(["clusters", "clusterName"])), healthy_only);
+        let selected = select(&view, &clusters(self.aliased_text(["clusters", "clusterName"])), healthy_only);
         let hosts: Vec<Value> = selected.instances.iter().map(|instance| host(&view, instance)).collect();
         Ok(json!(hosts).into())
     }
 
     /// Handles a heartbeat. An unknown instance is registered if the heartbeat describes it in the `beat`
     /// parameter.
-    pub(crate) async fn beat(&self) -> Result<Reply, Refusal> {
+    pub(crate) async fn heartbeat(&self) -> Result<Reply, Refusal> {
         let parse = |text: &str| {
             let beat = serde_json::from_str(text).ok().filter(Value::is_object);
             beat.ok_or_else(|| Kind::Invalid.because("Param 'beat' must be a JSON object."))
         };
-        let beat = self.fields().given("beat").filter(|text| !text.is_empty()).map(parse).transpose()?;
+        let beat = self.fields().optional_text("beat").filter(|text| !text.is_empty()).map(parse).transpose()?;
         let (ip, port) = match &beat {
-            Some(beat) => (Fields(beat).text("ip").to_owned(), port(Fields(beat).number("port"))?),
+            Some(beat) => (Fields(beat).text("ip").to_owned(), parse_port(Fields(beat).number("port"))?),
             None => self.address().map(|address| (address.ip, address.port))?,
         };
         let service = match (self.service(), &beat) {
             (Err(refusal), Some(beat)) if refusal.kind == Kind::Missing => {
-                service_name(self.namespace(), self.group(), Fields(beat).text("serviceName"))?
+                parse_service_name(self.namespace(), self.group(), Fields(beat).text("serviceName"))?
             }
             (service, _) => service?,
         };
-        let (naming, identity) = (self.gateway.naming.of(&service.namespace), self.identity().await?);
-        let (code, interval_ms) = match (naming.beat(&identity, &service, &ip, port).await?, beat) {
-            (Some(interval_ms), _) => (HEARD, interval_ms),
+        let (naming, identity) = (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
+        let (code, interval_ms) = match (naming.record_heartbeat(&identity, &service, &ip, port).await?, beat) {
+            (Some(interval_ms), _) => (HEARTBEAT_OK, interval_ms),
             (None, Some(mut beat)) => {
                 if Fields(&beat).text("cluster").is_empty() {
                     beat["cluster"] = self.fields().text("clusterName").into();
                 }
-                let instance = instance(Fields(&beat))?;
-                let (patience, interval_ms) =
-                    (patience(&instance.metadata)?, beat_interval_ms(&instance.metadata));
-                naming.register(&identity, &service, instance, false, patience).await?;
-                (HEARD, interval_ms)
+                let instance = parse_instance(Fields(&beat))?;
+                let (timeouts, interval_ms) =
+                    (heartbeat_timeouts(&instance.metadata)?, heartbeat_interval_ms(&instance.metadata));
+                naming.register(&identity, &service, instance, false, timeouts).await?;
+                (HEARTBEAT_OK, interval_ms)
             }
             // Clients of v3 read only the outer code.
             (None, None) if self.path.starts_with("/v3/") => {
                 return Err(Kind::NoSuchInstance.because("instance not found; register it again"));
             }
-            (None, None) => (UNKNOWN, DEFAULT_BEAT_INTERVAL_MS),
+            (None, None) => (HEARTBEAT_UNKNOWN_INSTANCE, DEFAULT_HEARTBEAT_INTERVAL_MS),
         };
         Ok(json!({ "clientBeatInterval": interval_ms, "lightBeatEnabled": true, "code": code }).into())
     }

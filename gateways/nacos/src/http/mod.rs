@@ -19,7 +19,7 @@ mod services;
 
 use crate::arguments::HttpOptions;
 use crate::gateway::Gateway;
-use crate::log_interval::LogInterval;
+use crate::log_throttle::LogThrottle;
 use crate::places::{Place, REFUSED_PATIENCE};
 use bytes::Bytes;
 use http_body_util::Full;
@@ -28,8 +28,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use reply::Style;
-use request::Asked;
+use reply::ResponseStyle;
+use request::HttpRequest;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -42,25 +42,25 @@ use tokio_util::task::TaskTracker;
 pub mod fuzz;
 
 /// The delay after a failed `accept`.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Serves until the gateway stops and the requests in flight are answered.
 pub(crate) async fn serve(gateway: Arc<Gateway>, options: HttpOptions, listener: TcpListener) {
     let (options, connections) = (Arc::new(options), TaskTracker::new());
-    let (stopping, mut log_interval) = (gateway.stopping.clone(), LogInterval::default());
+    let (stopping, mut log_throttle) = (gateway.stopping.clone(), LogThrottle::default());
     while let Some(accepted) = stopping.run_until_cancelled(listener.accept()).await {
         let (stream, remote) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                if log_interval.is_over() {
+                if log_throttle.should_log() {
                     tracing::warn!("failed to accept a connection: {error}");
                 }
-                sleep(PAUSE).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
-        if let Some(place) = gateway.http_places.take() {
-            connections.spawn(serve_connection(gateway.clone(), options.clone(), stream, remote, place));
+        if let Some(permit) = gateway.http_limiter.take() {
+            connections.spawn(serve_connection(gateway.clone(), options.clone(), stream, remote, permit));
         }
     }
     drop(listener);
@@ -74,21 +74,21 @@ async fn serve_connection(
     options: Arc<HttpOptions>,
     stream: TcpStream,
     remote: SocketAddr,
-    place: Place,
+    permit: Place,
 ) {
     stream.set_nodelay(true).ok();
-    let (stopping, is_served) = (gateway.stopping.clone(), place.is_served());
+    let (stopping, is_served) = (gateway.stopping.clone(), permit.is_served());
     let idle_timeout = options.idle_timeout();
-    let answer = service_fn(move |request| {
+    let service = service_fn(move |request| {
         let (gateway, options) = (gateway.clone(), options.clone());
-        async move { Ok::<_, Infallible>(answer(&gateway, &options, request, remote, is_served).await) }
+        async move { Ok::<_, Infallible>(handle_request(&gateway, &options, request, remote, is_served).await) }
     });
     let mut connection = std::pin::pin!(
         http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(idle_timeout)
             .keep_alive(is_served)
-            .serve_connection(TokioIo::new(stream), answer)
+            .serve_connection(TokioIo::new(stream), service)
     );
     // Connection errors are ignored, because they only mean that the client has disconnected.
     tokio::select! {
@@ -99,26 +99,26 @@ async fn serve_connection(
     let _ = connection.await;
 }
 
-async fn answer(
+async fn handle_request(
     gateway: &Gateway,
     options: &HttpOptions,
     request: Request<Incoming>,
     remote: SocketAddr,
     is_served: bool,
 ) -> Response<Full<Bytes>> {
-    let style = Style::of(request.uri().path());
-    let reply = match Asked::read(gateway, request, remote, options.idle_timeout()).await {
-        Ok(asked) => match asked.probe() {
+    let style = ResponseStyle::for_path(request.uri().path());
+    let reply = match HttpRequest::read(gateway, request, remote, options.idle_timeout()).await {
+        Ok(parsed) => match parsed.probe() {
             Some(reply) => reply,
-            None if is_served => match browsers::check(options, &asked.headers) {
-                Ok(()) => route::answer(&asked).await,
+            None if is_served => match browsers::check(options, &parsed.headers) {
+                Ok(()) => route::dispatch(&parsed).await,
                 Err(refusal) => Err(refusal),
             },
-            None => Err(gateway.http_places.refusal()),
+            None => Err(gateway.http_limiter.refusal()),
         },
         Err(refusal) => Err(refusal),
     };
-    let mut response = style.write(reply);
+    let mut response = style.render(reply);
     browsers::sandbox(response.headers_mut());
     response
 }

@@ -1,7 +1,7 @@
 //! Serves health probes and metrics. These are answered even when the connection limit is reached.
 
 use super::reply::{JSON, Reply, response};
-use super::request::Asked;
+use super::request::HttpRequest;
 use crate::places::Places;
 use crate::refusal::{Kind, Refusal};
 use hyper::Method;
@@ -29,17 +29,17 @@ const METRICS: [Metric; 3] = [
     ),
 ];
 
-fn metrics(of: [&Places; 2]) -> String {
+fn render_metrics(limiters: [&Places; 2]) -> String {
     let metric = |(name, kind, help, value): Metric| {
-        let series = of.map(|places| {
-            format!("{name}{{protocol=\"{}\"}} {}\n", places.protocol().to_lowercase(), value(places))
+        let series = limiters.map(|limiter| {
+            format!("{name}{{protocol=\"{}\"}} {}\n", limiter.protocol().to_lowercase(), value(limiter))
         });
         format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{}", series.concat())
     };
     METRICS.map(metric).concat()
 }
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     /// Answers a health probe or a metrics scrape. Returns `None` for any other request.
     pub(crate) fn probe(&self) -> Option<Result<Reply, Refusal>> {
         if self.method != Method::GET {
@@ -51,16 +51,16 @@ impl Asked<'_> {
             "/v1/console/health/readiness"
             | "/v2/console/health/readiness"
             | "/v3/admin/core/state/readiness" => {
-                return Some(self.readiness().map(|said| json!(said).into()));
+                return Some(self.readiness().map(|message| json!(message).into()));
             }
             "/actuator/health" => {
                 let (code, status) = if self.readiness().is_ok() { (200, "UP") } else { (503, "DOWN") };
-                Reply::Whole(response(code, JSON, json!({ "status": status }).to_string()))
+                Reply::Raw(response(code, JSON, json!({ "status": status }).to_string()))
             }
             // Nacos servers expose their metrics at the second path.
             "/metrics" | "/actuator/prometheus" => {
-                let text = metrics([&self.gateway.grpc_places, &self.gateway.http_places]);
-                Reply::Whole(response(200, METRICS_TYPE, text))
+                let text = render_metrics([&self.gateway.grpc_limiter, &self.gateway.http_limiter]);
+                Reply::Raw(response(200, METRICS_TYPE, text))
             }
             _ => return None,
         };
@@ -76,7 +76,7 @@ impl Asked<'_> {
             return Err(Kind::Unavailable.because("the gateway is shutting down"));
         }
         let refusals: Vec<Refusal> =
-            self.gateway.naming.all().filter_map(|(_, naming)| naming.refusal()).collect();
+            self.gateway.naming.entries().filter_map(|(_, naming)| naming.lease_refusal()).collect();
         // A registry that refuses the gateway's lease because of a quota can still be read.
         if let Some(refusal) = refusals.iter().find(|refusal| refusal.kind != Kind::OverQuota) {
             return Err(Kind::Unavailable.because(&*refusal.message));
@@ -95,10 +95,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_that_were_too_many_are_counted_by_protocol() {
+    fn refused_connections_are_counted_per_protocol() {
         let [grpc, http] = ["gRPC", "HTTP"].map(|protocol| Places::new(protocol, 1));
         let _served = [grpc.take(), grpc.take()];
-        let text = metrics([&grpc, &http]);
+        let text = render_metrics([&grpc, &http]);
         for line in [
             "# TYPE quorate_nacos_connections_refused_total counter",
             "quorate_nacos_connections{protocol=\"grpc\"} 1",
@@ -106,7 +106,7 @@ mod tests {
             "quorate_nacos_connections_max{protocol=\"http\"} 1",
             "quorate_nacos_connections_refused_total{protocol=\"grpc\"} 1",
         ] {
-            assert!(text.lines().any(|said| said == line), "{line}:\n{text}");
+            assert!(text.lines().any(|actual| actual == line), "{line}:\n{text}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Registered instances as targets for Prometheus' HTTP service discovery.
 
 use super::reply::Reply;
-use super::request::Asked;
+use super::request::HttpRequest;
 use crate::refusal::{Kind, Refusal};
 use crate::service_info::metadata;
 use nacos_rules::naming::Instance;
@@ -26,7 +26,7 @@ fn target(instance: &Instance) -> Value {
     json!({ "targets": [address], "labels": labels })
 }
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     pub(crate) async fn prometheus_targets(&self) -> Result<Reply, Refusal> {
         let decode = |segment: &str| percent_decode_str(segment).decode_utf8_lossy().into_owned();
         let (namespace, service) = match self.path.split_terminator('/').skip(1).collect::<Vec<_>>()[..] {
@@ -40,15 +40,15 @@ impl Asked<'_> {
         let identity = self.identity().await?;
         let mut namespaces = Vec::from_iter(namespace);
         if namespaces.is_empty() {
-            for (_, naming) in self.gateway.naming.all() {
+            for (_, naming) in self.gateway.naming.entries() {
                 namespaces.extend(naming.namespaces(&identity).await?);
             }
         }
         let mut targets = Vec::new();
         for namespace in namespaces {
-            let naming = self.gateway.naming.of(&namespace);
+            let naming = self.gateway.naming.for_namespace(&namespace);
             let mut names = naming.list_all(&identity, &namespace).await?;
-            names.retain(|one| service.as_ref().is_none_or(|name| one.name == *name));
+            names.retain(|candidate| service.as_ref().is_none_or(|name| candidate.name == *name));
             let views = naming.views(&identity, names).await?;
             targets.extend(views.iter().flat_map(|view| &view.instances).map(target));
         }

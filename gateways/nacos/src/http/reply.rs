@@ -13,7 +13,7 @@ pub(crate) enum Reply {
     /// A value to be formatted in the style of the request's API version.
     Value(Value),
     /// A complete response, which is sent unchanged.
-    Whole(Response<Full<Bytes>>),
+    Raw(Response<Full<Bytes>>),
 }
 
 impl From<Value> for Reply {
@@ -24,7 +24,7 @@ impl From<Value> for Reply {
 
 /// The response format of an API version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Style {
+pub(crate) enum ResponseStyle {
     /// The bare value, with errors as plain text.
     Plain,
     /// An envelope of the form `{"code":0,"message":"success","data":...}`.
@@ -45,8 +45,8 @@ pub(crate) fn response(status: u16, content_type: &str, body: impl Into<Bytes>) 
 const TEXT: &str = "text/plain;charset=UTF-8";
 pub(super) const JSON: &str = "application/json;charset=UTF-8";
 
-impl Style {
-    pub(crate) fn of(path: &str) -> Self {
+impl ResponseStyle {
+    pub(crate) fn for_path(path: &str) -> Self {
         if path.contains("/prometheus/") {
             // The path contains names, which may look like API versions.
             Self::Plain
@@ -59,9 +59,9 @@ impl Style {
         }
     }
 
-    pub(crate) fn write(self, reply: Result<Reply, Refusal>) -> Response<Full<Bytes>> {
+    pub(crate) fn render(self, reply: Result<Reply, Refusal>) -> Response<Full<Bytes>> {
         match (self, reply) {
-            (_, Ok(Reply::Whole(response))) => response,
+            (_, Ok(Reply::Raw(response))) => response,
             // Old clients compare the whole body with a literal, so strings are sent without JSON quotes.
             (Self::Plain, Ok(Reply::Value(Value::String(text)))) => response(200, TEXT, text),
             (Self::Plain, Ok(Reply::Value(value))) => response(200, JSON, value.to_string()),
@@ -71,9 +71,9 @@ impl Style {
             }
             (style, Err(refusal)) => {
                 let codes = refusal.kind.codes();
-                let is_found = !matches!(refusal.kind, Kind::NoSuchConfig | Kind::NoSuchInstance)
+                let uses_error_status = !matches!(refusal.kind, Kind::NoSuchConfig | Kind::NoSuchInstance)
                     || style != Self::WrappedForClients;
-                let status = if is_found { codes.http } else { 200 };
+                let status = if uses_error_status { codes.http } else { 200 };
                 response(status, JSON, json!({ "code": codes.api, "message": refusal.message }).to_string())
             }
         }

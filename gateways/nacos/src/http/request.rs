@@ -17,10 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The path prefix of the Nacos API, which clients may omit.
-const CONTEXT: &str = "/nacos";
+const CONTEXT_PATH: &str = "/nacos";
 
 /// A parsed HTTP request, with its query and form parameters merged.
-pub(crate) struct Asked<'gateway> {
+pub(crate) struct HttpRequest<'gateway> {
     pub(crate) gateway: &'gateway Gateway,
     pub(crate) method: Method,
     /// The path without the `/nacos` prefix.
@@ -28,34 +28,34 @@ pub(crate) struct Asked<'gateway> {
     pub(crate) headers: HeaderMap,
     parameters: Value,
     /// The caller's access token or password, if it sent one.
-    shown: Option<Secret>,
+    credential: Option<Secret>,
     remote: SocketAddr,
 }
 
-pub(crate) fn decode(text: &str) -> String {
+pub(crate) fn url_decode(text: &str) -> String {
     percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
 /// Extracts the access token or, for clients that never log in, the password.
-fn shown(headers: &HeaderMap, fields: Fields<'_>) -> Option<Secret> {
+fn find_credential(headers: &HeaderMap, fields: Fields<'_>) -> Option<Secret> {
     let bearer = || {
         let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
         scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
     };
-    let given = |name: &str| fields.given(name).filter(|text| !text.is_empty());
+    let parameter = |name: &str| fields.optional_text(name).filter(|text| !text.is_empty());
     let header = || headers.get("accessToken")?.to_str().ok().filter(|text| !text.is_empty());
-    given("accessToken").or_else(header).or_else(bearer).or_else(|| given("password")).map(Secret::new)
+    parameter("accessToken").or_else(header).or_else(bearer).or_else(|| parameter("password")).map(Secret::new)
 }
 
-impl<'gateway> Asked<'gateway> {
+impl<'gateway> HttpRequest<'gateway> {
     pub(crate) async fn read(
         gateway: &'gateway Gateway,
         request: Request<Incoming>,
         remote: SocketAddr,
-        body_time_max: Duration,
+        body_timeout: Duration,
     ) -> Result<Self, Refusal> {
         let (head, body) = request.into_parts();
-        let body = body::read(&head.headers, body, body_time_max).await?;
+        let body = body::read(&head.headers, body, body_timeout).await?;
         let path = head.uri.path();
         let content_type = head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let parameters =
@@ -64,8 +64,8 @@ impl<'gateway> Asked<'gateway> {
             gateway,
             // hyper omits the body of a response to HEAD.
             method: if head.method == Method::HEAD { Method::GET } else { head.method },
-            path: path.strip_prefix(CONTEXT).unwrap_or(path).to_owned(),
-            shown: shown(&head.headers, Fields(&parameters)),
+            path: path.strip_prefix(CONTEXT_PATH).unwrap_or(path).to_owned(),
+            credential: find_credential(&head.headers, Fields(&parameters)),
             headers: head.headers,
             parameters,
             remote,
@@ -77,16 +77,16 @@ impl<'gateway> Asked<'gateway> {
     }
 
     /// Returns a parameter whose name differs between API versions, or an empty string if it is absent.
-    pub(crate) fn any(&self, names: [&str; 2]) -> &str {
-        self.fields().any(names)
+    pub(crate) fn aliased_text(&self, names: [&str; 2]) -> &str {
+        self.fields().aliased_text(names)
     }
 
     pub(crate) fn namespace(&self) -> &str {
-        self.any(["namespaceId", "tenant"])
+        self.aliased_text(["namespaceId", "tenant"])
     }
 
     pub(crate) fn group(&self) -> &str {
-        self.any(["groupName", "group"])
+        self.aliased_text(["groupName", "group"])
     }
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
@@ -94,16 +94,16 @@ impl<'gateway> Asked<'gateway> {
     }
 
     pub(crate) fn profile(&self) -> Profile {
-        profile::of_headers(&self.headers, self.remote)
+        profile::from_headers(&self.headers, self.remote)
     }
 
     /// Authenticates the request.
     pub(crate) async fn identity(&self) -> Result<Arc<Identity>, Refusal> {
-        self.gateway.callers.find(self.shown.as_ref().map(Secret::reveal)).await
+        self.gateway.callers.authenticate(self.credential.as_ref().map(Secret::reveal)).await
     }
 
     pub(crate) async fn caller(&self) -> Result<Caller, Refusal> {
-        let user = self.fields().given("srcUser").unwrap_or(self.any(["src_user", "username"])).to_owned();
+        let user = self.fields().optional_text("srcUser").unwrap_or(self.aliased_text(["src_user", "username"])).to_owned();
         Ok(Caller { identity: self.identity().await?, user, ip: self.remote.ip().to_string() })
     }
 }
@@ -114,18 +114,18 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn who_asks_is_said_in_one_of_three_ways() {
-        let shown = |headers: &[(&'static str, &'static str)], parameters: Value| {
+    fn credential_is_access_token_then_bearer_then_password() {
+        let credential = |headers: &[(&'static str, &'static str)], parameters: Value| {
             let headers = headers
                 .iter()
                 .map(|(name, value)| (name.parse().expect("a name"), value.parse().expect("a value")));
-            shown(&headers.collect(), Fields(&parameters)).map(|secret| secret.reveal().to_owned())
+            find_credential(&headers.collect(), Fields(&parameters)).map(|secret| secret.reveal().to_owned())
         };
         let bearer = [("authorization", "Bearer b")];
         let all = json!({ "accessToken": "a", "username": "u", "password": "p" });
-        assert_eq!(shown(&bearer, all).as_deref(), Some("a"));
-        assert_eq!(shown(&bearer, json!({ "accessToken": "", "password": "p" })).as_deref(), Some("b"));
-        assert_eq!(shown(&[("authorization", "Basic b")], json!({ "password": "p" })).as_deref(), Some("p"));
-        assert_eq!(shown(&[], json!({ "username": "u" })), None);
+        assert_eq!(credential(&bearer, all).as_deref(), Some("a"));
+        assert_eq!(credential(&bearer, json!({ "accessToken": "", "password": "p" })).as_deref(), Some("b"));
+        assert_eq!(credential(&[("authorization", "Basic b")], json!({ "password": "p" })).as_deref(), Some("p"));
+        assert_eq!(credential(&[], json!({ "username": "u" })), None);
     }
 }

@@ -1,8 +1,8 @@
 //! Searches configurations.
 
-use super::configs::{PAGE_SIZE, described, page};
+use super::configs::{PAGE_SIZE, config_json, page_json};
 use super::reply::Reply;
-use super::request::Asked;
+use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::DEFAULT_NAMESPACE;
@@ -13,11 +13,11 @@ const PAGE_BYTES_MAX: usize = 512 * 1024 * 1024;
 
 /// Returns whether two comma-separated lists share an item. An empty `wanted` matches everything.
 fn has_any(list: &str, wanted: &str) -> bool {
-    let is_listed = |item: &str| !item.is_empty() && list.split(',').any(|own| own.trim() == item);
+    let is_listed = |item: &str| !item.is_empty() && list.split(',').any(|entry| entry.trim() == item);
     wanted.is_empty() || wanted.split(',').map(str::trim).any(is_listed)
 }
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     /// Returns the configurations that match every filter except the one on content.
     async fn candidates(&self, namespace: &str) -> Result<Vec<Head>, Refusal> {
         let fields = self.fields();
@@ -27,7 +27,7 @@ impl Asked<'_> {
             _ => return Err(Kind::Invalid.because("Param 'search' must be accurate or blur.")),
         };
         let (data_id, group) = (fields.text("dataId"), self.group());
-        let (configs, identity) = (self.gateway.configs.of(namespace), self.identity().await?);
+        let (configs, identity) = (self.gateway.configs.for_namespace(namespace), self.identity().await?);
         let mut found =
             configs.search(&identity, namespace, &or_default(data_id, "*"), &or_default(group, "*")).await?;
         let equals = |text: &str, wanted: &str| wanted.is_empty() || text == wanted;
@@ -36,9 +36,9 @@ impl Asked<'_> {
                 && equals(about.app.as_deref().unwrap_or_default(), fields.text("appName"))
                 && has_any(
                     about.tags.as_deref().unwrap_or_default(),
-                    fields.any(["config_tags", "configTags"]),
+                    fields.aliased_text(["config_tags", "configTags"]),
                 )
-                && has_any(&about.kind, fields.any(["types", "type"]))
+                && has_any(&about.kind, fields.aliased_text(["types", "type"]))
         });
         Ok(found)
     }
@@ -46,8 +46,8 @@ impl Asked<'_> {
     pub(crate) async fn search_configs(&self) -> Result<Reply, Refusal> {
         self.refuse_gray()?;
         let namespace = or_default(self.namespace(), DEFAULT_NAMESPACE);
-        let (configs, identity) = (self.gateway.configs.of(&namespace), self.identity().await?);
-        let pattern = or_default(self.any(["configDetail", "config_detail"]), "*");
+        let (configs, identity) = (self.gateway.configs.for_namespace(&namespace), self.identity().await?);
+        let pattern = or_default(self.aliased_text(["configDetail", "config_detail"]), "*");
         let (skip, size) = self.fields().page(PAGE_SIZE, COUNT_MAX);
         let (mut items, mut count, mut bytes) = (Vec::new(), 0, 0);
         for head in self.candidates(&namespace).await? {
@@ -59,7 +59,7 @@ impl Asked<'_> {
                 };
                 if is_on_page {
                     bytes += content.len();
-                    items.push(described(&head, &content));
+                    items.push(config_json(&head, &content));
                 }
             }
             if bytes > PAGE_BYTES_MAX {
@@ -68,6 +68,6 @@ impl Asked<'_> {
             }
             count += 1;
         }
-        Ok(page(count, (skip, size), &items).into())
+        Ok(page_json(count, (skip, size), &items).into())
     }
 }

@@ -1,7 +1,7 @@
 //! Handles the HTTP requests that create, update, remove, read and list services.
 
 use super::reply::Reply;
-use super::request::Asked;
+use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
 use crate::refusal::{Kind, Refusal};
 use crate::unsupported::check_selector;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 pub(super) const PAGE_SIZE: usize = 10;
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     fn settings(&self) -> Result<Settings, Refusal> {
         let fields = self.fields();
         check_selector(fields)?;
@@ -24,26 +24,26 @@ impl Asked<'_> {
         let ephemeral = self.fields().flag("ephemeral", false);
         let (service, settings) = (self.service()?, self.settings()?);
         let namespace = service.namespace.clone();
-        self.operate(&namespace, &Operation::CreateService { service, settings, ephemeral }).await
+        self.execute(&namespace, &Operation::CreateService { service, settings, ephemeral }).await
     }
 
     pub(crate) async fn update_service(&self) -> Result<Reply, Refusal> {
         let (service, settings) = (self.service()?, self.settings()?);
         let namespace = service.namespace.clone();
-        self.operate(&namespace, &Operation::UpdateService { service, settings }).await
+        self.execute(&namespace, &Operation::UpdateService { service, settings }).await
     }
 
     pub(crate) async fn remove_service(&self) -> Result<Reply, Refusal> {
         let service = self.service()?;
         let namespace = service.namespace.clone();
-        self.operate(&namespace, &Operation::RemoveService { service }).await
+        self.execute(&namespace, &Operation::RemoveService { service }).await
     }
 
     pub(crate) async fn get_service(&self) -> Result<Reply, Refusal> {
         let view = self.view().await?;
         if !view.exists {
-            let why = format!("service {} is not found", view.service.name);
-            return Err(Kind::NoSuchService.because(why));
+            let message = format!("service {} is not found", view.service.name);
+            return Err(Kind::NoSuchService.because(message));
         }
         let settings = view.settings.clone().unwrap_or_default();
         let names: BTreeSet<&str> = view.instances.iter().map(|instance| instance.cluster.as_str()).collect();
@@ -66,7 +66,7 @@ impl Asked<'_> {
         let namespace = or_default(self.namespace(), DEFAULT_NAMESPACE);
         let group = Some(or_default(self.group(), DEFAULT_GROUP)).filter(|group| group != "*");
         let (skip, size) = self.fields().page(PAGE_SIZE, COUNT_MAX);
-        let (naming, identity) = (self.gateway.naming.of(&namespace), self.identity().await?);
+        let (naming, identity) = (self.gateway.naming.for_namespace(&namespace), self.identity().await?);
         let listed = naming.list(&identity, &namespace, group, skip, size).await?;
         let names: Vec<String> = listed.services.into_iter().map(|service| service.name).collect();
         Ok(json!({ "count": listed.count, "doms": names, "services": names }).into())

@@ -4,7 +4,7 @@ mod source;
 
 use crate::arguments::{ArgumentError, Arguments};
 use crate::callers::{Caller, Callers};
-use crate::fields::{Fields, instance, patience, service_name};
+use crate::fields::{Fields, parse_instance, heartbeat_timeouts, parse_service_name};
 use crate::gateway::Gateway;
 use crate::grpc::config_name;
 use crate::refusal::{Kind, Refusal};
@@ -12,7 +12,7 @@ use crate::setup::set_up;
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::naming::Operation;
 use quorate_client::ClientError;
-use source::{Config, Source, name_of};
+use source::{Config, Source, group_and_name};
 use tokio_util::sync::CancellationToken;
 
 /// An error that aborts an import, or the import of one item.
@@ -70,7 +70,7 @@ impl ImportError {
 
 /// The result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Imported {
+pub(crate) struct ImportSummary {
     /// The number of imported configurations.
     pub(crate) configs: usize,
     /// The number of imported persistent instances.
@@ -79,9 +79,9 @@ pub(crate) struct Imported {
     pub(crate) refused: Vec<String>,
 }
 
-impl Imported {
+impl ImportSummary {
     /// Handles the result of reading one item. Only errors that affect every item abort the import.
-    fn fetched<T>(&mut self, item: &str, result: Result<T, ImportError>) -> Result<Option<T>, ImportError> {
+    fn record_read<T>(&mut self, item: &str, result: Result<T, ImportError>) -> Result<Option<T>, ImportError> {
         match result {
             Err(error) if error.is_not_found() => {
                 tracing::warn!("skipped {item}: it no longer exists in Nacos");
@@ -94,8 +94,8 @@ impl Imported {
         Ok(None)
     }
 
-    fn note(&mut self, what: &str, done: Result<(), Refusal>) -> bool {
-        done.map_err(|refusal| self.refused.push(format!("{what}: {refusal}"))).is_ok()
+    fn record_write(&mut self, item: &str, result: Result<(), Refusal>) -> bool {
+        result.map_err(|refusal| self.refused.push(format!("{item}: {refusal}"))).is_ok()
     }
 }
 
@@ -109,12 +109,12 @@ pub(crate) async fn import(
     arguments: &Arguments,
     address: &str,
     login: Option<(&str, &str)>,
-) -> Result<Imported, ImportError> {
+) -> Result<ImportSummary, ImportError> {
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
-    let division = set_up(callers.itself().client(), &arguments.tenant, arguments.division()).await?;
+    let partitioning = set_up(callers.gateway_identity().client(), &arguments.tenant, arguments.partitioning()).await?;
     let connections_max = arguments.connections_max();
     let gateway =
-        Gateway::new(callers, &arguments.tenant, division, connections_max, CancellationToken::new());
+        Gateway::new(callers, &arguments.tenant, partitioning, connections_max, CancellationToken::new());
     import_into(&gateway, address, login).await
 }
 
@@ -122,46 +122,46 @@ async fn import_into(
     gateway: &Gateway,
     address: &str,
     login: Option<(&str, &str)>,
-) -> Result<Imported, ImportError> {
+) -> Result<ImportSummary, ImportError> {
     let source = Source::open(address, login).await?;
-    let mut imported = Imported::default();
+    let mut summary = ImportSummary::default();
     for namespace in source.namespaces().await? {
         let id = namespace.id.clone();
         if !["", DEFAULT_NAMESPACE].contains(&id.as_str()) {
-            let configs = gateway.configs.of(&id);
-            let done = match namespace.check() {
-                Ok(()) => configs.describe_namespace(gateway.callers.itself(), namespace, false).await,
+            let configs = gateway.configs.for_namespace(&id);
+            let result = match namespace.check() {
+                Ok(()) => configs.describe_namespace(gateway.callers.gateway_identity(), namespace, false).await,
                 Err(why) => Err(Kind::Invalid.because(why)),
             };
-            imported.note(&format!("namespace {id}"), done);
+            summary.record_write(&format!("namespace {id}"), result);
         }
-        import_configs(gateway, &source, &id, &mut imported).await?;
-        import_services(gateway, &source, &id, &mut imported).await?;
+        import_configs(gateway, &source, &id, &mut summary).await?;
+        import_services(gateway, &source, &id, &mut summary).await?;
     }
-    Ok(imported)
+    Ok(summary)
 }
 
 async fn import_configs(
     gateway: &Gateway,
     source: &Source,
     namespace: &str,
-    imported: &mut Imported,
+    summary: &mut ImportSummary,
 ) -> Result<(), ImportError> {
     for listed in source.configs(namespace).await? {
         let fields = Fields(&listed);
-        let item = format!("config {} {}", fields.any(["groupName", "group"]), fields.text("dataId"));
-        let config = imported.fetched(&item, source.config(namespace, &listed).await)?;
+        let item = format!("config {} {}", fields.aliased_text(["groupName", "group"]), fields.text("dataId"));
+        let config = summary.record_read(&item, source.config(namespace, &listed).await)?;
         let Some(Config { group, data_id, content, about }) = config else { continue };
-        let identity = gateway.callers.itself().clone();
+        let identity = gateway.callers.gateway_identity().clone();
         let caller = Caller { identity, user: String::new(), ip: String::new() };
-        let done = match config_name(namespace, &group, &data_id) {
+        let result = match config_name(namespace, &group, &data_id) {
             Ok(config) => {
-                let configs = gateway.configs.of(&config.namespace);
+                let configs = gateway.configs.for_namespace(&config.namespace);
                 configs.publish(config, None, &content, None, about, caller).await
             }
             Err(refusal) => Err(refusal),
         };
-        imported.configs += usize::from(imported.note(&item, done));
+        summary.configs += usize::from(summary.record_write(&item, result));
     }
     Ok(())
 }
@@ -170,43 +170,43 @@ async fn import_services(
     gateway: &Gateway,
     source: &Source,
     namespace: &str,
-    imported: &mut Imported,
+    summary: &mut ImportSummary,
 ) -> Result<(), ImportError> {
     for listed in source.services(namespace).await? {
-        let (group, name) = name_of(&listed);
+        let (group, name) = group_and_name(&listed);
         let item = format!("service {group} {name}");
         let persistent =
-            imported.fetched(&item, source.instances(namespace, &listed).await)?.unwrap_or_default();
+            summary.record_read(&item, source.instances(namespace, &listed).await)?.unwrap_or_default();
         if persistent.is_empty() {
             continue;
         }
-        let service = match service_name(namespace, group, name) {
+        let service = match parse_service_name(namespace, group, name) {
             Ok(service) => service,
             Err(refusal) => {
-                imported.note(&item, Err(refusal));
+                summary.record_write(&item, Err(refusal));
                 continue;
             }
         };
-        let (naming, identity) = (gateway.naming.of(&service.namespace), gateway.callers.itself());
+        let (naming, identity) = (gateway.naming.for_namespace(&service.namespace), gateway.callers.gateway_identity());
         for fields in persistent.iter().map(Fields) {
-            let what = format!("instance {}:{} of {group} {name}", fields.text("ip"), fields.0["port"]);
-            let done = match instance(fields).and_then(|one| Ok((patience(&one.metadata)?, one))) {
-                Ok((patience, instance)) => {
-                    naming.register(identity, &service, instance, true, patience).await
+            let instance_item = format!("instance {}:{} of {group} {name}", fields.text("ip"), fields.0["port"]);
+            let result = match parse_instance(fields).and_then(|parsed| Ok((heartbeat_timeouts(&parsed.metadata)?, parsed))) {
+                Ok((timeouts, instance)) => {
+                    naming.register(identity, &service, instance, true, timeouts).await
                 }
                 Err(refusal) => Err(refusal),
             };
-            imported.instances += usize::from(imported.note(&what, done));
+            summary.instances += usize::from(summary.record_write(&instance_item, result));
         }
         let item = format!("settings of {group} {name}");
-        let settings = imported.fetched(&item, source.settings(namespace, &listed).await)?;
+        let settings = summary.record_read(&item, source.settings(namespace, &listed).await)?;
         let Some((settings, has_selector)) = settings else { continue };
         if has_selector {
-            imported.refused.push(format!("selector of {group} {name}: selectors are not supported"));
+            summary.refused.push(format!("selector of {group} {name}: selectors are not supported"));
         }
         if settings.threshold > 0.0 || !settings.metadata.is_empty() {
-            let done = naming.operate(identity, &Operation::UpdateService { service, settings }).await;
-            imported.note(&item, done.map(drop));
+            let result = naming.execute(identity, &Operation::UpdateService { service, settings }).await;
+            summary.record_write(&item, result.map(drop));
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Reads the data of a running Nacos server through its HTTP API.
 
 use super::ImportError;
-use crate::fields::{Fields, texts};
+use crate::fields::{Fields, string_map};
 use crate::unsupported::check_selector;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 const PAGE_SIZE: usize = 200;
 /// The limit on a response body. A page of configurations may include their contents, although each is
 /// fetched separately later.
-const ANSWER_BYTES_MAX: usize = PAGE_SIZE * CONTENT_BYTES_MAX;
+const RESPONSE_BYTES_MAX: usize = PAGE_SIZE * CONTENT_BYTES_MAX;
 /// The limit on one request, from connecting to the end of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Nacos answers 409 while a configuration is being written.
@@ -33,51 +33,51 @@ const NOT_FOUND_CODE: u64 = 20_004;
 
 /// The paths and response formats of one version of the Nacos API.
 #[derive(Debug)]
-struct Version {
-    login: &'static str,
-    namespaces: &'static str,
-    configs: &'static str,
-    config: &'static str,
+struct ApiVersion {
+    login_path: &'static str,
+    namespaces_path: &'static str,
+    configs_path: &'static str,
+    config_path: &'static str,
     /// Whether a configuration is returned as JSON, rather than as raw content with its metadata in headers.
     config_is_json: bool,
-    services: &'static str,
+    services_path: &'static str,
     /// The query parameter that is set to `true` when listing services.
-    services_with: &'static str,
+    services_flag: &'static str,
     /// The response field that contains the list of services.
-    services_in: &'static str,
-    service: &'static str,
+    services_field: &'static str,
+    service_path: &'static str,
 }
 
-const NACOS_1_AND_2: Version = Version {
-    login: "/v1/auth/login",
-    namespaces: "/v1/console/namespaces",
-    configs: "/v1/cs/configs",
-    config: "/v1/cs/configs",
+const NACOS_1_AND_2: ApiVersion = ApiVersion {
+    login_path: "/v1/auth/login",
+    namespaces_path: "/v1/console/namespaces",
+    configs_path: "/v1/cs/configs",
+    config_path: "/v1/cs/configs",
     config_is_json: false,
-    services: "/v1/ns/catalog/services",
-    services_with: "hasIpCount",
-    services_in: "serviceList",
-    service: "/v1/ns/service",
+    services_path: "/v1/ns/catalog/services",
+    services_flag: "hasIpCount",
+    services_field: "serviceList",
+    service_path: "/v1/ns/service",
 };
 
-const NACOS_3: Version = Version {
-    login: "/v3/auth/user/login",
-    namespaces: "/v3/admin/core/namespace/list",
-    configs: "/v3/admin/cs/config/list",
+const NACOS_3: ApiVersion = ApiVersion {
+    login_path: "/v3/auth/user/login",
+    namespaces_path: "/v3/admin/core/namespace/list",
+    configs_path: "/v3/admin/cs/config/list",
     // Uses the client API, because the admin API decrypts contents.
-    config: "/v3/client/cs/config",
+    config_path: "/v3/client/cs/config",
     config_is_json: true,
-    services: "/v3/admin/ns/service/list",
-    services_with: "withInstances",
-    services_in: "pageItems",
-    service: "/v3/admin/ns/service",
+    services_path: "/v3/admin/ns/service/list",
+    services_flag: "withInstances",
+    services_field: "pageItems",
+    service_path: "/v3/admin/ns/service",
 };
 
 /// An HTTP client for the Nacos server to import from.
 #[derive(Debug)]
 pub(super) struct Source {
     address: String,
-    version: &'static Version,
+    version: &'static ApiVersion,
     /// The logged-in user, if any.
     user: Option<String>,
     /// The access token returned by the login.
@@ -99,14 +99,14 @@ fn encode(text: &str) -> String {
 }
 
 /// Returns the Nacos group and the name of an entry in a service list.
-pub(super) fn name_of(service: &Value) -> (&str, &str) {
+pub(super) fn group_and_name(service: &Value) -> (&str, &str) {
     let fields = Fields(service);
-    (fields.text("groupName"), fields.given("serviceName").unwrap_or(fields.text("name")))
+    (fields.text("groupName"), fields.optional_text("serviceName").unwrap_or(fields.text("name")))
 }
 
 /// Returns the query parameters that identify an entry in a service list.
-fn query_for<'a>(namespace: &'a str, service: &'a Value) -> [(&'static str, &'a str); 3] {
-    let (group, name) = name_of(service);
+fn service_query<'a>(namespace: &'a str, service: &'a Value) -> [(&'static str, &'a str); 3] {
+    let (group, name) = group_and_name(service);
     [("namespaceId", namespace), ("groupName", group), ("serviceName", name)]
 }
 
@@ -121,20 +121,20 @@ impl Source {
             request_timeout: REQUEST_TIMEOUT,
         };
         // Version 3 may refuse this unauthenticated request, but only an older server answers 404.
-        if source.send(Method::GET, NACOS_3.namespaces, &[]).await?.status() == StatusCode::NOT_FOUND {
+        if source.send(Method::GET, NACOS_3.namespaces_path, &[]).await?.status() == StatusCode::NOT_FOUND {
             source.version = &NACOS_1_AND_2;
         }
         if let Some((user, password)) = login {
             source.user = Some(user.to_owned());
-            let (path, form) = (source.version.login, [("username", user), ("password", password)]);
-            let answer = source.ask(Method::POST, path, &form).await?;
-            source.token = source.read(path, answer.body())?["accessToken"].as_str().map(str::to_owned);
+            let (path, form) = (source.version.login_path, [("username", user), ("password", password)]);
+            let response = source.send_checked(Method::POST, path, &form).await?;
+            source.token = source.parse_response(path, response.body())?["accessToken"].as_str().map(str::to_owned);
         }
         Ok(source)
     }
 
-    fn unreachable(&self, why: &dyn Display) -> ImportError {
-        ImportError::Unreachable { address: self.address.clone(), why: why.to_string() }
+    fn unreachable(&self, cause: &dyn Display) -> ImportError {
+        ImportError::Unreachable { address: self.address.clone(), why: cause.to_string() }
     }
 
     /// Sends a request, and retries it after a conflict.
@@ -144,14 +144,14 @@ impl Source {
         path: &str,
         fields: &[(&str, &str)],
     ) -> Result<Response<Bytes>, ImportError> {
-        let late = |_| self.unreachable(&format!("no response to {path} within {:?}", self.request_timeout));
+        let timed_out = |_| self.unreachable(&format!("no response to {path} within {:?}", self.request_timeout));
         let mut retries = 0;
         loop {
-            let answer = timeout(self.request_timeout, self.send_once(method.clone(), path, fields))
+            let response = timeout(self.request_timeout, self.send_once(method.clone(), path, fields))
                 .await
-                .map_err(late)??;
-            if answer.status() != StatusCode::CONFLICT || retries == CONFLICT_RETRIES {
-                return Ok(answer);
+                .map_err(timed_out)??;
+            if response.status() != StatusCode::CONFLICT || retries == CONFLICT_RETRIES {
+                return Ok(response);
             }
             retries += 1;
             sleep(CONFLICT_DELAY).await;
@@ -184,7 +184,7 @@ impl Source {
         };
         let stream = TcpStream::connect(&self.address).await.map_err(|error| self.unreachable(&error))?;
         let connected = http1::handshake(TokioIo::new(stream)).await;
-        let (mut requests, connection) = connected.map_err(|error| self.unreachable(&error))?;
+        let (mut sender, connection) = connected.map_err(|error| self.unreachable(&error))?;
         // The connection task ends once the response has been read.
         tokio::spawn(connection);
         let request = Request::builder()
@@ -194,40 +194,40 @@ impl Source {
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(Full::new(Bytes::from(form)))
             .map_err(|error| self.unreachable(&error))?;
-        let answer = requests.send_request(request).await.map_err(|error| self.unreachable(&error))?;
-        let (head, body) = answer.into_parts();
-        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+        let response = sender.send_request(request).await.map_err(|error| self.unreachable(&error))?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
         let body = body.map_err(|error| self.unreachable(&error))?.to_bytes();
         Ok(Response::from_parts(head, body))
     }
 
-    async fn ask(
+    async fn send_checked(
         &self,
         method: Method,
         path: &str,
         fields: &[(&str, &str)],
     ) -> Result<Response<Bytes>, ImportError> {
-        let answer = self.send(method, path, fields).await?;
-        let status = answer.status();
+        let response = self.send(method, path, fields).await?;
+        let status = response.status();
         if status.is_success() {
-            return Ok(answer);
+            return Ok(response);
         }
-        let (address, body) = (self.address.clone(), self.error_text(answer.body()));
-        let is_of_rights = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
+        let (address, body) = (self.address.clone(), self.error_text(response.body()));
+        let is_auth_error = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
         Err(match self.user.clone() {
-            None if is_of_rights => ImportError::NoLogin { address },
-            Some(user) if is_of_rights => ImportError::NotAllowed { address, user, body },
+            None if is_auth_error => ImportError::NoLogin { address },
+            Some(user) if is_auth_error => ImportError::NotAllowed { address, user, body },
             _ => ImportError::Refused { path: path.to_owned(), status: status.as_u16(), body },
         })
     }
 
     /// Parses a JSON response. All responses of version 3 and some of version 1 have an envelope, which may
     /// contain an error.
-    fn read(&self, path: &str, body: &[u8]) -> Result<Value, ImportError> {
-        let mut answer: Value = serde_json::from_slice(body).map_err(|error| self.unreachable(&error))?;
-        match answer["code"].as_u64() {
-            None => Ok(answer),
-            Some(0 | 200) => Ok(answer["data"].take()),
+    fn parse_response(&self, path: &str, body: &[u8]) -> Result<Value, ImportError> {
+        let mut response: Value = serde_json::from_slice(body).map_err(|error| self.unreachable(&error))?;
+        match response["code"].as_u64() {
+            None => Ok(response),
+            Some(0 | 200) => Ok(response["data"].take()),
             Some(code) => {
                 let status = if code == NOT_FOUND_CODE { StatusCode::NOT_FOUND } else { StatusCode::OK };
                 let body = self.error_text(body);
@@ -237,42 +237,42 @@ impl Source {
     }
 
     async fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Value, ImportError> {
-        let answer = self.ask(Method::GET, path, query).await?;
-        self.read(path, answer.body())
+        let response = self.send_checked(Method::GET, path, query).await?;
+        self.parse_response(path, response.body())
     }
 
     /// Fetches all items of a paginated list. `list` names the response field that contains them.
-    async fn pages(&self, path: &str, query: &[(&str, &str)], list: &str) -> Result<Vec<Value>, ImportError> {
-        let (mut all, mut number, mut size, mut first_count) = (Vec::new(), 1_usize, PAGE_SIZE, None);
+    async fn fetch_all_pages(&self, path: &str, query: &[(&str, &str)], list: &str) -> Result<Vec<Value>, ImportError> {
+        let (mut all, mut page_number, mut size, mut first_count) = (Vec::new(), 1_usize, PAGE_SIZE, None);
         loop {
-            let (page_no, page_size) = (number.to_string(), size.to_string());
+            let (page_no, page_size) = (page_number.to_string(), size.to_string());
             let page = [("pageNo", page_no.as_str()), ("pageSize", page_size.as_str())];
-            let answer = self.get(path, &[query, &page].concat()).await?;
-            let answer = Fields(&answer);
-            let count = answer.count("totalCount").or_else(|| answer.count("count"));
+            let response = self.get(path, &[query, &page].concat()).await?;
+            let response = Fields(&response);
+            let count = response.count("totalCount").or_else(|| response.count("count"));
             let count =
                 count.ok_or_else(|| self.unreachable(&format!("the response to {path} has no count")))?;
             if *first_count.get_or_insert(count) != count && size == PAGE_SIZE {
                 // The list changed, so items may have moved to a page that was already read. Read it as one page.
-                (all, number, size) = (Vec::new(), 1, count.saturating_add(2 * PAGE_SIZE));
+                (all, page_number, size) = (Vec::new(), 1, count.saturating_add(2 * PAGE_SIZE));
                 continue;
             }
-            let before = all.len();
-            all.extend(answer.list(list).map(|item| item.0.clone()));
+            let previous_len = all.len();
+            all.extend(response.list(list).map(|item| item.0.clone()));
             // Nacos 1 returns a single full page for every page number, so only the count marks the end.
-            if all.len() >= count || all.len() == before {
+            if all.len() >= count || all.len() == previous_len {
                 return Ok(all);
             }
-            number += 1;
+            page_number += 1;
         }
     }
 
     /// Lists all namespaces. The default namespace has the ID `public` in version 3, and an empty ID in
     /// versions 1 and 2.
     pub(super) async fn namespaces(&self) -> Result<Vec<Namespace>, ImportError> {
-        let listed = self.get(self.version.namespaces, &[]).await?;
-        let namespace = |one: &Value| {
-            let text = |name: &str| Fields(one).text(name).to_owned();
+        let listed = self.get(self.version.namespaces_path, &[]).await?;
+        let namespace = |item: &Value| {
+            let text = |name: &str| Fields(item).text(name).to_owned();
             let (id, name) = (text("namespace"), text("namespaceShowName"));
             Namespace { id, name, description: text("namespaceDesc"), configs: 0 }
         };
@@ -290,7 +290,7 @@ impl Source {
             ("tenant", namespace),
             ("namespaceId", namespace),
         ];
-        self.pages(self.version.configs, &query, "pageItems").await
+        self.fetch_all_pages(self.version.configs_path, &query, "pageItems").await
     }
 
     /// Returns whether the server may decrypt `cipher-` configurations before returning them, as Nacos 2.1 to
@@ -306,8 +306,8 @@ impl Source {
     /// Fetches a listed configuration, including its encrypted data key.
     pub(super) async fn config(&self, namespace: &str, listed: &Value) -> Result<Config, ImportError> {
         let listed = Fields(listed);
-        let group = listed.given("groupName").unwrap_or(listed.text("group"));
-        let (path, data_id) = (self.version.config, listed.text("dataId"));
+        let group = listed.optional_text("groupName").unwrap_or(listed.text("group"));
+        let (path, data_id) = (self.version.config_path, listed.text("dataId"));
         if data_id.starts_with("cipher-") && self.may_decrypt().await {
             return Err(ImportError::Unsupported(
                 "this Nacos version would return it decrypted; publish it again with a client that encrypts it",
@@ -320,24 +320,24 @@ impl Source {
             ("tenant", namespace),
             ("namespaceId", namespace),
         ];
-        let answer = self.ask(Method::GET, path, &query).await?;
+        let response = self.send_checked(Method::GET, path, &query).await?;
         let (content, kind, encrypted_data_key) = if self.version.config_is_json {
-            let read = self.read(path, answer.body())?;
-            let text = |name: &str| Fields(&read).text(name).to_owned();
+            let parsed = self.parse_response(path, response.body())?;
+            let text = |name: &str| Fields(&parsed).text(name).to_owned();
             (text("content"), text("contentType"), text("encryptedDataKey"))
         } else {
             let header = |name: &str| {
-                let value = answer.headers().get(name).and_then(|value| value.to_str().ok());
+                let value = response.headers().get(name).and_then(|value| value.to_str().ok());
                 value.unwrap_or_default().to_owned()
             };
-            let content = String::from_utf8(answer.body().to_vec()).map_err(|_| {
+            let content = String::from_utf8(response.body().to_vec()).map_err(|_| {
                 ImportError::Unsupported("the content is not UTF-8; convert it and publish it again")
             })?;
             (content, header("Config-Type"), header("Encrypted-Data-Key"))
         };
         let about = About {
-            kind: listed.given("type").map_or(kind, str::to_owned),
-            app: listed.given("appName").map(str::to_owned),
+            kind: listed.optional_text("type").map_or(kind, str::to_owned),
+            app: listed.optional_text("appName").map(str::to_owned),
             encrypted_data_key,
             ..About::default()
         };
@@ -346,8 +346,8 @@ impl Source {
 
     /// Lists the services of a namespace.
     pub(super) async fn services(&self, namespace: &str) -> Result<Vec<Value>, ImportError> {
-        let query = [("namespaceId", namespace), (self.version.services_with, "true")];
-        self.pages(self.version.services, &query, self.version.services_in).await
+        let query = [("namespaceId", namespace), (self.version.services_flag, "true")];
+        self.fetch_all_pages(self.version.services_path, &query, self.version.services_field).await
     }
 
     /// Returns the persistent instances of a listed service.
@@ -365,14 +365,14 @@ impl Source {
     /// Fetches all instances of a service from Nacos 1 or 2. Their client API omits disabled instances, so
     /// this uses the console API, which lists one Nacos cluster at a time.
     async fn instances_by_cluster(&self, namespace: &str, listed: &Value) -> Result<Vec<Value>, ImportError> {
-        let (group, name) = name_of(listed);
+        let (group, name) = group_and_name(listed);
         let service = format!("{group}@@{name}");
         let query = [("namespaceId", namespace), ("serviceName", service.as_str())];
-        let described = self.get("/v1/ns/catalog/service", &query).await?;
+        let description = self.get("/v1/ns/catalog/service", &query).await?;
         let mut instances = Vec::new();
-        for cluster in Fields(&described).list("clusters") {
+        for cluster in Fields(&description).list("clusters") {
             let query = [query[0], query[1], ("clusterName", cluster.text("name"))];
-            match self.pages("/v1/ns/catalog/instances", &query, "list").await {
+            match self.fetch_all_pages("/v1/ns/catalog/instances", &query, "list").await {
                 // A cluster disappears with its last instance.
                 Err(error) if error.is_not_found() => {}
                 listed => instances.extend(listed?),
@@ -387,10 +387,10 @@ impl Source {
         namespace: &str,
         listed: &Value,
     ) -> Result<(Settings, bool), ImportError> {
-        let described = self.get(self.version.service, &query_for(namespace, listed)).await?;
-        let threshold = Fields(&described).number("protectThreshold").unwrap_or_default();
-        let has_selector = check_selector(Fields(&described)).is_err();
-        Ok((Settings { threshold, metadata: texts(&described["metadata"]) }, has_selector))
+        let description = self.get(self.version.service_path, &service_query(namespace, listed)).await?;
+        let threshold = Fields(&description).number("protectThreshold").unwrap_or_default();
+        let has_selector = check_selector(Fields(&description)).is_err();
+        Ok((Settings { threshold, metadata: string_map(&description["metadata"]) }, has_selector))
     }
 }
 
@@ -404,13 +404,13 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// Pairs of a request-line prefix and the response body that the mock server returns for it.
-    type Known = &'static [(&'static str, &'static str)];
+    type MockResponses = &'static [(&'static str, &'static str)];
 
-    const LOGIN: &str = r#"{"accessToken":"t","tokenTtl":18000,"globalAdmin":true,"username":"nacos"}"#;
+    const LOGIN_RESPONSE: &str = r#"{"accessToken":"t","tokenTtl":18000,"globalAdmin":true,"username":"nacos"}"#;
 
     /// The responses of Nacos 2.
-    const SECOND: Known = &[
-        ("POST /nacos/v1/auth/login", LOGIN),
+    const NACOS_2_RESPONSES: MockResponses = &[
+        ("POST /nacos/v1/auth/login", LOGIN_RESPONSE),
         (
             "GET /nacos/v1/console/namespaces",
             r#"{"code":200,"message":null,"data":[
@@ -462,8 +462,8 @@ mod tests {
     ];
 
     /// The responses of Nacos 3.
-    const THIRD: Known = &[
-        ("POST /nacos/v3/auth/user/login", LOGIN),
+    const NACOS_3_RESPONSES: MockResponses = &[
+        ("POST /nacos/v3/auth/user/login", LOGIN_RESPONSE),
         (
             "GET /nacos/v3/admin/core/namespace/list",
             r#"{"code":0,"message":"success","data":[
@@ -506,47 +506,47 @@ mod tests {
         ),
     ];
 
-    async fn answer(known: Known, request: Request<Incoming>) -> Response<Full<Bytes>> {
-        let asked = format!("{} {}", request.method(), request.uri());
+    async fn mock_response(responses: MockResponses, request: Request<Incoming>) -> Response<Full<Bytes>> {
+        let request_line = format!("{} {}", request.method(), request.uri());
         let form = request.into_body().collect().await.expect("a form").to_bytes();
-        let has_login = asked.contains("accessToken=t") || form == "username=nacos&password=p%26w";
+        let has_login = request_line.contains("accessToken=t") || form == "username=nacos&password=p%26w";
         let (status, body): (u16, &'static str) =
-            match known.iter().find(|(begin, _)| asked.starts_with(*begin)) {
+            match responses.iter().find(|(prefix, _)| request_line.starts_with(*prefix)) {
                 None => (404, r#"{"status":404,"error":"Not Found"}"#),
                 Some(_) if !has_login => {
                     (403, r#"{"status":403,"error":"Forbidden","message":"user not found!"}"#)
                 }
                 Some((_, body)) => (200, *body),
             };
-        let answer = Response::builder().status(status);
+        let builder = Response::builder().status(status);
         // Nacos 2 returns a configuration's metadata in headers.
-        let answer = if asked.contains("/v1/cs/configs?dataId=a") {
-            answer.header("Config-Type", "yaml").header("Encrypted-Data-Key", "k")
+        let builder = if request_line.contains("/v1/cs/configs?dataId=a") {
+            builder.header("Config-Type", "yaml").header("Encrypted-Data-Key", "k")
         } else {
-            answer
+            builder
         };
-        answer.body(Full::new(Bytes::from_static(body.as_bytes()))).expect("an answer")
+        builder.body(Full::new(Bytes::from_static(body.as_bytes()))).expect("an answer")
     }
 
-    async fn serve(known: Known) -> String {
+    async fn serve(responses: MockResponses) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let answer =
+                let service =
                     service_fn(
-                        move |request| async move { Ok::<_, Infallible>(answer(known, request).await) },
+                        move |request| async move { Ok::<_, Infallible>(mock_response(responses, request).await) },
                     );
-                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), answer));
+                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
         });
         address
     }
 
     #[tokio::test]
-    async fn every_version_tells_the_same() {
-        for known in [SECOND, THIRD] {
-            let address = serve(known).await;
+    async fn nacos_2_and_3_yield_the_same_data() {
+        for responses in [NACOS_2_RESPONSES, NACOS_3_RESPONSES] {
+            let address = serve(responses).await;
             let source = Source::open(&address, Some(("nacos", "p&w"))).await.expect("a login");
             let namespaces = source.namespaces().await.expect("namespaces");
             let dev = Namespace {
@@ -573,11 +573,11 @@ mod tests {
             assert_eq!(config.about, about);
 
             let services = source.services("dev").await.expect("services");
-            assert_eq!(services.iter().map(name_of).collect::<Vec<_>>(), [("g", "db"), ("g", "web")]);
+            assert_eq!(services.iter().map(group_and_name).collect::<Vec<_>>(), [("g", "db"), ("g", "web")]);
             let instances = source.instances("dev", &services[0]).await.expect("instances");
-            let told: Vec<_> = instances.iter().map(|one| (one["ip"].as_str(), &one["enabled"])).collect();
+            let actual: Vec<_> = instances.iter().map(|item| (item["ip"].as_str(), &item["enabled"])).collect();
             let (on, off) = (Value::from(true), Value::from(false));
-            assert_eq!(told, [(Some("10.0.0.7"), &on), (Some("10.0.0.9"), &off)], "disabled instances are included");
+            assert_eq!(actual, [(Some("10.0.0.7"), &on), (Some("10.0.0.9"), &off)], "disabled instances are included");
             let ephemeral = source.instances("dev", &services[1]).await.expect("instances");
             assert!(ephemeral.is_empty(), "ephemeral instances register themselves again: {ephemeral:?}");
             let settings = source.settings("dev", &services[0]).await.expect("settings");
@@ -597,9 +597,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_has_no_login_is_told_how_to_give_one() {
-        for known in [SECOND, THIRD] {
-            let address = serve(known).await;
+    async fn missing_login_and_wrong_password_have_distinct_errors() {
+        for responses in [NACOS_2_RESPONSES, NACOS_3_RESPONSES] {
+            let address = serve(responses).await;
             let source = Source::open(&address, None).await.expect("a server");
             let error = source.namespaces().await.expect_err("the server requires a login");
             assert!(matches!(error, ImportError::NoLogin { .. }), "{error}");

@@ -3,12 +3,12 @@
 mod reported;
 
 use crate::configs::Configs;
-use crate::log_interval::LogInterval;
-use crate::naming::{Naming, new_name};
+use crate::log_throttle::LogThrottle;
+use crate::naming::{Naming, new_gateway_name};
 use crate::refusal::Kind;
 use crate::upgrade;
 use nacos_rules::listeners::{LEASE_MS, Report, SUBJECTS_MAX, Subject};
-use reported::Reported;
+use reported::ReportedSummaries;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,16 +30,16 @@ pub(crate) fn display_address(listen: SocketAddr) -> String {
 /// Reports listeners periodically, until the future is dropped. A gateway without listeners or subscribers
 /// writes nothing.
 pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: String) {
-    let (gateway, mut log_interval) = (new_name(), LogInterval::default());
-    let (mut reported, mut sequence, mut renewed) = (Reported::default(), 0, Instant::now());
+    let (gateway, mut log_throttle) = (new_gateway_name(), LogThrottle::default());
+    let (mut reported, mut sequence, mut renewed) = (ReportedSummaries::default(), 0, Instant::now());
     loop {
         sleep(REPORT_INTERVAL).await;
         let mut revisions = BTreeMap::new();
-        revisions.extend(configs.audience().revisions(Subject::Config));
-        revisions.extend(naming.audience().revisions(Subject::Service));
+        revisions.extend(configs.listener_index().revisions(Subject::Config));
+        revisions.extend(naming.listener_index().revisions(Subject::Service));
         let summaries = reported.update(&revisions, |subject| match subject {
-            Subject::Config(config) => configs.audience().presences(config),
-            Subject::Service(service) => naming.audience().presences(service),
+            Subject::Config(config) => configs.listener_index().listener_infos(config),
+            Subject::Service(service) => naming.listener_index().listener_infos(service),
         });
         if summaries.is_empty() && (revisions.is_empty() || renewed.elapsed() < RENEWAL_INTERVAL) {
             continue;
@@ -51,11 +51,11 @@ pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: 
             (sequence, renewed) = (sequence + 1, Instant::now());
             continue;
         };
-        (reported, sequence) = (Reported::default(), 0);
+        (reported, sequence) = (ReportedSummaries::default(), 0);
         // A conflict means that the lease expired or the group was restored, which starting over resolves.
         if refusal.kind != Kind::OtherMd5 {
             // An outdated plugin was already logged at startup.
-            if !refusal.message.contains(upgrade::REMEDY) && log_interval.is_over() {
+            if !refusal.message.contains(upgrade::REMEDY) && log_throttle.should_log() {
                 tracing::warn!("failed to report listeners: {refusal}");
             }
             sleep(RENEWAL_INTERVAL).await;

@@ -1,6 +1,6 @@
 //! Decides which summaries go into the next report, within the limits on its size and on stored data.
 
-use crate::audience::Presence;
+use crate::listener_index::ListenerInfo;
 use nacos_rules::listeners::{CLIENTS_MAX, Client, Counts, SUBJECTS_MAX, Subject, Summary, VERSIONS_MAX};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ const REPORT_BYTES_MAX: usize = 128 * 1024;
 const STORED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 #[derive(Debug)]
-struct Sent {
+struct SentSummary {
     revision: u64,
     hash: u64,
     bytes: usize,
@@ -20,24 +20,24 @@ struct Sent {
 
 /// The summaries that the group has, provided that every report succeeded.
 #[derive(Debug, Default)]
-pub(super) struct Reported {
-    sent: BTreeMap<Subject, Sent>,
+pub(super) struct ReportedSummaries {
+    sent: BTreeMap<Subject, SentSummary>,
     stored_bytes: usize,
     hasher: RandomState,
 }
 
-impl Reported {
+impl ReportedSummaries {
     /// Returns the summaries to send, and records them as sent. Changes that do not fit are left for the next call.
     pub(super) fn update(
         &mut self,
         revisions: &BTreeMap<Subject, u64>,
-        presences: impl Fn(&Subject) -> Vec<Presence>,
+        listeners: impl Fn(&Subject) -> Vec<ListenerInfo>,
     ) -> Vec<Summary> {
         let sent_revision = |subject: &Subject| self.sent.get(subject).map(|sent| sent.revision);
-        let gone = self.sent.keys().filter(|subject| !revisions.contains_key(subject));
+        let removed = self.sent.keys().filter(|subject| !revisions.contains_key(subject));
         let changed =
             revisions.keys().filter(|subject| sent_revision(subject) != revisions.get(subject).copied());
-        let mut due: Vec<Subject> = gone.chain(changed).cloned().collect();
+        let mut due: Vec<Subject> = removed.chain(changed).cloned().collect();
         // Oldest first, so that busy subjects cannot starve the others.
         due.sort_by_cached_key(sent_revision);
         let (mut summaries, mut report_bytes) = (Vec::new(), 0);
@@ -45,22 +45,22 @@ impl Reported {
             if report_bytes >= REPORT_BYTES_MAX {
                 break;
             }
-            let before = self.sent.remove(&subject);
+            let previous = self.sent.remove(&subject);
             if self.sent.len() >= SUBJECTS_MAX {
                 continue;
             }
-            self.stored_bytes -= before.as_ref().map_or(0, |sent| sent.bytes);
+            self.stored_bytes -= previous.as_ref().map_or(0, |sent| sent.bytes);
             let listed_max = if self.stored_bytes < STORED_BYTES_MAX { CLIENTS_MAX } else { 0 };
-            let summary = summarize(subject.clone(), &presences(&subject), listed_max);
+            let summary = summarize(subject.clone(), &listeners(&subject), listed_max);
             let encoded = serde_json::to_vec(&summary).unwrap_or_default();
             let (hash, bytes) = (self.hasher.hash_one(&encoded), encoded.len());
             if summary.counts.total > 0 {
                 let revision = revisions.get(&subject).copied().unwrap_or_default();
-                self.sent.insert(subject, Sent { revision, hash, bytes });
+                self.sent.insert(subject, SentSummary { revision, hash, bytes });
                 self.stored_bytes += bytes;
             }
             // A renewed long poll changes the revision, but not the summary.
-            if before.is_none_or(|sent| sent.hash != hash) {
+            if previous.is_none_or(|sent| sent.hash != hash) {
                 report_bytes += bytes;
                 summaries.push(summary);
             }
@@ -71,20 +71,20 @@ impl Reported {
 
 /// Summarizes a subject's listeners. Clients are picked round-robin across content versions, so that a few
 /// outdated ones are visible among thousands.
-fn summarize(subject: Subject, presences: &[Presence], listed_max: usize) -> Summary {
-    let mut sorted: Vec<&Presence> = presences.iter().collect();
-    sorted.sort_unstable_by_key(|presence| (&presence.md5, &presence.profile));
-    let mut versions: Vec<_> = sorted.chunk_by(|one, next| one.md5 == next.md5).collect();
+fn summarize(subject: Subject, listeners: &[ListenerInfo], listed_max: usize) -> Summary {
+    let mut sorted: Vec<&ListenerInfo> = listeners.iter().collect();
+    sorted.sort_unstable_by_key(|listener| (&listener.md5, &listener.profile));
+    let mut versions: Vec<_> = sorted.chunk_by(|left, right| left.md5 == right.md5).collect();
     versions.sort_by_key(|clients| Reverse(clients.len()));
     let count = |length: usize| u32::try_from(length).unwrap_or(u32::MAX);
     let md5s =
         versions.iter().take(VERSIONS_MAX).map(|clients| (clients[0].md5.clone(), count(clients.len())));
     let clients = (0..listed_max)
-        .flat_map(|turn| versions.iter().filter_map(move |clients| clients.get(turn)))
+        .flat_map(|round| versions.iter().filter_map(move |clients| clients.get(round)))
         .take(listed_max)
-        .map(|presence| Client { profile: (*presence.profile).clone(), md5: presence.md5.clone() })
+        .map(|listener| Client { profile: (*listener.profile).clone(), md5: listener.md5.clone() })
         .collect();
-    Summary { subject, counts: Counts { total: count(presences.len()), md5s: md5s.collect() }, clients }
+    Summary { subject, counts: Counts { total: count(listeners.len()), md5s: md5s.collect() }, clients }
 }
 
 #[cfg(test)]
@@ -97,8 +97,8 @@ mod tests {
         Subject::Config(unchecked_name("", "", &number.to_string()))
     }
 
-    fn clients(count: usize, md5: &str) -> Vec<Presence> {
-        vec![Presence::new(&Arc::default(), md5); count]
+    fn clients(count: usize, md5: &str) -> Vec<ListenerInfo> {
+        vec![ListenerInfo::new(&Arc::default(), md5); count]
     }
 
     #[test]
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn only_changed_summaries_are_sent() {
-        let mut reported = Reported::default();
+        let mut reported = ReportedSummaries::default();
         for (revision, count, expected) in [
             (Some(1), 1, Some(1)),
             (Some(2), 1, None),
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn reports_subjects_and_stored_bytes_are_bounded() {
-        let mut reported = Reported { stored_bytes: STORED_BYTES_MAX - 1, ..Reported::default() };
+        let mut reported = ReportedSummaries { stored_bytes: STORED_BYTES_MAX - 1, ..ReportedSummaries::default() };
         let revisions = (0..=SUBJECTS_MAX).map(|number| (subject(number), 1)).collect();
         let reports = std::iter::repeat_with(|| reported.update(&revisions, |_| clients(1, "a")));
         let reports: Vec<_> = reports.take_while(|report| !report.is_empty()).collect();

@@ -1,9 +1,9 @@
 //! Maintains the gateway's lease in the registry, with keep-alives that also forward the heartbeats of
 //! instances.
 
-use super::{Naming, standing::Standing, write::Answered};
+use super::{Naming, lease_state::LeaseState, write::AnswerReceiver};
 use crate::connections::{Connection, Connections};
-use crate::log_interval::LogInterval;
+use crate::log_throttle::LogThrottle;
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::naming::{Answer, Instance, Operation, ServiceName};
 use std::collections::BTreeSet;
@@ -12,23 +12,23 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 /// How often the gateway renews its lease.
-const PERIOD: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before another attempt to acquire a lease.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Generates a random, unique gateway name.
-pub(crate) fn new_name() -> String {
+pub(crate) fn new_gateway_name() -> String {
     let random = || RandomState::new().build_hasher().finish();
     format!("{:016x}{:016x}", random(), random())
 }
 
 /// Formats IDs as comma-separated ranges, such as `1-40,57`.
-fn ranges(numbers: &BTreeSet<u64>) -> String {
+fn format_ranges(ids: &BTreeSet<u64>) -> String {
     let mut ranges: Vec<(u64, u64)> = Vec::new();
-    for number in numbers {
+    for id in ids {
         match ranges.last_mut() {
-            Some((_, last)) if *last + 1 == *number => *last = *number,
-            _ => ranges.push((*number, *number)),
+            Some((_, last)) if *last + 1 == *id => *last = *id,
+            _ => ranges.push((*id, *id)),
         }
     }
     let range = |(first, last): &(u64, u64)| {
@@ -39,45 +39,45 @@ fn ranges(numbers: &BTreeSet<u64>) -> String {
 
 impl Naming {
     /// Renews the gateway's lease periodically, and acquires a new one whenever it is lost. Never returns.
-    pub(crate) async fn keep_lease(&self, connections: &Connections) {
-        let mut ticks = interval(PERIOD);
+    pub(crate) async fn maintain_lease(&self, connections: &Connections) {
+        let mut ticks = interval(KEEP_ALIVE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
-                () = self.is_forgotten.notified() => {}
+                () = self.lease_check.notified() => {}
             }
-            if !self.say_alive().await {
-                self.begin(connections).await;
+            if !self.send_keep_alive().await {
+                self.acquire_lease(connections).await;
             }
         }
     }
 
     /// Sends a keep-alive with the pending heartbeats. Returns `false` if the gateway needs a new lease. A
     /// failed request does not count as a lost lease.
-    async fn say_alive(&self) -> bool {
-        let gateway = self.name();
+    async fn send_keep_alive(&self) -> bool {
+        let gateway = self.gateway_name();
         if gateway.is_empty() {
             return false;
         }
-        let heard = std::mem::take(&mut *self.heard.lock());
-        let alive = Operation::Alive { gateway, first: false, heard: ranges(&heard) };
-        match self.operate(&self.itself, &alive).await {
+        let instance_ids = std::mem::take(&mut *self.pending_heartbeats.lock());
+        let alive = Operation::Alive { gateway, first: false, heard: format_ranges(&instance_ids) };
+        match self.execute(&self.gateway_identity, &alive).await {
             Ok(Answer::Alive { known, unknown, gateways }) => {
                 let now = Instant::now();
-                self.beating.lock().retain(|_, beating| beating.is_current(&unknown, now));
+                self.heartbeats.lock().retain(|_, heartbeat| heartbeat.is_current(&unknown, now));
                 *self.gateways.lock() = gateways;
-                self.standing.send_if_modified(Standing::has_said);
+                self.lease_state.send_if_modified(LeaseState::record_success);
                 known
             }
             Ok(_) => true,
             Err(refusal) => {
                 tracing::warn!("failed to send a keep-alive to the registry: {refusal}");
-                self.heard.lock().extend(heard);
+                self.pending_heartbeats.lock().extend(instance_ids);
                 // A quota error alone does not make the registry drop the gateway, so it is not counted as a
                 // failure.
                 if refusal.kind != Kind::OverQuota {
-                    self.standing.send_if_modified(|standing| standing.could_not_say(refusal));
+                    self.lease_state.send_if_modified(|state| state.record_failure(refusal));
                 }
                 true
             }
@@ -85,31 +85,31 @@ impl Naming {
     }
 
     /// Acquires a lease under a new gateway name, and republishes the instances of all connected clients.
-    async fn begin(&self, connections: &Connections) {
-        let name = new_name();
+    async fn acquire_lease(&self, connections: &Connections) {
+        let name = new_gateway_name();
         let alive = Operation::Alive { gateway: name.clone(), first: true, heard: String::new() };
-        let (mut refused, mut log_interval) = (None, LogInterval::default());
-        while let Err(refusal) = self.operate(&self.itself, &alive).await {
-            let is_new = refused.replace(refusal.kind) != Some(refusal.kind);
-            if log_interval.is_over() || is_new {
+        let (mut last_refusal, mut log_throttle) = (None, LogThrottle::default());
+        while let Err(refusal) = self.execute(&self.gateway_identity, &alive).await {
+            let is_new = last_refusal.replace(refusal.kind) != Some(refusal.kind);
+            if log_throttle.should_log() || is_new {
                 tracing::warn!(
                     group = self.group,
                     "instance registration is unavailable on this gateway: {refusal}"
                 );
             }
             // Retry less often after a quota error, which only an operator can resolve.
-            let pause = if refusal.kind == Kind::OverQuota { PERIOD } else { PAUSE };
-            self.standing.send_modify(|standing| standing.refusal = Some(refusal));
-            sleep(pause).await;
+            let delay = if refusal.kind == Kind::OverQuota { KEEP_ALIVE_INTERVAL } else { RETRY_DELAY };
+            self.lease_state.send_modify(|state| state.refusal = Some(refusal));
+            sleep(delay).await;
         }
-        if refused.is_some() {
+        if last_refusal.is_some() {
             tracing::info!(group = self.group, "instance registration is available on this gateway");
         }
         // A re-created group assigns the same IDs to different instances.
-        self.beating.lock().clear();
-        self.heard.lock().clear();
-        self.standing.send_replace(Standing::begun(name));
-        self.publish_again(connections).await;
+        self.heartbeats.lock().clear();
+        self.pending_heartbeats.lock().clear();
+        self.lease_state.send_replace(LeaseState::acquired(name));
+        self.republish_all(connections).await;
     }
 
     /// Enqueues a `Publish` operation on behalf of a client, using the gateway's own identity.
@@ -118,42 +118,42 @@ impl Naming {
         connection: &Connection,
         service: &ServiceName,
         instances: Vec<Instance>,
-    ) -> Result<Answered, Refusal> {
-        let (gateway, number, service) = (self.name(), connection.number(), service.clone());
-        let publish = Operation::Publish { gateway, connection: number, service, instances };
-        self.itself.writer(&self.group).enqueue(&publish, Some(connection)).await
+    ) -> Result<AnswerReceiver, Refusal> {
+        let (gateway, connection_id, service) = (self.gateway_name(), connection.local_id(), service.clone());
+        let publish = Operation::Publish { gateway, connection: connection_id, service, instances };
+        self.gateway_identity.writer(&self.group).enqueue(&publish, Some(connection)).await
     }
 
-    async fn publish_again(&self, connections: &Connections) {
-        let mut all = Vec::new();
+    async fn republish_all(&self, connections: &Connections) {
+        let mut pending = Vec::new();
         for connection in connections.all() {
             for (service, instances) in connection.published() {
-                if !self.part.holds(&service.namespace) {
+                if !self.partition.contains(&service.namespace) {
                     continue;
                 }
-                if let Ok(answered) = self.publish_for(&connection, &service, instances.clone()).await {
-                    all.push((connection.clone(), service, instances, answered));
+                if let Ok(receiver) = self.publish_for(&connection, &service, instances.clone()).await {
+                    pending.push((connection.clone(), service, instances, receiver));
                 }
             }
         }
-        for (connection, service, mut told, mut answered) in all {
+        for (connection, service, mut sent, mut receiver) in pending {
             // Except for quota errors, an operation that is refused now was also refused originally. A
             // receive error means that the client has disconnected.
-            while let Ok(answer) = answered.await {
+            while let Ok(answer) = receiver.await {
                 if answer.is_err_and(|refusal| refusal.kind == Kind::OverQuota) {
                     // The client assumes that it is still registered. Disconnect it, so that it registers
                     // again and receives the error.
-                    connection.end();
+                    connection.close();
                     break;
                 }
                 // The client's own updates use a different queue, so this operation may have overwritten a
                 // newer one.
-                let newest = connection.published_of(&service);
-                if newest == told {
+                let newest = connection.published_instances(&service);
+                if newest == sent {
                     break;
                 }
                 let Ok(next) = self.publish_for(&connection, &service, newest.clone()).await else { break };
-                (told, answered) = (newest, next);
+                (sent, receiver) = (newest, next);
             }
         }
     }
@@ -164,8 +164,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbours_are_told_as_ranges() {
-        assert_eq!(ranges(&[1, 2, 3, 7, 9, 10].into()), "1-3,7,9-10");
-        assert_eq!(ranges(&BTreeSet::new()), "");
+    fn consecutive_ids_are_formatted_as_ranges() {
+        assert_eq!(format_ranges(&[1, 2, 3, 7, 9, 10].into()), "1-3,7,9-10");
+        assert_eq!(format_ranges(&BTreeSet::new()), "");
     }
 }

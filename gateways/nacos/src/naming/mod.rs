@@ -1,25 +1,25 @@
 //! Manages the services and instances in one `naming` group, which is called a registry.
 
 mod lease;
-mod news;
-mod standing;
+mod refresh;
+mod lease_state;
 mod views;
 mod write;
 
-pub(crate) use lease::new_name;
+pub(crate) use lease::new_gateway_name;
 pub(crate) use write::Writer;
 
-use crate::audience::Audience;
+use crate::listener_index::ListenerIndex;
 use crate::callers::Identity;
 use crate::connections::Connection;
-use crate::division::{Data, Part};
-use crate::fields::beat_interval_ms;
+use crate::partitioning::{DataKind, Partition};
+use crate::fields::heartbeat_interval_ms;
 use crate::guarded::Guarded;
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::naming::{
     Address, Answer, Instance, Operation, Refusal as Reason, Refused, ServiceName, View,
 };
-use standing::Standing;
+use lease_state::LeaseState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,33 +27,33 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 /// The service, IP address and port of an instance that was registered by its address.
-type Registered = (ServiceName, String, u16);
+type InstanceKey = (ServiceName, String, u16);
 
 /// A cached heartbeat entry is evicted after this long without a heartbeat. A later heartbeat looks the
 /// instance up again.
-const SILENCE_MAX: Duration = Duration::from_secs(600);
+const HEARTBEAT_CACHE_TTL: Duration = Duration::from_secs(600);
 
 /// The cached state of an instance that sends its heartbeats to this gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Beating {
+struct HeartbeatState {
     /// The instance's ID in the registry.
-    number: u64,
+    instance_id: u64,
     /// The ID of the token that was authorized to send the heartbeats.
-    token: u64,
-    heard: Instant,
+    token_id: u64,
+    last_heartbeat: Instant,
     /// The heartbeat interval that the instance asked for.
     interval_ms: u64,
 }
 
-impl Beating {
-    fn now(number: u64, token: u64, interval_ms: u64) -> Self {
-        Self { number, token, heard: Instant::now(), interval_ms }
+impl HeartbeatState {
+    fn new(instance_id: u64, token_id: u64, interval_ms: u64) -> Self {
+        Self { instance_id, token_id, last_heartbeat: Instant::now(), interval_ms }
     }
 
     /// Returns whether to keep this entry, given the IDs that the registry reported as unknown. The registry
     /// reports only IDs with a recent heartbeat, so entries of silent instances must expire by age.
-    fn is_current(&self, unknown: &[u64], now: Instant) -> bool {
-        now.duration_since(self.heard) < SILENCE_MAX && !unknown.contains(&self.number)
+    fn is_current(&self, unknown_ids: &[u64], now: Instant) -> bool {
+        now.duration_since(self.last_heartbeat) < HEARTBEAT_CACHE_TTL && !unknown_ids.contains(&self.instance_id)
     }
 }
 
@@ -61,41 +61,41 @@ impl Beating {
 #[derive(Debug)]
 pub(crate) struct Naming {
     /// The gateway's own identity, used for background work.
-    itself: Arc<Identity>,
+    gateway_identity: Arc<Identity>,
     group: String,
     /// The namespaces that this group holds.
-    part: Part,
-    standing: watch::Sender<Standing>,
+    partition: Partition,
+    lease_state: watch::Sender<LeaseState>,
     /// Triggers an immediate keep-alive when the lease may have been lost.
-    is_forgotten: Notify,
+    lease_check: Notify,
     /// The names of all live gateways, as of the last keep-alive.
     gateways: Guarded<Vec<String>>,
     /// The IDs of the instances that sent a heartbeat since the last keep-alive.
-    heard: Guarded<BTreeSet<u64>>,
-    beating: Guarded<HashMap<Registered, Beating>>,
-    audience: Audience<ServiceName>,
+    pending_heartbeats: Guarded<BTreeSet<u64>>,
+    heartbeats: Guarded<HashMap<InstanceKey, HeartbeatState>>,
+    listener_index: ListenerIndex<ServiceName>,
     /// The cached views of the services that have subscribers.
     views: Guarded<HashMap<ServiceName, Arc<View>>>,
     /// The subscribed services that have changed, each with the time at which to read it again.
-    due: Guarded<BTreeMap<ServiceName, Instant>>,
-    is_due: Notify,
+    refresh_due: Guarded<BTreeMap<ServiceName, Instant>>,
+    refresh_scheduled: Notify,
 }
 
 impl Naming {
-    pub(crate) fn new(itself: &Arc<Identity>, tenant: &str, part: Part) -> Self {
+    pub(crate) fn new(gateway_identity: &Arc<Identity>, tenant: &str, partition: Partition) -> Self {
         Self {
-            itself: itself.clone(),
-            group: part.group(tenant, Data::Naming),
-            part,
-            standing: watch::Sender::default(),
-            is_forgotten: Notify::new(),
+            gateway_identity: gateway_identity.clone(),
+            group: partition.group_name(tenant, DataKind::Naming),
+            partition,
+            lease_state: watch::Sender::default(),
+            lease_check: Notify::new(),
             gateways: Guarded::default(),
-            heard: Guarded::default(),
-            beating: Guarded::default(),
-            audience: Audience::new(),
+            pending_heartbeats: Guarded::default(),
+            heartbeats: Guarded::default(),
+            listener_index: ListenerIndex::new(),
             views: Guarded::default(),
-            due: Guarded::default(),
-            is_due: Notify::new(),
+            refresh_due: Guarded::default(),
+            refresh_scheduled: Notify::new(),
         }
     }
 
@@ -104,13 +104,13 @@ impl Naming {
         self.gateways.lock().clone()
     }
 
-    pub(crate) fn audience(&self) -> &Audience<ServiceName> {
-        &self.audience
+    pub(crate) fn listener_index(&self) -> &ListenerIndex<ServiceName> {
+        &self.listener_index
     }
 
     /// Checks locally whether `identity` may read this group, and also write to it if `is_write` is set.
-    fn lets(&self, identity: &Identity, writes: bool) -> bool {
-        identity.may(writes, self.group.split('/').next().unwrap_or_default())
+    fn permits(&self, identity: &Identity, is_write: bool) -> bool {
+        identity.permits(is_write, self.group.split('/').next().unwrap_or_default())
     }
 
     /// Replaces the instances that a client publishes for `service`.
@@ -123,35 +123,35 @@ impl Naming {
     ) -> Result<(), Refusal> {
         // Record the instances first, so that they are republished if a new lease is acquired in the
         // meantime.
-        let before = connection.publishes(service, instances.clone());
+        let previous = connection.replace_published(service, instances.clone());
         let operation = |gateway: String| Operation::Publish {
             gateway,
-            connection: connection.number(),
+            connection: connection.local_id(),
             service: service.clone(),
             instances: instances.clone(),
         };
-        match self.operate_as_gateway(identity, operation, Some(connection)).await {
+        match self.execute_with_lease(identity, operation, Some(connection)).await {
             Ok(_) => Ok(()),
             // Without a lease, the registry has none of this gateway's instances, so there is nothing to
             // withdraw.
             Err(refusal)
-                if instances.is_empty() && refusal.kind == Kind::OverQuota && self.no_room().is_some() =>
+                if instances.is_empty() && refusal.kind == Kind::OverQuota && self.quota_refusal().is_some() =>
             {
                 Ok(())
             }
             Err(refusal) => {
-                connection.publishes(service, before);
+                connection.replace_published(service, previous);
                 Err(refusal)
             }
         }
     }
 
     /// Deregisters all instances of a disconnected client, after its in-flight operations have finished.
-    pub(crate) async fn close(&self, connection: &Connection) {
-        connection.is_through().await;
-        let (gateway, connection) = (self.name(), connection.number());
+    pub(crate) async fn remove_client(&self, connection: &Connection) {
+        connection.wait_for_operations().await;
+        let (gateway, connection) = (self.gateway_name(), connection.local_id());
         let close = Operation::Close { gateway, connection };
-        if let Err(refusal) = self.operate(&self.itself, &close).await {
+        if let Err(refusal) = self.execute(&self.gateway_identity, &close).await {
             tracing::warn!(
                 group = self.group,
                 "failed to deregister the instances of a disconnected client: {refusal}"
@@ -176,14 +176,14 @@ impl Naming {
             gone_after_s,
         };
         if is_persistent {
-            return self.operate(identity, &operation(None)).await.map(drop);
+            return self.execute(identity, &operation(None)).await.map(drop);
         }
         let operation = |gateway| operation(Some(gateway));
-        let answer = self.operate_as_gateway(identity, operation, None).await?;
-        if let Answer::Registered { number: Some(number) } = answer {
-            let beating = Beating::now(number, identity.number(), beat_interval_ms(&instance.metadata));
-            self.beating.lock().insert((service.clone(), instance.ip, instance.port), beating);
-            self.heard.lock().insert(number);
+        let answer = self.execute_with_lease(identity, operation, None).await?;
+        if let Answer::Registered { number: Some(instance_id) } = answer {
+            let heartbeat = HeartbeatState::new(instance_id, identity.token_id(), heartbeat_interval_ms(&instance.metadata));
+            self.heartbeats.lock().insert((service.clone(), instance.ip, instance.port), heartbeat);
+            self.pending_heartbeats.lock().insert(instance_id);
         }
         Ok(())
     }
@@ -199,25 +199,25 @@ impl Naming {
     ) -> Result<(), Refusal> {
         if let Some(ephemeral) = ephemeral {
             let view = self.view(identity, service).await?;
-            let is_target = |one: &Instance| {
-                one.ip == ip && one.port == port && (view.persistent || one.number.is_some())
+            let is_target = |candidate: &Instance| {
+                candidate.ip == ip && candidate.port == port && (view.persistent || candidate.number.is_some())
             };
             if view.persistent == ephemeral && view.instances.iter().any(is_target) {
-                let why = format!(
+                let message = format!(
                     "{ip}:{port} was registered with ephemeral={}; pass the same value to remove it",
                     !ephemeral
                 );
-                return Err(Kind::Invalid.because(why));
+                return Err(Kind::Invalid.because(message));
             }
         }
         let deregister = Operation::Deregister { service: service.clone(), ip: ip.to_owned(), port };
-        self.operate(identity, &deregister).await?;
-        self.beating.lock().remove(&(service.clone(), ip.to_owned(), port));
+        self.execute(identity, &deregister).await?;
+        self.heartbeats.lock().remove(&(service.clone(), ip.to_owned(), port));
         Ok(())
     }
 
     /// Records a heartbeat. Returns the instance's heartbeat interval in milliseconds, if it is registered.
-    pub(crate) async fn beat(
+    pub(crate) async fn record_heartbeat(
         &self,
         identity: &Identity,
         service: &ServiceName,
@@ -225,50 +225,50 @@ impl Naming {
         port: u16,
     ) -> Result<Option<u64>, Refusal> {
         // This gateway cannot forward heartbeats, but another one may be able to.
-        if let Some(refusal) = self.no_room() {
+        if let Some(refusal) = self.quota_refusal() {
             return Err(Kind::Unavailable.because(refusal.message));
         }
-        let (registered, token) = ((service.clone(), ip.to_owned(), port), identity.number());
-        let known = self.beating.lock().get(&registered).copied();
-        let found = match known {
-            Some(beating) if beating.token == token && self.lets(identity, true) => {
-                Some((beating.number, beating.interval_ms))
+        let (key, token_id) = ((service.clone(), ip.to_owned(), port), identity.token_id());
+        let cached = self.heartbeats.lock().get(&key).copied();
+        let found = match cached {
+            Some(heartbeat) if heartbeat.token_id == token_id && self.permits(identity, true) => {
+                Some((heartbeat.instance_id, heartbeat.interval_ms))
             }
             _ => {
                 let view = self.view(identity, service).await?;
-                if !self.lets(identity, true) {
+                if !self.permits(identity, true) {
                     return Err(Kind::Forbidden.because("the token has no write permission"));
                 }
-                let is_it = |instance: &&Instance| instance.ip == ip && instance.port == port;
+                let is_target = |instance: &&Instance| instance.ip == ip && instance.port == port;
                 view.instances
                     .iter()
-                    .filter(is_it)
-                    .find_map(|one| Some((one.number?, beat_interval_ms(&one.metadata))))
+                    .filter(is_target)
+                    .find_map(|candidate| Some((candidate.number?, heartbeat_interval_ms(&candidate.metadata))))
             }
         };
-        let Some((number, interval_ms)) = found else { return Ok(None) };
-        self.beating.lock().insert(registered, Beating::now(number, token, interval_ms));
-        self.heard.lock().insert(number);
+        let Some((instance_id, interval_ms)) = found else { return Ok(None) };
+        self.heartbeats.lock().insert(key, HeartbeatState::new(instance_id, token_id, interval_ms));
+        self.pending_heartbeats.lock().insert(instance_id);
         Ok(Some(interval_ms))
     }
 
     /// Stores the result of a health check in the registry.
-    pub(crate) async fn checked(
+    pub(crate) async fn report_health(
         &self,
         service: ServiceName,
         address: Address,
         healthy: bool,
     ) -> Result<(), Refusal> {
-        self.operate(&self.itself, &Operation::Checked { service, address, healthy }).await.map(drop)
+        self.execute(&self.gateway_identity, &Operation::Checked { service, address, healthy }).await.map(drop)
     }
 
     /// Executes an operation as `identity`. A refusal by the registry is returned as an error.
-    pub(crate) async fn operate(
+    pub(crate) async fn execute(
         &self,
         identity: &Identity,
         operation: &Operation,
     ) -> Result<Answer, Refusal> {
-        match identity.writer(&self.group).answer(operation, None).await? {
+        match identity.writer(&self.group).execute(operation, None).await? {
             Answer::Refused(refused) => Err(refused.into()),
             answer => Ok(answer),
         }
@@ -276,7 +276,7 @@ impl Naming {
 
     /// Executes an operation that includes the gateway's name. If the lease was lost, retries under the new
     /// name.
-    async fn operate_as_gateway(
+    async fn execute_with_lease(
         &self,
         identity: &Identity,
         operation: impl Fn(String) -> Operation,
@@ -284,10 +284,10 @@ impl Naming {
     ) -> Result<Answer, Refusal> {
         let writer = identity.writer(&self.group);
         loop {
-            let name = self.name();
-            match writer.answer(&operation(name.clone()), client).await? {
+            let name = self.gateway_name();
+            match writer.execute(&operation(name.clone()), client).await? {
                 Answer::Refused(Refused { reason: Reason::UnknownGateway, .. }) => {
-                    self.has_begun_anew(&name).await?;
+                    self.wait_for_new_lease(&name).await?;
                 }
                 Answer::Refused(refused) => return Err(refused.into()),
                 answer => return Ok(answer),
@@ -301,12 +301,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_that_beats_no_more_is_forgotten() {
-        let beating = Beating::now(7, 0, 5_000);
+    fn heartbeat_state_expires_when_unknown_or_silent() {
+        let heartbeat = HeartbeatState::new(7, 0, 5_000);
         let is_current =
-            |unknown: &[u64], later: Duration| beating.is_current(unknown, beating.heard + later);
+            |unknown_ids: &[u64], elapsed: Duration| heartbeat.is_current(unknown_ids, heartbeat.last_heartbeat + elapsed);
         assert!(is_current(&[8], Duration::from_secs(5)));
         assert!(!is_current(&[7], Duration::from_secs(5)), "the registry has no such instance");
-        assert!(!is_current(&[], SILENCE_MAX), "the registry never reports a silent instance as unknown");
+        assert!(!is_current(&[], HEARTBEAT_CACHE_TTL), "the registry never reports a silent instance as unknown");
     }
 }

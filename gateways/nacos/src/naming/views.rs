@@ -1,7 +1,7 @@
 //! Queries and caches the views of services, and manages subscriptions to them.
 
 use super::Naming;
-use crate::audience::{Listener, Presence};
+use crate::listener_index::{Listener, ListenerInfo};
 use crate::callers::Identity;
 use crate::connections::{Connection, Subject};
 use crate::fields::COUNT_MAX;
@@ -14,14 +14,14 @@ use tokio::time::timeout;
 
 /// How long to wait for the cluster before serving a cached view. Clients time out after 3 seconds, and stale
 /// data is better than none.
-const PATIENCE: Duration = Duration::from_secs(2);
+const CACHE_FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delays the push that follows a subscription, so that it does not overtake the response.
 const FIRST_PUSH_DELAY_MS: u64 = 200;
 /// Keeps a query and its reply within the default limits of a group.
 const NAMES_PER_QUERY: usize = 1000;
 
 impl Naming {
-    async fn ask<Reply: serde::de::DeserializeOwned>(
+    async fn query<Reply: serde::de::DeserializeOwned>(
         &self,
         identity: &Identity,
         query: &Query,
@@ -34,13 +34,13 @@ impl Naming {
         identity: &Identity,
         mut names: Vec<ServiceName>,
     ) -> Result<Vec<View>, Refusal> {
-        let cached: Vec<_> = names.iter().map(|name| self.known(name)).collect();
+        let cached: Vec<_> = names.iter().map(|name| self.cached_view(name)).collect();
         let mut views = Vec::new();
         while !names.is_empty() {
             let rest = names.split_off(names.len().min(NAMES_PER_QUERY));
-            let some: Services = self.ask(identity, &Query::Services { names }).await?;
-            views.extend(some.services);
-            names = some.left;
+            let page: Services = self.query(identity, &Query::Services { names }).await?;
+            views.extend(page.services);
+            names = page.left;
             names.extend(rest);
         }
         // A read is older than the cache only if the group was re-created or recovered. Clients discard a list
@@ -60,28 +60,28 @@ impl Naming {
         identity: &Identity,
         service: &ServiceName,
     ) -> Result<Arc<View>, Refusal> {
-        let asked = self.views(identity, vec![service.clone()]);
-        let answer = match self.known(service).filter(|_| self.lets(identity, false)) {
-            None => asked.await,
-            Some(known) => match timeout(PATIENCE, asked).await {
-                Err(_) => return Ok(known),
-                Ok(Err(refusal)) if refusal.kind != Kind::Forbidden => return Ok(known),
-                Ok(answer) => answer,
+        let pending = self.views(identity, vec![service.clone()]);
+        let result = match self.cached_view(service).filter(|_| self.permits(identity, false)) {
+            None => pending.await,
+            Some(cached) => match timeout(CACHE_FALLBACK_TIMEOUT, pending).await {
+                Err(_) => return Ok(cached),
+                Ok(Err(refusal)) if refusal.kind != Kind::Forbidden => return Ok(cached),
+                Ok(result) => result,
             },
         };
         let missing = || Kind::Internal.because("the registry's reply is missing the requested data");
-        Ok(Arc::new(answer?.pop().ok_or_else(missing)?))
+        Ok(Arc::new(result?.pop().ok_or_else(missing)?))
     }
 
     /// Returns the cached view of a service that has subscribers.
-    pub(crate) fn known(&self, service: &ServiceName) -> Option<Arc<View>> {
+    pub(crate) fn cached_view(&self, service: &ServiceName) -> Option<Arc<View>> {
         self.views.lock().get(service).cloned()
     }
 
     /// Caches a view, unless a newer one is already cached.
-    pub(super) fn know(&self, view: &Arc<View>) {
+    pub(super) fn cache_view(&self, view: &Arc<View>) {
         let mut views = self.views.lock();
-        let is_newer = views.get(&view.service).is_none_or(|known| known.changed_ms <= view.changed_ms);
+        let is_newer = views.get(&view.service).is_none_or(|cached| cached.changed_ms <= view.changed_ms);
         if is_newer {
             views.insert(view.service.clone(), view.clone());
         }
@@ -95,7 +95,7 @@ impl Naming {
         skip: usize,
         limit: usize,
     ) -> Result<Listed, Refusal> {
-        self.ask(identity, &Query::List { namespace: namespace.to_owned(), group, skip, limit }).await
+        self.query(identity, &Query::List { namespace: namespace.to_owned(), group, skip, limit }).await
     }
 
     /// Returns the names of all services in a namespace, sorted.
@@ -110,13 +110,13 @@ impl Naming {
 
     /// Returns the namespaces that contain a service.
     pub(crate) async fn namespaces(&self, identity: &Identity) -> Result<Vec<String>, Refusal> {
-        self.ask(identity, &Query::Namespaces).await
+        self.query(identity, &Query::Namespaces).await
     }
 
     /// Returns a page of services with persistent instances, starting after `after`, with the cursor for the
     /// next page.
-    pub(crate) async fn persistent(&self, after: Option<ServiceName>) -> Result<Services, Refusal> {
-        self.ask(&self.itself, &Query::Persistent { after }).await
+    pub(crate) async fn persistent_services(&self, after: Option<ServiceName>) -> Result<Services, Refusal> {
+        self.query(&self.gateway_identity, &Query::Persistent { after }).await
     }
 
     /// Subscribes a client, and returns the current view. One push always follows, because some clients let a
@@ -129,14 +129,14 @@ impl Naming {
         clusters: &str,
     ) -> Result<Arc<View>, Refusal> {
         // Pushes are read with the gateway's own identity, so check the client's permission here.
-        if !self.lets(identity, false) {
+        if !self.permits(identity, false) {
             return Err(
                 Kind::Forbidden.because("the token belongs to another tenant, or has no read permission")
             );
         }
         connection.subscribe(service, clusters);
-        let presence = Presence::new(&connection.profile(), "");
-        self.audience.enter(service, connection.number(), Listener::Connection(connection.clone()), presence);
+        let info = ListenerInfo::new(&connection.profile(), "");
+        self.listener_index.insert(service, connection.local_id(), Listener::Connection(connection.clone()), info);
         let view = match self.view(identity, service).await {
             Ok(view) => view,
             Err(refusal) => {
@@ -144,9 +144,9 @@ impl Naming {
                 return Err(refusal);
             }
         };
-        self.know(&view);
-        connection.has_changed(Subject::Service(service.clone()), FIRST_PUSH_DELAY_MS);
-        if connection.ended().is_cancelled() {
+        self.cache_view(&view);
+        connection.schedule_push(Subject::Service(service.clone()), FIRST_PUSH_DELAY_MS);
+        if connection.closed().is_cancelled() {
             self.unsubscribe(connection, service);
         }
         Ok(view)
@@ -154,7 +154,7 @@ impl Naming {
 
     pub(crate) fn unsubscribe(&self, connection: &Connection, service: &ServiceName) {
         connection.unsubscribe(service);
-        if self.audience.leave(service, connection.number()) {
+        if self.listener_index.remove(service, connection.local_id()) {
             self.views.lock().remove(service);
         }
     }

@@ -1,7 +1,7 @@
 //! Batches operations into commands for the registry. Each caller's operations are applied in order, and a
 //! session deduplicates retries.
 
-use crate::connections::{Connection, UnderWay};
+use crate::connections::{Connection, OperationGuard};
 use crate::refusal::{Kind, Refusal};
 use crate::upstream::{Submitter, read};
 use nacos_rules::naming::{Answer, Operation};
@@ -9,44 +9,44 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
 /// The capacity of a caller's queue. Further operations wait for free space.
-const OPERATIONS_MAX: usize = 4096;
+const QUEUE_CAPACITY: usize = 4096;
 /// A batch is full once it reaches this size in bytes, or this number of operations.
-const COMMAND_BYTES: usize = 256 * 1024;
-const COMMAND_OPERATIONS_MAX: usize = 500;
+const BATCH_BYTES_MAX: usize = 256 * 1024;
+const BATCH_OPERATIONS_MAX: usize = 500;
 
 /// Receives the result of an operation.
-pub(super) type Answered = oneshot::Receiver<Result<Answer, Refusal>>;
+pub(super) type AnswerReceiver = oneshot::Receiver<Result<Answer, Refusal>>;
 
 /// An operation that is queued for submission.
 #[derive(Debug)]
-struct Waiting {
+struct QueuedOperation {
     line: String,
-    answer: oneshot::Sender<Result<Answer, Refusal>>,
+    answer_sender: oneshot::Sender<Result<Answer, Refusal>>,
     /// The client connection that the operation belongs to, if any. The operation is skipped once that client
     /// disconnects.
-    client: Option<UnderWay>,
+    client: Option<OperationGuard>,
 }
 
 /// Queues the operations of one caller. Its background task ends when the last clone is dropped.
 #[derive(Clone, Debug)]
-pub(crate) struct Writer(mpsc::Sender<Waiting>);
+pub(crate) struct Writer(mpsc::Sender<QueuedOperation>);
 
-fn next_batch(first: Waiting, queue: &mut mpsc::Receiver<Waiting>) -> Vec<Waiting> {
+fn next_batch(first: QueuedOperation, queue: &mut mpsc::Receiver<QueuedOperation>) -> Vec<QueuedOperation> {
     let mut bytes = first.line.len();
     let mut batch = vec![first];
-    while bytes < COMMAND_BYTES
-        && batch.len() < COMMAND_OPERATIONS_MAX
+    while bytes < BATCH_BYTES_MAX
+        && batch.len() < BATCH_OPERATIONS_MAX
         && let Ok(next) = queue.try_recv()
     {
         bytes += next.line.len();
         batch.push(next);
     }
-    batch.retain(|waiting| !waiting.client.as_ref().is_some_and(UnderWay::is_for_nobody));
+    batch.retain(|queued| !queued.client.as_ref().is_some_and(OperationGuard::is_disconnected));
     batch
 }
 
 /// Submits the queued operations in batches, with one command in flight at a time.
-async fn write(submitter: Arc<Submitter>, mut queue: mpsc::Receiver<Waiting>) {
+async fn run_writer(submitter: Arc<Submitter>, mut queue: mpsc::Receiver<QueuedOperation>) {
     while let Some(first) = queue.recv().await {
         let batch = next_batch(first, &mut queue);
         if batch.is_empty() {
@@ -54,40 +54,40 @@ async fn write(submitter: Arc<Submitter>, mut queue: mpsc::Receiver<Waiting>) {
         }
         // Retry a refused batch one operation at a time. Each may be small enough alone, and a registry at
         // its quota accepts removals and keep-alives only if they are not batched with additions.
-        for waiting in write_together(&submitter, batch).await {
-            write_together(&submitter, vec![waiting]).await;
+        for queued in submit_batch(&submitter, batch).await {
+            submit_batch(&submitter, vec![queued]).await;
         }
     }
 }
 
 /// Submits a batch as one command, and delivers the results. Returns the operations instead if a batch of
 /// several may have failed because of its size.
-async fn write_together(submitter: &Submitter, batch: Vec<Waiting>) -> Vec<Waiting> {
-    let lines: Vec<&str> = batch.iter().map(|waiting| waiting.line.as_str()).collect();
+async fn submit_batch(submitter: &Submitter, batch: Vec<QueuedOperation>) -> Vec<QueuedOperation> {
+    let lines: Vec<&str> = batch.iter().map(|queued| queued.line.as_str()).collect();
     let answers = submitter.submit(lines.join("\n").into(), true).await;
     // A batch may run out of fuel although each of its operations fits. A trap changes nothing.
-    let is_of_size =
+    let is_size_related =
         |refusal: &Refusal| matches!(refusal.kind, Kind::OverQuota | Kind::TooLarge | Kind::Internal);
-    if batch.len() > 1 && answers.as_ref().is_err_and(is_of_size) {
+    if batch.len() > 1 && answers.as_ref().is_err_and(is_size_related) {
         return batch;
     }
     let mut lines = answers.as_ref().ok().into_iter().flat_map(|bytes| bytes.split(|byte| *byte == b'\n'));
-    for waiting in batch {
+    for queued in batch {
         let answer = match (&answers, lines.next()) {
             (Err(refusal), _) => Err(refusal.clone()),
             (Ok(_), Some(line)) => read(line),
             (Ok(_), None) => Err(Kind::Internal.because("the registry's reply is incomplete")),
         };
         // The caller may have stopped waiting.
-        let _ = waiting.answer.send(answer);
+        let _ = queued.answer_sender.send(answer);
     }
     Vec::new()
 }
 
 impl Writer {
     pub(crate) fn start(submitter: Arc<Submitter>) -> Self {
-        let (operations, waiting) = mpsc::channel(OPERATIONS_MAX);
-        tokio::spawn(write(submitter, waiting));
+        let (operations, queue) = mpsc::channel(QUEUE_CAPACITY);
+        tokio::spawn(run_writer(submitter, queue));
         Self(operations)
     }
 
@@ -97,24 +97,24 @@ impl Writer {
         &self,
         operation: &Operation,
         client: Option<&Connection>,
-    ) -> Result<Answered, Refusal> {
+    ) -> Result<AnswerReceiver, Refusal> {
         let line =
             serde_json::to_string(operation).map_err(|error| Kind::Internal.because(error.to_string()))?;
-        let (answer, answered) = oneshot::channel();
-        let client = client.map(Connection::begins);
+        let (answer_sender, receiver) = oneshot::channel();
+        let client = client.map(Connection::begin_operation);
         let stopped = |_| Kind::Unavailable.because("the gateway is shutting down");
-        self.0.send(Waiting { line, answer, client }).await.map_err(stopped)?;
-        Ok(answered)
+        self.0.send(QueuedOperation { line, answer_sender, client }).await.map_err(stopped)?;
+        Ok(receiver)
     }
 
     /// Queues an operation, and waits for the registry's answer.
-    pub(super) async fn answer(
+    pub(super) async fn execute(
         &self,
         operation: &Operation,
         client: Option<&Connection>,
     ) -> Result<Answer, Refusal> {
-        let answered = self.enqueue(operation, client).await?.await;
-        answered.map_err(|_| {
+        let received = self.enqueue(operation, client).await?.await;
+        received.map_err(|_| {
             Kind::Unavailable.because("the client disconnected, or the gateway is shutting down")
         })?
     }

@@ -2,7 +2,7 @@
 
 use crate::connections::Connection;
 use crate::guarded::Guarded;
-use crate::profile::bounded;
+use crate::profile::sanitize;
 use nacos_rules::listeners::Profile;
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -21,22 +21,22 @@ pub(crate) enum Listener {
 
 /// A listener's entry in the summaries that the gateway reports.
 #[derive(Clone, Debug)]
-pub(crate) struct Presence {
+pub(crate) struct ListenerInfo {
     pub(crate) profile: Arc<Profile>,
     /// The hash of the content that the client has. Empty for a service.
     pub(crate) md5: String,
 }
 
-impl Presence {
+impl ListenerInfo {
     pub(crate) fn new(profile: &Arc<Profile>, md5: &str) -> Self {
-        Self { profile: profile.clone(), md5: bounded(md5) }
+        Self { profile: profile.clone(), md5: sanitize(md5) }
     }
 }
 
 /// The listeners of one name.
 #[derive(Debug, Default)]
-struct Members {
-    listeners: HashMap<u64, (Listener, Presence)>,
+struct ListenerSet {
+    listeners: HashMap<u64, (Listener, ListenerInfo)>,
     revision: u64,
 }
 
@@ -49,57 +49,57 @@ fn next_revision() -> u64 {
 
 /// The listeners of each configuration name or service name.
 #[derive(Debug)]
-pub(crate) struct Audience<Name>(Guarded<HashMap<Name, Members>>);
+pub(crate) struct ListenerIndex<Name>(Guarded<HashMap<Name, ListenerSet>>);
 
-impl<Name: Clone + Eq + Hash> Audience<Name> {
+impl<Name: Clone + Eq + Hash> ListenerIndex<Name> {
     pub(crate) fn new() -> Self {
         Self(Guarded::new(HashMap::new()))
     }
 
     /// Adds a listener to `name`, replacing any listener with the same ID.
-    pub(crate) fn enter(&self, name: &Name, number: u64, listener: Listener, presence: Presence) {
-        let mut all = self.0.lock();
-        let members = all.entry(name.clone()).or_default();
-        members.listeners.insert(number, (listener, presence));
-        members.revision = next_revision();
+    pub(crate) fn insert(&self, name: &Name, listener_id: u64, listener: Listener, info: ListenerInfo) {
+        let mut by_name = self.0.lock();
+        let set = by_name.entry(name.clone()).or_default();
+        set.listeners.insert(listener_id, (listener, info));
+        set.revision = next_revision();
     }
 
     /// Removes a listener, and returns whether `name` has no listeners left.
-    pub(crate) fn leave(&self, name: &Name, number: u64) -> bool {
-        let mut all = self.0.lock();
-        let Some(Members { listeners, revision }) = all.get_mut(name) else { return true };
-        listeners.remove(&number);
+    pub(crate) fn remove(&self, name: &Name, listener_id: u64) -> bool {
+        let mut by_name = self.0.lock();
+        let Some(ListenerSet { listeners, revision }) = by_name.get_mut(name) else { return true };
+        listeners.remove(&listener_id);
         *revision = next_revision();
         let is_empty = listeners.is_empty();
         if is_empty {
-            all.remove(name);
+            by_name.remove(name);
         }
         is_empty
     }
 
-    pub(crate) fn of(&self, name: &Name) -> Vec<Listener> {
+    pub(crate) fn listeners(&self, name: &Name) -> Vec<Listener> {
         self.collect(name, |(listener, _)| listener.clone())
     }
 
-    pub(crate) fn presences(&self, name: &Name) -> Vec<Presence> {
-        self.collect(name, |(_, presence)| presence.clone())
+    pub(crate) fn listener_infos(&self, name: &Name) -> Vec<ListenerInfo> {
+        self.collect(name, |(_, info)| info.clone())
     }
 
-    fn collect<T>(&self, name: &Name, part: impl Fn(&(Listener, Presence)) -> T) -> Vec<T> {
-        self.0.lock().get(name).into_iter().flat_map(|members| members.listeners.values()).map(part).collect()
+    fn collect<T>(&self, name: &Name, project: impl Fn(&(Listener, ListenerInfo)) -> T) -> Vec<T> {
+        self.0.lock().get(name).into_iter().flat_map(|set| set.listeners.values()).map(project).collect()
     }
 
     /// Returns each name with a revision that increases whenever a listener is added or removed.
     pub(crate) fn revisions<Key>(&self, key: impl Fn(Name) -> Key) -> Vec<(Key, u64)> {
-        self.0.lock().iter().map(|(name, members)| (key(name.clone()), members.revision)).collect()
+        self.0.lock().iter().map(|(name, set)| (key(name.clone()), set.revision)).collect()
     }
 
     /// Filters `names` to those that have a listener. Given `None`, returns all names that have a listener.
-    pub(crate) fn heard(&self, names: Option<Vec<Name>>) -> Vec<Name> {
-        let all = self.0.lock();
+    pub(crate) fn names_with_listeners(&self, names: Option<Vec<Name>>) -> Vec<Name> {
+        let by_name = self.0.lock();
         match names {
-            Some(names) => names.into_iter().filter(|name| all.contains_key(name)).collect(),
-            None => all.keys().cloned().collect(),
+            Some(names) => names.into_iter().filter(|name| by_name.contains_key(name)).collect(),
+            None => by_name.keys().cloned().collect(),
         }
     }
 }

@@ -12,7 +12,7 @@ const FAILURES_MAX: u32 = 3;
 
 /// The state of the gateway's lease in one registry.
 #[derive(Debug, Default)]
-pub(super) struct Standing {
+pub(super) struct LeaseState {
     /// The gateway's name in the registry, or empty before the first lease. After losing a lease, the gateway
     /// acquires a new one under a different name.
     pub(super) name: String,
@@ -22,63 +22,63 @@ pub(super) struct Standing {
     failures: u32,
 }
 
-impl Standing {
+impl LeaseState {
     /// Returns the state of a lease that was just acquired under `name`.
-    pub(super) fn begun(name: String) -> Self {
+    pub(super) fn acquired(name: String) -> Self {
         Self { name, ..Self::default() }
     }
 
     /// Records a successful keep-alive. Returns whether this cleared an error, making the gateway ready
     /// again.
-    pub(super) fn has_said(&mut self) -> bool {
+    pub(super) fn record_success(&mut self) -> bool {
         self.failures = 0;
         self.refusal.take().is_some()
     }
 
     /// Records a failed keep-alive. Returns whether `FAILURES_MAX` is reached, so that the gateway is no
     /// longer ready.
-    pub(super) fn could_not_say(&mut self, refusal: Refusal) -> bool {
+    pub(super) fn record_failure(&mut self, refusal: Refusal) -> bool {
         self.failures = self.failures.saturating_add(1);
-        let is_lasting = self.failures >= FAILURES_MAX;
-        if is_lasting {
+        let is_persistent = self.failures >= FAILURES_MAX;
+        if is_persistent {
             self.refusal = Some(refusal);
         }
-        is_lasting
+        is_persistent
     }
 
-    fn no_room(&self) -> Option<&Refusal> {
+    fn quota_refusal(&self) -> Option<&Refusal> {
         self.refusal.as_ref().filter(|refusal| refusal.kind == Kind::OverQuota)
     }
 }
 
 impl Naming {
-    pub(crate) fn name(&self) -> String {
-        self.standing.borrow().name.clone()
+    pub(crate) fn gateway_name(&self) -> String {
+        self.lease_state.borrow().name.clone()
     }
 
     /// Returns the reason why this gateway cannot register instances, or `None` if it can.
-    pub(crate) fn refusal(&self) -> Option<Refusal> {
-        let standing = self.standing.borrow();
-        let unanswered = || Kind::Unavailable.because("the cluster has not responded yet");
-        standing.refusal.clone().or_else(|| standing.name.is_empty().then(unanswered))
+    pub(crate) fn lease_refusal(&self) -> Option<Refusal> {
+        let state = self.lease_state.borrow();
+        let not_ready = || Kind::Unavailable.because("the cluster has not responded yet");
+        state.refusal.clone().or_else(|| state.name.is_empty().then(not_ready))
     }
 
     /// Returns the quota error that prevents acquiring a lease, if any. In that case, the registry has no
     /// instances from this gateway's clients.
-    pub(super) fn no_room(&self) -> Option<Refusal> {
-        self.standing.borrow().no_room().cloned()
+    pub(super) fn quota_refusal(&self) -> Option<Refusal> {
+        self.lease_state.borrow().quota_refusal().cloned()
     }
 
     /// Waits until the gateway holds a lease under a name other than `name`.
     ///
     /// # Errors
     /// If the tenant's quota prevents a new lease.
-    pub(super) async fn has_begun_anew(&self, name: &str) -> Result<(), Refusal> {
-        self.is_forgotten.notify_one();
-        let mut standing = self.standing.subscribe();
+    pub(super) async fn wait_for_new_lease(&self, name: &str) -> Result<(), Refusal> {
+        self.lease_check.notify_one();
+        let mut state = self.lease_state.subscribe();
         // Cannot fail, because `self` owns the sender.
-        standing.wait_for(|now| now.name != name || now.no_room().is_some()).await.ok();
-        self.no_room().map_or(Ok(()), Err)
+        state.wait_for(|current| current.name != name || current.quota_refusal().is_some()).await.ok();
+        self.quota_refusal().map_or(Ok(()), Err)
     }
 }
 
@@ -87,20 +87,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_failures_in_a_row_send_clients_elsewhere() {
-        let mut standing = Standing::begun("a".to_owned());
+    fn only_consecutive_failures_make_the_gateway_unready() {
+        let mut state = LeaseState::acquired("a".to_owned());
         let refusal = || Kind::Internal.because("?");
         for _ in 0..2 {
             for _ in 1..FAILURES_MAX {
-                assert!(!standing.could_not_say(refusal()));
-                assert_eq!(standing.refusal, None);
+                assert!(!state.record_failure(refusal()));
+                assert_eq!(state.refusal, None);
             }
-            assert!(!standing.has_said());
+            assert!(!state.record_success());
         }
         for _ in 0..FAILURES_MAX {
-            standing.could_not_say(refusal());
+            state.record_failure(refusal());
         }
-        assert_eq!(standing.refusal, Some(refusal()));
-        assert!(standing.has_said() && standing.refusal.is_none());
+        assert_eq!(state.refusal, Some(refusal()));
+        assert!(state.record_success() && state.refusal.is_none());
     }
 }
