@@ -137,7 +137,7 @@ impl Arguments {
             fs::read(&file).map_err(|error| ArgumentError::UnreadableAuthorities { file, error })
         };
         let ca_certificates = path.filter(|file| !file.as_os_str().is_empty()).map(read).transpose()?;
-        Ok(Nodes { addresses: self.servers(), authorities: ca_certificates })
+        Ok(Nodes { addresses: self.servers(), ca_certificates })
     }
 
     /// Returns the partitioning to use if the tenant has no Nacos groups yet.

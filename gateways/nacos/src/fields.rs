@@ -1,6 +1,6 @@
 //! Reads request fields from JSON leniently: any field may be missing, null, or of a convertible type.
 
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::naming::{Instance, ServiceName};
 use nacos_rules::{DEFAULT_CLUSTER, DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use quorate_client::mask_tokens;
@@ -76,7 +76,7 @@ impl<'value> Fields<'value> {
                 _ => continue,
             };
             if !is_valid {
-                return Err(Kind::Invalid.because(format!("Param '{name}' must be {expected}.")));
+                return Err(RefusalKind::Invalid.with_message(format!("Param '{name}' must be {expected}.")));
             }
         }
         Ok(())
@@ -144,7 +144,7 @@ impl<'value> Fields<'value> {
             },
         };
         metadata.ok_or_else(|| {
-            Kind::Invalid.because("Param 'metadata' must be a JSON object or key=value pairs.")
+            RefusalKind::Invalid.with_message("Param 'metadata' must be a JSON object or key=value pairs.")
         })
     }
 }
@@ -168,7 +168,7 @@ pub(crate) fn or_default(text: &str, default: &str) -> String {
 /// argument.
 pub(crate) fn parse_service_name(namespace: &str, group: &str, service: &str) -> Result<ServiceName, Refusal> {
     if service.is_empty() {
-        return Err(Kind::Missing.because("Param 'serviceName' is required."));
+        return Err(RefusalKind::MissingParameter.with_message("Param 'serviceName' is required."));
     }
     let (group, name) = service.split_once("@@").unwrap_or((group, service));
     let service = ServiceName {
@@ -176,13 +176,13 @@ pub(crate) fn parse_service_name(namespace: &str, group: &str, service: &str) ->
         group: or_default(group, DEFAULT_GROUP),
         name: name.to_owned(),
     };
-    service.check().map_err(|reason| Kind::Invalid.because(reason))?;
+    service.check().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
     Ok(service)
 }
 
 pub(crate) fn parse_port(number: Option<f64>) -> Result<u16, Refusal> {
-    let number = number.ok_or_else(|| Kind::Missing.because("Param 'port' is required."))?;
-    format!("{number}").parse().map_err(|_| Kind::Invalid.because(format!("{number} is not a valid port")))
+    let number = number.ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'port' is required."))?;
+    format!("{number}").parse().map_err(|_| RefusalKind::Invalid.with_message(format!("{number} is not a valid port")))
 }
 
 /// Parses and validates an instance in the JSON format of Nacos clients.
@@ -206,7 +206,7 @@ pub(crate) fn parse_instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
     if !id.is_empty() && !is_generated {
         instance.metadata.insert(INSTANCE_ID_KEY.to_owned(), id.to_owned());
     }
-    instance.check().map_err(|reason| Kind::Invalid.because(reason))?;
+    instance.check().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
     heartbeat_timeouts(&instance.metadata)?;
     Ok(instance)
 }
@@ -227,7 +227,7 @@ pub(crate) fn heartbeat_timeouts(metadata: &BTreeMap<String, String>) -> Result<
     let unhealthy_ms = timeout_ms("preserved.heart.beat.timeout", 15_000);
     let removal_ms = timeout_ms("preserved.ip.delete.timeout", 30_000);
     if unhealthy_ms < interval_ms || removal_ms < interval_ms {
-        return Err(Kind::Invalid.because(
+        return Err(RefusalKind::Invalid.with_message(
             "Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete timeout'.",
         ));
     }
@@ -263,7 +263,7 @@ mod tests {
         };
         assert_eq!(name("", "a"), "public DEFAULT_GROUP a");
         assert_eq!(name("x", "g@@a"), "public g a");
-        assert_eq!(parse_service_name("", "", "").expect_err("no name").kind, Kind::Missing);
+        assert_eq!(parse_service_name("", "", "").expect_err("no name").kind, RefusalKind::MissingParameter);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::configs::Configs;
 use crate::connections::{Connection, Connections};
 use crate::partitioning::{Partitioned, Partitioning};
 use crate::naming::Naming;
-use crate::places::{Place, Places, REFUSED_PATIENCE};
+use crate::connection_limit::{ConnectionPermit, ConnectionLimiter, EXCESS_CONNECTION_TIMEOUT};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,8 +20,8 @@ pub(crate) struct Gateway {
     pub(crate) naming: Partitioned<Naming>,
     pub(crate) configs: Partitioned<Configs>,
     pub(crate) connections: Connections,
-    pub(crate) grpc_limiter: Places,
-    pub(crate) http_limiter: Places,
+    pub(crate) grpc_limiter: ConnectionLimiter,
+    pub(crate) http_limiter: ConnectionLimiter,
     /// The last ID assigned to a connection or a long poll.
     last_id: AtomicU64,
     /// Shutdown has begun: the gateway reports that it is not ready, but still serves.
@@ -45,8 +45,8 @@ impl Gateway {
             configs: Partitioned::new(partitioning, |partition| Configs::new(identity, tenant, partition)),
             callers,
             connections: Connections::default(),
-            grpc_limiter: Places::new("gRPC", connections_max),
-            http_limiter: Places::new("HTTP", connections_max),
+            grpc_limiter: ConnectionLimiter::new("gRPC", connections_max),
+            http_limiter: ConnectionLimiter::new("HTTP", connections_max),
             last_id: AtomicU64::new(0),
             draining,
             stopping: CancellationToken::new(),
@@ -59,8 +59,8 @@ impl Gateway {
 
     /// Admits a new gRPC connection. A connection over the limit is kept only to return an error. Returns
     /// `None` if it must be closed immediately.
-    pub(crate) fn admit_connection(&self, remote: SocketAddr) -> Option<(Arc<Connection>, Place)> {
-        let permit = self.grpc_limiter.take()?;
+    pub(crate) fn admit_connection(&self, remote: SocketAddr) -> Option<(Arc<Connection>, ConnectionPermit)> {
+        let permit = self.grpc_limiter.try_acquire()?;
         let connection = Connection::new(self.next_id(), remote);
         if permit.is_served() {
             let connection = Arc::new(connection);
@@ -71,7 +71,7 @@ impl Gateway {
         let refused = connection.clone();
         tokio::spawn(async move {
             // Most clients disconnect by themselves once they receive the error.
-            timeout(REFUSED_PATIENCE, refused.closed().cancelled()).await.ok();
+            timeout(EXCESS_CONNECTION_TIMEOUT, refused.closed().cancelled()).await.ok();
             refused.close();
         });
         Some((connection, permit))

@@ -23,7 +23,7 @@ mod naming;
 mod network;
 mod nodes;
 mod open_files;
-mod places;
+mod connection_limit;
 mod profile;
 mod program;
 mod refusal;

@@ -7,15 +7,15 @@ use quorate_client::{Client, ClientConfig, ClientError};
 pub(crate) struct Nodes {
     pub(crate) addresses: Vec<String>,
     /// The CA certificates in PEM format. `None` disables TLS.
-    pub(crate) authorities: Option<Vec<u8>>,
+    pub(crate) ca_certificates: Option<Vec<u8>>,
 }
 
 impl Nodes {
     /// Creates a separate client, which connects on first use.
     pub(crate) fn client(&self) -> Result<Client, ClientError> {
         let client = Client::lazy(&self.addresses, ClientConfig::default())?;
-        if let Some(authorities) = &self.authorities {
-            client.replace_authorities(authorities)?;
+        if let Some(ca_certificates) = &self.ca_certificates {
+            client.replace_authorities(ca_certificates)?;
         }
         Ok(client)
     }

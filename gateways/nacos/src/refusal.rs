@@ -10,21 +10,21 @@ use tonic::Code;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Refusal {
-    pub(crate) kind: Kind,
+    pub(crate) kind: RefusalKind,
     pub(crate) message: String,
 }
 
 /// The category of a refusal, which determines its error codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum RefusalKind {
     /// A required parameter is missing.
-    Missing,
+    MissingParameter,
     /// A parameter is invalid, or conflicts with the current state.
     Invalid,
     /// A configuration's content or a request body exceeds its size limit.
     TooLarge,
     /// The format or charset of a body is not supported.
-    MediaType,
+    UnsupportedMediaType,
     /// A body did not arrive in time.
     Timeout,
     NoSuchConfig,
@@ -34,11 +34,11 @@ pub(crate) enum Kind {
     /// The tenant has reached a quota.
     OverQuota,
     /// A precondition failed, such as a compare-and-set against a different MD5.
-    OtherMd5,
+    Conflict,
     /// The caller is not authenticated, or lacks permission.
     Forbidden,
     /// The gateway does not support the feature.
-    NotServed,
+    Unsupported,
     /// No handler exists for the HTTP method and path.
     NoSuchPath,
     /// The cluster did not respond in time, or temporarily refuses requests.
@@ -49,7 +49,7 @@ pub(crate) enum Kind {
 
 /// The codes that represent a refusal in each protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Codes {
+pub(crate) struct ErrorCodes {
     /// The `errorCode` field of a gRPC response.
     pub(crate) grpc: u16,
     /// The HTTP status code.
@@ -58,13 +58,13 @@ pub(crate) struct Codes {
     pub(crate) api: u32,
 }
 
-impl Kind {
-    pub(crate) fn codes(self) -> Codes {
+impl RefusalKind {
+    pub(crate) fn codes(self) -> ErrorCodes {
         let (grpc, http, api) = match self {
-            Self::Missing => (400, 400, 10000),
+            Self::MissingParameter => (400, 400, 10000),
             Self::Invalid => (400, 400, 20002),
             Self::TooLarge => (400, 413, 20002),
-            Self::MediaType => (400, 415, 20002),
+            Self::UnsupportedMediaType => (400, 415, 20002),
             Self::Timeout => (400, 408, 20002),
             Self::NoSuchConfig => (300, 404, 20004),
             Self::NoSuchService => (400, 400, 21008),
@@ -72,65 +72,65 @@ impl Kind {
             Self::NoSuchNamespace => (404, 404, 22001),
             // The codes with which Nacos servers report that a namespace is over its quota.
             Self::OverQuota => (503, 429, 5033),
-            Self::OtherMd5 => (409, 500, 20006),
+            Self::Conflict => (409, 500, 20006),
             Self::Forbidden => (403, 403, 10001),
-            Self::NotServed => (501, 501, 30000),
+            Self::Unsupported => (501, 501, 30000),
             Self::NoSuchPath => (404, 404, 20004),
             Self::Unavailable => (503, 503, 30000),
             Self::Internal => (500, 500, 30000),
         };
-        Codes { grpc, http, api }
+        ErrorCodes { grpc, http, api }
     }
 
-    pub(crate) fn because(self, message: impl Into<String>) -> Refusal {
+    pub(crate) fn with_message(self, message: impl Into<String>) -> Refusal {
         Refusal { kind: self, message: mask_tokens(&message.into()).into_owned() }
     }
 }
 
 /// Returns whether the cluster refused a request as unauthenticated or unauthorized.
-pub(crate) fn is_of_rights(error: &ClientError) -> bool {
+pub(crate) fn is_auth_error(error: &ClientError) -> bool {
     matches!(error.code, Code::Unauthenticated | Code::PermissionDenied)
 }
 
 impl From<ClientError> for Refusal {
     fn from(error: ClientError) -> Self {
-        if is_of_rights(&error) {
-            return Kind::Forbidden.because(error.message);
+        if is_auth_error(&error) {
+            return RefusalKind::Forbidden.with_message(error.message);
         }
         let kind = match error.reason.as_str() {
-            reason::QUOTA_EXCEEDED => Kind::OverQuota,
-            reason::COMMAND_TOO_LARGE | reason::REQUEST_TOO_LARGE => Kind::TooLarge,
-            reason::GROUP_FROZEN | reason::PAUSED => Kind::Unavailable,
-            _ => return Kind::Unavailable.because(format!("request to the cluster failed: {error}")),
+            reason::QUOTA_EXCEEDED => RefusalKind::OverQuota,
+            reason::COMMAND_TOO_LARGE | reason::REQUEST_TOO_LARGE => RefusalKind::TooLarge,
+            reason::GROUP_FROZEN | reason::PAUSED => RefusalKind::Unavailable,
+            _ => return RefusalKind::Unavailable.with_message(format!("request to the cluster failed: {error}")),
         };
-        kind.because(format!("{}; {}", error.message, error.cure))
+        kind.with_message(format!("{}; {}", error.message, error.cure))
     }
 }
 
 impl From<naming::Refused> for Refusal {
     fn from(refused: naming::Refused) -> Self {
         let kind = match refused.reason {
-            naming::Refusal::NoSuchService => Kind::NoSuchService,
-            naming::Refusal::UnknownGateway => Kind::Unavailable,
+            naming::Refusal::NoSuchService => RefusalKind::NoSuchService,
+            naming::Refusal::UnknownGateway => RefusalKind::Unavailable,
             naming::Refusal::Invalid
             | naming::Refusal::OtherKind
             | naming::Refusal::ServiceExists
-            | naming::Refusal::ServiceInUse => Kind::Invalid,
+            | naming::Refusal::ServiceInUse => RefusalKind::Invalid,
         };
-        kind.because(upgrade::add_remedy(refused.why))
+        kind.with_message(upgrade::add_remedy(refused.why))
     }
 }
 
 impl From<config::Refused> for Refusal {
     fn from(refused: config::Refused) -> Self {
         let kind = match refused.reason {
-            config::Refusal::TooLarge => Kind::TooLarge,
-            config::Refusal::OtherMd5 | config::Refusal::Conflict => Kind::OtherMd5,
-            config::Refusal::NoSuchNamespace => Kind::NoSuchNamespace,
+            config::Refusal::TooLarge => RefusalKind::TooLarge,
+            config::Refusal::OtherMd5 | config::Refusal::Conflict => RefusalKind::Conflict,
+            config::Refusal::NoSuchNamespace => RefusalKind::NoSuchNamespace,
             config::Refusal::Invalid | config::Refusal::NamespaceExists | config::Refusal::NamespaceInUse => {
-                Kind::Invalid
+                RefusalKind::Invalid
             }
         };
-        kind.because(upgrade::add_remedy(refused.why))
+        kind.with_message(upgrade::add_remedy(refused.why))
     }
 }

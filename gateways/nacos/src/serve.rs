@@ -72,14 +72,14 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
     // Report readiness before contacting the cluster, so that an unavailable cluster does not fail the
     // systemd unit.
-    systemd::ready(stop.clone());
+    systemd::notify_ready(stop.clone());
     let tenant = &arguments.tenant;
     let set_up = setup::set_up(callers.gateway_identity().client(), tenant, arguments.partitioning());
     let partitioning = match stop.run_until_cancelled(set_up).await {
         Some(partitioning) => partitioning?,
         None => return Ok(()),
     };
-    let connections_max = open_files::allow(arguments.connections_max());
+    let connections_max = open_files::raise_limit(arguments.connections_max());
     if connections_max < arguments.connections_max() {
         tracing::warn!(
             connections_max,

@@ -7,22 +7,22 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The `cacheMillis` reported to gRPC clients, which receive pushes, and to HTTP clients, which poll.
-pub(crate) const PUSHED_CACHE_MS: u64 = 10_000;
-pub(crate) const ASKED_CACHE_MS: u64 = 3_000;
+pub(crate) const PUSH_CACHE_MS: u64 = 10_000;
+pub(crate) const POLL_CACHE_MS: u64 = 3_000;
 
 /// Parses a comma-separated list of Nacos cluster names.
-pub(crate) fn clusters(text: &str) -> Vec<String> {
+pub(crate) fn parse_clusters(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-pub(crate) fn grouped(service: &ServiceName) -> String {
+pub(crate) fn grouped_name(service: &ServiceName) -> String {
     format!("{}@@{}", service.group, service.name)
 }
 
 pub(crate) fn instance_id(service: &ServiceName, instance: &Instance) -> String {
     let Instance { ip, port, cluster, .. } = instance;
-    let own = instance.metadata.get(INSTANCE_ID_KEY).cloned();
-    own.unwrap_or_else(|| format!("{ip}#{port}#{cluster}#{}", grouped(service)))
+    let custom = instance.metadata.get(INSTANCE_ID_KEY).cloned();
+    custom.unwrap_or_else(|| format!("{ip}#{port}#{cluster}#{}", grouped_name(service)))
 }
 
 /// Returns the metadata that the client registered, without the entry that stores its instance ID.
@@ -30,7 +30,7 @@ pub(crate) fn metadata(instance: &Instance) -> BTreeMap<&String, &String> {
     instance.metadata.iter().filter(|(key, _)| *key != INSTANCE_ID_KEY).collect()
 }
 
-pub(crate) fn host(view: &View, instance: &Instance) -> Value {
+pub(crate) fn instance_json(view: &View, instance: &Instance) -> Value {
     json!({
         "instanceId": instance_id(&view.service, instance),
         "ip": instance.ip,
@@ -42,7 +42,7 @@ pub(crate) fn host(view: &View, instance: &Instance) -> Value {
         "enabled": instance.enabled,
         "ephemeral": !view.persistent,
         "clusterName": instance.cluster,
-        "serviceName": grouped(&view.service),
+        "serviceName": grouped_name(&view.service),
         "metadata": metadata(instance),
     })
 }
@@ -56,8 +56,8 @@ pub(crate) fn service_info(
     healthy_only: bool,
     cache_ms: u64,
 ) -> Value {
-    let Selected { instances, protected } = select(view, &self::clusters(clusters), healthy_only);
-    let hosts: Vec<Value> = instances.iter().map(|instance| host(view, instance)).collect();
+    let Selected { instances, protected } = select(view, &parse_clusters(clusters), healthy_only);
+    let hosts: Vec<Value> = instances.iter().map(|instance| instance_json(view, instance)).collect();
     json!({
         "name": name,
         "groupName": view.service.group,

@@ -9,9 +9,9 @@ const KEEP_ALIVES_PER_TIMEOUT: u32 = 4;
 
 /// Reports readiness, feeds the watchdog while the runtime schedules tasks, and reports stopping when `stop` is
 /// cancelled.
-pub(crate) fn ready(stop: CancellationToken) {
+pub(crate) fn notify_ready(stop: CancellationToken) {
     notify(NotifyState::Ready);
-    let stopping = Stopping;
+    let stopping = StoppingGuard;
     tokio::spawn(async move {
         if let Some(timeout) = sd_notify::watchdog_enabled() {
             while stop.run_until_cancelled(sleep(timeout / KEEP_ALIVES_PER_TIMEOUT)).await.is_some() {
@@ -25,9 +25,9 @@ pub(crate) fn ready(stop: CancellationToken) {
 
 /// Reports stopping when dropped. A gateway that is still waiting for its cluster exits so quickly that the runtime may
 /// drop the task without polling it again.
-struct Stopping;
+struct StoppingGuard;
 
-impl Drop for Stopping {
+impl Drop for StoppingGuard {
     fn drop(&mut self) {
         notify(NotifyState::Stopping);
     }

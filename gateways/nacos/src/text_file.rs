@@ -10,8 +10,8 @@ use std::{
 const FILE_BYTES_MAX: u64 = 4096;
 
 /// The byte-order marks of UTF-8, and of UTF-16 in both byte orders.
-const MARK: &[u8] = "\u{feff}".as_bytes();
-const MARKS_OF_UTF_16: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
+const UTF_8_BOM: &[u8] = "\u{feff}".as_bytes();
+const UTF_16_BOMS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
 /// Reads a file's text, without a leading byte-order mark or trailing whitespace.
 ///
@@ -23,19 +23,19 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(invalid(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
     }
-    text(&bytes).map(str::to_owned)
+    decode(&bytes).map(str::to_owned)
 }
 
-fn text(bytes: &[u8]) -> io::Result<&str> {
-    if MARKS_OF_UTF_16.iter().any(|mark| bytes.starts_with(mark)) || bytes.contains(&0) {
+fn decode(bytes: &[u8]) -> io::Result<&str> {
+    if UTF_16_BOMS.iter().any(|bom| bytes.starts_with(bom)) || bytes.contains(&0) {
         return Err(invalid("the file is encoded in UTF-16; convert it to UTF-8".to_owned()));
     }
-    let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
+    let bytes = bytes.strip_prefix(UTF_8_BOM).unwrap_or(bytes);
     str::from_utf8(bytes).map(str::trim_end).map_err(|_| invalid("the file is not valid UTF-8".to_owned()))
 }
 
-fn invalid(why: String) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, why)
+fn invalid(message: String) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, message)
 }
 
 #[cfg(test)]
@@ -43,22 +43,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_and_line_ends_are_no_part_of_the_text() {
+    fn byte_order_mark_and_line_endings_are_stripped() {
         for saved in ["a b", "a b\n", "a b\r\n", "\u{feff}a b\r\n"] {
-            assert_eq!(text(saved.as_bytes()).expect("text"), "a b", "{saved:?}");
+            assert_eq!(decode(saved.as_bytes()).expect("text"), "a b", "{saved:?}");
         }
     }
 
     #[test]
-    fn another_encoding_is_named() {
-        let of = |to_bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
+    fn other_encodings_are_reported() {
+        let encode = |to_bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
             "\u{feff}a b".encode_utf16().flat_map(to_bytes).collect()
         };
-        for wide in [of(u16::to_le_bytes), of(u16::to_be_bytes)] {
-            let error = text(&wide).expect_err("not in UTF-8");
+        for wide in [encode(u16::to_le_bytes), encode(u16::to_be_bytes)] {
+            let error = decode(&wide).expect_err("not in UTF-8");
             assert!(error.to_string().contains("UTF-16"), "{error}");
-            assert_eq!(text(&wide[2..]).expect_err("no byte-order mark").to_string(), error.to_string());
+            assert_eq!(decode(&wide[2..]).expect_err("no byte-order mark").to_string(), error.to_string());
         }
-        assert!(text(b"caf\xe9").is_err());
+        assert!(decode(b"caf\xe9").is_err());
     }
 }

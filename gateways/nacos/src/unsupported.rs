@@ -1,7 +1,7 @@
 //! Parameters that select a Nacos feature which the gateway lacks. Ignoring one would run a different operation.
 
 use crate::fields::Fields;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use serde_json::Value;
 
 const GRAY_RULES: &str = "gray rules other than beta and tag";
@@ -21,7 +21,7 @@ const CONFIG_TEXTS: [(&str, &str); 4] = [
 ];
 
 pub(crate) fn refusal(parameter: &str, feature: &str) -> Refusal {
-    Kind::NotServed.because(format!(
+    RefusalKind::Unsupported.with_message(format!(
         "the gateway does not support {feature} (parameter '{parameter}'); nothing was changed"
     ))
 }

@@ -10,7 +10,7 @@ pub(crate) use secret::{Secret, SecretDigest};
 use crate::connections::Connections;
 use crate::guarded::Guarded;
 use crate::nodes::Nodes;
-use crate::refusal::{Kind, Refusal, is_of_rights};
+use crate::refusal::{RefusalKind, Refusal, is_auth_error};
 use nacos_rules::config::By;
 use quorate_client::ClientError;
 use quorate_client::mask_tokens;
@@ -102,13 +102,13 @@ impl Callers {
         let is_refused = match cached {
             Some(is_refused) => is_refused,
             None => match self.anonymous.client().caller().await {
-                Err(error) if !is_of_rights(&error) => return Err(error.into()),
+                Err(error) if !is_auth_error(&error) => return Err(error.into()),
                 result => *self.refuses_anonymous.lock().insert(result.is_err()),
             },
         };
         if is_refused {
             return Err(
-                Kind::Forbidden.because("authentication required; log in with a username and password")
+                RefusalKind::Forbidden.with_message("authentication required; log in with a username and password")
             );
         }
         Ok(self.anonymous.clone())
@@ -122,11 +122,11 @@ impl Callers {
     /// Authenticates a login. The password is a token, and the user name must be that token's name.
     pub(crate) async fn log_in(&self, user: &str, password: &str) -> Result<Arc<Identity>, Refusal> {
         let invalid_login = || {
-            Kind::Forbidden
-                .because("unknown user, or wrong password; the username must be the name of a token")
+            RefusalKind::Forbidden
+                .with_message("unknown user, or wrong password; the username must be the name of a token")
         };
         let identity = self.authenticate(Some(password)).await.map_err(|refusal| match refusal.kind {
-            Kind::Forbidden => invalid_login(),
+            RefusalKind::Forbidden => invalid_login(),
             _ => refusal,
         })?;
         match identity.name() {
@@ -134,7 +134,7 @@ impl Callers {
             Some(_) => Err(invalid_login()),
             // A cluster without authentication has no users, so it accepts any login.
             None => match identity.client().caller().await {
-                Err(error) if is_of_rights(&error) => Err(invalid_login()),
+                Err(error) if is_auth_error(&error) => Err(invalid_login()),
                 Ok(_) | Err(_) => Ok(identity),
             },
         }
@@ -172,7 +172,7 @@ impl Callers {
     async fn disconnect_if_revoked(&self, identity: &Arc<Identity>, connections: &Connections) -> bool {
         let is_refused = match identity.client().caller().await {
             Ok(token) => token.is_some_and(|token| identity.update_role(token.role())),
-            Err(error) => is_of_rights(&error),
+            Err(error) => is_auth_error(&error),
         };
         if is_refused {
             connections.close_for_identity(identity);

@@ -2,7 +2,7 @@
 
 use super::{Configs, parse_version};
 use crate::callers::Identity;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use bytes::Bytes;
 use nacos_rules::config::{ConfigName, Head, Query};
 use nacos_rules::gray::{GrayName, Labels, Rule};
@@ -14,26 +14,26 @@ const LABELS_REJECTED: &str = "unknown field `client`";
 /// Returns the gray release rule in a publish request. Empty parameters count as absent.
 pub(crate) fn requested_rule(is_beta: bool, beta_ips: &str, tag: &str) -> Result<Option<Rule>, Refusal> {
     if is_beta && beta_ips.is_empty() {
-        return Err(Kind::Missing.because("A beta release requires 'betaIps'."));
+        return Err(RefusalKind::MissingParameter.with_message("A beta release requires 'betaIps'."));
     }
     let rule = match requested_name(!beta_ips.is_empty(), beta_ips, tag)? {
         None => return Ok(None),
         Some(GrayName::Beta) => Rule::Beta(beta_ips.split_terminator(',').map(str::to_owned).collect()),
         Some(GrayName::Tag(tag)) => Rule::Tag(tag),
     };
-    rule.normalized().map(Some).map_err(|reason| Kind::Invalid.because(reason))
+    rule.normalized().map(Some).map_err(|reason| RefusalKind::Invalid.with_message(reason))
 }
 
 /// Returns the gray release that a request names, if any.
 pub(crate) fn requested_name(is_beta: bool, beta_ips: &str, tag: &str) -> Result<Option<GrayName>, Refusal> {
     if !is_beta && !beta_ips.is_empty() {
-        return Err(Kind::Invalid.because("'betaIps' applies only to publishing; pass beta=true instead."));
+        return Err(RefusalKind::Invalid.with_message("'betaIps' applies only to publishing; pass beta=true instead."));
     }
     match (is_beta, tag) {
         (_, "") => Ok(is_beta.then_some(GrayName::Beta)),
-        (true, _) => Err(Kind::Invalid.because("Param 'tag' cannot be combined with a beta release.")),
+        (true, _) => Err(RefusalKind::Invalid.with_message("Param 'tag' cannot be combined with a beta release.")),
         (false, _) => {
-            let rule = Rule::Tag(tag.to_owned()).normalized().map_err(|reason| Kind::Invalid.because(reason))?;
+            let rule = Rule::Tag(tag.to_owned()).normalized().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
             Ok(Some(rule.name()))
         }
     }

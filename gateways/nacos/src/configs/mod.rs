@@ -9,8 +9,8 @@ use crate::listener_index::{ListenerIndex, Listener, ListenerInfo};
 use crate::callers::{Caller, Identity};
 use crate::connections::{Connection, Subject};
 use crate::partitioning::{DataKind, Partition};
-use crate::refusal::{Kind, Refusal};
-use crate::upstream::{News, ask, follow, read};
+use crate::refusal::{RefusalKind, Refusal};
+use crate::upstream::{ChangeNotice, query_group, watch_changes, parse_reply};
 use bytes::Bytes;
 use nacos_rules::config::{
     About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Found, Head, History, Namespace, Past, Query,
@@ -49,7 +49,7 @@ fn decode_content(content: &[u8]) -> String {
 /// Parses the reply to `get` or `get-gray`.
 fn parse_version(reply: &Bytes) -> Result<Option<(Head, String)>, Refusal> {
     let (line, content) = split_first_line(reply);
-    Ok(read::<Option<Head>>(&line)?.map(|head| (head, decode_content(&content))))
+    Ok(parse_reply::<Option<Head>>(&line)?.map(|head| (head, decode_content(&content))))
 }
 
 impl Configs {
@@ -68,7 +68,7 @@ impl Configs {
     }
 
     async fn query(&self, identity: &Identity, query: &Query) -> Result<Bytes, Refusal> {
-        ask(identity.client(), &self.group, query).await
+        query_group(identity.client(), &self.group, query).await
     }
 
     async fn submit(
@@ -79,9 +79,9 @@ impl Configs {
         is_idempotent: bool,
     ) -> Result<Answer, Refusal> {
         let line =
-            serde_json::to_string(command).map_err(|error| Kind::Internal.because(error.to_string()))?;
+            serde_json::to_string(command).map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
         let submitter = identity.submitter(&self.group);
-        match read(&submitter.submit(format!("{line}\n{content}").into(), is_idempotent).await?)? {
+        match parse_reply(&submitter.submit(format!("{line}\n{content}").into(), is_idempotent).await?)? {
             Answer::Refused(refused) => Err(refused.into()),
             answer => Ok(answer),
         }
@@ -98,7 +98,7 @@ impl Configs {
     ) -> Result<(), Refusal> {
         if content.len() > CONTENT_BYTES_MAX {
             let message = format!("the content is {} bytes; the limit is {CONTENT_BYTES_MAX}", content.len());
-            return Err(Kind::TooLarge.because(message));
+            return Err(RefusalKind::TooLarge.with_message(message));
         }
         // A repeated compare-and-set would fail against its own result.
         let is_idempotent = cas_md5.is_none();
@@ -137,7 +137,7 @@ impl Configs {
         identity: &Identity,
         config: ConfigName,
     ) -> Result<Listeners, Refusal> {
-        read(&self.query(identity, &Query::Listeners(listeners::Subject::Config(config))).await?)
+        parse_reply(&self.query(identity, &Query::Listeners(listeners::Subject::Config(config))).await?)
     }
 
     /// Returns all configurations that match the patterns, fetching every page.
@@ -153,7 +153,7 @@ impl Configs {
         loop {
             let (namespace, data_id, group) = (namespace.to_owned(), data_id.to_owned(), group.to_owned());
             let search = Query::Search(Search { namespace, data_id, group, after, ..Search::default() });
-            let found: Found = read(&self.query(identity, &search).await?)?;
+            let found: Found = parse_reply(&self.query(identity, &search).await?)?;
             all.extend(found.configs);
             after = found.after;
             if after.is_none() {
@@ -169,7 +169,7 @@ impl Configs {
         skip: usize,
         limit: usize,
     ) -> Result<History, Refusal> {
-        read(&self.query(identity, &Query::Past { config: config.clone(), skip, limit }).await?)
+        parse_reply(&self.query(identity, &Query::Past { config: config.clone(), skip, limit }).await?)
     }
 
     pub(crate) async fn history_entry(
@@ -180,12 +180,12 @@ impl Configs {
     ) -> Result<Option<(Past, String)>, Refusal> {
         let reply = self.query(identity, &Query::PastContent { config: config.clone(), id }).await?;
         let (line, content) = split_first_line(&reply);
-        let entry: Option<Past> = read(&line)?;
+        let entry: Option<Past> = parse_reply(&line)?;
         Ok(entry.map(|entry| (entry, decode_content(&content))))
     }
 
     pub(crate) async fn namespaces(&self, identity: &Identity) -> Result<Vec<Namespace>, Refusal> {
-        read(&self.query(identity, &Query::Namespaces).await?)
+        parse_reply(&self.query(identity, &Query::Namespaces).await?)
     }
 
     pub(crate) async fn describe_namespace(
@@ -214,7 +214,7 @@ impl Configs {
                 configs: chunk.iter().map(|listened| listened.config.clone()).collect(),
                 client,
             };
-            let md5s: Vec<String> = read(&self.query_with_labels(identity, &profile.labels, query).await?)?;
+            let md5s: Vec<String> = parse_reply(&self.query_with_labels(identity, &profile.labels, query).await?)?;
             let pairs = chunk.iter().zip(md5s);
             outdated.extend(pairs.filter(|(listened, md5)| listened.md5 != *md5).map(|(listened, _)| listened.clone()));
         }
@@ -236,7 +236,7 @@ impl Configs {
             self.listener_index.insert(&listened.config, connection.local_id(), listener, info);
         }
         let outdated = self.outdated(identity, profile, listened).await;
-        let is_refused = outdated.as_ref().is_err_and(|refusal| refusal.kind == Kind::Forbidden);
+        let is_refused = outdated.as_ref().is_err_and(|refusal| refusal.kind == RefusalKind::Forbidden);
         if is_refused || connection.closed().is_cancelled() {
             listened.iter().for_each(|listened| self.unlisten(connection, &listened.config));
         }
@@ -265,11 +265,11 @@ impl Configs {
     /// Watches the group, and notifies the listeners of each changed configuration. Never returns.
     pub(crate) async fn notify_listeners(&self) {
         let (client, group) = (self.gateway_identity.client().clone(), self.group.clone());
-        follow(client, group, |notice| {
+        watch_changes(client, group, |notice| {
             self.gray_support.invalidate();
             let names = match notice {
-                News::Changed(names) => Some(names),
-                News::Anything => None,
+                ChangeNotice::Changed(names) => Some(names),
+                ChangeNotice::All => None,
             };
             for config in self.listener_index.names_with_listeners(names) {
                 for listener in self.listener_index.listeners(&config) {

@@ -3,7 +3,7 @@
 use super::{Connection, Subject};
 use crate::gateway::Gateway;
 use crate::grpc::payload::server_request;
-use crate::service_info::{PUSHED_CACHE_MS, service_info};
+use crate::service_info::{PUSH_CACHE_MS, service_info};
 use crate::wire::Payload;
 use serde_json::json;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ fn build_push(gateway: &Gateway, connection: &Connection, request_id: u64, subje
         Subject::Service(service) => {
             let clusters = connection.subscribed_clusters(service)?;
             let view = gateway.naming.for_namespace(&service.namespace).cached_view(service)?;
-            let info = service_info(&view, &service.name, &clusters, false, PUSHED_CACHE_MS);
+            let info = service_info(&view, &service.name, &clusters, false, PUSH_CACHE_MS);
             let fields = json!({
                 "module": "naming",
                 "namespace": service.namespace,

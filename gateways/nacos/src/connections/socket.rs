@@ -1,7 +1,7 @@
 //! Wraps a gRPC client's TCP stream, to tie its `Connection` to the lifetime of the socket.
 
 use super::Connection;
-use crate::places::Place;
+use crate::connection_limit::ConnectionPermit;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ pub(crate) struct Socket {
     connection: Arc<Connection>,
     closed: Pin<Box<WaitForCancellationFutureOwned>>,
     disconnects: mpsc::UnboundedSender<Arc<Connection>>,
-    _permit: Place,
+    _permit: ConnectionPermit,
 }
 
 impl Socket {
     pub(crate) fn new(
         stream: TcpStream,
         connection: Arc<Connection>,
-        permit: Place,
+        permit: ConnectionPermit,
         disconnects: mpsc::UnboundedSender<Arc<Connection>>,
     ) -> Self {
         let closed = Box::pin(connection.closed().clone().cancelled_owned());

@@ -4,7 +4,7 @@ use super::GrpcRequest;
 use super::payload::{success_response, refusal_response};
 use crate::configs::{ListenedConfig, gray};
 use crate::fields::{Fields, or_default};
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use crate::unsupported::check_config;
 use crate::wire::Payload;
 use nacos_rules::config::{About, ConfigName, Head};
@@ -24,17 +24,17 @@ pub(crate) fn unchecked_name(namespace: &str, group: &str, data_id: &str) -> Con
 /// Builds and validates a configuration name, applying the default namespace and group.
 pub(crate) fn config_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
     if data_id.is_empty() {
-        return Err(Kind::Missing.because("Param 'dataId' is required."));
+        return Err(RefusalKind::MissingParameter.with_message("Param 'dataId' is required."));
     }
     let config = unchecked_name(namespace, group, data_id);
-    config.check().map_err(|reason| Kind::Invalid.because(reason))?;
+    config.check().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
     Ok(config)
 }
 
 /// Builds the name of a configuration to read. An invalid name counts as absent, as it does for listeners.
 pub(crate) fn lookup_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
     config_name(namespace, group, data_id).map_err(|refusal| match refusal.kind {
-        Kind::Invalid => Kind::NoSuchConfig.because(format!("config data not exist: {refusal}")),
+        RefusalKind::Invalid => RefusalKind::NoSuchConfig.with_message(format!("config data not exist: {refusal}")),
         _ => refusal,
     })
 }
@@ -72,7 +72,7 @@ impl GrpcRequest<'_> {
         let (configs, identity) = (self.gateway.configs.for_namespace(&config.namespace), self.identity().await?);
         let found =
             configs.select(&identity, &config, gray_name(fields)?, Some(&self.profile().labels)).await?;
-        found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
+        found.ok_or_else(|| RefusalKind::NoSuchConfig.with_message("config data not exist"))
     }
 
     pub(super) async fn query_config(self) -> Payload {

@@ -3,8 +3,8 @@
 use super::GrpcRequest;
 use super::payload::{success_response, refusal_response};
 use crate::fields::{COUNT_MAX, parse_instance, or_default, heartbeat_timeouts, parse_service_name};
-use crate::refusal::{Kind, Refusal};
-use crate::service_info::{PUSHED_CACHE_MS, service_info};
+use crate::refusal::{RefusalKind, Refusal};
+use crate::service_info::{PUSH_CACHE_MS, service_info};
 use crate::unsupported::check_selector;
 use crate::wire::Payload;
 use nacos_rules::naming::{Instance, Listed, ServiceName, View};
@@ -18,7 +18,7 @@ const DEFAULT_PAGE_SIZE: usize = 10;
 /// Returns the `serviceInfo` of an empty service. Some clients read that field even in an error response.
 fn empty_service_info(service: &str, group: &str) -> Value {
     json!({ "serviceInfo": {
-        "name": service, "groupName": group, "clusters": "", "cacheMillis": PUSHED_CACHE_MS, "hosts": [],
+        "name": service, "groupName": group, "clusters": "", "cacheMillis": PUSH_CACHE_MS, "hosts": [],
         "lastRefTime": 0, "checksum": "", "reachProtectionThreshold": false, "valid": true, "allIPs": false,
     } })
 }
@@ -49,7 +49,7 @@ impl GrpcRequest<'_> {
             // A connection has one registration per service, which is removed regardless of the address in
             // the request.
             "deregisterInstance" => Vec::new(),
-            other => return Err(Kind::Invalid.because(format!("Unsupported request type {other}"))),
+            other => return Err(RefusalKind::Invalid.with_message(format!("Unsupported request type {other}"))),
         };
         self.publish(&service, instances).await
     }
@@ -70,7 +70,7 @@ impl GrpcRequest<'_> {
             "deregisterInstance" => {
                 naming.deregister(&identity, &service, &instance.ip, instance.port, Some(false)).await
             }
-            other => Err(Kind::Invalid.because(format!("Unsupported request type {other}"))),
+            other => Err(RefusalKind::Invalid.with_message(format!("Unsupported request type {other}"))),
         }
     }
 
@@ -82,7 +82,7 @@ impl GrpcRequest<'_> {
         let service = self.service()?;
         let kind = self.fields.text("type");
         if !["", "batchRegisterInstance", "registerInstance"].contains(&kind) {
-            return Err(Kind::Invalid.because(format!("Unsupported request type {kind}")));
+            return Err(RefusalKind::Invalid.with_message(format!("Unsupported request type {kind}")));
         }
         let instances = self.fields.list("instances").map(parse_instance).collect::<Result<Vec<Instance>, _>>()?;
         self.publish(&service, instances).await
@@ -95,7 +95,7 @@ impl GrpcRequest<'_> {
     fn service_response(&self, name: &str, result: Result<(&View, &str, bool), &Refusal>) -> Payload {
         match result {
             Ok((view, clusters, healthy_only)) => {
-                let info = service_info(view, &view.service.name, clusters, healthy_only, PUSHED_CACHE_MS);
+                let info = service_info(view, &view.service.name, clusters, healthy_only, PUSH_CACHE_MS);
                 success_response(name, json!({ "serviceInfo": info }))
             }
             Err(refusal) => {

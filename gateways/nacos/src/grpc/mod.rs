@@ -11,7 +11,7 @@ use crate::connections::{Connection, PushSender, run_push_loop};
 use crate::fields::Fields;
 use crate::gateway::Gateway;
 use crate::profile;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use crate::wire::{Metadata, Payload, bi_request_stream_server::BiRequestStream, request_server::Request};
 use nacos_rules::listeners::Profile;
 use payload::{success_response, error_response, server_request};
@@ -83,7 +83,7 @@ pub(crate) fn decode_payload(payload: &Payload) -> Result<(&str, Value), Refusal
     let name = payload.metadata.as_ref().map(|metadata| metadata.r#type.as_str()).unwrap_or_default();
     let body = payload.body.as_ref().map(|body| &body.value[..]).unwrap_or_default();
     let fields = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };
-    let fields = fields.map_err(|error| Kind::Invalid.because(format!("failed to parse {name}: {error}")))?;
+    let fields = fields.map_err(|error| RefusalKind::Invalid.with_message(format!("failed to parse {name}: {error}")))?;
     Ok((name, fields))
 }
 

@@ -48,7 +48,7 @@ pub(crate) fn server_request(name: &str, request_id: &str, fields: Value) -> Pay
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::refusal::Kind;
+    use crate::refusal::RefusalKind;
 
     fn parse_body(payload: &Payload) -> Value {
         serde_json::from_slice(&payload.body.as_ref().expect("a body").value).expect("JSON")
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn refusals_and_server_requests_have_the_expected_fields() {
-        let refusal = Kind::OtherMd5.because("no");
+        let refusal = RefusalKind::Conflict.with_message("no");
         let fields = parse_body(&refusal_response("ConfigPublishResponse", &refusal, json!({ "count": 0 })));
         let expected =
             json!({ "resultCode": 500, "errorCode": 409, "success": false, "message": "no", "count": 0 });

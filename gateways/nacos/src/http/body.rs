@@ -1,6 +1,6 @@
 //! Reads a request body within limits of size and time.
 
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
@@ -18,26 +18,26 @@ pub(super) async fn read(headers: &HeaderMap, body: Incoming, time_max: Duration
     if headers.contains_key(EXPECT) && body.size_hint().lower() > BODY_BYTES_MAX as u64 {
         return Err(too_large());
     }
-    let timed_out = |_| Kind::Timeout.because(format!("the body did not arrive within {time_max:?}"));
+    let timed_out = |_| RefusalKind::Timeout.with_message(format!("the body did not arrive within {time_max:?}"));
     let body = timeout(time_max, collect(body)).await.map_err(timed_out)??;
     if headers
         .get_all(TRANSFER_ENCODING)
         .iter()
         .any(|value| !value.as_bytes().eq_ignore_ascii_case(b"chunked"))
     {
-        return Err(Kind::NotServed.because("the only supported Transfer-Encoding is chunked"));
+        return Err(RefusalKind::Unsupported.with_message("the only supported Transfer-Encoding is chunked"));
     }
     // Nacos ignores this header, so a plain form that carries it is accepted.
     if headers.get(CONTENT_ENCODING).is_some_and(|value| value != "identity")
         && str::from_utf8(&body).is_err()
     {
-        return Err(Kind::MediaType.because("Content-Encoding is not supported; send the body uncompressed"));
+        return Err(RefusalKind::UnsupportedMediaType.with_message("Content-Encoding is not supported; send the body uncompressed"));
     }
     Ok(body)
 }
 
 fn too_large() -> Refusal {
-    Kind::TooLarge.because(format!("the body is larger than {BODY_BYTES_MAX} bytes"))
+    RefusalKind::TooLarge.with_message(format!("the body is larger than {BODY_BYTES_MAX} bytes"))
 }
 
 async fn collect(mut body: Incoming) -> Result<Bytes, Refusal> {
@@ -46,7 +46,7 @@ async fn collect(mut body: Incoming) -> Result<Bytes, Refusal> {
         && let Some(frame) = body.frame().await
     {
         let frame =
-            frame.map_err(|error| Kind::Invalid.because(format!("failed to read the body: {error}")))?;
+            frame.map_err(|error| RefusalKind::Invalid.with_message(format!("failed to read the body: {error}")))?;
         let Some(data) = frame.data_ref() else { continue };
         received += data.len();
         if received <= BODY_BYTES_MAX {

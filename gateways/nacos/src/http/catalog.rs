@@ -6,7 +6,7 @@ use super::request::HttpRequest;
 use super::services::PAGE_SIZE;
 use crate::fields::{COUNT_MAX, or_default};
 use crate::refusal::Refusal;
-use crate::service_info::{clusters, host};
+use crate::service_info::{parse_clusters, instance_json};
 use crate::unsupported;
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::is_like;
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 fn service_json(view: &View, with_instances: bool) -> Value {
     let mut clusters: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for instance in &view.instances {
-        clusters.entry(&instance.cluster).or_default().push(host(view, instance));
+        clusters.entry(&instance.cluster).or_default().push(instance_json(view, instance));
     }
     if with_instances {
         let cluster = |(name, hosts): (&str, Vec<Value>)| (name.to_owned(), json!({ "hosts": hosts }));
@@ -89,12 +89,12 @@ impl HttpRequest<'_> {
 
     async fn matching_instances(&self) -> Result<Vec<Value>, Refusal> {
         let (view, fields) = (self.view().await?, self.fields());
-        let clusters = clusters(&or_default(fields.aliased_text(["clusterName", "cluster"]), fields.text("clusters")));
+        let clusters = parse_clusters(&or_default(fields.aliased_text(["clusterName", "cluster"]), fields.text("clusters")));
         let healthy_only = fields.flag("healthyOnly", false);
         let matches = |candidate: &&Instance| {
             (clusters.is_empty() || clusters.contains(&candidate.cluster)) && (candidate.healthy || !healthy_only)
         };
-        Ok(view.instances.iter().filter(matches).map(|instance| host(&view, instance)).collect())
+        Ok(view.instances.iter().filter(matches).map(|instance| instance_json(&view, instance)).collect())
     }
 
     pub(crate) async fn admin_instances(&self) -> Result<Reply, Refusal> {

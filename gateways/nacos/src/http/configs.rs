@@ -4,7 +4,7 @@ use super::gray::describe_rule;
 use super::reply::{Reply, response};
 use super::request::HttpRequest;
 use crate::grpc::{parse_config_metadata, config_name, lookup_name};
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::config::{Change, ConfigName, Head, Past};
 use nacos_rules::gray::Rule;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -101,7 +101,7 @@ impl HttpRequest<'_> {
         let client = (!is_admin).then(|| self.profile().labels);
         let found =
             configs.select(&*self.identity().await?, &config, self.gray_name()?, client.as_ref()).await?;
-        found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
+        found.ok_or_else(|| RefusalKind::NoSuchConfig.with_message("config data not exist"))
     }
 
     /// Returns the raw content as the response body, with the metadata in headers.
@@ -147,7 +147,7 @@ impl HttpRequest<'_> {
         let (configs, caller) = (self.gateway.configs.for_namespace(&config.namespace), self.caller().await?);
         match configs.publish(config, self.gray_rule()?, content, cas_md5, parse_config_metadata(fields), caller).await {
             Ok(()) => Ok(json!(true).into()),
-            Err(refusal) if refusal.kind == Kind::OtherMd5 && self.path.starts_with("/v1/") => {
+            Err(refusal) if refusal.kind == RefusalKind::Conflict && self.path.starts_with("/v1/") => {
                 Ok(Reply::Raw(response(refusal.kind.codes().http, content_type("json"), "false")))
             }
             Err(refusal) => Err(refusal),
@@ -183,17 +183,17 @@ impl HttpRequest<'_> {
         let id = self
             .aliased_text(["nid", "id"])
             .parse()
-            .map_err(|_| Kind::Invalid.because("Param 'nid' must be a number."))?;
+            .map_err(|_| RefusalKind::Invalid.with_message("Param 'nid' must be a number."))?;
         let (config, identity) = (self.config()?, self.identity().await?);
         let found = self.gateway.configs.for_namespace(&config.namespace).history_entry(&identity, &config, id).await?;
-        let (entry, content) = found.ok_or_else(|| Kind::NoSuchConfig.because("history entry not found"))?;
+        let (entry, content) = found.ok_or_else(|| RefusalKind::NoSuchConfig.with_message("history entry not found"))?;
         Ok(history_entry_json(&entry, &content).into())
     }
 
     /// Returns the latest history entry of the configuration with the given ID, or the entry before the
     /// history entry with that ID. Both kinds of ID come from one counter.
     pub(crate) async fn get_previous(&self) -> Result<Reply, Refusal> {
-        let id = self.fields().count("id").ok_or_else(|| Kind::Missing.because("Param 'id' is required."))?;
+        let id = self.fields().count("id").ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'id' is required."))?;
         let id = u64::try_from(id).unwrap_or(u64::MAX);
         let (config, identity) = (self.config()?, self.identity().await?);
         let configs = self.gateway.configs.for_namespace(&config.namespace);
@@ -205,7 +205,7 @@ impl HttpRequest<'_> {
             }
             skip += PAGE_SIZE;
             if history.entries.len() < PAGE_SIZE {
-                return Err(Kind::NoSuchConfig.because("previous history entry not found"));
+                return Err(RefusalKind::NoSuchConfig.with_message("previous history entry not found"));
             }
         }
     }

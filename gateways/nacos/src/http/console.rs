@@ -3,7 +3,7 @@
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::or_default;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::Namespace;
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ impl HttpRequest<'_> {
     pub(crate) async fn log_in(&self) -> Result<Reply, Refusal> {
         let (user, password) = (self.fields().text("username"), self.fields().text("password"));
         if user.is_empty() || password.is_empty() {
-            return Err(Kind::Missing.because("Param 'username' and 'password' are required."));
+            return Err(RefusalKind::MissingParameter.with_message("Param 'username' and 'password' are required."));
         }
         let identity = self.gateway.callers.log_in(user, password).await?;
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -83,7 +83,7 @@ impl HttpRequest<'_> {
     pub(crate) async fn get_namespace(&self) -> Result<Reply, Refusal> {
         let id = or_default(self.namespace(), DEFAULT_NAMESPACE);
         let all = self.all_namespaces().await?;
-        let missing = || Kind::NoSuchNamespace.because(format!("namespace {id} not found"));
+        let missing = || RefusalKind::NoSuchNamespace.with_message(format!("namespace {id} not found"));
         let found = all.iter().find(|namespace| namespace.id == id).ok_or_else(missing)?;
         Ok(self.namespace_json(found).into())
     }
@@ -120,7 +120,7 @@ impl HttpRequest<'_> {
 fn boolean_reply(result: Result<(), Refusal>) -> Result<Reply, Refusal> {
     match result {
         Ok(()) => Ok(json!(true).into()),
-        Err(refusal) if matches!(refusal.kind, Kind::Unavailable | Kind::Forbidden | Kind::OverQuota) => {
+        Err(refusal) if matches!(refusal.kind, RefusalKind::Unavailable | RefusalKind::Forbidden | RefusalKind::OverQuota) => {
             Err(refusal)
         }
         Err(_) => Ok(json!(false).into()),

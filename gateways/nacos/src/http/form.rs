@@ -1,7 +1,7 @@
 //! Decodes the parameters of a query string and a form body.
 
 use crate::fields::Fields;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use encoding_rs::{Encoding, UTF_8};
 use mime::Mime;
 use percent_encoding::percent_decode;
@@ -17,7 +17,7 @@ pub(super) fn parameters(query: &str, content_type: &str, body: &[u8]) -> Result
     let is_multipart = media_type.as_ref().is_some_and(|media| media.type_() == mime::MULTIPART);
     let is_json = matches!(body.trim_ascii(), [b'{' | b'[', _, _, ..]);
     if is_multipart || is_json {
-        return Err(Kind::MediaType.because(
+        return Err(RefusalKind::UnsupportedMediaType.with_message(
             "the body must be application/x-www-form-urlencoded; JSON, multipart and zip import are not supported",
         ));
     }
@@ -30,7 +30,7 @@ pub(super) fn parameters(query: &str, content_type: &str, body: &[u8]) -> Result
     fields.check()?;
     for [name, alias] in ALIASES {
         if fields.aliased_text([name, alias]) != fields.aliased_text([alias, name]) {
-            return Err(Kind::Invalid.because(format!("Param '{name}' and '{alias}' differ; pass only one.")));
+            return Err(RefusalKind::Invalid.with_message(format!("Param '{name}' and '{alias}' differ; pass only one.")));
         }
     }
     Ok(all)
@@ -48,15 +48,15 @@ fn pairs(form: &[u8], charset: &str) -> Result<Map<String, Value>, Refusal> {
         Err(_) => Encoding::for_label(charset.as_bytes())
             .filter(|encoding| encoding.is_ascii_compatible())
             .ok_or_else(|| {
-            Kind::MediaType.because(format!("the charset {charset} is not supported; use UTF-8"))
+            RefusalKind::UnsupportedMediaType.with_message(format!("the charset {charset} is not supported; use UTF-8"))
         })?,
     };
     let decode = |bytes: Option<&[u8]>| {
         let bytes = unescape(bytes.unwrap_or_default());
         let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes);
         text.map(String::from).ok_or_else(|| {
-            Kind::Invalid
-                .because(format!("a parameter is not valid {charset}; declare its charset in Content-Type"))
+            RefusalKind::Invalid
+                .with_message(format!("a parameter is not valid {charset}; declare its charset in Content-Type"))
         })
     };
     let mut all = Map::new();
@@ -65,7 +65,7 @@ fn pairs(form: &[u8], charset: &str) -> Result<Map<String, Value>, Refusal> {
         let (name, value) = (decode(parts.next())?, Value::String(decode(parts.next())?));
         if all.get(&name).is_some_and(|earlier| *earlier != value) {
             return Err(
-                Kind::Invalid.because(format!("Param '{name}' is given twice with different values."))
+                RefusalKind::Invalid.with_message(format!("Param '{name}' is given twice with different values."))
             );
         }
         all.insert(name, value);

@@ -3,7 +3,7 @@
 use super::polling::{encode_changed, parse_records};
 use super::request::url_decode;
 use crate::fields::{Fields, parse_instance, parse_service_name};
-use crate::service_info::grouped;
+use crate::service_info::grouped_name;
 use crate::wire::{Body, Payload};
 use nacos_rules::naming::Instance;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -67,7 +67,7 @@ fn check_service(fields: Fields<'_>) -> bool {
     let Ok(service) = parse_service_name(namespace, fields.text("groupName"), fields.text("serviceName")) else {
         return false;
     };
-    assert_eq!(parse_service_name(namespace, "", &grouped(&service)).ok(), Some(service));
+    assert_eq!(parse_service_name(namespace, "", &grouped_name(&service)).ok(), Some(service));
     true
 }
 

@@ -4,7 +4,7 @@ use super::configs::config_json;
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::configs::gray;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::gray::{GrayName, Rule};
 use serde_json::{Map, Value, json};
 
@@ -13,11 +13,11 @@ impl HttpRequest<'_> {
     /// parameter.
     fn beta_ips(&self) -> Result<&str, Refusal> {
         let header = self.headers.get("betaIps").map(|value| value.to_str()).transpose();
-        let header = header.map_err(|_| Kind::Invalid.because("Header 'betaIps' must list IP addresses."))?;
+        let header = header.map_err(|_| RefusalKind::Invalid.with_message("Header 'betaIps' must list IP addresses."))?;
         match (header.unwrap_or_default(), self.fields().text("betaIps")) {
             (ips, "") | ("", ips) => Ok(ips),
             (header, parameter) if header == parameter => Ok(header),
-            _ => Err(Kind::Invalid.because("The header and the param 'betaIps' differ.")),
+            _ => Err(RefusalKind::Invalid.with_message("The header and the param 'betaIps' differ.")),
         }
     }
 
@@ -39,14 +39,14 @@ impl HttpRequest<'_> {
     pub(super) fn refuse_gray(&self) -> Result<(), Refusal> {
         match self.gray_name()? {
             None => Ok(()),
-            Some(_) => Err(Kind::Invalid.because("Params 'beta' and 'tag' do not apply to this call.")),
+            Some(_) => Err(RefusalKind::Invalid.with_message("Params 'beta' and 'tag' do not apply to this call.")),
         }
     }
 
     pub(super) async fn get_beta(&self) -> Result<Reply, Refusal> {
         let data = match self.read_config().await {
             Ok((head, content)) => config_json(&head, &content),
-            Err(refusal) if refusal.kind == Kind::NoSuchConfig => Value::Null,
+            Err(refusal) if refusal.kind == RefusalKind::NoSuchConfig => Value::Null,
             Err(refusal) => return Err(refusal),
         };
         Ok(json!({ "code": 200, "message": "query beta ok", "data": data }).into())

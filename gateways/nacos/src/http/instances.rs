@@ -5,8 +5,8 @@ use super::request::HttpRequest;
 use crate::fields::{
     DEFAULT_HEARTBEAT_INTERVAL_MS, Fields, heartbeat_interval_ms, parse_instance, or_default, heartbeat_timeouts, parse_port, parse_service_name,
 };
-use crate::refusal::{Kind, Refusal};
-use crate::service_info::{ASKED_CACHE_MS, clusters, grouped, host, instance_id, metadata, service_info};
+use crate::refusal::{RefusalKind, Refusal};
+use crate::service_info::{POLL_CACHE_MS, parse_clusters, grouped_name, instance_json, instance_id, metadata, service_info};
 use nacos_rules::naming::{Address, Instance, Operation, ServiceName, View};
 use nacos_rules::{DEFAULT_CLUSTER, select};
 use serde_json::{Value, json};
@@ -34,10 +34,10 @@ impl HttpRequest<'_> {
 
     fn address(&self) -> Result<Address, Refusal> {
         let fields = self.fields();
-        let ip = fields.optional_text("ip").ok_or_else(|| Kind::Missing.because("Param 'ip' is required."))?;
+        let ip = fields.optional_text("ip").ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'ip' is required."))?;
         let cluster = or_default(self.aliased_text(["clusterName", "cluster"]), DEFAULT_CLUSTER);
         let address = Address { ip: ip.to_owned(), port: parse_port(fields.number("port"))?, cluster };
-        address.check().map_err(|reason| Kind::Invalid.because(reason))?;
+        address.check().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
         Ok(address)
     }
 
@@ -77,7 +77,7 @@ impl HttpRequest<'_> {
 
     /// Sets the health of a persistent instance. The value holds until a gateway's health check changes it.
     pub(crate) async fn set_health(&self) -> Result<Reply, Refusal> {
-        let missing = || Kind::Missing.because("Param 'healthy' is required.");
+        let missing = || RefusalKind::MissingParameter.with_message("Param 'healthy' is required.");
         let fields = self.fields();
         let healthy =
             fields.optional_flag("healthy").or_else(|| fields.optional_flag("valid")).ok_or_else(missing)?;
@@ -88,7 +88,7 @@ impl HttpRequest<'_> {
         let view = self.view().await?;
         self.find_instance(&view)?;
         if !view.persistent {
-            return Err(Kind::Invalid.because("only the health of a persistent instance can be set"));
+            return Err(RefusalKind::Invalid.with_message("only the health of a persistent instance can be set"));
         }
         Ok(reply)
     }
@@ -97,7 +97,7 @@ impl HttpRequest<'_> {
         let address = self.address()?;
         let found = view.instances.iter().find(|instance| instance.address() == address);
         found.ok_or_else(|| {
-            Kind::NoSuchInstance.because(format!("no matched ip found: {}:{}", address.ip, address.port))
+            RefusalKind::NoSuchInstance.with_message(format!("no matched ip found: {}:{}", address.ip, address.port))
         })
     }
 
@@ -105,7 +105,7 @@ impl HttpRequest<'_> {
         let view = self.view().await?;
         let instance = self.find_instance(&view)?;
         Ok(json!({
-            "service": grouped(&view.service),
+            "service": grouped_name(&view.service),
             "ip": instance.ip,
             "port": instance.port,
             "clusterName": instance.cluster,
@@ -121,15 +121,15 @@ impl HttpRequest<'_> {
         let view = self.view().await?;
         let (clusters, healthy_only) =
             (self.aliased_text(["clusters", "clusterName"]), self.fields().flag("healthyOnly", false));
-        Ok(service_info(&view, &grouped(&view.service), clusters, healthy_only, ASKED_CACHE_MS).into())
+        Ok(service_info(&view, &grouped_name(&view.service), clusters, healthy_only, POLL_CACHE_MS).into())
     }
 
     /// Returns only the instances, without the enclosing service description.
     pub(crate) async fn list_hosts(&self) -> Result<Reply, Refusal> {
         let view = self.view().await?;
         let healthy_only = self.fields().flag("healthyOnly", false);
-        let selected = select(&view, &clusters(self.aliased_text(["clusters", "clusterName"])), healthy_only);
-        let hosts: Vec<Value> = selected.instances.iter().map(|instance| host(&view, instance)).collect();
+        let selected = select(&view, &parse_clusters(self.aliased_text(["clusters", "clusterName"])), healthy_only);
+        let hosts: Vec<Value> = selected.instances.iter().map(|instance| instance_json(&view, instance)).collect();
         Ok(json!(hosts).into())
     }
 
@@ -138,7 +138,7 @@ impl HttpRequest<'_> {
     pub(crate) async fn heartbeat(&self) -> Result<Reply, Refusal> {
         let parse = |text: &str| {
             let beat = serde_json::from_str(text).ok().filter(Value::is_object);
-            beat.ok_or_else(|| Kind::Invalid.because("Param 'beat' must be a JSON object."))
+            beat.ok_or_else(|| RefusalKind::Invalid.with_message("Param 'beat' must be a JSON object."))
         };
         let beat = self.fields().optional_text("beat").filter(|text| !text.is_empty()).map(parse).transpose()?;
         let (ip, port) = match &beat {
@@ -146,7 +146,7 @@ impl HttpRequest<'_> {
             None => self.address().map(|address| (address.ip, address.port))?,
         };
         let service = match (self.service(), &beat) {
-            (Err(refusal), Some(beat)) if refusal.kind == Kind::Missing => {
+            (Err(refusal), Some(beat)) if refusal.kind == RefusalKind::MissingParameter => {
                 parse_service_name(self.namespace(), self.group(), Fields(beat).text("serviceName"))?
             }
             (service, _) => service?,
@@ -166,7 +166,7 @@ impl HttpRequest<'_> {
             }
             // Clients of v3 read only the outer code.
             (None, None) if self.path.starts_with("/v3/") => {
-                return Err(Kind::NoSuchInstance.because("instance not found; register it again"));
+                return Err(RefusalKind::NoSuchInstance.with_message("instance not found; register it again"));
             }
             (None, None) => (HEARTBEAT_UNKNOWN_INSTANCE, DEFAULT_HEARTBEAT_INTERVAL_MS),
         };

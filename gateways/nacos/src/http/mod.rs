@@ -20,7 +20,7 @@ mod services;
 use crate::arguments::HttpOptions;
 use crate::gateway::Gateway;
 use crate::log_throttle::LogThrottle;
-use crate::places::{Place, REFUSED_PATIENCE};
+use crate::connection_limit::{ConnectionPermit, EXCESS_CONNECTION_TIMEOUT};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -59,7 +59,7 @@ pub(crate) async fn serve(gateway: Arc<Gateway>, options: HttpOptions, listener:
                 continue;
             }
         };
-        if let Some(permit) = gateway.http_limiter.take() {
+        if let Some(permit) = gateway.http_limiter.try_acquire() {
             connections.spawn(serve_connection(gateway.clone(), options.clone(), stream, remote, permit));
         }
     }
@@ -74,7 +74,7 @@ async fn serve_connection(
     options: Arc<HttpOptions>,
     stream: TcpStream,
     remote: SocketAddr,
-    permit: Place,
+    permit: ConnectionPermit,
 ) {
     stream.set_nodelay(true).ok();
     let (stopping, is_served) = (gateway.stopping.clone(), permit.is_served());
@@ -93,7 +93,7 @@ async fn serve_connection(
     // Connection errors are ignored, because they only mean that the client has disconnected.
     tokio::select! {
         _ = connection.as_mut() => return,
-        () = sleep(REFUSED_PATIENCE), if !is_served => return,
+        () = sleep(EXCESS_CONNECTION_TIMEOUT), if !is_served => return,
         () = stopping.cancelled() => connection.as_mut().graceful_shutdown(),
     }
     let _ = connection.await;

@@ -5,7 +5,7 @@ use super::reply::{Reply, response};
 use super::request::{HttpRequest, url_decode};
 use crate::configs::ListenedConfig;
 use crate::grpc::unchecked_name;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,12 +25,12 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 pub(super) fn parse_records(text: &str) -> Result<Vec<ListenedConfig>, Refusal> {
     let records: Vec<&str> = text.split(RECORD_TERMINATOR).filter(|record| !record.is_empty()).collect();
     if records.len() > RECORDS_MAX {
-        return Err(Kind::TooLarge.because(format!("a request can listen to at most {RECORDS_MAX} configs")));
+        return Err(RefusalKind::TooLarge.with_message(format!("a request can listen to at most {RECORDS_MAX} configs")));
     }
     let record = |record: &&str| {
         let mut fields = record.split(FIELD_SEPARATOR);
         let (Some(data_id), Some(group), Some(md5)) = (fields.next(), fields.next(), fields.next()) else {
-            return Err(Kind::Invalid.because("invalid probeModify"));
+            return Err(RefusalKind::Invalid.with_message("invalid probeModify"));
         };
         let namespace = fields.next().map(str::to_owned);
         let config = unchecked_name(namespace.as_deref().unwrap_or_default(), group, data_id);
@@ -57,12 +57,12 @@ impl HttpRequest<'_> {
     pub(crate) async fn listen(&self) -> Result<Reply, Refusal> {
         self.refuse_gray()?;
         let text = self.fields().optional_text("Listening-Configs");
-        let text = text.ok_or_else(|| Kind::Missing.because("invalid probeModify"))?;
+        let text = text.ok_or_else(|| RefusalKind::MissingParameter.with_message("invalid probeModify"))?;
         // Some clients URL-encode the parameter twice.
         let listened = if text.contains(FIELD_SEPARATOR) { parse_records(text)? } else { parse_records(&url_decode(text))? };
         let wait = self.header("Long-Pulling-Timeout").map(str::parse).transpose();
         let wait =
-            wait.map_err(|_| Kind::Invalid.because("Long-Pulling-Timeout must be a number of milliseconds"))?;
+            wait.map_err(|_| RefusalKind::Invalid.with_message("Long-Pulling-Timeout must be a number of milliseconds"))?;
         let Some(wait) = wait.map(Duration::from_millis) else {
             let identity = self.identity().await?;
             let changed = encode_changed(&self.gateway.configs.outdated(&identity, &self.profile(), &listened).await?);
@@ -132,6 +132,6 @@ mod tests {
         assert_eq!(encode_changed(&listened), "a%02g%02dev%01b%02g%01");
         assert!(parse_records("a\u{2}g\u{1}").is_err());
         let many = "a\u{2}g\u{2}\u{1}".repeat(RECORDS_MAX + 1);
-        assert_eq!(parse_records(&many).expect_err("too many").kind, Kind::TooLarge);
+        assert_eq!(parse_records(&many).expect_err("too many").kind, RefusalKind::TooLarge);
     }
 }

@@ -2,8 +2,8 @@
 
 use super::reply::{JSON, Reply, response};
 use super::request::HttpRequest;
-use crate::places::Places;
-use crate::refusal::{Kind, Refusal};
+use crate::connection_limit::ConnectionLimiter;
+use crate::refusal::{RefusalKind, Refusal};
 use hyper::Method;
 use serde_json::json;
 
@@ -11,25 +11,25 @@ use serde_json::json;
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// A metric's name, type and help text, and the function that reads its value for one protocol.
-type Metric = (&'static str, &'static str, &'static str, fn(&Places) -> u64);
+type Metric = (&'static str, &'static str, &'static str, fn(&ConnectionLimiter) -> u64);
 
 const METRICS: [Metric; 3] = [
-    ("quorate_nacos_connections", "gauge", "Open client connections.", Places::taken),
+    ("quorate_nacos_connections", "gauge", "Open client connections.", ConnectionLimiter::active),
     (
         "quorate_nacos_connections_max",
         "gauge",
         "Maximum number of concurrent client connections.",
-        Places::max,
+        ConnectionLimiter::max,
     ),
     (
         "quorate_nacos_connections_refused_total",
         "counter",
         "Connections refused because the connection limit was reached.",
-        Places::refused,
+        ConnectionLimiter::refused,
     ),
 ];
 
-fn render_metrics(limiters: [&Places; 2]) -> String {
+fn render_metrics(limiters: [&ConnectionLimiter; 2]) -> String {
     let metric = |(name, kind, help, value): Metric| {
         let series = limiters.map(|limiter| {
             format!("{name}{{protocol=\"{}\"}} {}\n", limiter.protocol().to_lowercase(), value(limiter))
@@ -73,13 +73,13 @@ impl HttpRequest<'_> {
     /// If the gateway is shutting down, or a registry is unavailable for a reason other than its quota.
     pub(crate) fn readiness(&self) -> Result<String, Refusal> {
         if self.gateway.draining.is_cancelled() {
-            return Err(Kind::Unavailable.because("the gateway is shutting down"));
+            return Err(RefusalKind::Unavailable.with_message("the gateway is shutting down"));
         }
         let refusals: Vec<Refusal> =
             self.gateway.naming.entries().filter_map(|(_, naming)| naming.lease_refusal()).collect();
         // A registry that refuses the gateway's lease because of a quota can still be read.
-        if let Some(refusal) = refusals.iter().find(|refusal| refusal.kind != Kind::OverQuota) {
-            return Err(Kind::Unavailable.because(&*refusal.message));
+        if let Some(refusal) = refusals.iter().find(|refusal| refusal.kind != RefusalKind::OverQuota) {
+            return Err(RefusalKind::Unavailable.with_message(&*refusal.message));
         }
         Ok(match refusals.first() {
             Some(refusal) => {
@@ -96,8 +96,8 @@ mod tests {
 
     #[test]
     fn refused_connections_are_counted_per_protocol() {
-        let [grpc, http] = ["gRPC", "HTTP"].map(|protocol| Places::new(protocol, 1));
-        let _served = [grpc.take(), grpc.take()];
+        let [grpc, http] = ["gRPC", "HTTP"].map(|protocol| ConnectionLimiter::new(protocol, 1));
+        let _served = [grpc.try_acquire(), grpc.try_acquire()];
         let text = render_metrics([&grpc, &http]);
         for line in [
             "# TYPE quorate_nacos_connections_refused_total counter",

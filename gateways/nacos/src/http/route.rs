@@ -2,7 +2,7 @@
 
 use super::reply::Reply;
 use super::request::HttpRequest;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use crate::unsupported::check_config;
 use serde_json::json;
 
@@ -104,6 +104,6 @@ pub(crate) async fn dispatch(request: &HttpRequest<'_>) -> Result<Reply, Refusal
         ("GET", "/v1/console/server/state") => {
             Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "startup_mode": "cluster" }).into())
         }
-        (_, path) => Err(Kind::NoSuchPath.because(format!("{method} {path} is not supported"))),
+        (_, path) => Err(RefusalKind::NoSuchPath.with_message(format!("{method} {path} is not supported"))),
     }
 }

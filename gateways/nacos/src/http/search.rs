@@ -4,7 +4,7 @@ use super::configs::{PAGE_SIZE, config_json, page_json};
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::{Head, is_like};
 
@@ -24,7 +24,7 @@ impl HttpRequest<'_> {
         let is_exact = match fields.text("search") {
             "accurate" => true,
             "blur" | "" => false,
-            _ => return Err(Kind::Invalid.because("Param 'search' must be accurate or blur.")),
+            _ => return Err(RefusalKind::Invalid.with_message("Param 'search' must be accurate or blur.")),
         };
         let (data_id, group) = (fields.text("dataId"), self.group());
         let (configs, identity) = (self.gateway.configs.for_namespace(namespace), self.identity().await?);
@@ -63,8 +63,8 @@ impl HttpRequest<'_> {
                 }
             }
             if bytes > PAGE_BYTES_MAX {
-                return Err(Kind::TooLarge
-                    .because(format!("the page exceeds {PAGE_BYTES_MAX} bytes; lower pageSize")));
+                return Err(RefusalKind::TooLarge
+                    .with_message(format!("the page exceeds {PAGE_BYTES_MAX} bytes; lower pageSize")));
             }
             count += 1;
         }

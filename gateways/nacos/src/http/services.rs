@@ -3,7 +3,7 @@
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use crate::unsupported::check_selector;
 use nacos_rules::naming::{Operation, Settings};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
@@ -43,7 +43,7 @@ impl HttpRequest<'_> {
         let view = self.view().await?;
         if !view.exists {
             let message = format!("service {} is not found", view.service.name);
-            return Err(Kind::NoSuchService.because(message));
+            return Err(RefusalKind::NoSuchService.with_message(message));
         }
         let settings = view.settings.clone().unwrap_or_default();
         let names: BTreeSet<&str> = view.instances.iter().map(|instance| instance.cluster.as_str()).collect();

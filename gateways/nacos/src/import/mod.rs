@@ -7,7 +7,7 @@ use crate::callers::{Caller, Callers};
 use crate::fields::{Fields, parse_instance, heartbeat_timeouts, parse_service_name};
 use crate::gateway::Gateway;
 use crate::grpc::config_name;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use crate::setup::set_up;
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::naming::Operation;
@@ -131,7 +131,7 @@ async fn import_into(
             let configs = gateway.configs.for_namespace(&id);
             let result = match namespace.check() {
                 Ok(()) => configs.describe_namespace(gateway.callers.gateway_identity(), namespace, false).await,
-                Err(why) => Err(Kind::Invalid.because(why)),
+                Err(why) => Err(RefusalKind::Invalid.with_message(why)),
             };
             summary.record_write(&format!("namespace {id}"), result);
         }

@@ -5,7 +5,7 @@ mod reported;
 use crate::configs::Configs;
 use crate::log_throttle::LogThrottle;
 use crate::naming::{Naming, new_gateway_name};
-use crate::refusal::Kind;
+use crate::refusal::RefusalKind;
 use crate::upgrade;
 use nacos_rules::listeners::{LEASE_MS, Report, SUBJECTS_MAX, Subject};
 use reported::ReportedSummaries;
@@ -53,7 +53,7 @@ pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: 
         };
         (reported, sequence) = (ReportedSummaries::default(), 0);
         // A conflict means that the lease expired or the group was restored, which starting over resolves.
-        if refusal.kind != Kind::OtherMd5 {
+        if refusal.kind != RefusalKind::Conflict {
             // An outdated plugin was already logged at startup.
             if !refusal.message.contains(upgrade::REMEDY) && log_throttle.should_log() {
                 tracing::warn!("failed to report listeners: {refusal}");

@@ -4,7 +4,7 @@
 use super::{Naming, lease_state::LeaseState, write::AnswerReceiver};
 use crate::connections::{Connection, Connections};
 use crate::log_throttle::LogThrottle;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::naming::{Answer, Instance, Operation, ServiceName};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -76,7 +76,7 @@ impl Naming {
                 self.pending_heartbeats.lock().extend(instance_ids);
                 // A quota error alone does not make the registry drop the gateway, so it is not counted as a
                 // failure.
-                if refusal.kind != Kind::OverQuota {
+                if refusal.kind != RefusalKind::OverQuota {
                     self.lease_state.send_if_modified(|state| state.record_failure(refusal));
                 }
                 true
@@ -98,7 +98,7 @@ impl Naming {
                 );
             }
             // Retry less often after a quota error, which only an operator can resolve.
-            let delay = if refusal.kind == Kind::OverQuota { KEEP_ALIVE_INTERVAL } else { RETRY_DELAY };
+            let delay = if refusal.kind == RefusalKind::OverQuota { KEEP_ALIVE_INTERVAL } else { RETRY_DELAY };
             self.lease_state.send_modify(|state| state.refusal = Some(refusal));
             sleep(delay).await;
         }
@@ -140,7 +140,7 @@ impl Naming {
             // Except for quota errors, an operation that is refused now was also refused originally. A
             // receive error means that the client has disconnected.
             while let Ok(answer) = receiver.await {
-                if answer.is_err_and(|refusal| refusal.kind == Kind::OverQuota) {
+                if answer.is_err_and(|refusal| refusal.kind == RefusalKind::OverQuota) {
                     // The client assumes that it is still registered. Disconnect it, so that it registers
                     // again and receives the error.
                     connection.close();

@@ -4,7 +4,7 @@
 //! cannot add any data, including a lease. Reads need no lease.
 
 use super::Naming;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 
 /// The number of consecutive failed keep-alives after which the gateway reports that it is not ready. The
 /// lease lasts longer than that, and cached data is served meanwhile.
@@ -47,7 +47,7 @@ impl LeaseState {
     }
 
     fn quota_refusal(&self) -> Option<&Refusal> {
-        self.refusal.as_ref().filter(|refusal| refusal.kind == Kind::OverQuota)
+        self.refusal.as_ref().filter(|refusal| refusal.kind == RefusalKind::OverQuota)
     }
 }
 
@@ -59,7 +59,7 @@ impl Naming {
     /// Returns the reason why this gateway cannot register instances, or `None` if it can.
     pub(crate) fn lease_refusal(&self) -> Option<Refusal> {
         let state = self.lease_state.borrow();
-        let not_ready = || Kind::Unavailable.because("the cluster has not responded yet");
+        let not_ready = || RefusalKind::Unavailable.with_message("the cluster has not responded yet");
         state.refusal.clone().or_else(|| state.name.is_empty().then(not_ready))
     }
 
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn only_consecutive_failures_make_the_gateway_unready() {
         let mut state = LeaseState::acquired("a".to_owned());
-        let refusal = || Kind::Internal.because("?");
+        let refusal = || RefusalKind::Internal.with_message("?");
         for _ in 0..2 {
             for _ in 1..FAILURES_MAX {
                 assert!(!state.record_failure(refusal()));

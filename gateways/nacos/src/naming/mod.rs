@@ -15,7 +15,7 @@ use crate::connections::Connection;
 use crate::partitioning::{DataKind, Partition};
 use crate::fields::heartbeat_interval_ms;
 use crate::guarded::Guarded;
-use crate::refusal::{Kind, Refusal};
+use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::naming::{
     Address, Answer, Instance, Operation, Refusal as Reason, Refused, ServiceName, View,
 };
@@ -135,7 +135,7 @@ impl Naming {
             // Without a lease, the registry has none of this gateway's instances, so there is nothing to
             // withdraw.
             Err(refusal)
-                if instances.is_empty() && refusal.kind == Kind::OverQuota && self.quota_refusal().is_some() =>
+                if instances.is_empty() && refusal.kind == RefusalKind::OverQuota && self.quota_refusal().is_some() =>
             {
                 Ok(())
             }
@@ -207,7 +207,7 @@ impl Naming {
                     "{ip}:{port} was registered with ephemeral={}; pass the same value to remove it",
                     !ephemeral
                 );
-                return Err(Kind::Invalid.because(message));
+                return Err(RefusalKind::Invalid.with_message(message));
             }
         }
         let deregister = Operation::Deregister { service: service.clone(), ip: ip.to_owned(), port };
@@ -226,7 +226,7 @@ impl Naming {
     ) -> Result<Option<u64>, Refusal> {
         // This gateway cannot forward heartbeats, but another one may be able to.
         if let Some(refusal) = self.quota_refusal() {
-            return Err(Kind::Unavailable.because(refusal.message));
+            return Err(RefusalKind::Unavailable.with_message(refusal.message));
         }
         let (key, token_id) = ((service.clone(), ip.to_owned(), port), identity.token_id());
         let cached = self.heartbeats.lock().get(&key).copied();
@@ -237,7 +237,7 @@ impl Naming {
             _ => {
                 let view = self.view(identity, service).await?;
                 if !self.permits(identity, true) {
-                    return Err(Kind::Forbidden.because("the token has no write permission"));
+                    return Err(RefusalKind::Forbidden.with_message("the token has no write permission"));
                 }
                 let is_target = |instance: &&Instance| instance.ip == ip && instance.port == port;
                 view.instances

@@ -3,8 +3,8 @@
 use super::Naming;
 use crate::listener_index::Listener;
 use crate::connections::Subject;
-use crate::refusal::Kind;
-use crate::upstream::{News, follow};
+use crate::refusal::RefusalKind;
+use crate::upstream::{ChangeNotice, watch_changes};
 use nacos_rules::naming::{ServiceName, View};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,13 +21,13 @@ impl Naming {
     /// Watches the group, and notifies the subscribers of each changed service. Never returns.
     pub(crate) async fn notify_subscribers(&self) {
         let (client, group) = (self.gateway_identity.client().clone(), self.group.clone());
-        tokio::join!(follow(client, group, |notice| self.schedule_refresh(notice)), self.run_refresh_loop());
+        tokio::join!(watch_changes(client, group, |notice| self.schedule_refresh(notice)), self.run_refresh_loop());
     }
 
-    fn schedule_refresh(&self, notice: News<ServiceName>) {
+    fn schedule_refresh(&self, notice: ChangeNotice<ServiceName>) {
         let names = match notice {
-            News::Changed(names) => Some(names),
-            News::Anything => {
+            ChangeNotice::Changed(names) => Some(names),
+            ChangeNotice::All => {
                 // The group may have been re-created: check the lease now.
                 self.lease_check.notify_one();
                 None
@@ -90,7 +90,7 @@ impl Naming {
                 Ok(views) => views.into_iter().for_each(|view| self.push_view(view)),
                 // Split the batch, so that one service that exceeds the reply size limit does not block the
                 // others.
-                Err(refusal) if refusal.kind == Kind::Internal && names.len() > 1 => {
+                Err(refusal) if refusal.kind == RefusalKind::Internal && names.len() > 1 => {
                     let (left, right) = names.split_at(names.len() / 2);
                     batches.extend([left.to_vec(), right.to_vec()]);
                 }

@@ -5,8 +5,8 @@ use crate::listener_index::{Listener, ListenerInfo};
 use crate::callers::Identity;
 use crate::connections::{Connection, Subject};
 use crate::fields::COUNT_MAX;
-use crate::refusal::{Kind, Refusal};
-use crate::upstream::{ask, read};
+use crate::refusal::{RefusalKind, Refusal};
+use crate::upstream::{query_group, parse_reply};
 use nacos_rules::naming::{Listed, Query, ServiceName, Services, View};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ impl Naming {
         identity: &Identity,
         query: &Query,
     ) -> Result<Reply, Refusal> {
-        read(&ask(identity.client(), &self.group, query).await?)
+        parse_reply(&query_group(identity.client(), &self.group, query).await?)
     }
 
     pub(crate) async fn views(
@@ -65,11 +65,11 @@ impl Naming {
             None => pending.await,
             Some(cached) => match timeout(CACHE_FALLBACK_TIMEOUT, pending).await {
                 Err(_) => return Ok(cached),
-                Ok(Err(refusal)) if refusal.kind != Kind::Forbidden => return Ok(cached),
+                Ok(Err(refusal)) if refusal.kind != RefusalKind::Forbidden => return Ok(cached),
                 Ok(result) => result,
             },
         };
-        let missing = || Kind::Internal.because("the registry's reply is missing the requested data");
+        let missing = || RefusalKind::Internal.with_message("the registry's reply is missing the requested data");
         Ok(Arc::new(result?.pop().ok_or_else(missing)?))
     }
 
@@ -131,7 +131,7 @@ impl Naming {
         // Pushes are read with the gateway's own identity, so check the client's permission here.
         if !self.permits(identity, false) {
             return Err(
-                Kind::Forbidden.because("the token belongs to another tenant, or has no read permission")
+                RefusalKind::Forbidden.with_message("the token belongs to another tenant, or has no read permission")
             );
         }
         connection.subscribe(service, clusters);

@@ -2,8 +2,8 @@
 //! session deduplicates retries.
 
 use crate::connections::{Connection, OperationGuard};
-use crate::refusal::{Kind, Refusal};
-use crate::upstream::{Submitter, read};
+use crate::refusal::{RefusalKind, Refusal};
+use crate::upstream::{Submitter, parse_reply};
 use nacos_rules::naming::{Answer, Operation};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -67,7 +67,7 @@ async fn submit_batch(submitter: &Submitter, batch: Vec<QueuedOperation>) -> Vec
     let answers = submitter.submit(lines.join("\n").into(), true).await;
     // A batch may run out of fuel although each of its operations fits. A trap changes nothing.
     let is_size_related =
-        |refusal: &Refusal| matches!(refusal.kind, Kind::OverQuota | Kind::TooLarge | Kind::Internal);
+        |refusal: &Refusal| matches!(refusal.kind, RefusalKind::OverQuota | RefusalKind::TooLarge | RefusalKind::Internal);
     if batch.len() > 1 && answers.as_ref().is_err_and(is_size_related) {
         return batch;
     }
@@ -75,8 +75,8 @@ async fn submit_batch(submitter: &Submitter, batch: Vec<QueuedOperation>) -> Vec
     for queued in batch {
         let answer = match (&answers, lines.next()) {
             (Err(refusal), _) => Err(refusal.clone()),
-            (Ok(_), Some(line)) => read(line),
-            (Ok(_), None) => Err(Kind::Internal.because("the registry's reply is incomplete")),
+            (Ok(_), Some(line)) => parse_reply(line),
+            (Ok(_), None) => Err(RefusalKind::Internal.with_message("the registry's reply is incomplete")),
         };
         // The caller may have stopped waiting.
         let _ = queued.answer_sender.send(answer);
@@ -99,10 +99,10 @@ impl Writer {
         client: Option<&Connection>,
     ) -> Result<AnswerReceiver, Refusal> {
         let line =
-            serde_json::to_string(operation).map_err(|error| Kind::Internal.because(error.to_string()))?;
+            serde_json::to_string(operation).map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
         let (answer_sender, receiver) = oneshot::channel();
         let client = client.map(Connection::begin_operation);
-        let stopped = |_| Kind::Unavailable.because("the gateway is shutting down");
+        let stopped = |_| RefusalKind::Unavailable.with_message("the gateway is shutting down");
         self.0.send(QueuedOperation { line, answer_sender, client }).await.map_err(stopped)?;
         Ok(receiver)
     }
@@ -115,7 +115,7 @@ impl Writer {
     ) -> Result<Answer, Refusal> {
         let received = self.enqueue(operation, client).await?.await;
         received.map_err(|_| {
-            Kind::Unavailable.because("the client disconnected, or the gateway is shutting down")
+            RefusalKind::Unavailable.with_message("the client disconnected, or the gateway is shutting down")
         })?
     }
 }

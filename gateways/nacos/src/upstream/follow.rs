@@ -1,6 +1,6 @@
 //! Watches a group for changed names, and queries its change index to recover from missed events.
 
-use super::{ask, read};
+use super::{query_group, parse_reply};
 use crate::refusal::Refusal;
 use nacos_rules::changes::{Changed, Changes, TOPIC};
 use quorate_client::{Client, Watched};
@@ -10,78 +10,78 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// After this long without an event, the change index is queried in case an event was lost.
-const QUIET: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Avoids a busy loop on a node that ends every watch immediately.
 const REOPEN_DELAY: Duration = Duration::from_millis(100);
 
 /// A notification of changes in a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum News<Name> {
+pub(crate) enum ChangeNotice<Name> {
     Changed(Vec<Name>),
     /// The changed names are unknown, so any name may have changed.
-    Anything,
+    All,
 }
 
 /// Interprets an event, given that all changes up to revision `seen` are known, and advances `seen`. Returns
 /// `None` if the event is malformed, is incomplete or follows a gap.
-fn understand<Name: DeserializeOwned>(payload: &[u8], seen: &mut u64) -> Option<News<Name>> {
+fn apply_event<Name: DeserializeOwned>(payload: &[u8], seen: &mut u64) -> Option<ChangeNotice<Name>> {
     let event: Changed<Name> = serde_json::from_slice(payload).ok()?;
     if event.revision <= *seen {
-        return Some(News::Changed(Vec::new()));
+        return Some(ChangeNotice::Changed(Vec::new()));
     }
     if event.revision != *seen + 1 || event.more {
         return None;
     }
     *seen = event.revision;
-    Some(News::Changed(event.names))
+    Some(ChangeNotice::Changed(event.names))
 }
 
-async fn missed<Name: DeserializeOwned>(
+async fn query_changes<Name: DeserializeOwned>(
     client: &Client,
     group: &str,
     since: u64,
 ) -> Result<Changes<Name>, Refusal> {
-    read(&ask(client, group, &json!({ "changes": { "since": since } })).await?)
+    parse_reply(&query_group(client, group, &json!({ "changes": { "since": since } })).await?)
 }
 
 /// Calls `notify` for every change in a group. Never returns. Events are only hints: anything that they omit
 /// is queried from the change index.
-pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String, tell: impl Fn(News<Name>)) {
+pub(crate) async fn watch_changes<Name: DeserializeOwned>(client: Client, group: String, notify: impl Fn(ChangeNotice<Name>)) {
     loop {
         let mut watch = match client.watch(&group, [TOPIC]).await {
             Ok(watch) => watch,
             Err(error) => {
                 tracing::warn!(group, "failed to watch the group: {error}");
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
                 continue;
             }
         };
         // The group may have been re-created since the last watch, and reuse revisions for different changes.
         // Querying from a future revision makes it report that anything may have changed.
         let mut seen = u64::MAX;
-        let mut must_ask = true;
+        let mut must_query = true;
         loop {
-            if must_ask {
-                match missed::<Name>(&client, &group, seen).await {
+            if must_query {
+                match query_changes::<Name>(&client, &group, seen).await {
                     Ok(changes) => {
                         seen = changes.revision;
-                        must_ask = changes.more;
-                        tell(if changes.all { News::Anything } else { News::Changed(changes.names) });
+                        must_query = changes.more;
+                        notify(if changes.all { ChangeNotice::All } else { ChangeNotice::Changed(changes.names) });
                     }
                     Err(refusal) => {
                         tracing::warn!(group, "failed to query changes: {refusal}");
-                        sleep(PAUSE).await;
+                        sleep(RETRY_DELAY).await;
                     }
                 }
                 continue;
             }
-            match timeout(QUIET, watch.next()).await {
-                Ok(Some(Ok(Watched::Event(event)))) => match understand(&event.payload, &mut seen) {
-                    Some(news) => tell(news),
-                    None => must_ask = true,
+            match timeout(POLL_INTERVAL, watch.next()).await {
+                Ok(Some(Ok(Watched::Event(event)))) => match apply_event(&event.payload, &mut seen) {
+                    Some(notice) => notify(notice),
+                    None => must_query = true,
                 },
-                Ok(Some(Ok(Watched::Missed(_)))) | Err(_) => must_ask = true,
+                Ok(Some(Ok(Watched::Missed(_)))) | Err(_) => must_query = true,
                 Ok(Some(Err(_)) | None) => break,
             }
         }
@@ -94,20 +94,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_next_event_is_taken_at_its_word() {
+    fn only_the_next_complete_event_is_applied() {
         let event = |revision: u64, more: bool| {
             format!(r#"{{"revision":{revision},"names":["a"],"more":{more}}}"#).into_bytes()
         };
         let mut seen = 4;
-        assert_eq!(understand(&event(5, false), &mut seen), Some(News::Changed(vec!["a".to_owned()])));
+        assert_eq!(apply_event(&event(5, false), &mut seen), Some(ChangeNotice::Changed(vec!["a".to_owned()])));
         assert_eq!(
-            understand::<String>(&event(5, false), &mut seen),
-            Some(News::Changed(Vec::new())),
+            apply_event::<String>(&event(5, false), &mut seen),
+            Some(ChangeNotice::Changed(Vec::new())),
             "twice"
         );
-        assert_eq!(understand::<String>(&event(7, false), &mut seen), None, "revision 6 is missing");
-        assert_eq!(understand::<String>(&event(6, true), &mut seen), None, "the event omits some names");
-        assert_eq!(understand::<String>(b"{", &mut seen), None);
+        assert_eq!(apply_event::<String>(&event(7, false), &mut seen), None, "revision 6 is missing");
+        assert_eq!(apply_event::<String>(&event(6, true), &mut seen), None, "the event omits some names");
+        assert_eq!(apply_event::<String>(b"{", &mut seen), None);
         assert_eq!(seen, 5);
     }
 }

@@ -1,7 +1,7 @@
 //! Submits commands through a session, so that retries are deduplicated.
 
-use super::reply;
-use crate::refusal::{Kind, Refusal};
+use super::into_reply;
+use crate::refusal::{RefusalKind, Refusal};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, Session, reason};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tonic::Code;
 /// A session expires after being idle for this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(600);
 /// The delay before a failed request to the cluster is retried.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Submits commands to one group through a session, and retries them while the group has no leader.
 #[derive(Debug)]
@@ -25,12 +25,12 @@ pub(crate) struct Submitter {
 
 /// Returns whether a retry may succeed. An exceeded quota is not retried, because waiting does not resolve
 /// it.
-fn passes(error: &ClientError) -> bool {
-    let is_for_now = matches!(
+fn is_retryable(error: &ClientError) -> bool {
+    let is_transient = matches!(
         error.code,
         Code::Unavailable | Code::DeadlineExceeded | Code::ResourceExhausted | Code::Aborted
     );
-    error.outcome_unknown() || is_for_now && error.reason != reason::QUOTA_EXCEEDED
+    error.outcome_unknown() || is_transient && error.reason != reason::QUOTA_EXCEEDED
 }
 
 impl Submitter {
@@ -48,43 +48,43 @@ impl Submitter {
         Ok(opened)
     }
 
-    async fn forget(&self, ended: &Arc<Session>) {
+    async fn discard_session(&self, expired: &Arc<Session>) {
         let mut session = self.session.lock().await;
-        if session.as_ref().is_some_and(|open| Arc::ptr_eq(open, ended)) {
+        if session.as_ref().is_some_and(|open| Arc::ptr_eq(open, expired)) {
             *session = None;
         }
     }
 
     /// Submits a command, retrying until it has an outcome. If the session expires while the outcome is
     /// unknown, the command is resubmitted in a new session only if `is_idempotent` is set.
-    pub(crate) async fn submit(&self, command: Bytes, harmless: bool) -> Result<Bytes, Refusal> {
+    pub(crate) async fn submit(&self, command: Bytes, is_idempotent: bool) -> Result<Bytes, Refusal> {
         loop {
             let session = match self.session().await {
                 Ok(session) => session,
-                Err(error) if passes(&error) => {
+                Err(error) if is_retryable(&error) => {
                     tracing::warn!(group = self.group, "waiting for the cluster: {error}");
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                     continue;
                 }
                 Err(error) => return Err(error.into()),
             };
-            let mut once = session.command(command.clone()).await;
-            let mut is_unknown = false;
+            let mut pending = session.command(command.clone()).await;
+            let mut is_outcome_unknown = false;
             loop {
-                match once.submit().await {
-                    Ok(submitted) => return reply(submitted.outcome),
+                match pending.submit().await {
+                    Ok(submitted) => return into_reply(submitted.outcome),
                     Err(error) if error.reason == reason::SESSION_EXPIRED => {
-                        self.forget(&session).await;
-                        if is_unknown && !harmless {
-                            return Err(Kind::Unavailable
-                                .because("the session expired, so the outcome of the request is unknown"));
+                        self.discard_session(&session).await;
+                        if is_outcome_unknown && !is_idempotent {
+                            return Err(RefusalKind::Unavailable
+                                .with_message("the session expired, so the outcome of the request is unknown"));
                         }
                         break;
                     }
-                    Err(error) if passes(&error) => {
+                    Err(error) if is_retryable(&error) => {
                         tracing::warn!(group = self.group, "waiting for the cluster: {error}");
-                        is_unknown |= error.outcome_unknown();
-                        sleep(PAUSE).await;
+                        is_outcome_unknown |= error.outcome_unknown();
+                        sleep(RETRY_DELAY).await;
                     }
                     Err(error) => return Err(error.into()),
                 }
