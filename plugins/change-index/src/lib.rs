@@ -9,7 +9,7 @@
 //! Revisions are consecutive, except that the first change after a restore skips those of the discarded
 //! history.
 
-use nacos_rules::changes::{Changed, Changes, TOPIC};
+use nacos_rules::changes::{ChangeEvent, Changes, TOPIC};
 use quorate_guest::{Context, Store, StoreView};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 /// The limit on the total size of the names in one event. A group's default event size limit is 64 KiB.
 const EVENT_BYTES_MAX: usize = 32 * 1024;
 /// A reply ends after this many names, but always includes all names of its last revision.
-const NAMES_PER_ANSWER: usize = 1000;
+const NAMES_PER_REPLY: usize = 1000;
 
 const PREFIX: &[u8] = b"r";
 
@@ -57,19 +57,19 @@ pub struct Entry<'name, Name> {
     /// The bytes that uniquely identify the name.
     pub key: &'name [u8],
     /// The revision of the name's previous change, or 0 if there was none.
-    pub before: u64,
+    pub previous_revision: u64,
     /// Whether the named item still exists after the change.
     pub exists: bool,
 }
 
-fn row(revision: u64, key: &[u8]) -> Vec<u8> {
+fn row_key(revision: u64, key: &[u8]) -> Vec<u8> {
     [PREFIX, &revision.to_be_bytes(), key].concat()
 }
 
 impl Revisions {
     /// Returns the revision that [`record_change`](Self::record_change) assigns next during this command.
     #[must_use]
-    pub fn upcoming(mut self, context: &Context) -> u64 {
+    pub fn next_revision(mut self, context: &Context) -> u64 {
         self.advance(context.position().index, || context.group().id);
         self.last
     }
@@ -78,8 +78,8 @@ impl Revisions {
     fn advance(&mut self, index: u64, group: impl FnOnce() -> u64) {
         if index >= RESTORED_INDEX_MIN {
             let now = LogPosition { group: group(), index };
-            let is_same_history = self.changed_at.replace(now).is_some_and(|before| {
-                before.group == now.group && index.saturating_sub(before.index) < RESTORE_JUMP_ENTRIES_MIN
+            let is_same_history = self.changed_at.replace(now).is_some_and(|previous| {
+                previous.group == now.group && index.saturating_sub(previous.index) < RESTORE_JUMP_ENTRIES_MIN
             });
             if !is_same_history {
                 // Readers may have seen changes that the restore discarded, so all of them must reload.
@@ -91,7 +91,7 @@ impl Revisions {
     }
 
     /// Assigns the next revision to `entries`, which must be distinct, and emits the change event.
-    pub fn change<Name: Serialize + Clone>(
+    pub fn record_change<Name: Serialize + Clone>(
         &mut self,
         context: &Context,
         store: &mut Store,
@@ -105,11 +105,11 @@ impl Revisions {
         let mut names = Vec::new();
         for entry in entries {
             let name = serde_json::to_vec(entry.name).unwrap_or_default();
-            if entry.before != 0 {
-                store.delete(row(entry.before, entry.key));
+            if entry.previous_revision != 0 {
+                store.delete(row_key(entry.previous_revision, entry.key));
             }
             if entry.exists {
-                store.put(row(self.last, entry.key), &name);
+                store.put(row_key(self.last, entry.key), &name);
             } else {
                 self.floor = self.last;
             }
@@ -119,33 +119,33 @@ impl Revisions {
             }
         }
         let more = names.len() < entries.len();
-        let event = Changed { revision: self.last, names, more };
+        let event = ChangeEvent { revision: self.last, names, more };
         context.emit(TOPIC, serde_json::to_vec(&event).unwrap_or_default());
     }
 
     /// Removes the row of a name that last changed in `revision`. Watchers that have not seen that revision
     /// must reload everything.
-    pub fn forget(&mut self, store: &mut Store, key: &[u8], revision: u64) {
-        store.delete(row(revision, key));
+    pub fn evict(&mut self, store: &mut Store, key: &[u8], revision: u64) {
+        store.delete(row_key(revision, key));
         self.floor = self.floor.max(revision);
     }
 
     /// Returns the names that changed after revision `since`.
     #[must_use]
-    pub fn since<Name: DeserializeOwned>(&self, store: &StoreView, since: u64) -> Changes<Name> {
+    pub fn changes_since<Name: DeserializeOwned>(&self, store: &StoreView, since: u64) -> Changes<Name> {
         // A future revision comes from before the group was re-created or restored.
         if since < self.floor || since > self.last {
             return Changes { revision: self.last, names: Vec::new(), all: true, more: false };
         }
         let mut names = Vec::new();
         let mut revision = since;
-        let end = row(u64::MAX, &[]);
-        for pair in store.range(row(since + 1, &[]), Some(&end)) {
-            let of = pair.key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes);
-            if names.len() >= NAMES_PER_ANSWER && of != revision {
+        let end = row_key(u64::MAX, &[]);
+        for pair in store.range(row_key(since + 1, &[]), Some(&end)) {
+            let row_revision = pair.key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes);
+            if names.len() >= NAMES_PER_REPLY && row_revision != revision {
                 return Changes { revision, names, all: false, more: true };
             }
-            revision = of;
+            revision = row_revision;
             names.extend(serde_json::from_slice::<Name>(&pair.value).ok());
         }
         Changes { revision: self.last, names, all: false, more: false }
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_was_never_restored_counts_and_stores_nothing_new() {
+    fn unrestored_group_has_consecutive_revisions_and_no_position() {
         let mut revisions = Revisions::default();
         revisions.advance(2, || 7);
         revisions.advance(50_000_000, || 7);

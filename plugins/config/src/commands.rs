@@ -22,9 +22,9 @@ impl Configs<'_> {
                 Some(name) => self.remove_gray(&config, &name, &Precondition { cas_md5, expect })?,
             },
             Command::Promote { config, gray, expect, expect_gray, by } => {
-                let [of_gray, of_published] =
+                let [gray_precondition, published_precondition] =
                     [expect_gray, expect].map(|expect| Precondition { cas_md5: None, expect });
-                return self.promote_gray(config, &gray, &of_gray, &of_published, by);
+                return self.promote_gray(config, &gray, &gray_precondition, &published_precondition, by);
             }
             Command::ReportListeners(report) => self.report_listeners(report)?,
             Command::DescribeNamespace { namespace, new } => self.describe_namespace(namespace, new)?,

@@ -1,6 +1,6 @@
 //! Publishes and removes configurations, and updates the change index, history and counts accordingly.
 
-use crate::record::{Clock, line, read};
+use crate::record::{Globals, json_line, read};
 use crate::{grays, keys};
 use change_index::Entry;
 use nacos_rules::config::{
@@ -9,9 +9,9 @@ use nacos_rules::config::{
 use quorate_guest::{Caller, Context, Store};
 
 /// The ID of the timer that fires when the oldest history entry expires.
-const TIMER: u64 = 0;
+const HISTORY_TIMER: u64 = 0;
 
-const KINDS: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
+const CONTENT_TYPES: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
 
 /// The conditions under which a command may change a configuration or gray release.
 pub(crate) struct Precondition {
@@ -21,11 +21,11 @@ pub(crate) struct Precondition {
 
 impl Precondition {
     pub(crate) fn check(&self, config: &ConfigName, stored: Option<&Head>) -> Result<(), Refused> {
-        if let (Some(wanted), Some(head)) = (&self.cas_md5, stored)
-            && *wanted != head.md5
+        if let (Some(expected_md5), Some(head)) = (&self.cas_md5, stored)
+            && *expected_md5 != head.md5
         {
-            let why = format!("the content of {} has the md5 {}, not {wanted}", config.data_id, head.md5);
-            return Err(Refusal::OtherMd5.because(why));
+            let message = format!("the content of {} has the md5 {}, not {expected_md5}", config.data_id, head.md5);
+            return Err(Refusal::OtherMd5.because(message));
         }
         let actual = stored.map(|head| Expected::Version { id: head.id, modified_ms: head.modified_ms });
         let problem = match (self.expect, actual) {
@@ -42,35 +42,35 @@ impl Precondition {
 pub(crate) struct Configs<'call> {
     pub(crate) context: &'call Context,
     pub(crate) store: &'call mut Store,
-    pub(crate) clock: Clock,
-    clock_before: Clock,
+    pub(crate) globals: Globals,
+    initial_globals: Globals,
 }
 
 impl<'call> Configs<'call> {
     pub(crate) fn new(context: &'call Context, store: &'call mut Store) -> Self {
-        let clock: Clock = read(store, keys::CLOCK).unwrap_or_default();
-        Self { context, store, clock_before: clock.clone(), clock }
+        let globals: Globals = read(store, keys::GLOBALS).unwrap_or_default();
+        Self { context, store, initial_globals: globals.clone(), globals }
     }
 
     /// Writes the global state back to the store if it has changed.
     pub(crate) fn finish(self) {
-        if self.clock != self.clock_before {
-            self.store.put(keys::CLOCK, line(&self.clock));
+        if self.globals != self.initial_globals {
+            self.store.put(keys::GLOBALS, json_line(&self.globals));
         }
     }
 
     /// Makes the history timer fire no later than `at_ms`. An earlier timer is kept, because a busy group
     /// would otherwise postpone it forever.
-    pub(crate) fn wake_at(&mut self, at_ms: u64) {
-        if self.clock.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
-            self.context.set_timer(TIMER, at_ms);
-            self.clock.timer_ms = Some(at_ms);
+    pub(crate) fn schedule_history_expiry(&mut self, at_ms: u64) {
+        if self.globals.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
+            self.context.set_timer(HISTORY_TIMER, at_ms);
+            self.globals.timer_ms = Some(at_ms);
         }
     }
 
     pub(crate) fn next_id(&mut self) -> u64 {
-        self.clock.last_id += 1;
-        self.clock.last_id
+        self.globals.last_id += 1;
+        self.globals.last_id
     }
 
     pub(crate) fn publish(
@@ -81,26 +81,26 @@ impl<'call> Configs<'call> {
         about: About,
         by: By,
     ) -> Result<Answer, Refused> {
-        config.check().map_err(|why| Refusal::Invalid.because(why))?;
+        config.check().map_err(|message| Refusal::Invalid.because(message))?;
         check_content(content)?;
-        let before: Option<Head> = read(self.store, &keys::head(&config));
-        precondition.check(&config, before.as_ref())?;
-        let mut head = self.next_head(config, content, about, before.as_ref());
-        if before.as_ref().is_none_or(|before| before.md5 != head.md5) {
-            self.tell_change(&mut head, true);
+        let previous: Option<Head> = read(self.store, &keys::head(&config));
+        precondition.check(&config, previous.as_ref())?;
+        let mut head = self.next_head(config, content, about, previous.as_ref());
+        if previous.as_ref().is_none_or(|previous| previous.md5 != head.md5) {
+            self.record_change(&mut head, true);
         }
-        match before {
-            Some(before) => {
-                let old = self.store.get(keys::content_of(&head)).unwrap_or_default();
-                self.remember(Change::Updated, by, before, &old);
+        match previous {
+            Some(previous) => {
+                let previous_content = self.store.get(keys::content(&head)).unwrap_or_default();
+                self.record_history(Change::Updated, by, previous, &previous_content);
             }
             None => {
-                self.count(&head.config.namespace, 1);
-                self.remember(Change::Created, by, head.clone(), content);
+                self.adjust_count(&head.config.namespace, 1);
+                self.record_history(Change::Created, by, head.clone(), content);
             }
         }
-        self.store.put(keys::head(&head.config), line(&head));
-        self.store.put(keys::content_of(&head), content);
+        self.store.put(keys::head(&head.config), json_line(&head));
+        self.store.put(keys::content(&head), content);
         Ok(Answer::Published { md5: head.md5 })
     }
 
@@ -110,18 +110,18 @@ impl<'call> Configs<'call> {
         config: ConfigName,
         content: &[u8],
         about: About,
-        before: Option<&Head>,
+        previous: Option<&Head>,
     ) -> Head {
         let now_ms = self.context.time_ms();
         Head {
-            id: before.map_or_else(|| self.next_id(), |before| before.id),
+            id: previous.map_or_else(|| self.next_id(), |previous| previous.id),
             md5: format!("{:x}", md5::compute(content)),
             bytes: content.len() as u64,
-            created_ms: before.map_or(now_ms, |before| before.created_ms),
+            created_ms: previous.map_or(now_ms, |previous| previous.created_ms),
             // Commands can share a time, and `Expected::Version` must distinguish them.
-            modified_ms: before.map_or(now_ms, |before| now_ms.max(before.modified_ms + 1)),
-            revision: before.map_or(0, |before| before.revision),
-            about: complete(about, before),
+            modified_ms: previous.map_or(now_ms, |previous| now_ms.max(previous.modified_ms + 1)),
+            revision: previous.map_or(0, |previous| previous.revision),
+            about: merge_metadata(about, previous),
             gray: None,
             config,
         }
@@ -139,27 +139,27 @@ impl<'call> Configs<'call> {
             self.delete_gray(gray.head);
         }
         let Some(mut head) = head else { return Ok(()) };
-        let content = self.store.get(keys::content_of(&head)).unwrap_or_default();
-        self.tell_change(&mut head, false);
+        let content = self.store.get(keys::content(&head)).unwrap_or_default();
+        self.record_change(&mut head, false);
         self.store.delete(keys::head(config));
-        self.store.delete(keys::content_of(&head));
-        self.count(&config.namespace, -1);
-        self.remember(Change::Removed, by, head, &content);
+        self.store.delete(keys::content(&head));
+        self.adjust_count(&config.namespace, -1);
+        self.record_history(Change::Removed, by, head, &content);
         Ok(())
     }
 
-    pub(crate) fn tell_change(&mut self, head: &mut Head, exists: bool) {
+    pub(crate) fn record_change(&mut self, head: &mut Head, exists: bool) {
         let key = keys::version(head);
-        let entry = Entry { name: &head.config, key: &key, before: head.revision, exists };
-        self.clock.revisions.change(self.context, self.store, &[entry]);
-        head.revision = self.clock.revisions.last;
+        let entry = Entry { name: &head.config, key: &key, previous_revision: head.revision, exists };
+        self.globals.revisions.record_change(self.context, self.store, &[entry]);
+        head.revision = self.globals.revisions.last;
     }
 
     pub(crate) fn author(&self) -> Option<Author> {
         self.context.caller().map(|Caller { tenant, name, role }| Author { tenant, name, role })
     }
 
-    fn remember(&mut self, change: Change, by: By, head: Head, content: &[u8]) {
+    fn record_history(&mut self, change: Change, by: By, head: Head, content: &[u8]) {
         let id = self.next_id();
         let author = self.author();
         self.add_to_history(&Past { id, change, at_ms: self.context.time_ms(), by, author, head }, content);
@@ -171,21 +171,21 @@ pub(crate) fn check_content(content: &[u8]) -> Result<(), Refused> {
         return Err(Refusal::Invalid.because("the content is empty"));
     }
     if content.len() > CONTENT_BYTES_MAX {
-        let why = format!("the content has {} bytes; the most is {CONTENT_BYTES_MAX}", content.len());
-        return Err(Refusal::TooLarge.because(why));
+        let message = format!("the content has {} bytes; the most is {CONTENT_BYTES_MAX}", content.len());
+        return Err(Refusal::TooLarge.because(message));
     }
     str::from_utf8(content).map(drop).map_err(|_| Refusal::Invalid.because("the content is not UTF-8"))
 }
 
 /// Normalizes the type, and keeps the previous `app` and `tags` if they are omitted. All other metadata is
 /// replaced.
-fn complete(about: About, before: Option<&Head>) -> About {
-    let before = before.map(|head| &head.about);
+fn merge_metadata(about: About, previous: Option<&Head>) -> About {
+    let previous = previous.map(|head| &head.about);
     let kind = about.kind.to_ascii_lowercase();
     About {
-        kind: if KINDS.contains(&kind.as_str()) { kind } else { KINDS[0].to_owned() },
-        app: about.app.or_else(|| before.and_then(|before| before.app.clone())),
-        tags: about.tags.or_else(|| before.and_then(|before| before.tags.clone())),
+        kind: if CONTENT_TYPES.contains(&kind.as_str()) { kind } else { CONTENT_TYPES[0].to_owned() },
+        app: about.app.or_else(|| previous.and_then(|previous| previous.app.clone())),
+        tags: about.tags.or_else(|| previous.and_then(|previous| previous.tags.clone())),
         ..about
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::configs::{Configs, Precondition, check_content};
 use crate::keys;
-use crate::record::{line, parse, read};
+use crate::record::{json_line, parse, read};
 use nacos_rules::config::{About, Answer, By, ConfigName, Head, Refusal, Refused};
 use nacos_rules::gray::{GRAYS_MAX, Gray, GrayName, Labels, Rule};
 use quorate_guest::StoreView;
@@ -41,26 +41,26 @@ impl Configs<'_> {
         by: By,
     ) -> Result<Answer, Refused> {
         let rule =
-            config.check().and_then(|()| rule.normalized()).map_err(|why| Refusal::Invalid.because(why))?;
+            config.check().and_then(|()| rule.normalized()).map_err(|message| Refusal::Invalid.because(message))?;
         check_content(content)?;
         let name = rule.name();
-        let before = head(self.store, &config, &name);
-        precondition.check(&config, before.as_ref())?;
-        if before.is_none() && self.store.prefix(keys::grays(&config)).count() >= GRAYS_MAX {
-            let why = format!("{} already has {GRAYS_MAX} gray releases; stop one first", config.data_id);
-            return Err(Refusal::Invalid.because(why));
+        let previous = head(self.store, &config, &name);
+        precondition.check(&config, previous.as_ref())?;
+        if previous.is_none() && self.store.prefix(keys::grays(&config)).count() >= GRAYS_MAX {
+            let message = format!("{} already has {GRAYS_MAX} gray releases; stop one first", config.data_id);
+            return Err(Refusal::Invalid.because(message));
         }
         // Clients parse content by its type, which Nacos' gray APIs usually omit.
         let kind = match read::<Head>(self.store, &keys::head(&config)) {
             Some(published) if about.kind.is_empty() => published.about.kind,
             _ => about.kind,
         };
-        let mut head = self.next_head(config, content, About { kind, ..about }, before.as_ref());
+        let mut head = self.next_head(config, content, About { kind, ..about }, previous.as_ref());
         head.gray = Some(rule);
-        self.tell_change(&mut head, true);
-        self.store.put(keys::content_of(&head), content);
+        self.record_change(&mut head, true);
+        self.store.put(keys::content(&head), content);
         let gray = Gray { head, by, author: self.author() };
-        self.store.put(keys::gray(&gray.head.config, &name), line(&gray));
+        self.store.put(keys::gray(&gray.head.config, &name), json_line(&gray));
         Ok(Answer::Published { md5: gray.head.md5 })
     }
 
@@ -79,8 +79,8 @@ impl Configs<'_> {
     }
 
     pub(crate) fn delete_gray(&mut self, mut head: Head) {
-        self.tell_change(&mut head, false);
-        self.store.delete(keys::content_of(&head));
+        self.record_change(&mut head, false);
+        self.store.delete(keys::content(&head));
         self.store.delete([keys::GRAYS, &keys::version(&head)].concat());
     }
 
@@ -89,23 +89,23 @@ impl Configs<'_> {
         &mut self,
         config: ConfigName,
         name: &GrayName,
-        of_gray: &Precondition,
-        of_published: &Precondition,
+        gray_precondition: &Precondition,
+        published_precondition: &Precondition,
         by: By,
     ) -> Result<Answer, Refused> {
         let gray = head(self.store, &config, name).ok_or_else(|| {
             Refusal::Conflict.because(format!("{} has no gray release {name}", config.data_id))
         })?;
-        of_gray.check(&config, Some(&gray))?;
-        let content = self.store.get(keys::content_of(&gray)).unwrap_or_default();
-        let own = gray.about.clone();
+        gray_precondition.check(&config, Some(&gray))?;
+        let content = self.store.get(keys::content(&gray)).unwrap_or_default();
+        let gray_about = gray.about.clone();
         let about = match read::<Head>(self.store, &keys::head(&config)) {
             Some(published) => {
-                About { kind: own.kind, encrypted_data_key: own.encrypted_data_key, ..published.about }
+                About { kind: gray_about.kind, encrypted_data_key: gray_about.encrypted_data_key, ..published.about }
             }
-            None => own,
+            None => gray_about,
         };
-        let answer = self.publish(config, &content, of_published, about, by)?;
+        let answer = self.publish(config, &content, published_precondition, about, by)?;
         self.delete_gray(gray);
         Ok(answer)
     }

@@ -17,17 +17,17 @@
 //! | `q` namespace | the number of configurations in the namespace |
 //! | `r` | the change index: see the `change-index` crate |
 
-use crate::record::line;
+use crate::record::json_line;
 use nacos_rules::config::{ConfigName, Head};
 use nacos_rules::gray::GrayName;
 use nacos_rules::listeners::Subject;
 
-pub(crate) const CLOCK: &[u8] = b"t";
+pub(crate) const GLOBALS: &[u8] = b"t";
 pub(crate) const HEADS: &[u8] = b"c";
 pub(crate) const GRAYS: &[u8] = b"g";
-pub(crate) const KEPT: &[u8] = b"k";
+pub(crate) const HISTORY_SIZES: &[u8] = b"k";
 pub(crate) const LEASES: &[u8] = b"a";
-pub(crate) const OLD: &[u8] = b"x";
+pub(crate) const HISTORY_EXPIRIES: &[u8] = b"x";
 pub(crate) const NAMESPACES: &[u8] = b"d";
 pub(crate) const COUNTS: &[u8] = b"q";
 
@@ -63,7 +63,7 @@ pub(crate) fn version(head: &Head) -> Vec<u8> {
     [name(&head.config), gray.into_bytes()].concat()
 }
 
-pub(crate) fn content_of(head: &Head) -> Vec<u8> {
+pub(crate) fn content(head: &Head) -> Vec<u8> {
     [b"v", &version(head)[..]].concat()
 }
 
@@ -86,7 +86,7 @@ pub(crate) fn summaries(gateway: &str) -> Vec<u8> {
 }
 
 pub(crate) fn summary(gateway: &str, subject: &Subject) -> Vec<u8> {
-    [summaries(gateway), line(subject).into_bytes()].concat()
+    [summaries(gateway), json_line(subject).into_bytes()].concat()
 }
 
 /// Returns the prefix of a configuration's history entries.
@@ -94,16 +94,16 @@ pub(crate) fn history(config: &ConfigName) -> Vec<u8> {
     [b"h", &name(config)[..]].concat()
 }
 
-pub(crate) fn past(config: &ConfigName, id: u64) -> Vec<u8> {
+pub(crate) fn history_entry(config: &ConfigName, id: u64) -> Vec<u8> {
     [&history(config)[..], &id.to_be_bytes()].concat()
 }
 
-pub(crate) fn kept(config: &ConfigName) -> Vec<u8> {
-    [KEPT, &name(config)].concat()
+pub(crate) fn history_size(config: &ConfigName) -> Vec<u8> {
+    [HISTORY_SIZES, &name(config)].concat()
 }
 
-pub(crate) fn old(at_ms: u64, id: u64) -> Vec<u8> {
-    [OLD, &at_ms.to_be_bytes(), &id.to_be_bytes()].concat()
+pub(crate) fn history_expiry(at_ms: u64, id: u64) -> Vec<u8> {
+    [HISTORY_EXPIRIES, &at_ms.to_be_bytes(), &id.to_be_bytes()].concat()
 }
 
 pub(crate) fn namespace(id: &str) -> Vec<u8> {
@@ -115,6 +115,6 @@ pub(crate) fn count(namespace: &str) -> Vec<u8> {
 }
 
 /// Reads the big-endian timestamp that follows the table prefix of an expiry key.
-pub(crate) fn read_number(key: &[u8]) -> u64 {
+pub(crate) fn read_timestamp(key: &[u8]) -> u64 {
     key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }

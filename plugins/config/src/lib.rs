@@ -24,7 +24,7 @@ use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreT
 pub struct Config;
 
 /// Splits `bytes` into its first line and the remainder.
-fn split(bytes: &[u8]) -> (&[u8], &[u8]) {
+fn split_first_line(bytes: &[u8]) -> (&[u8], &[u8]) {
     match bytes.iter().position(|byte| *byte == b'\n') {
         Some(end) => (&bytes[..end], &bytes[end + 1..]),
         None => (bytes, &[]),
@@ -33,13 +33,13 @@ fn split(bytes: &[u8]) -> (&[u8], &[u8]) {
 
 impl StoreMachine for Config {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
-        let (line, content) = split(command);
+        let (line, content) = split_first_line(command);
         let command: Command = serde_json::from_slice(line)
             .map_err(|error| format!("the first line is no command in JSON: {error}"))?;
         let mut configs = Configs::new(context, store);
         let answer = configs.apply(command, content);
         configs.finish();
-        Ok(record::line(&answer).into())
+        Ok(record::json_line(&answer).into())
     }
 
     fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
@@ -52,10 +52,10 @@ impl StoreTimers for Config {
     /// Expires gateway leases or history entries, depending on the timer.
     fn fired(&self, context: &Context, store: &mut Store, id: u64) -> Result<(), Rejection> {
         let mut configs = Configs::new(context, store);
-        if id == listeners::TIMER {
+        if id == listeners::LEASE_TIMER {
             configs.expire_listeners();
         } else {
-            configs.forget_old_history();
+            configs.expire_history();
         }
         configs.finish();
         Ok(())

@@ -1,8 +1,8 @@
 //! Stores the gateways' summaries of listeners and subscribers, under a lease for each gateway.
 
 use crate::configs::Configs;
-use crate::record::{line, parse, read};
-use crate::{grays, keys, split};
+use crate::record::{json_line, parse, read};
+use crate::{grays, keys, split_first_line};
 use nacos_rules::config::{Head, Refusal, Refused};
 use nacos_rules::gray::Rule;
 use nacos_rules::listeners::{
@@ -13,7 +13,7 @@ use quorate_guest::StoreView;
 use serde::{Deserialize, Serialize};
 
 /// Fires when the oldest lease expires.
-pub(crate) const TIMER: u64 = 1;
+pub(crate) const LEASE_TIMER: u64 = 1;
 const GATEWAYS_MAX: usize = 256;
 const ADDRESS_BYTES_MAX: usize = 300;
 /// Once a reply lists this many clients, the clients of further gateways are omitted.
@@ -50,7 +50,7 @@ fn check(report: &Report) -> Result<(), String> {
 
 impl Configs<'_> {
     pub(crate) fn report_listeners(&mut self, report: Report) -> Result<(), Refused> {
-        check(&report).map_err(|why| Refusal::Invalid.because(why))?;
+        check(&report).map_err(|message| Refusal::Invalid.because(message))?;
         let Report { gateway, address, sequence, partial, summaries } = report;
         let key = keys::lease(&gateway);
         match (read::<Lease>(self.store, &key), sequence) {
@@ -73,11 +73,11 @@ impl Configs<'_> {
             if summary.counts.total == 0 {
                 self.store.delete(key);
             } else {
-                self.store.put(key, format!("{}\n{}", line(&summary.counts), line(&summary.clients)));
+                self.store.put(key, format!("{}\n{}", json_line(&summary.counts), json_line(&summary.clients)));
             }
         }
         let reported_ms = self.context.time_ms();
-        self.store.put(key, line(&Lease { gateway, address, sequence, partial, reported_ms }));
+        self.store.put(key, json_line(&Lease { gateway, address, sequence, partial, reported_ms }));
         self.expire_listeners();
         Ok(())
     }
@@ -92,7 +92,7 @@ impl Configs<'_> {
             self.store.delete(keys::lease(&lease.gateway));
         }
         if let Some(oldest_ms) = live.iter().map(|lease| lease.reported_ms).min() {
-            self.context.set_timer(TIMER, oldest_ms + LEASE_MS);
+            self.context.set_timer(LEASE_TIMER, oldest_ms + LEASE_MS);
         }
     }
 }
@@ -105,7 +105,7 @@ pub(crate) fn query(store: &StoreView, subject: &Subject) -> Listeners {
             all.partial |= lease.partial;
             continue;
         };
-        let (counts, clients) = split(&value);
+        let (counts, clients) = split_first_line(&value);
         let counts: Counts = parse(counts).unwrap_or_default();
         all.counts.total = all.counts.total.saturating_add(counts.total);
         for (md5, count) in counts.md5s {

@@ -3,30 +3,30 @@
 
 use crate::configs::Configs;
 use crate::keys;
-use crate::record::{line, parse, read};
+use crate::record::{json_line, parse, read};
 use nacos_rules::config::{Namespace, Refusal, Refused};
 use quorate_guest::{Pair, StoreView};
 use std::collections::BTreeMap;
 
 impl Configs<'_> {
     /// Adds `delta` to the number of configurations in a namespace.
-    pub(crate) fn count(&mut self, namespace: &str, more: i64) {
+    pub(crate) fn adjust_count(&mut self, namespace: &str, delta: i64) {
         let key = keys::count(namespace);
-        let count = read::<u64>(self.store, &key).unwrap_or_default().saturating_add_signed(more);
+        let count = read::<u64>(self.store, &key).unwrap_or_default().saturating_add_signed(delta);
         if count == 0 {
             self.store.delete(key);
         } else {
-            self.store.put(key, line(&count));
+            self.store.put(key, json_line(&count));
         }
     }
 
-    pub(crate) fn describe_namespace(&mut self, namespace: Namespace, new: bool) -> Result<(), Refused> {
-        namespace.check().map_err(|why| Refusal::Invalid.because(why))?;
+    pub(crate) fn describe_namespace(&mut self, namespace: Namespace, is_new: bool) -> Result<(), Refused> {
+        namespace.check().map_err(|message| Refusal::Invalid.because(message))?;
         let key = keys::namespace(&namespace.id);
-        if new && self.store.contains(&key) {
+        if is_new && self.store.contains(&key) {
             return Err(Refusal::NamespaceExists.because(format!("there is a namespace {}", namespace.id)));
         }
-        self.store.put(key, line(&Namespace { configs: 0, ..namespace }));
+        self.store.put(key, json_line(&Namespace { configs: 0, ..namespace }));
         Ok(())
     }
 
@@ -37,8 +37,8 @@ impl Configs<'_> {
         }
         let configs: u64 = read(self.store, &keys::count(id)).unwrap_or_default();
         if configs > 0 {
-            let why = format!("the namespace {id} has {configs} configurations");
-            return Err(Refusal::NamespaceInUse.because(why));
+            let message = format!("the namespace {id} has {configs} configurations");
+            return Err(Refusal::NamespaceInUse.because(message));
         }
         self.store.delete(key);
         Ok(())
@@ -47,16 +47,16 @@ impl Configs<'_> {
 
 /// Returns the namespaces that were created explicitly or contain a configuration.
 pub(crate) fn all(store: &StoreView) -> Vec<Namespace> {
-    let described = |pair: Pair| {
+    let parse_row = |pair: Pair| {
         let namespace: Namespace = parse(&pair.value)?;
         Some((namespace.id.clone(), namespace))
     };
-    let mut all: BTreeMap<String, Namespace> = store.prefix(keys::NAMESPACES).filter_map(described).collect();
+    let mut all: BTreeMap<String, Namespace> = store.prefix(keys::NAMESPACES).filter_map(parse_row).collect();
     for pair in store.prefix(keys::COUNTS) {
         let Ok(id) = str::from_utf8(&pair.key[keys::COUNTS.len()..]) else { continue };
-        let new =
+        let implicit =
             || Namespace { id: id.to_owned(), name: id.to_owned(), description: String::new(), configs: 0 };
-        all.entry(id.to_owned()).or_insert_with(new).configs = parse(&pair.value).unwrap_or_default();
+        all.entry(id.to_owned()).or_insert_with(implicit).configs = parse(&pair.value).unwrap_or_default();
     }
     all.into_values().collect()
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The state shared by all configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Clock {
+pub(crate) struct Globals {
     pub(crate) revisions: Revisions,
     /// The last ID assigned to a configuration or a history entry.
     pub(crate) last_id: u64,
@@ -21,21 +21,21 @@ pub(crate) struct Clock {
 
 /// The number of entries in a configuration's history, and the total size of their contents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct HistorySize {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
 }
 
 /// A row of the expiry index, which refers to one history entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Old {
+pub(crate) struct HistoryExpiry {
     pub(crate) config: ConfigName,
     pub(crate) bytes: u64,
 }
 
 /// Serializes a value as one line of JSON. Only maps with non-string keys could fail, and the plugin has
 /// none.
-pub(crate) fn line(value: &impl Serialize) -> String {
+pub(crate) fn json_line(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
@@ -51,6 +51,6 @@ pub(crate) fn parse<Record: DeserializeOwned>(value: &[u8]) -> Option<Record> {
 }
 
 /// Parses a stored history entry, without its content.
-pub(crate) fn past(value: &[u8]) -> Option<Past> {
-    parse(crate::split(value).0)
+pub(crate) fn parse_history_entry(value: &[u8]) -> Option<Past> {
+    parse(crate::split_first_line(value).0)
 }

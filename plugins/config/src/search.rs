@@ -1,7 +1,7 @@
 //! Searches one namespace, a bounded page at a time.
 
-use crate::record::{parse, past};
-use crate::{keys, split};
+use crate::record::{parse, parse_history_entry};
+use crate::{keys, split_first_line};
 use nacos_rules::config::{ConfigName, Found, Head, is_like};
 use nacos_rules::gray::Gray;
 use nacos_rules::search::{Scope, Search};
@@ -33,12 +33,12 @@ impl Scan<'_> {
             Some(Scope::Removed) => {
                 let entry = store.prefix(keys::history(config)).reversed().page(1).next()?.value;
                 self.read_bytes += entry.len();
-                let removal = past(&entry)?;
-                (Head { modified_ms: removal.at_ms, ..removal.head }, Some(split(&entry).1.to_vec()))
+                let removal = parse_history_entry(&entry)?;
+                (Head { modified_ms: removal.at_ms, ..removal.head }, Some(split_first_line(&entry).1.to_vec()))
             }
         };
         let matches_content = |pattern: &String| {
-            let content = content.or_else(|| store.get(keys::content_of(&head))).unwrap_or_default();
+            let content = content.or_else(|| store.get(keys::content(&head))).unwrap_or_default();
             self.read_bytes += content.len();
             str::from_utf8(&content).is_ok_and(|content| is_like(content, pattern))
         };
@@ -51,7 +51,7 @@ pub(crate) fn search(store: &StoreView, search: &Search) -> Found {
     let table = match search.scope {
         None => keys::HEADS,
         Some(Scope::Gray) => keys::GRAYS,
-        Some(Scope::Removed) => keys::KEPT,
+        Some(Scope::Removed) => keys::HISTORY_SIZES,
     };
     let prefix = keys::in_namespace(table, &search.namespace);
     let start = search.after.as_ref().map_or_else(|| prefix.clone(), |name| keys::after(table, name));

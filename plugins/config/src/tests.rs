@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 type Harness = StoreHarness<Config>;
 
-fn publish_as(config: &mut Harness, extra: &Value, content: &str) -> Value {
+fn publish_with(config: &mut Harness, extra: &Value, content: &str) -> Value {
     let mut publish = json!({ "config": { "data_id": "app" } });
     publish.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
     let command = format!("{}\n{content}", json!({ "publish": publish }));
@@ -21,7 +21,7 @@ fn publish_as(config: &mut Harness, extra: &Value, content: &str) -> Value {
 }
 
 fn publish(config: &mut Harness, content: &str) {
-    assert!(publish_as(config, &json!({}), content)["published"]["md5"].is_string());
+    assert!(publish_with(config, &json!({}), content)["published"]["md5"].is_string());
 }
 
 fn apply(config: &mut Harness, command: &Value) -> Value {
@@ -58,7 +58,7 @@ fn get(config: &mut Harness) -> (Value, String) {
 }
 
 #[test]
-fn a_content_is_published_as_it_is_and_told_only_when_it_differs() {
+fn content_is_stored_verbatim_and_emits_an_event_only_when_changed() {
     let mut config = Harness::new();
     assert_eq!(get(&mut config), (Value::Null, String::new()));
     publish(&mut config, "a: 1\nb: ü\n");
@@ -73,54 +73,54 @@ fn a_content_is_published_as_it_is_and_told_only_when_it_differs() {
 }
 
 #[test]
-fn compare_and_set_fails_only_against_another_md5() {
+fn compare_and_set_fails_only_on_a_different_md5() {
     let mut config = Harness::new();
-    let new = publish_as(&mut config, &json!({ "cas_md5": "0" }), "a");
+    let new = publish_with(&mut config, &json!({ "cas_md5": "0" }), "a");
     assert_eq!(
         new["published"]["md5"],
         json!("0cc175b9c0f1b6a831c399e269772661"),
         "a missing configuration is created"
     );
-    let refused = publish_as(&mut config, &json!({ "cas_md5": "0" }), "b");
+    let refused = publish_with(&mut config, &json!({ "cas_md5": "0" }), "b");
     assert_eq!(refused["refused"]["reason"], json!("other-md5"));
     assert_eq!(get(&mut config).1, "a");
-    publish_as(&mut config, &json!({ "cas_md5": "0cc175b9c0f1b6a831c399e269772661" }), "b");
+    publish_with(&mut config, &json!({ "cas_md5": "0cc175b9c0f1b6a831c399e269772661" }), "b");
     assert_eq!(get(&mut config).1, "b");
 }
 
 #[test]
-fn what_is_said_of_a_config_is_replaced_but_for_app_and_tags() {
+fn publish_replaces_metadata_but_keeps_omitted_app_and_tags() {
     let mut config = Harness::new();
     let about = json!({ "type": "YAML", "app": "shop", "tags": "x,y", "description": "d" });
-    publish_as(&mut config, &json!({ "about": about }), "a");
+    publish_with(&mut config, &json!({ "about": about }), "a");
     assert_eq!(get(&mut config).0["about"]["type"], json!("yaml"));
-    publish_as(&mut config, &json!({ "about": { "type": "cobol" } }), "a");
+    publish_with(&mut config, &json!({ "about": { "type": "cobol" } }), "a");
     assert_eq!(get(&mut config).0["about"], json!({ "type": "text", "app": "shop", "tags": "x,y" }));
 }
 
 #[test]
-fn an_update_keeps_in_the_history_what_was_before() {
+fn history_records_the_previous_content() {
     let mut config = Harness::new();
     publish(&mut config, "a");
     publish(&mut config, "b");
     let remove = json!({ "remove": { "config": { "data_id": "app" }, "by": { "user": "ada" } } });
     assert_eq!((apply(&mut config, &remove), apply(&mut config, &remove)), (json!("done"), json!("done")));
     let name = json!({ "data_id": "app" });
-    let (past, _) = query(&mut config, &json!({ "past": { "config": name, "limit": 10 } }));
-    assert_eq!((&past["count"], past["entries"].as_array().unwrap().len()), (&json!(3), 3));
+    let (history, _) = query(&mut config, &json!({ "past": { "config": name, "limit": 10 } }));
+    assert_eq!((&history["count"], history["entries"].as_array().unwrap().len()), (&json!(3), 3));
     let mut seen = Vec::new();
-    for entry in past["entries"].as_array().unwrap() {
-        let (same, content) =
+    for entry in history["entries"].as_array().unwrap() {
+        let (fetched, content) =
             query(&mut config, &json!({ "past-content": { "config": name, "id": entry["id"] } }));
-        assert_eq!(same, *entry);
+        assert_eq!(fetched, *entry);
         seen.push(format!("{} {content}", entry["change"].as_str().unwrap()));
     }
     assert_eq!(seen, ["removed b", "updated a", "created a"], "entries are listed newest first");
-    assert_eq!(past["entries"][0]["by"]["user"], json!("ada"));
+    assert_eq!(history["entries"][0]["by"]["user"], json!("ada"));
 }
 
 #[test]
-fn the_history_is_bounded_by_number_size_and_time() {
+fn history_is_bounded_by_count_size_and_age() {
     let mut config = Harness::new();
     let count = |config: &mut Harness| {
         query(config, &json!({ "past": { "config": { "data_id": "app" }, "limit": 1 } })).0["count"]
@@ -136,7 +136,7 @@ fn the_history_is_bounded_by_number_size_and_time() {
         publish(&mut config, &format!("{number}{}", &large[2..]));
     }
     assert!(count(&mut config) <= 65, "{}", count(&mut config));
-    config.advance_ms(history::HISTORY_MS);
+    config.advance_ms(history::RETENTION_MS);
     assert_eq!(config.fire_timers().len(), 1);
     assert_eq!(count(&mut config), 0);
     assert!(config.timers().is_empty(), "no entry is left to expire");
@@ -149,14 +149,14 @@ fn the_history_is_bounded_by_number_size_and_time() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_by_name() {
+fn invalid_publish_is_refused_with_a_reason() {
     let mut config = Harness::new();
     for (extra, content, reason) in [
         (json!({}), String::new(), "invalid"),
         (json!({}), "x".repeat(1024 * 1024 + 1), "too-large"),
         (json!({ "config": { "data_id": "a/b" } }), "a".to_owned(), "invalid"),
     ] {
-        assert_eq!(publish_as(&mut config, &extra, &content)["refused"]["reason"], json!(reason));
+        assert_eq!(publish_with(&mut config, &extra, &content)["refused"]["reason"], json!(reason));
         assert!(config.pairs().is_empty());
     }
     assert!(config.apply("publish").rejection_text().contains("no command in JSON"));
@@ -166,7 +166,7 @@ fn what_cannot_be_is_refused_by_name() {
 fn configs_are_searched_and_counted_by_namespace() {
     let mut config = Harness::new();
     for (namespace, data_id) in [("public", "a.yaml"), ("public", "b.json"), ("dev", "c.yaml")] {
-        publish_as(&mut config, &json!({ "config": { "namespace": namespace, "data_id": data_id } }), "x");
+        publish_with(&mut config, &json!({ "config": { "namespace": namespace, "data_id": data_id } }), "x");
     }
     let (found, _) = query(&mut config, &json!({ "search": { "data_id": "*.yaml" } }));
     assert_eq!(found["configs"].as_array().unwrap().len(), 1);
@@ -183,10 +183,10 @@ fn configs_are_searched_and_counted_by_namespace() {
 }
 
 #[test]
-fn whoever_missed_an_event_can_ask_what_changed() {
+fn changes_query_recovers_missed_events() {
     let mut config = Harness::new();
     publish(&mut config, "a");
-    publish_as(&mut config, &json!({ "config": { "data_id": "other" } }), "a");
+    publish_with(&mut config, &json!({ "config": { "data_id": "other" } }), "a");
     publish(&mut config, "b");
     let changes =
         |config: &mut Harness, since: u64| query(config, &json!({ "changes": { "since": since } })).0;
@@ -201,11 +201,11 @@ fn whoever_missed_an_event_can_ask_what_changed() {
 }
 
 #[test]
-fn the_history_records_the_verified_author_beside_the_claimed_user() {
+fn history_records_the_verified_author_and_the_claimed_user() {
     let mut config = Harness::new();
     publish(&mut config, "a");
     config.set_caller(Some(Caller { tenant: Some("shop".into()), name: "ada".into(), role: "write".into() }));
-    publish_as(&mut config, &json!({ "by": { "user": "bob" } }), "b");
+    publish_with(&mut config, &json!({ "by": { "user": "bob" } }), "b");
     apply(&mut config, &json!({ "remove": { "config": { "data_id": "app" } } }));
     let (history, _) = query(&mut config, &json!({ "past": { "config": { "data_id": "app" }, "limit": 9 } }));
     let ada = json!({ "tenant": "shop", "name": "ada", "role": "write" });

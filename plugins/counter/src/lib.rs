@@ -11,7 +11,7 @@ use command::{Command, Query};
 use quorate_guest::{
     Callback, Context, Host, Lifecycle, MemoryMachine, Rejection, Reply, SnapshotReader, SnapshotWriter,
 };
-use state::{Leader, State};
+use state::{LeaderChange, State};
 use std::io;
 
 /// The `counter` memory machine.
@@ -27,12 +27,12 @@ impl MemoryMachine for Counter {
 
     fn apply(&mut self, context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
         match Command::parse(command)? {
-            Command::Add(amount) => self.change(context, self.state.value.checked_add(amount), "add", amount),
+            Command::Add(amount) => self.update_value(context, self.state.value.checked_add(amount), "add", amount),
             Command::Subtract(amount) => {
-                self.change(context, self.state.value.checked_sub(amount), "subtract", amount)
+                self.update_value(context, self.state.value.checked_sub(amount), "subtract", amount)
             }
             Command::NoteLeader { term } => {
-                self.state.note(Leader { term, index: context.position().index });
+                self.state.record_leader(LeaderChange { term, index: context.position().index });
                 Ok(Reply::empty())
             }
             Command::Trap => panic!("the `trap` command always traps"),
@@ -56,14 +56,14 @@ impl MemoryMachine for Counter {
 }
 
 impl Counter {
-    fn change(
+    fn update_value(
         &mut self,
         context: &Context,
-        changed: Option<u64>,
+        new_value: Option<u64>,
         verb: &str,
         amount: u64,
     ) -> Result<Reply, Rejection> {
-        let value = changed.ok_or_else(|| {
+        let value = new_value.ok_or_else(|| {
             format!(
                 "cannot {verb} {amount}: the value is {} and must stay from 0 to {}",
                 self.state.value,

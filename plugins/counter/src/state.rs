@@ -8,12 +8,12 @@ use std::io::{self, Read, Write};
 pub(crate) const LEADERS_MAX: usize = 100;
 
 /// The version of the snapshot format, which follows the magic bytes `QCNT`.
-const FORMAT: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 const MAGIC: [u8; 4] = *b"QCNT";
 
 /// The start of a leader's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Leader {
+pub(crate) struct LeaderChange {
     pub(crate) term: u64,
     /// The index of the log entry that recorded the change.
     pub(crate) index: u64,
@@ -22,13 +22,13 @@ pub(crate) struct Leader {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
     pub(crate) value: u64,
-    leaders: VecDeque<Leader>,
+    leaders: VecDeque<LeaderChange>,
 }
 
 impl State {
     /// Records a leader change. A term has one leader, so a repeated term is ignored.
-    pub(crate) fn note(&mut self, leader: Leader) {
-        if self.leaders.iter().any(|known| known.term == leader.term) {
+    pub(crate) fn record_leader(&mut self, leader: LeaderChange) {
+        if self.leaders.iter().any(|recorded| recorded.term == leader.term) {
             return;
         }
         if self.leaders.len() == LEADERS_MAX {
@@ -40,7 +40,7 @@ impl State {
     /// Formats the leader changes one per line, oldest first.
     pub(crate) fn leaders_text(&self) -> String {
         let mut text = String::new();
-        for Leader { term, index } in &self.leaders {
+        for LeaderChange { term, index } in &self.leaders {
             let separator = if text.is_empty() { "" } else { "\n" };
             // Writing to a string cannot fail.
             let _ = write!(text, "{separator}term {term} at index {index}");
@@ -48,21 +48,21 @@ impl State {
         text
     }
 
-    pub(crate) fn write(&self, into: &mut impl Write) -> io::Result<()> {
-        into.write_all(&MAGIC)?;
-        into.write_all(&FORMAT.to_le_bytes())?;
-        into.write_all(&self.value.to_le_bytes())?;
-        for Leader { term, index } in &self.leaders {
-            into.write_all(&term.to_le_bytes())?;
-            into.write_all(&index.to_le_bytes())?;
+    pub(crate) fn write(&self, writer: &mut impl Write) -> io::Result<()> {
+        writer.write_all(&MAGIC)?;
+        writer.write_all(&FORMAT_VERSION.to_le_bytes())?;
+        writer.write_all(&self.value.to_le_bytes())?;
+        for LeaderChange { term, index } in &self.leaders {
+            writer.write_all(&term.to_le_bytes())?;
+            writer.write_all(&index.to_le_bytes())?;
         }
         Ok(())
     }
 
-    pub(crate) fn read(from: &mut impl Read) -> io::Result<Self> {
+    pub(crate) fn read(reader: &mut impl Read) -> io::Result<Self> {
         let invalid = |problem: &str| io::Error::new(io::ErrorKind::InvalidData, problem.to_owned());
         let mut bytes = Vec::new();
-        from.read_to_end(&mut bytes)?;
+        reader.read_to_end(&mut bytes)?;
         let (magic, rest) = bytes.split_first_chunk().ok_or_else(|| invalid("too short for a counter"))?;
         let (format, rest) = rest.split_first_chunk().ok_or_else(|| invalid("too short for a counter"))?;
         let (value, mut rest) = rest.split_first_chunk().ok_or_else(|| invalid("too short for a counter"))?;
@@ -70,17 +70,17 @@ impl State {
             return Err(invalid("not a counter"));
         }
         let format = u32::from_le_bytes(*format);
-        if format != FORMAT {
-            return Err(invalid(&format!("a counter of format {format}; this version reads {FORMAT}")));
+        if format != FORMAT_VERSION {
+            return Err(invalid(&format!("a counter of format {format}; this version reads {FORMAT_VERSION}")));
         }
         let mut state = Self { value: u64::from_le_bytes(*value), leaders: VecDeque::new() };
-        while let Some((term, behind)) = rest.split_first_chunk() {
-            let (index, behind) =
-                behind.split_first_chunk().ok_or_else(|| invalid("half a change of leader"))?;
+        while let Some((term, tail)) = rest.split_first_chunk() {
+            let (index, tail) =
+                tail.split_first_chunk().ok_or_else(|| invalid("half a change of leader"))?;
             state
                 .leaders
-                .push_back(Leader { term: u64::from_le_bytes(*term), index: u64::from_le_bytes(*index) });
-            rest = behind;
+                .push_back(LeaderChange { term: u64::from_le_bytes(*term), index: u64::from_le_bytes(*index) });
+            rest = tail;
         }
         if rest.is_empty() { Ok(state) } else { Err(invalid("bytes behind the last change of leader")) }
     }

@@ -19,7 +19,7 @@ fn adding_and_subtracting_reply_with_the_new_value() {
 }
 
 #[test]
-fn spaces_around_words_do_not_matter() {
+fn whitespace_around_words_is_ignored() {
     let mut counter = counter();
     assert_eq!(counter.apply("  add\t 7\n").reply_text(), "7");
     assert_eq!(counter.query(" get ").reply_text(), "7");
@@ -37,7 +37,7 @@ fn each_change_is_emitted_with_the_new_value() {
 }
 
 #[test]
-fn a_value_below_zero_is_rejected_and_the_old_one_stays() {
+fn underflow_is_rejected_without_changing_the_value() {
     let mut counter = counter();
     let _ = counter.apply("add 1");
     assert_eq!(
@@ -48,7 +48,7 @@ fn a_value_below_zero_is_rejected_and_the_old_one_stays() {
 }
 
 #[test]
-fn a_value_past_the_largest_is_rejected_and_the_largest_can_be_reached() {
+fn overflow_is_rejected_but_the_maximum_is_reachable() {
     let mut counter = counter();
     let largest = u64::MAX.to_string();
     assert_eq!(counter.apply(format!("add {largest}")).reply_text(), largest);
@@ -62,7 +62,7 @@ fn a_value_past_the_largest_is_rejected_and_the_largest_can_be_reached() {
 }
 
 #[test]
-fn what_is_no_number_is_rejected_by_name() {
+fn invalid_number_is_rejected_and_quoted() {
     let mut counter = counter();
     for word in ["-1", "+1", "1.5", "0x10", "ten", "18446744073709551616", "１"] {
         let rejection = counter.apply(format!("add {word}")).rejection_text();
@@ -71,7 +71,7 @@ fn what_is_no_number_is_rejected_by_name() {
 }
 
 #[test]
-fn unknown_commands_and_queries_are_rejected_with_those_that_are_known() {
+fn unknown_request_is_rejected_with_the_valid_options() {
     let mut counter = counter();
     for command in ["", "add", "add 1 2", "get", "ADD 1", "trap now"] {
         let rejection = counter.apply(command).rejection_text();
@@ -82,7 +82,7 @@ fn unknown_commands_and_queries_are_rejected_with_those_that_are_known() {
 }
 
 #[test]
-fn a_trap_leaves_the_value_as_it_was() {
+fn trap_leaves_the_value_unchanged() {
     let mut counter = counter();
     let _ = counter.apply("add 3");
     assert!(counter.apply("trap").panic_message().contains("`trap`"));
@@ -90,7 +90,7 @@ fn a_trap_leaves_the_value_as_it_was() {
 }
 
 #[test]
-fn a_new_leader_puts_its_term_in_the_log_and_every_replica_can_show_it() {
+fn new_leader_records_its_term_through_the_log() {
     let mut counter = counter();
     assert_eq!(counter.query("leaders").reply_text(), "");
     counter.tell(&LifecycleEvent::LeaderStart { term: 2 });
@@ -105,7 +105,7 @@ fn a_new_leader_puts_its_term_in_the_log_and_every_replica_can_show_it() {
 }
 
 #[test]
-fn a_term_is_noted_once_and_old_terms_are_forgotten() {
+fn term_is_recorded_once_and_old_terms_are_dropped() {
     let mut counter = counter();
     let terms = u64::try_from(LEADERS_MAX).unwrap() + 5;
     for term in 1..=terms {
@@ -118,7 +118,7 @@ fn a_term_is_noted_once_and_old_terms_are_forgotten() {
 }
 
 #[test]
-fn the_value_and_the_leaders_survive_saving_and_loading() {
+fn value_and_leaders_survive_save_and_load() {
     let mut counter = counter();
     for command in ["add 77", "note-leader 1", "note-leader 9"] {
         let _ = counter.apply(command);
@@ -129,7 +129,7 @@ fn the_value_and_the_leaders_survive_saving_and_loading() {
 }
 
 #[test]
-fn the_saved_form_is_the_documented_one() {
+fn snapshot_matches_the_documented_format() {
     let mut counter = counter();
     let _ = counter.apply_entry(["add 258", "note-leader 3"]);
     let expected = b"QCNT\x01\0\0\0\x02\x01\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0";
@@ -137,7 +137,7 @@ fn the_saved_form_is_the_documented_one() {
 }
 
 #[test]
-fn a_snapshot_of_something_else_is_refused_with_the_reason() {
+fn invalid_snapshot_is_refused_with_a_reason() {
     let refusal = |bytes: &[u8]| MemoryHarness::<Counter>::loaded(bytes).unwrap_err().to_string();
     assert_eq!(refusal(b""), "too short for a counter");
     assert_eq!(refusal(b"QCNT\x01\0\0\0"), "too short for a counter");
@@ -171,10 +171,10 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
     #[test]
-    fn a_counter_counts_as_a_number_does(steps in vec(step(), 0..60)) {
+    fn counter_matches_a_u64_model(steps in vec(step(), 0..60)) {
         let (mut counter, mut model) = (counter(), 0_u64);
         for step in steps {
-            let (command, after) = match step {
+            let (command, expected) = match step {
                 Step::Add(amount) => (format!("add {amount}"), model.checked_add(amount)),
                 Step::Subtract(amount) => (format!("subtract {amount}"), model.checked_sub(amount)),
                 Step::Trap => {
@@ -186,13 +186,13 @@ proptest! {
                     continue;
                 }
             };
-            match (counter.apply(&command), after) {
-                (Outcome::Reply(reply), Some(after)) => {
-                    prop_assert_eq!(reply.into_bytes(), after.to_string().into_bytes());
-                    model = after;
+            match (counter.apply(&command), expected) {
+                (Outcome::Reply(reply), Some(expected)) => {
+                    prop_assert_eq!(reply.into_bytes(), expected.to_string().into_bytes());
+                    model = expected;
                 }
                 (Outcome::Rejection(_), None) => {}
-                (outcome, after) => prop_assert!(false, "{}: {:?}, not {:?}", command, outcome, after),
+                (outcome, expected) => prop_assert!(false, "{}: {:?}, not {:?}", command, outcome, expected),
             }
             prop_assert_eq!(counter.query("get").reply_text(), model.to_string());
         }

@@ -10,17 +10,17 @@ use std::slice;
 const SWEPT_PER_DEADLINE: usize = 2;
 
 /// The reason why a change was not applied.
-enum Refusal {
+enum ChangeError {
     /// Another range owns the key.
-    Outside,
+    OutsideRange,
     /// A message that starts with an error code. In a batch it gets no prefix, so that the code stays first.
     Coded(String),
     Other(String),
 }
 
-impl From<String> for Refusal {
-    fn from(why: String) -> Self {
-        Self::Other(why)
+impl From<String> for ChangeError {
+    fn from(message: String) -> Self {
+        Self::Other(message)
     }
 }
 
@@ -28,36 +28,36 @@ impl Command<'_> {
     pub(crate) fn apply(self, context: &Context, store: &mut Store) -> Result<Reply, String> {
         match self {
             Self::Change(change) => {
-                let reply = change.apply(context, store).map_err(|refusal| match refusal {
-                    Refusal::Outside => layout::outside(change.key()),
-                    Refusal::Coded(why) | Refusal::Other(why) => why,
+                let reply = change.apply(context, store).map_err(|error| match error {
+                    ChangeError::OutsideRange => layout::outside_range_error(change.key()),
+                    ChangeError::Coded(message) | ChangeError::Other(message) => message,
                 })?;
-                sweep_after(context, store, slice::from_ref(&change));
+                sweep_expired(context, store, slice::from_ref(&change));
                 Ok(reply.into())
             }
             Self::Batch { changes, is_local } => {
                 let mut replies = Vec::with_capacity(changes.len());
-                for (place, change) in changes.iter().enumerate() {
+                for (index, change) in changes.iter().enumerate() {
                     // A rejection discards the writes and events of the batch's earlier changes.
                     replies.push(match change.apply(context, store) {
                         Ok(reply) => reply,
-                        Err(Refusal::Outside) if is_local => layout::SKIPPED.to_owned(),
-                        Err(Refusal::Outside) => return Err(layout::crosses_ranges(change.key())),
-                        Err(Refusal::Coded(why)) => return Err(why),
-                        Err(Refusal::Other(why)) => {
-                            return Err(format!("command {} of the batch: {why}", place + 1));
+                        Err(ChangeError::OutsideRange) if is_local => layout::SKIPPED.to_owned(),
+                        Err(ChangeError::OutsideRange) => return Err(layout::crosses_ranges_error(change.key())),
+                        Err(ChangeError::Coded(message)) => return Err(message),
+                        Err(ChangeError::Other(message)) => {
+                            return Err(format!("command {} of the batch: {message}", index + 1));
                         }
                     });
                 }
-                sweep_after(context, store, &changes);
+                sweep_expired(context, store, &changes);
                 Ok(replies.join("\n").into())
             }
             Self::LocalDeleteRange { start, end } => {
                 let border = delete_range(context, store, &start, &end)?;
-                Ok(border.map_or_else(|| "ok".to_owned(), |border| layout::more(&border)).into())
+                Ok(border.map_or_else(|| "ok".to_owned(), |border| layout::continuation_line(&border)).into())
             }
             Self::NoteLeader { term } => {
-                leaders::note(store, term, context.position().index);
+                leaders::record(store, term, context.position().index);
                 Ok("ok".into())
             }
         }
@@ -65,12 +65,12 @@ impl Command<'_> {
 }
 
 impl Change<'_> {
-    fn apply(&self, context: &Context, store: &mut Store) -> Result<String, Refusal> {
+    fn apply(&self, context: &Context, store: &mut Store) -> Result<String, ChangeError> {
         let key = self.key();
         let position = context.position_of(key);
         let is_ordered = position.len() == key.len();
         if !context.owns(&position) {
-            return Err(Refusal::Outside);
+            return Err(ChangeError::OutsideRange);
         }
         let slot = if is_ordered || layout::claim_positions(store) { &*position } else { key };
         match self {
@@ -83,10 +83,10 @@ impl Change<'_> {
             }
             Self::CompareAndSwap { key, old, new } => {
                 match store.get(keys::entry(slot)) {
-                    Some(found) if found == **old => {}
-                    Some(found) => {
-                        let (key, found) = (words::written(key), words::written(&found));
-                        return Err(format!("{key} is {found}").into());
+                    Some(current) if current == **old => {}
+                    Some(current) => {
+                        let (key, current) = (words::written(key), words::written(&current));
+                        return Err(format!("{key} is {current}").into());
                     }
                     None => return Err(format!("{} has no value", words::written(key)).into()),
                 }
@@ -99,7 +99,7 @@ impl Change<'_> {
             }
             Self::Merge { key, value, separator } => {
                 let merged = match store.get(keys::entry(slot)) {
-                    Some(found) => [&found, &**separator, &**value].concat(),
+                    Some(current) => [&current, &**separator, &**value].concat(),
                     None => value.to_vec(),
                 };
                 keys::check_value(&merged)?;
@@ -111,8 +111,8 @@ impl Change<'_> {
                 context.emit("delete", key);
             }
             Self::PutIfAbsent { key, value } => {
-                if let Some(found) = store.get(keys::entry(slot)) {
-                    return Ok(words::written(&found));
+                if let Some(current) = store.get(keys::entry(slot)) {
+                    return Ok(words::written(&current));
                 }
                 put(context, store, key, slot, value);
                 return Ok(String::new());
@@ -132,12 +132,12 @@ impl Change<'_> {
             Self::Expect { key, value } => {
                 if store.get(keys::entry(slot)).as_deref() != value.as_deref() {
                     let key = words::written(key);
-                    return Err(Refusal::Coded(format!("MISMATCH: {key} does not have the expected value")));
+                    return Err(ChangeError::Coded(format!("MISMATCH: {key} does not have the expected value")));
                 }
             }
             Self::DeleteRange { start, end } => {
                 if let Some(border) = delete_range(context, store, start, end)? {
-                    return Err(Refusal::Coded(layout::crosses_ranges(&border)));
+                    return Err(ChangeError::Coded(layout::crosses_ranges_error(&border)));
                 }
             }
             Self::Allocate { name, count } => return Ok(allocate(store, name, slot, *count)?),
@@ -148,7 +148,7 @@ impl Change<'_> {
 }
 
 /// Deletes expired keys faster than commands set deadlines, which the timer alone could not do under load.
-fn sweep_after(context: &Context, store: &mut Store, changes: &[Change<'_>]) {
+fn sweep_expired(context: &Context, store: &mut Store, changes: &[Change<'_>]) {
     let deadlines = changes.iter().filter(|change| change.sets_deadline()).count();
     if deadlines > 0 {
         let spare_events = expiry::EVENTS_MAX.saturating_sub(changes.len());
@@ -165,8 +165,8 @@ fn delete_range(
     end: &[u8],
 ) -> Result<Option<Vec<u8>>, String> {
     let interval = Interval::clip(context, start, end, false)?;
-    let (first, behind) = interval.stored(keys::ENTRY);
-    store.delete_range(first, Some(&behind));
+    let (start_key, end_key) = interval.store_bounds(keys::ENTRY);
+    store.delete_range(start_key, Some(&end_key));
     expiry::clear_interval(store, &interval);
     let end = interval.border.as_deref().unwrap_or(end);
     context.emit("delete-range", format!("{} {}", words::written(start), words::written(end)));
@@ -187,13 +187,13 @@ fn write(context: &Context, store: &mut Store, key: &[u8], slot: &[u8], value: &
 /// Reserves the next `count` numbers of a sequence. Returns the first and the last, separated by a space.
 fn allocate(store: &mut Store, name: &[u8], slot: &[u8], count: u64) -> Result<String, String> {
     let key = keys::sequence(slot);
-    let before = store.get(&key).map_or(0, |last| keys::number(&last));
+    let previous = store.get(&key).map_or(0, |last| keys::decode_u64(&last));
     if count == 0 {
         return Err("at least one number is allocated at a time".to_owned());
     }
-    let last = before
+    let last = previous
         .checked_add(count)
-        .ok_or_else(|| format!("{} stands at {before} and ends at {}", words::written(name), u64::MAX))?;
+        .ok_or_else(|| format!("{} stands at {previous} and ends at {}", words::written(name), u64::MAX))?;
     store.put(key, last.to_be_bytes());
-    Ok(format!("{} {last}", before + 1))
+    Ok(format!("{} {last}", previous + 1))
 }

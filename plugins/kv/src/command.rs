@@ -4,7 +4,7 @@ use crate::{expiry, keys};
 use words::Word;
 
 /// The command syntax, listed in the rejection of a malformed command.
-const KNOWN: &str = "`put KEY VALUE`, `create KEY VALUE`, `cas KEY OLD NEW`, `swap KEY VALUE`, \
+const USAGE: &str = "`put KEY VALUE`, `create KEY VALUE`, `cas KEY OLD NEW`, `swap KEY VALUE`, \
     `merge KEY VALUE [SEPARATOR]`, `delete KEY`, `delete-range START END`, `allocate NAME COUNT`, \
     `reset NAME`, `put-if-absent KEY VALUE`, `expect KEY [VALUE]`, `put-expiring KEY VALUE TTL-MS`, \
     `expire KEY TTL-MS`, `persist KEY`, `batch COMMAND ; COMMAND ...`, `local-batch COMMAND ; COMMAND ...`, \
@@ -54,7 +54,7 @@ impl<'text> Command<'text> {
         if let Some(commands) = local.unwrap_or(line).strip_prefix(b"batch")
             && commands.first().is_none_or(u8::is_ascii_whitespace)
         {
-            return Ok(Self::Batch { changes: batch(commands)?, is_local: local.is_some() });
+            return Ok(Self::Batch { changes: parse_batch(commands)?, is_local: local.is_some() });
         }
         match words::split(line)?.as_slice() {
             [name, term] if **name == *b"note-leader" => Ok(Self::NoteLeader { term: words::number(term)? }),
@@ -66,9 +66,9 @@ impl<'text> Command<'text> {
     }
 }
 
-fn batch(commands: &[u8]) -> Result<Vec<Change<'_>>, String> {
-    let commands = words::split_commands(commands)?.into_iter().enumerate().map(|(place, words)| {
-        Change::parse(&words).map_err(|problem| format!("command {} of the batch: {problem}", place + 1))
+fn parse_batch(commands: &[u8]) -> Result<Vec<Change<'_>>, String> {
+    let commands = words::split_commands(commands)?.into_iter().enumerate().map(|(index, words)| {
+        Change::parse(&words).map_err(|error| format!("command {} of the batch: {error}", index + 1))
     });
     commands.collect()
 }
@@ -112,12 +112,12 @@ impl<'text> Change<'text> {
                 [_, _, _, ..],
             ) => {
                 return Err(format!(
-                    "too many words: a value with spaces is written in quotes; known are {KNOWN}"
+                    "too many words: a value with spaces is written in quotes; known are {USAGE}"
                 ));
             }
-            _ => return Err(format!("unknown command `{}`; known are {KNOWN}", words::written(name))),
+            _ => return Err(format!("unknown command `{}`; known are {USAGE}", words::written(name))),
         };
-        change.check()?;
+        change.validate()?;
         Ok(change)
     }
 
@@ -144,7 +144,7 @@ impl<'text> Change<'text> {
         matches!(self, Self::PutExpiring { .. } | Self::Expire { ttl_ms: Some(_), .. })
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         match self {
             Self::Put { key, value }
             | Self::Create { key, value }

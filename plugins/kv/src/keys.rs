@@ -13,8 +13,8 @@
 use quorate_guest::Pair;
 
 pub(crate) const DEADLINE: u8 = b'd';
-pub(crate) const DUE: u8 = b'e';
-pub(crate) const EARLIEST: &[u8] = b"t";
+pub(crate) const DEADLINE_INDEX: u8 = b'e';
+pub(crate) const EARLIEST_DEADLINE: &[u8] = b"t";
 pub(crate) const HASHED: &[u8] = b"h";
 
 /// The store key prefix of the user's key-value pairs.
@@ -40,18 +40,18 @@ pub(crate) fn deadline(slot: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the store key of a deadline's index entry.
-pub(crate) fn due(at_ms: u64, slot: &[u8]) -> Vec<u8> {
-    [&[DUE], &at_ms.to_be_bytes()[..], slot].concat()
+pub(crate) fn deadline_index(at_ms: u64, slot: &[u8]) -> Vec<u8> {
+    [&[DEADLINE_INDEX], &at_ms.to_be_bytes()[..], slot].concat()
 }
 
 /// Returns the store key of the index entry for `pair`, or `None` if `pair` is not a deadline.
-pub(crate) fn due_of(pair: &Pair) -> Option<Vec<u8>> {
-    pair.key.strip_prefix(&[DEADLINE]).map(|slot| due(number(&pair.value), slot))
+pub(crate) fn deadline_index_for(pair: &Pair) -> Option<Vec<u8>> {
+    pair.key.strip_prefix(&[DEADLINE]).map(|slot| deadline_index(decode_u64(&pair.value), slot))
 }
 
 /// Parses the store key of an index entry into its deadline and slot.
-pub(crate) fn read_due(key: &[u8]) -> Option<(u64, &[u8])> {
-    let (at_ms, slot) = key.strip_prefix(&[DUE])?.split_first_chunk()?;
+pub(crate) fn parse_deadline_index(key: &[u8]) -> Option<(u64, &[u8])> {
+    let (at_ms, slot) = key.strip_prefix(&[DEADLINE_INDEX])?.split_first_chunk()?;
     Some((u64::from_be_bytes(*at_ms), slot))
 }
 
@@ -61,20 +61,20 @@ pub(crate) fn sequence(name: &[u8]) -> Vec<u8> {
 }
 
 /// Strips the `ENTRY` prefix from a store key, which leaves the slot.
-pub(crate) fn of_entry(stored: &[u8]) -> &[u8] {
-    stored.get(1..).unwrap_or_default()
+pub(crate) fn entry_slot(store_key: &[u8]) -> &[u8] {
+    store_key.get(1..).unwrap_or_default()
 }
 
 /// Returns the store key of the leader change in `term`.
 pub(crate) fn leader(term: u64) -> [u8; 9] {
-    let mut stored = [LEADER; 9];
-    stored[1..].copy_from_slice(&term.to_be_bytes());
-    stored
+    let mut store_key = [LEADER; 9];
+    store_key[1..].copy_from_slice(&term.to_be_bytes());
+    store_key
 }
 
 /// Decodes the last 8 bytes of a store key or value as a big-endian number. Returns 0 if there are fewer.
-pub(crate) fn number(bytes: &[u8]) -> u64 {
-    bytes.last_chunk().map_or(0, |number| u64::from_be_bytes(*number))
+pub(crate) fn decode_u64(bytes: &[u8]) -> u64 {
+    bytes.last_chunk().map_or(0, |chunk| u64::from_be_bytes(*chunk))
 }
 
 pub(crate) fn check_key(key: &[u8]) -> Result<(), String> {

@@ -34,7 +34,7 @@ pub(crate) fn claim_positions(store: &mut Store) -> bool {
 
 /// Whether the range has no values and no sequences.
 pub(crate) fn is_empty(store: &StoreView) -> bool {
-    [keys::ENTRY, keys::SEQUENCE].iter().all(|mark| store.prefix([*mark]).page(1).next().is_none())
+    [keys::ENTRY, keys::SEQUENCE].iter().all(|prefix| store.prefix([*prefix]).page(1).next().is_none())
 }
 
 /// Returns the number of bytes that precede the key in a slot.
@@ -52,11 +52,11 @@ pub(crate) fn owns(host: &Host, key: &[u8]) -> bool {
     host.bounds().contains(&host.position_of(key))
 }
 
-pub(crate) fn outside(key: &[u8]) -> String {
+pub(crate) fn outside_range_error(key: &[u8]) -> String {
     format!("{} belongs to another range; use it as the routing key", words::written(key))
 }
 
-pub(crate) fn crosses_ranges(key: &[u8]) -> String {
+pub(crate) fn crosses_ranges_error(key: &[u8]) -> String {
     format!(
         "BATCH_CROSSES_RANGES: {} belongs to another range, and a command is atomic only within one; \
          send one command for each range",
@@ -88,30 +88,30 @@ impl Interval {
         if end.as_ref().is_some_and(|end| *end <= start) {
             return Ok(Self { end: Some(start.clone()), start, border: None });
         }
-        let above = bounds.end.clone().filter(|own| end.as_ref().is_none_or(|end| end > own));
+        let upper_border = bounds.end.clone().filter(|border| end.as_ref().is_none_or(|end| end > border));
         if !reverse {
             if !bounds.contains(&start) {
-                return Err(outside(&start));
+                return Err(outside_range_error(&start));
             }
-            return Ok(Self { start, end: above.clone().or(end), border: above });
+            return Ok(Self { start, end: upper_border.clone().or(end), border: upper_border });
         }
-        if above.is_some() || end.as_ref().is_some_and(|end| *end <= bounds.start) {
+        if upper_border.is_some() || end.as_ref().is_some_and(|end| *end <= bounds.start) {
             return Err("the interval ends in another range; route the query to before its end".into());
         }
-        let below = Some(bounds.start).filter(|own| *own > start);
-        Ok(Self { start: below.clone().unwrap_or(start), end, border: below })
+        let lower_border = Some(bounds.start).filter(|border| *border > start);
+        Ok(Self { start: lower_border.clone().unwrap_or(start), end, border: lower_border })
     }
 
     /// Returns the interval's bounds as store keys that begin with `prefix`.
-    pub(crate) fn stored(&self, mark: u8) -> (Vec<u8>, Vec<u8>) {
+    pub(crate) fn store_bounds(&self, prefix: u8) -> (Vec<u8>, Vec<u8>) {
         // A border can exceed the store's limit on keys. Its excess cannot affect a comparison with a valid key.
-        let bound = |key: &Vec<u8>| [&[mark], &key[..key.len().min(keys::KEY_BYTES_MAX + 1)]].concat();
-        (bound(&self.start), self.end.as_ref().map_or_else(|| vec![mark + 1], bound))
+        let bound = |key: &Vec<u8>| [&[prefix], &key[..key.len().min(keys::KEY_BYTES_MAX + 1)]].concat();
+        (bound(&self.start), self.end.as_ref().map_or_else(|| vec![prefix + 1], bound))
     }
 }
 
 /// Formats the last line of a reply, which tells the client to continue at `key`.
-pub(crate) fn more(key: &[u8]) -> String {
+pub(crate) fn continuation_line(key: &[u8]) -> String {
     format!("# more: {}", words::written(key))
 }
 

@@ -38,7 +38,7 @@ impl StoreMachine for Kv {
 
 impl StoreTimers for Kv {
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
-        expiry::fired(context, store);
+        expiry::on_timer(context, store);
         Ok(())
     }
 }

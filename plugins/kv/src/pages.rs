@@ -16,13 +16,13 @@ fn is_full(reply: &str, value: &[u8]) -> bool {
 
 /// Returns a line for each key: its value, nothing if it is missing, or [`layout::SKIPPED`].
 pub(crate) fn local_get(host: &Host, store: &StoreView, keys: &[Word<'_>]) -> String {
-    let (bounds, mut reply, mut has_room) = (host.bounds(), String::new(), true);
+    let (bounds, mut reply, mut has_space) = (host.bounds(), String::new(), true);
     for key in keys {
-        if !has_room || !bounds.contains(&host.position_of(key)) {
+        if !has_space || !bounds.contains(&host.position_of(key)) {
             reply.push_str(layout::SKIPPED);
         } else if let Some(value) = store.get(keys::entry(&layout::slot(store, key))) {
-            has_room = !is_full(&reply, &value);
-            if has_room { words::write(&value, &mut reply) } else { reply.push_str(layout::SKIPPED) }
+            has_space = !is_full(&reply, &value);
+            if has_space { words::write(&value, &mut reply) } else { reply.push_str(layout::SKIPPED) }
         }
         reply.push('\n');
     }
@@ -43,11 +43,11 @@ pub(crate) struct Page<'text> {
 impl Page<'_> {
     pub(crate) fn read(&self, host: &Host, store: &StoreView) -> Result<String, String> {
         let interval = Interval::clip(host, &self.start, &self.end, self.reverse)?;
-        let (start, end) = interval.stored(keys::ENTRY);
+        let (start, end) = interval.store_bounds(keys::ENTRY);
         let pairs = store.range(start, Some(&end)).page(self.limit + 1);
         let (mut reply, mut next, mut bytes_read) = (String::new(), interval.border, 0);
         for (count, pair) in (0..).zip(if self.reverse { pairs.reversed() } else { pairs }) {
-            let key = keys::of_entry(&pair.key);
+            let key = keys::entry_slot(&pair.key);
             // Omitted values count too, because reading them costs fuel.
             if count == self.limit || is_full(&reply, &pair.value) || bytes_read > SCAN_BYTES_MAX {
                 // An end is exclusive, so a reverse scan continues at the key's successor.
@@ -63,7 +63,7 @@ impl Page<'_> {
             reply.push('\n');
         }
         match next {
-            Some(next) => reply.push_str(&layout::more(&next)),
+            Some(next) => reply.push_str(&layout::continuation_line(&next)),
             None => drop(reply.pop()),
         }
         Ok(reply)

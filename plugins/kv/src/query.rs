@@ -6,7 +6,7 @@ use quorate_guest::{Host, Reply, StoreView};
 use words::Word;
 
 /// The default number of pairs that a scan returns.
-pub(crate) const SCAN_PAIRS: u32 = 100;
+pub(crate) const SCAN_PAIRS_DEFAULT: u32 = 100;
 
 /// The maximum number of pairs that a scan returns.
 pub(crate) const SCAN_PAIRS_MAX: u32 = 1000;
@@ -15,7 +15,7 @@ pub(crate) const SCAN_PAIRS_MAX: u32 = 1000;
 pub(crate) const SCAN_BYTES_MAX: usize = 256 * 1024;
 
 /// The query syntax, listed in the rejection of a malformed query.
-const KNOWN: &str = "`get KEY`, `multi-get KEY ...`, `scan PREFIX [LIMIT [AFTER]]`, \
+const USAGE: &str = "`get KEY`, `multi-get KEY ...`, `scan PREFIX [LIMIT [AFTER]]`, \
     `reverse-scan PREFIX [LIMIT [BEFORE]]`, `sequence NAME`, `leaders`, `contains KEY`, `deadline KEY`, \
     `local-get KEY ...`, `range START END [LIMIT [keys]]`, `reverse-range START END [LIMIT [keys]]`";
 
@@ -38,7 +38,7 @@ pub(crate) struct Scan<'text> {
     prefix: Word<'text>,
     limit: u32,
     /// The last key of the previous page. The scan resumes after it.
-    last: Option<Word<'text>>,
+    last_key: Option<Word<'text>>,
     reverse: bool,
 }
 
@@ -58,8 +58,8 @@ impl<'text> Query<'text> {
             }
             (b"scan" | b"reverse-scan", [prefix, rest @ ..]) if rest.len() <= 2 => Ok(Self::Scan(Scan {
                 prefix: prefix.clone(),
-                limit: rest.first().map_or(Ok(SCAN_PAIRS), |limit| scan_limit(limit))?,
-                last: rest.get(1).cloned(),
+                limit: rest.first().map_or(Ok(SCAN_PAIRS_DEFAULT), |limit| parse_scan_limit(limit))?,
+                last_key: rest.get(1).cloned(),
                 reverse: name == b"reverse-scan",
             })),
             (b"sequence", [name]) => {
@@ -78,27 +78,27 @@ impl<'text> Query<'text> {
                 Ok(Self::Page(Page {
                     start: start.clone(),
                     end: end.clone(),
-                    limit: rest.first().map_or(Ok(SCAN_PAIRS), |limit| scan_limit(limit))?,
+                    limit: rest.first().map_or(Ok(SCAN_PAIRS_DEFAULT), |limit| parse_scan_limit(limit))?,
                     reverse: name == b"reverse-range",
                     keys_only: rest.len() == 2,
                 }))
             }
             (b"leaders", []) => Ok(Self::Leaders),
-            _ => Err(format!("unknown query `{}`; known are {KNOWN}", words::written(name))),
+            _ => Err(format!("unknown query `{}`; known are {USAGE}", words::written(name))),
         }
     }
 
     pub(crate) fn answer(&self, host: &Host, store: &StoreView) -> Result<Reply, String> {
         match self {
             Self::Get { key } => {
-                let value = read(host, store, keys::entry, key)?;
+                let value = read_row(host, store, keys::entry, key)?;
                 value.map(Reply::from).ok_or_else(|| format!("{} has no value", words::written(key)))
             }
             Self::MultiGet { keys } => Ok(multi_get(host, store, keys)?.into()),
-            Self::Contains { key } => Ok(read(host, store, keys::entry, key)?.is_some().to_string().into()),
+            Self::Contains { key } => Ok(read_row(host, store, keys::entry, key)?.is_some().to_string().into()),
             Self::Deadline { key } => {
-                let deadline = read(host, store, keys::deadline, key)?;
-                Ok(deadline.map(|at_ms| keys::number(&at_ms).to_string()).unwrap_or_default().into())
+                let deadline = read_row(host, store, keys::deadline, key)?;
+                Ok(deadline.map(|at_ms| keys::decode_u64(&at_ms).to_string()).unwrap_or_default().into())
             }
             Self::LocalGet { keys } => Ok(pages::local_get(host, store, keys).into()),
             Self::Page(page) => page.read(host, store).map(Reply::from),
@@ -110,28 +110,28 @@ impl<'text> Query<'text> {
                 Ok(scan.run(store, offset).into())
             }
             Self::Sequence { name } => {
-                let last = read(host, store, keys::sequence, name)?.map_or(0, |last| keys::number(&last));
+                let last = read_row(host, store, keys::sequence, name)?.map_or(0, |last| keys::decode_u64(&last));
                 Ok(last.to_string().into())
             }
-            Self::Leaders => Ok(leaders::text(store).into()),
+            Self::Leaders => Ok(leaders::format_history(store).into()),
         }
     }
 }
 
 /// Reads a key's row. Only a miss needs the bounds, because a range stores no keys of other ranges.
-fn read(
+fn read_row(
     host: &Host,
     store: &StoreView,
-    row: fn(&[u8]) -> Vec<u8>,
+    row_key: fn(&[u8]) -> Vec<u8>,
     key: &[u8],
 ) -> Result<Option<Vec<u8>>, String> {
-    match store.get(row(&layout::slot(store, key))) {
-        None if !layout::owns(host, key) => Err(layout::outside(key)),
+    match store.get(row_key(&layout::slot(store, key))) {
+        None if !layout::owns(host, key) => Err(layout::outside_range_error(key)),
         value => Ok(value),
     }
 }
 
-fn scan_limit(word: &[u8]) -> Result<u32, String> {
+fn parse_scan_limit(word: &[u8]) -> Result<u32, String> {
     let limit = words::number(word)?;
     u32::try_from(limit)
         .ok()
@@ -147,7 +147,7 @@ fn multi_get(host: &Host, store: &StoreView, keys: &[Word<'_>]) -> Result<String
             text.push('\n');
         }
         words::write(key, &mut text);
-        if let Some(value) = read(host, store, keys::entry, key)? {
+        if let Some(value) = read_row(host, store, keys::entry, key)? {
             text.push(' ');
             words::write(&value, &mut text);
         }
@@ -164,9 +164,9 @@ impl Scan<'_> {
         let range = if self.reverse { range.reversed() } else { range };
         let mut text = String::new();
         let mut last: Option<Vec<u8>> = None;
-        for (place, pair) in (0..=self.limit).zip(range) {
+        for (index, pair) in (0..=self.limit).zip(range) {
             if let Some(last) = &last
-                && (place == self.limit || text.len() >= SCAN_BYTES_MAX)
+                && (index == self.limit || text.len() >= SCAN_BYTES_MAX)
             {
                 let name = if self.reverse { "reverse-scan" } else { "scan" };
                 let (prefix, last) = (words::written(&self.prefix), words::written(last));
@@ -176,7 +176,7 @@ impl Scan<'_> {
             if last.is_some() {
                 text.push('\n');
             }
-            let key = &keys::of_entry(&pair.key)[key_offset..];
+            let key = &keys::entry_slot(&pair.key)[key_offset..];
             words::write(key, &mut text);
             text.push(' ');
             words::write(&pair.value, &mut text);
@@ -187,8 +187,8 @@ impl Scan<'_> {
 
     /// Returns the half-open interval of store keys to scan.
     fn range(&self, store: &StoreView) -> (Vec<u8>, Vec<u8>) {
-        let (start, end) = (keys::entry(&self.prefix), end_of_entries(&self.prefix));
-        match self.last.as_deref().map(|last| keys::entry(&layout::slot(store, last))) {
+        let (start, end) = (keys::entry(&self.prefix), prefix_end(&self.prefix));
+        match self.last_key.as_deref().map(|last| keys::entry(&layout::slot(store, last))) {
             Some(last) if self.reverse => (start, last.min(end)),
             // The successor of a key is that key followed by a zero byte.
             Some(last) => (start.max([&last[..], &[0]].concat()), end),
@@ -198,7 +198,7 @@ impl Scan<'_> {
 }
 
 /// Returns the smallest store key that sorts after every entry with this prefix.
-fn end_of_entries(prefix: &[u8]) -> Vec<u8> {
+fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let mut end = keys::entry(prefix);
     // The `ENTRY` prefix is less than `u8::MAX`, so the loop never empties the key.
     while end.last() == Some(&u8::MAX) {

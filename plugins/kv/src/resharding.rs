@@ -4,14 +4,14 @@ use crate::{expiry, keys, layout};
 use quorate_guest::{Context, KeySpace, Release, SnapshotReader, Store};
 use std::io;
 
-const SPACES: [KeySpace; 3] =
+const KEY_SPACES: [KeySpace; 3] =
     [KeySpace::flat(&[keys::ENTRY]), KeySpace::flat(&[keys::SEQUENCE]), KeySpace::flat(&[keys::DEADLINE])];
 
 pub(crate) fn release(context: &Context, store: &mut Store, release: &mut Release) -> io::Result<Vec<u8>> {
     require_positions(context, store)?;
-    let border = store.release_pairs(&SPACES, release, |store, pair| {
-        if let Some(due) = keys::due_of(pair) {
-            store.delete(due);
+    let border = store.release_pairs(&KEY_SPACES, release, |store, pair| {
+        if let Some(index_key) = keys::deadline_index_for(pair) {
+            store.delete(index_key);
         }
     })?;
     // Earlier versions accepted keys of other ranges. No slice includes them, and an emptied range is deleted.
@@ -25,9 +25,9 @@ pub(crate) fn adopt(context: &Context, store: &mut Store, slice: &mut SnapshotRe
     require_positions(context, store)?;
     let mut earliest_ms = u64::MAX;
     store.adopt_pairs(slice, |store, pair| {
-        if let Some(due) = keys::due_of(pair) {
-            store.put(due, []);
-            earliest_ms = earliest_ms.min(keys::number(&pair.value));
+        if let Some(index_key) = keys::deadline_index_for(pair) {
+            store.put(index_key, []);
+            earliest_ms = earliest_ms.min(keys::decode_u64(&pair.value));
         }
     })?;
     if earliest_ms != u64::MAX {

@@ -21,7 +21,7 @@ fn kv_with(pairs: &[(&str, &str)]) -> StoreHarness<Kv> {
 }
 
 #[test]
-fn a_value_that_was_put_can_be_read_and_replaced() {
+fn put_sets_and_replaces_value() {
     let mut kv = kv();
     assert_eq!(kv.apply("put colour green").reply_text(), "ok");
     assert_eq!(kv.query("get colour").reply_text(), "green");
@@ -34,14 +34,14 @@ fn a_value_that_was_put_can_be_read_and_replaced() {
 }
 
 #[test]
-fn a_key_without_a_value_is_told_by_name() {
+fn missing_key_rejection_names_the_key() {
     let mut kv = kv();
     assert_eq!(kv.query("get colour").rejection_text(), "colour has no value");
     assert_eq!(kv.query("get \"the colour\"").rejection_text(), "\"the colour\" has no value");
 }
 
 #[test]
-fn an_empty_value_is_a_value() {
+fn empty_value_is_stored() {
     let mut kv = kv();
     let _ = kv.apply("put colour \"\"");
     assert_eq!(kv.query("get colour").reply(), b"");
@@ -49,7 +49,7 @@ fn an_empty_value_is_a_value() {
 }
 
 #[test]
-fn a_deleted_key_has_no_value_and_deleting_again_is_no_error() {
+fn delete_removes_key_and_is_idempotent() {
     let mut kv = kv_with(&[("colour", "green")]);
     assert_eq!(kv.apply("delete colour").reply_text(), "ok");
     assert_eq!(kv.query("get colour").rejection_text(), "colour has no value");
@@ -57,7 +57,7 @@ fn a_deleted_key_has_no_value_and_deleting_again_is_no_error() {
 }
 
 #[test]
-fn only_a_key_without_a_value_can_be_created() {
+fn create_rejects_existing_key() {
     let mut kv = kv();
     assert_eq!(kv.apply("create colour green").reply_text(), "ok");
     assert_eq!(kv.apply("create colour red").rejection_text(), "colour has a value");
@@ -65,7 +65,7 @@ fn only_a_key_without_a_value_can_be_created() {
 }
 
 #[test]
-fn a_value_is_swapped_only_for_the_one_expected() {
+fn cas_swaps_only_expected_value() {
     let mut kv = kv_with(&[("colour", "green")]);
     assert_eq!(kv.apply("cas colour red blue").rejection_text(), "colour is green");
     assert_eq!(kv.apply("cas colour green \"light blue\"").reply_text(), "ok");
@@ -75,7 +75,7 @@ fn a_value_is_swapped_only_for_the_one_expected() {
 }
 
 #[test]
-fn changes_are_emitted_with_the_key_and_rejections_are_not() {
+fn only_accepted_changes_emit_events() {
     let mut kv = kv();
     for command in ["put \"a b\" 1", "create c 1", "create c 2", "cas c 1 2", "cas c 1 3", "delete c"] {
         let _ = kv.apply(command);
@@ -86,7 +86,7 @@ fn changes_are_emitted_with_the_key_and_rejections_are_not() {
 }
 
 #[test]
-fn a_scan_gives_the_pairs_of_a_prefix_in_order() {
+fn scan_returns_prefix_pairs_in_order() {
     let mut kv = kv_with(&[("b/2", "y"), ("a/10", "1"), ("a/2", "2"), ("a", "3"), ("a0", "4")]);
     assert_eq!(kv.query("scan a/").reply_text(), "a/10 1\na/2 2");
     assert_eq!(kv.query("scan \"\"").reply_text(), "a 3\na/10 1\na/2 2\na0 4\nb/2 y");
@@ -94,7 +94,7 @@ fn a_scan_gives_the_pairs_of_a_prefix_in_order() {
 }
 
 #[test]
-fn a_scan_says_how_to_go_on_and_going_on_gives_each_pair_once() {
+fn paginated_scan_returns_each_pair_once() {
     let mut kv = kv();
     for number in 0..7 {
         let _ = kv.apply(format!("put \"n {number}\" {number}"));
@@ -119,7 +119,7 @@ fn a_scan_says_how_to_go_on_and_going_on_gives_each_pair_once() {
 }
 
 #[test]
-fn a_scan_of_exactly_the_limit_says_nothing_of_more() {
+fn scan_of_exactly_limit_has_no_continuation() {
     let mut kv = kv_with(&[("a", "1"), ("b", "2")]);
     assert_eq!(kv.query("scan \"\" 2").reply_text(), "a 1\nb 2");
     assert_eq!(kv.query("scan \"\" 1").reply_text(), "a 1\n# more: scan \"\" 1 a");
@@ -128,7 +128,7 @@ fn a_scan_of_exactly_the_limit_says_nothing_of_more() {
 }
 
 #[test]
-fn going_on_after_a_key_outside_of_the_prefix_starts_where_the_prefix_does() {
+fn scan_cursor_is_clamped_to_prefix() {
     let mut kv = kv_with(&[("a/1", "1"), ("a/2", "2"), ("b/1", "3")]);
     assert_eq!(kv.query("scan a/ 10 a").reply_text(), "a/1 1\na/2 2");
     assert_eq!(kv.query("scan a/ 10 b").reply_text(), "");
@@ -136,7 +136,7 @@ fn going_on_after_a_key_outside_of_the_prefix_starts_where_the_prefix_does() {
 }
 
 #[test]
-fn a_scan_of_large_values_ends_early_with_at_least_one_pair() {
+fn scan_of_large_values_stops_after_one_pair() {
     let mut kv = kv();
     let large = "v".repeat(query::SCAN_BYTES_MAX);
     for key in ["a", "b"] {
@@ -151,7 +151,7 @@ fn a_scan_of_large_values_ends_early_with_at_least_one_pair() {
 }
 
 #[test]
-fn a_prefix_of_the_highest_bytes_is_scanned_to_its_end_and_no_further() {
+fn scan_handles_prefix_of_0xff_bytes() {
     let mut kv = kv();
     let _ = kv.apply(r#"put "\xff\xff" 1"#);
     let _ = kv.apply(r#"put "\xff\xff\x00" 2"#);
@@ -163,7 +163,7 @@ fn a_prefix_of_the_highest_bytes_is_scanned_to_its_end_and_no_further() {
 }
 
 #[test]
-fn the_limit_of_a_scan_has_bounds() {
+fn scan_limit_is_validated() {
     let mut kv = kv();
     for limit in ["0", "1001"] {
         let rejection = kv.query(format!("scan a {limit}")).rejection_text();
@@ -174,9 +174,9 @@ fn the_limit_of_a_scan_has_bounds() {
 }
 
 #[test]
-fn a_scan_gives_no_more_pairs_than_the_default() {
+fn scan_applies_default_limit() {
     let mut kv = kv();
-    for number in 0..=query::SCAN_PAIRS {
+    for number in 0..=query::SCAN_PAIRS_DEFAULT {
         let _ = kv.apply(format!("put {number:03} x"));
     }
     let page = kv.query("scan \"\"").reply_text();
@@ -185,7 +185,7 @@ fn a_scan_gives_no_more_pairs_than_the_default() {
 }
 
 #[test]
-fn keys_and_values_over_their_limits_are_rejected_with_the_limit() {
+fn oversized_keys_and_values_are_rejected() {
     let mut kv = kv();
     let (key, long_key) = ("k".repeat(keys::KEY_BYTES_MAX), "k".repeat(keys::KEY_BYTES_MAX + 1));
     assert_eq!(kv.apply(format!("put {key} v")).reply_text(), "ok");
@@ -203,7 +203,7 @@ fn keys_and_values_over_their_limits_are_rejected_with_the_limit() {
 }
 
 #[test]
-fn unknown_commands_and_queries_are_rejected_with_those_that_are_known() {
+fn unknown_requests_are_rejected_with_usage() {
     let mut kv = kv();
     for command in ["", "get a", "put a", "PUT a b", "delete", "delete a b", "note-leader"] {
         let rejection = kv.apply(command).rejection_text();
@@ -218,13 +218,13 @@ fn unknown_commands_and_queries_are_rejected_with_those_that_are_known() {
 }
 
 #[test]
-fn a_value_with_spaces_and_no_quotes_is_told_about_quotes() {
+fn unquoted_value_with_spaces_suggests_quoting() {
     let rejection = kv().apply("put greeting hello there").rejection_text();
     assert!(rejection.starts_with("too many words: a value with spaces is written in quotes"), "{rejection}");
 }
 
 #[test]
-fn a_new_leader_puts_its_term_in_the_log_and_every_replica_can_show_it() {
+fn new_leader_records_its_term_through_the_log() {
     let mut kv = kv();
     assert_eq!(kv.query("leaders").reply_text(), "");
     kv.tell(&LifecycleEvent::LeaderStart { term: 2 });
@@ -236,7 +236,7 @@ fn a_new_leader_puts_its_term_in_the_log_and_every_replica_can_show_it() {
 }
 
 #[test]
-fn old_terms_are_forgotten() {
+fn oldest_leader_changes_are_evicted() {
     let mut kv = kv();
     for term in 1..=leaders::LEADERS_MAX + 5 {
         let _ = kv.apply(format!("note-leader {term}"));
@@ -248,7 +248,7 @@ fn old_terms_are_forgotten() {
 }
 
 #[test]
-fn the_store_holds_what_is_documented() {
+fn store_layout_matches_documentation() {
     let mut kv = kv_with(&[("a", "1")]);
     let _ = kv.apply("note-leader 258");
     let pairs: Vec<_> = kv.pairs().iter().map(|pair| format!("{pair:?}")).collect();

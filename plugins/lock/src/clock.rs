@@ -11,7 +11,7 @@ const TOKENS_PER_MS: u64 = 1_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clock {
     /// The last processed key of the expiry index. The index has no entries before it.
-    pub(crate) ended: Vec<u8>,
+    pub(crate) expiry_cursor: Vec<u8>,
     /// When the timer fires, if it is set. Nothing expires before that time.
     pub(crate) timer_ms: Option<u64>,
     /// The last fencing token issued.
@@ -19,21 +19,21 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    pub(crate) fn read(bytes: &[u8]) -> Self {
+    pub(crate) fn decode(bytes: &[u8]) -> Self {
         let Some((rest, token)) = bytes.split_last_chunk() else { return Self::default() };
         let token = u64::from_be_bytes(*token);
         match rest.split_last_chunk() {
-            Some((ended, timer_ms)) => {
+            Some((expiry_cursor, timer_ms)) => {
                 let timer_ms = Some(u64::from_be_bytes(*timer_ms)).filter(|at_ms| *at_ms > 0);
-                Self { ended: ended.to_vec(), timer_ms, token }
+                Self { expiry_cursor: expiry_cursor.to_vec(), timer_ms, token }
             }
             None => Self { token, ..Self::default() },
         }
     }
 
-    pub(crate) fn write(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let timer_ms = self.timer_ms.unwrap_or_default();
-        [&self.ended[..], &timer_ms.to_be_bytes(), &self.token.to_be_bytes()].concat()
+        [&self.expiry_cursor[..], &timer_ms.to_be_bytes(), &self.token.to_be_bytes()].concat()
     }
 
     /// Issues a fencing token. A recovery or a re-created group loses the counter, but time still advances, so the token
@@ -44,7 +44,7 @@ impl Clock {
     }
 
     /// Returns the store key at which a scan of the expiry index starts.
-    pub(crate) fn first_end(&self) -> &[u8] {
-        if self.ended.is_empty() { keys::END } else { &self.ended }
+    pub(crate) fn expiry_scan_start(&self) -> &[u8] {
+        if self.expiry_cursor.is_empty() { keys::EXPIRY } else { &self.expiry_cursor }
     }
 }

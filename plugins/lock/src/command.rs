@@ -10,7 +10,7 @@ pub(crate) const DURATION_MS_MIN: u64 = 10;
 pub(crate) const DURATION_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 
 /// The command syntax, listed in the rejection of a malformed command.
-const KNOWN: &str = "`acquire NAME OWNER LEASE-MS [WAIT-MS]`, `renew NAME TOKEN LEASE-MS`, `release NAME TOKEN`, \
+const USAGE: &str = "`acquire NAME OWNER LEASE-MS [WAIT-MS]`, `renew NAME TOKEN LEASE-MS`, `release NAME TOKEN`, \
     `give-up NAME OWNER`";
 
 #[derive(Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(crate) enum Command<'text> {
     Acquire { name: Word<'text>, owner: Word<'text>, lease_ms: u64, wait_ms: Option<u64> },
     Renew { name: Word<'text>, token: u64, lease_ms: u64 },
     Release { name: Word<'text>, token: u64 },
-    GiveUp { name: Word<'text>, owner: Word<'text> },
+    CancelWait { name: Word<'text>, owner: Word<'text> },
 }
 
 impl<'text> Command<'text> {
@@ -29,21 +29,21 @@ impl<'text> Command<'text> {
         let command = match (verb, parameters) {
             (b"acquire", [name, owner, lease]) => {
                 let (name, owner) = (name.clone(), owner.clone());
-                Self::Acquire { name, owner, lease_ms: duration(lease)?, wait_ms: None }
+                Self::Acquire { name, owner, lease_ms: parse_duration(lease)?, wait_ms: None }
             }
             (b"acquire", [name, owner, lease, wait]) => {
                 let (name, owner) = (name.clone(), owner.clone());
-                Self::Acquire { name, owner, lease_ms: duration(lease)?, wait_ms: Some(duration(wait)?) }
+                Self::Acquire { name, owner, lease_ms: parse_duration(lease)?, wait_ms: Some(parse_duration(wait)?) }
             }
             (b"renew", [name, token, lease]) => {
-                Self::Renew { name: name.clone(), token: number(token)?, lease_ms: duration(lease)? }
+                Self::Renew { name: name.clone(), token: number(token)?, lease_ms: parse_duration(lease)? }
             }
             (b"release", [name, token]) => Self::Release { name: name.clone(), token: number(token)? },
-            (b"give-up", [name, owner]) => Self::GiveUp { name: name.clone(), owner: owner.clone() },
-            _ => return Err(format!("unknown command `{}`; known are {KNOWN}", written(verb))),
+            (b"give-up", [name, owner]) => Self::CancelWait { name: name.clone(), owner: owner.clone() },
+            _ => return Err(format!("unknown command `{}`; known are {USAGE}", written(verb))),
         };
         match &command {
-            Self::Acquire { name, owner, .. } | Self::GiveUp { name, owner } => {
+            Self::Acquire { name, owner, .. } | Self::CancelWait { name, owner } => {
                 keys::check_name(name)?;
                 keys::check_name(owner)?;
             }
@@ -56,7 +56,7 @@ impl<'text> Command<'text> {
         let (Self::Acquire { name, .. }
         | Self::Renew { name, .. }
         | Self::Release { name, .. }
-        | Self::GiveUp { name, .. }) = self;
+        | Self::CancelWait { name, .. }) = self;
         name
     }
 
@@ -66,29 +66,29 @@ impl<'text> Command<'text> {
                 acquire(locks, name, owner, *lease_ms, *wait_ms)
             }
             Self::Renew { name, token, lease_ms } => {
-                let holder = held_with(locks, name, *token)?;
-                Ok(held(&locks.renew(name, holder, *lease_ms)))
+                let holder = require_holder(locks, name, *token)?;
+                Ok(held_reply(&locks.renew(name, holder, *lease_ms)))
             }
             Self::Release { name, token } => {
-                let holder = held_with(locks, name, *token)?;
+                let holder = require_holder(locks, name, *token)?;
                 locks.end_lease(name, &holder, "released");
                 Ok("ok".to_owned())
             }
-            Self::GiveUp { name, owner } => {
+            Self::CancelWait { name, owner } => {
                 // End an expired lease first. If the lock passes to this owner, the owner is no longer
                 // waiting.
                 locks.holder(name);
                 let waiting = locks.waiters(name).into_iter().find(|(_, waiter)| waiter.owner == **owner);
-                let (number, waiter) = waiting
+                let (sequence, waiter) = waiting
                     .ok_or_else(|| format!("{} does not wait for {}", written(owner), written(name)))?;
-                locks.remove_waiter(name, number, &waiter);
+                locks.remove_waiter(name, sequence, &waiter);
                 Ok("ok".to_owned())
             }
         }
     }
 }
 
-fn duration(word: &[u8]) -> Result<u64, String> {
+fn parse_duration(word: &[u8]) -> Result<u64, String> {
     let milliseconds = number(word)?;
     if (DURATION_MS_MIN..=DURATION_MS_MAX).contains(&milliseconds) {
         return Ok(milliseconds);
@@ -96,7 +96,7 @@ fn duration(word: &[u8]) -> Result<u64, String> {
     Err(format!("a time is from {DURATION_MS_MIN} to {DURATION_MS_MAX} milliseconds, not {milliseconds}"))
 }
 
-fn held(holder: &Holder) -> String {
+fn held_reply(holder: &Holder) -> String {
     format!("held {} {}", holder.token, holder.until_ms)
 }
 
@@ -108,19 +108,19 @@ fn acquire(
     wait_ms: Option<u64>,
 ) -> Result<String, String> {
     let Some(holder) = locks.holder(name) else {
-        return Ok(held(&locks.grant(name, owner, lease_ms)));
+        return Ok(held_reply(&locks.grant(name, owner, lease_ms)));
     };
     // The holder is retrying, for example because the first reply was lost.
     if holder.owner == owner {
-        return Ok(held(&holder));
+        return Ok(held_reply(&holder));
     }
     let Some(wait_ms) = wait_ms else {
         let (name, owner) = (written(name), written(&holder.owner));
         return Err(format!("{name} is held by {owner} until {}", holder.until_ms));
     };
     let waiters = locks.waiters(name);
-    if let Some(place) = waiters.iter().position(|(_, waiter)| waiter.owner == owner) {
-        return Ok(format!("waiting {}", place + 1));
+    if let Some(index) = waiters.iter().position(|(_, waiter)| waiter.owner == owner) {
+        return Ok(format!("waiting {}", index + 1));
     }
     if waiters.len() >= WAITERS_MAX {
         return Err(format!("{WAITERS_MAX} wait for {} already", written(name)));
@@ -131,7 +131,7 @@ fn acquire(
 }
 
 /// Returns the lock's holder, or a rejection message if the lock is not held with `token`.
-fn held_with(locks: &mut Locks<'_>, name: &[u8], token: u64) -> Result<Holder, String> {
+fn require_holder(locks: &mut Locks<'_>, name: &[u8], token: u64) -> Result<Holder, String> {
     match locks.holder(name) {
         Some(holder) if holder.token == token => Ok(holder),
         Some(holder) => {

@@ -14,7 +14,7 @@ pub(crate) const CLOCK: &[u8] = b"t";
 pub(crate) const HOLDER: &[u8] = b"h";
 
 /// The store key prefix of the expiry index, which is ordered by deadline.
-pub(crate) const END: &[u8] = b"e";
+pub(crate) const EXPIRY: &[u8] = b"e";
 
 const WAITER: &[u8] = b"w";
 
@@ -34,17 +34,17 @@ pub(crate) fn waiters(name: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the store key of a waiter. Later waiters have higher sequence numbers.
-pub(crate) fn waiter(name: &[u8], number: u64) -> Vec<u8> {
-    [&waiters(name)[..], &number.to_be_bytes()].concat()
+pub(crate) fn waiter(name: &[u8], sequence: u64) -> Vec<u8> {
+    [&waiters(name)[..], &sequence.to_be_bytes()].concat()
 }
 
 /// Returns the expiry index key for the holder or waiter at `record_key`, which expires at `at_ms`.
-pub(crate) fn end(at_ms: u64, of: &[u8]) -> Vec<u8> {
-    [END, &at_ms.to_be_bytes(), of].concat()
+pub(crate) fn expiry(at_ms: u64, record_key: &[u8]) -> Vec<u8> {
+    [EXPIRY, &at_ms.to_be_bytes(), record_key].concat()
 }
 
 /// The exclusive upper bound of the expiry index.
-pub(crate) const BEHIND_ENDS: &[u8] = b"f";
+pub(crate) const EXPIRY_END: &[u8] = b"f";
 
 /// Returns whether `key` is the store key of a waiter.
 pub(crate) fn is_waiter(key: &[u8]) -> bool {
@@ -52,21 +52,21 @@ pub(crate) fn is_waiter(key: &[u8]) -> bool {
 }
 
 /// Parses an expiry index key into the deadline, the store key of the holder or waiter, and the lock's name.
-pub(crate) fn read_end(key: &[u8]) -> Option<(u64, &[u8], &[u8])> {
-    let (at_ms, of) = key.strip_prefix(END)?.split_first_chunk()?;
-    let name = match of.strip_prefix(HOLDER) {
+pub(crate) fn parse_expiry(key: &[u8]) -> Option<(u64, &[u8], &[u8])> {
+    let (at_ms, record_key) = key.strip_prefix(EXPIRY)?.split_first_chunk()?;
+    let name = match record_key.strip_prefix(HOLDER) {
         Some(name) => name,
         None => {
-            let (length, rest) = of.strip_prefix(WAITER)?.split_first_chunk()?;
+            let (length, rest) = record_key.strip_prefix(WAITER)?.split_first_chunk()?;
             rest.get(..usize::from(u16::from_be_bytes(*length)))?
         }
     };
-    Some((u64::from_be_bytes(*at_ms), of, name))
+    Some((u64::from_be_bytes(*at_ms), record_key, name))
 }
 
 /// Returns the sequence number in a waiter's store key.
-pub(crate) fn number(key: &[u8]) -> u64 {
-    key.last_chunk().map_or(0, |number| u64::from_be_bytes(*number))
+pub(crate) fn waiter_sequence(key: &[u8]) -> u64 {
+    key.last_chunk().map_or(0, |chunk| u64::from_be_bytes(*chunk))
 }
 
 pub(crate) fn check_name(name: &[u8]) -> Result<(), String> {

@@ -26,7 +26,7 @@ impl StoreMachine for Lock {
         let command = Command::parse(command)?;
         named_slices::check_command(context, command.name())?;
         let mut locks = Locks::new(context, store);
-        locks.end_what_is_due();
+        locks.expire_due();
         let reply = command.apply(&mut locks)?;
         locks.finish();
         Ok(reply.into())
@@ -43,7 +43,7 @@ impl StoreTimers for Lock {
     /// Expires the leases and waiters whose deadlines have passed.
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
         let mut locks = Locks::new(context, store);
-        locks.end_what_is_due();
+        locks.expire_due();
         locks.finish();
         Ok(())
     }

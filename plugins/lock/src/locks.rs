@@ -11,7 +11,7 @@ const TIMER: u64 = 0;
 
 /// The maximum number of expirations that one call processes. The timer fires again right afterwards for the
 /// rest, so that a call stays within its fuel and event limits however many locks expire together.
-pub(crate) const ENDS_PER_CALL_MAX: usize = 100;
+pub(crate) const EXPIRATIONS_PER_CALL_MAX: usize = 100;
 
 /// A call expires no further leases once it has scanned past this many timed-out waiters, which bounds its fuel.
 const SKIPPED_WAITERS_PER_CALL_MAX: usize = 1000;
@@ -24,20 +24,20 @@ pub(crate) struct Locks<'call> {
     context: &'call Context,
     store: &'call mut Store,
     clock: Clock,
-    clock_before: Clock,
+    stored_clock: Clock,
     skipped_waiters: usize,
 }
 
 impl<'call> Locks<'call> {
     pub(crate) fn new(context: &'call Context, store: &'call mut Store) -> Self {
-        let clock = store.get(keys::CLOCK).map_or_else(Clock::default, |bytes| Clock::read(&bytes));
-        Self { context, store, clock_before: clock.clone(), clock, skipped_waiters: 0 }
+        let clock = store.get(keys::CLOCK).map_or_else(Clock::default, |bytes| Clock::decode(&bytes));
+        Self { context, store, stored_clock: clock.clone(), clock, skipped_waiters: 0 }
     }
 
     /// Writes the `Clock` back to the store if it has changed.
     pub(crate) fn finish(self) {
-        if self.clock != self.clock_before {
-            self.store.put(keys::CLOCK, self.clock.write());
+        if self.clock != self.stored_clock {
+            self.store.put(keys::CLOCK, self.clock.encode());
         }
     }
 
@@ -47,11 +47,11 @@ impl<'call> Locks<'call> {
 
     /// Returns the lock's holder. An expired lease is ended first, which may grant the lock to a waiter.
     pub(crate) fn holder(&mut self, name: &[u8]) -> Option<Holder> {
-        let holder = self.store.get(keys::holder(name)).and_then(|bytes| Holder::read(&bytes));
+        let holder = self.store.get(keys::holder(name)).and_then(|bytes| Holder::decode(&bytes));
         match holder {
             Some(holder) if holder.until_ms <= self.now_ms() => {
                 self.end_lease(name, &holder, "expired");
-                self.store.get(keys::holder(name)).and_then(|bytes| Holder::read(&bytes))
+                self.store.get(keys::holder(name)).and_then(|bytes| Holder::decode(&bytes))
             }
             holder => holder,
         }
@@ -65,14 +65,14 @@ impl<'call> Locks<'call> {
     /// Returns the stored waiters of a lock, including those that have timed out.
     fn queued(&self, name: &[u8]) -> impl Iterator<Item = (u64, Waiter)> + '_ {
         let pairs = self.store.prefix(keys::waiters(name));
-        pairs.filter_map(|pair| Some((keys::number(&pair.key), Waiter::read(&pair.value)?)))
+        pairs.filter_map(|pair| Some((keys::waiter_sequence(&pair.key), Waiter::decode(&pair.value)?)))
     }
 
     /// Adds an entry to the expiry index, and makes the timer fire no later than `at_ms`. A timer that is
     /// already early enough is not set again: a timer set to a past time fires after a short delay, so a busy
     /// group would postpone it forever.
-    fn put_end(&mut self, at_ms: u64, of: &[u8]) {
-        self.store.put(keys::end(at_ms, of), []);
+    fn schedule_expiry(&mut self, at_ms: u64, record_key: &[u8]) {
+        self.store.put(keys::expiry(at_ms, record_key), []);
         self.wake_at(at_ms);
     }
 
@@ -96,24 +96,24 @@ impl<'call> Locks<'call> {
     /// Stores a holder and indexes the expiry of its lease.
     pub(crate) fn put_holder(&mut self, name: &[u8], holder: &Holder) {
         let key = keys::holder(name);
-        self.put_end(holder.until_ms, &key);
-        self.store.put(key, holder.write());
+        self.schedule_expiry(holder.until_ms, &key);
+        self.store.put(key, holder.encode());
     }
 
     /// Makes the lease expire `lease_ms` from now.
     pub(crate) fn renew(&mut self, name: &[u8], holder: Holder, lease_ms: u64) -> Holder {
-        self.store.delete(keys::end(holder.until_ms, &keys::holder(name)));
+        self.store.delete(keys::expiry(holder.until_ms, &keys::holder(name)));
         let holder = Holder { until_ms: self.now_ms().saturating_add(lease_ms), ..holder };
         self.put_holder(name, &holder);
         holder
     }
 
     /// Ends a lease, emits an event with `topic`, and grants the lock to the longest-waiting owner, if any.
-    pub(crate) fn end_lease(&mut self, name: &[u8], holder: &Holder, how: &str) {
+    pub(crate) fn end_lease(&mut self, name: &[u8], holder: &Holder, topic: &str) {
         let key = keys::holder(name);
-        self.store.delete(keys::end(holder.until_ms, &key));
+        self.store.delete(keys::expiry(holder.until_ms, &key));
         self.store.delete(key);
-        self.emit(how, name, holder);
+        self.emit(topic, name, holder);
         // Skip the waiters that have timed out but have not been removed and reported yet.
         let mut skipped = 0;
         let next = self.queued(name).find(|(_, waiter)| {
@@ -122,8 +122,8 @@ impl<'call> Locks<'call> {
             is_waiting
         });
         self.skipped_waiters += skipped;
-        if let Some((number, waiter)) = next {
-            self.remove_waiter(name, number, &waiter);
+        if let Some((sequence, waiter)) = next {
+            self.remove_waiter(name, sequence, &waiter);
             self.grant(name, &waiter.owner, waiter.lease_ms);
         }
     }
@@ -131,63 +131,63 @@ impl<'call> Locks<'call> {
     /// Appends a waiter to the lock's queue.
     pub(crate) fn push_waiter(&mut self, name: &[u8], waiter: &Waiter) {
         let last = self.store.prefix(keys::waiters(name)).page(1).reversed().next();
-        let key = keys::waiter(name, last.map_or(0, |last| keys::number(&last.key) + 1));
-        self.put_end(waiter.until_ms, &key);
-        self.store.put(key, waiter.write());
+        let key = keys::waiter(name, last.map_or(0, |last| keys::waiter_sequence(&last.key) + 1));
+        self.schedule_expiry(waiter.until_ms, &key);
+        self.store.put(key, waiter.encode());
     }
 
-    pub(crate) fn remove_waiter(&mut self, name: &[u8], number: u64, waiter: &Waiter) {
-        let key = keys::waiter(name, number);
-        self.store.delete(keys::end(waiter.until_ms, &key));
+    pub(crate) fn remove_waiter(&mut self, name: &[u8], sequence: u64, waiter: &Waiter) {
+        let key = keys::waiter(name, sequence);
+        self.store.delete(keys::expiry(waiter.until_ms, &key));
         self.store.delete(key);
     }
 
-    fn give_up(&mut self, name: &[u8], number: u64, waiter: &Waiter) {
-        self.remove_waiter(name, number, waiter);
+    fn expire_waiter(&mut self, name: &[u8], sequence: u64, waiter: &Waiter) {
+        self.remove_waiter(name, sequence, waiter);
         self.context.emit("gave-up", format!("{} {}", written(name), written(&waiter.owner)));
     }
 
     /// Expires the leases and waiters whose deadlines have passed. Commands call this too, because the timer
     /// of a busy group may fire late.
-    pub(crate) fn end_what_is_due(&mut self) {
+    pub(crate) fn expire_due(&mut self) {
         let now_ms = self.now_ms();
         if self.clock.timer_ms.is_some_and(|at_ms| at_ms > now_ms) {
             return;
         }
         self.clock.timer_ms = None;
         // End the scan at the current time, because the store must step over the tombstones of deleted keys.
-        let later = keys::end(now_ms.saturating_add(1), &[]);
-        let due = self.store.range(self.clock.first_end(), Some(&later)).take(ENDS_PER_CALL_MAX);
+        let scan_end = keys::expiry(now_ms.saturating_add(1), &[]);
+        let due = self.store.range(self.clock.expiry_scan_start(), Some(&scan_end)).take(EXPIRATIONS_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
         for key in due {
-            let Some((at_ms, what, name)) = keys::read_end(&key) else { continue };
-            match self.store.get(what).as_deref().and_then(Waiter::read) {
+            let Some((at_ms, record_key, name)) = keys::parse_expiry(&key) else { continue };
+            match self.store.get(record_key).as_deref().and_then(Waiter::decode) {
                 // An adopted waiter has replaced one that timed out before the lock left this range.
-                Some(waiter) if keys::is_waiter(what) && waiter.until_ms != at_ms => self.store.delete(&key),
-                None if keys::is_waiter(what) => self.store.delete(&key),
-                Some(waiter) if keys::is_waiter(what) => self.give_up(name, keys::number(what), &waiter),
+                Some(waiter) if keys::is_waiter(record_key) && waiter.until_ms != at_ms => self.store.delete(&key),
+                None if keys::is_waiter(record_key) => self.store.delete(&key),
+                Some(waiter) if keys::is_waiter(record_key) => self.expire_waiter(name, keys::waiter_sequence(record_key), &waiter),
                 _ => drop(self.holder(name)),
             }
-            self.clock.ended = key;
+            self.clock.expiry_cursor = key;
             if self.skipped_waiters >= SKIPPED_WAITERS_PER_CALL_MAX {
                 break;
             }
         }
-        self.wake_for_first();
+        self.wake_at_next_expiry();
     }
 
     /// Updates the clock and the timer after adopting a slice. `token` is the source range's last fencing
     /// token, and `earliest_ms` is the slice's earliest deadline.
-    pub(crate) fn adopted(&mut self, token: u64, earliest_ms: u64) {
+    pub(crate) fn on_slice_adopted(&mut self, token: u64, earliest_ms: u64) {
         self.clock.token = self.clock.token.max(token);
-        self.clock.ended = keys::end(earliest_ms, &[]).min(self.clock.ended.clone());
+        self.clock.expiry_cursor = keys::expiry(earliest_ms, &[]).min(self.clock.expiry_cursor.clone());
         self.clock.timer_ms = None;
-        self.wake_for_first();
+        self.wake_at_next_expiry();
     }
 
-    fn wake_for_first(&mut self) {
-        let first = self.store.range(self.clock.first_end(), Some(keys::BEHIND_ENDS)).page(1).next();
-        match first.as_ref().and_then(|pair| keys::read_end(&pair.key)) {
+    fn wake_at_next_expiry(&mut self) {
+        let first = self.store.range(self.clock.expiry_scan_start(), Some(keys::EXPIRY_END)).page(1).next();
+        match first.as_ref().and_then(|pair| keys::parse_expiry(&pair.key)) {
             Some((at_ms, ..)) => self.wake_at(at_ms),
             None => self.context.cancel_timer(TIMER),
         }

@@ -9,7 +9,7 @@ use words::{Word, number, written};
 pub(crate) const LISTED_MAX: usize = 1000;
 
 /// The query syntax, listed in the rejection of a malformed query.
-const KNOWN: &str = "`holder NAME`, `check NAME TOKEN`, `waiters NAME`, `list [PREFIX]`";
+const USAGE: &str = "`holder NAME`, `check NAME TOKEN`, `waiters NAME`, `list [PREFIX]`";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Query<'text> {
@@ -30,7 +30,7 @@ impl<'text> Query<'text> {
             (b"waiters", [name]) => Ok(Self::Waiters { name: name.clone() }),
             (b"list", []) => Ok(Self::List { prefix: Word::default() }),
             (b"list", [prefix]) => Ok(Self::List { prefix: prefix.clone() }),
-            _ => Err(format!("unknown query `{}`; known are {KNOWN}", written(verb))),
+            _ => Err(format!("unknown query `{}`; known are {USAGE}", written(verb))),
         }
     }
 
@@ -43,11 +43,11 @@ impl<'text> Query<'text> {
 
     pub(crate) fn answer(&self, store: &StoreView) -> Result<String, String> {
         let holder = |name: &[u8]| {
-            let holder = store.get(keys::holder(name)).and_then(|bytes| Holder::read(&bytes));
+            let holder = store.get(keys::holder(name)).and_then(|bytes| Holder::decode(&bytes));
             holder.ok_or_else(|| format!("{} is free", written(name)))
         };
         match self {
-            Self::Holder { name } => holder(name).map(|holder| line(&holder)),
+            Self::Holder { name } => holder(name).map(|holder| format_holder(&holder)),
             Self::Check { name, token } => {
                 let holder = holder(name)?;
                 if holder.token == *token {
@@ -57,7 +57,7 @@ impl<'text> Query<'text> {
             }
             Self::Waiters { name } => {
                 let waiters = store.prefix(keys::waiters(name));
-                let waiters = waiters.filter_map(|pair| Waiter::read(&pair.value));
+                let waiters = waiters.filter_map(|pair| Waiter::decode(&pair.value));
                 let lines = waiters.map(|waiter| format!("{} {}", written(&waiter.owner), waiter.until_ms));
                 Ok(lines.collect::<Vec<_>>().join("\n"))
             }
@@ -65,7 +65,7 @@ impl<'text> Query<'text> {
                 let held = store.prefix(keys::holder(prefix)).take(LISTED_MAX);
                 let lines = held.filter_map(|pair| {
                     let name = pair.key.strip_prefix(keys::HOLDER)?;
-                    Some(format!("{} {}", written(name), line(&Holder::read(&pair.value)?)))
+                    Some(format!("{} {}", written(name), format_holder(&Holder::decode(&pair.value)?)))
                 });
                 Ok(lines.collect::<Vec<_>>().join("\n"))
             }
@@ -73,6 +73,6 @@ impl<'text> Query<'text> {
     }
 }
 
-fn line(holder: &Holder) -> String {
+fn format_holder(holder: &Holder) -> String {
     format!("{} {} {}", written(&holder.owner), holder.token, holder.until_ms)
 }

@@ -22,32 +22,32 @@ pub(crate) struct Waiter {
 }
 
 impl Holder {
-    pub(crate) fn write(&self) -> Vec<u8> {
-        write(self.token, self.until_ms, &self.owner)
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        encode(self.token, self.until_ms, &self.owner)
     }
 
-    pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
-        let (token, until_ms, owner) = read(bytes)?;
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (token, until_ms, owner) = decode(bytes)?;
         Some(Self { token, until_ms, owner })
     }
 }
 
 impl Waiter {
-    pub(crate) fn write(&self) -> Vec<u8> {
-        write(self.lease_ms, self.until_ms, &self.owner)
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        encode(self.lease_ms, self.until_ms, &self.owner)
     }
 
-    pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
-        let (lease_ms, until_ms, owner) = read(bytes)?;
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (lease_ms, until_ms, owner) = decode(bytes)?;
         Some(Self { lease_ms, until_ms, owner })
     }
 }
 
-fn write(first: u64, second: u64, owner: &[u8]) -> Vec<u8> {
+fn encode(first: u64, second: u64, owner: &[u8]) -> Vec<u8> {
     [&first.to_be_bytes()[..], &second.to_be_bytes(), owner].concat()
 }
 
-fn read(bytes: &[u8]) -> Option<(u64, u64, Vec<u8>)> {
+fn decode(bytes: &[u8]) -> Option<(u64, u64, Vec<u8>)> {
     let (first, rest) = bytes.split_first_chunk()?;
     let (second, owner) = rest.split_first_chunk()?;
     Some((u64::from_be_bytes(*first), u64::from_be_bytes(*second), owner.to_vec()))

@@ -9,12 +9,12 @@ mod resharding;
 type Harness = StoreHarness<Lock>;
 
 /// The first fencing token that is issued at the harness's start time.
-const FIRST: u64 = 1_720_000_000_000_000;
-const SECOND: u64 = FIRST + 1;
-const THIRD: u64 = FIRST + 2;
-const AFTER_500_MS: u64 = FIRST + 500_000;
-const AFTER_1000_MS: u64 = FIRST + 1_000_000;
-const AFTER_1500_MS: u64 = FIRST + 1_500_000;
+const FIRST_TOKEN: u64 = 1_720_000_000_000_000;
+const SECOND_TOKEN: u64 = FIRST_TOKEN + 1;
+const THIRD_TOKEN: u64 = FIRST_TOKEN + 2;
+const TOKEN_AT_500_MS: u64 = FIRST_TOKEN + 500_000;
+const TOKEN_AT_1000_MS: u64 = FIRST_TOKEN + 1_000_000;
+const TOKEN_AT_1500_MS: u64 = FIRST_TOKEN + 1_500_000;
 
 fn lock() -> Harness {
     StoreHarness::new()
@@ -25,35 +25,35 @@ fn events(lock: &Harness) -> Vec<String> {
 }
 
 /// Rewrites the timestamps in `answer` as offsets from `start_ms`, such as `+1000`.
-fn relative(start_ms: u64, answer: &str) -> String {
+fn with_relative_times(start_ms: u64, answer: &str) -> String {
     let words = answer.split(' ').map(|word| match word.parse::<u64>() {
-        Ok(number) if (start_ms..FIRST).contains(&number) => format!("+{}", number - start_ms),
+        Ok(number) if (start_ms..FIRST_TOKEN).contains(&number) => format!("+{}", number - start_ms),
         _ => word.to_owned(),
     });
     words.collect::<Vec<_>>().join(" ")
 }
 
 #[test]
-fn a_free_lock_is_held_and_its_tokens_rise() {
+fn acquiring_free_locks_issues_increasing_tokens() {
     let mut lock = lock();
     let start = lock.position().time_ms;
     let answer = lock.apply("acquire a ada 1000").reply_text();
-    assert_eq!(relative(start, &answer), format!("held {FIRST} +1000"));
+    assert_eq!(with_relative_times(start, &answer), format!("held {FIRST_TOKEN} +1000"));
     assert_eq!(lock.apply("acquire a ada 5000").reply_text(), answer, "a retry gets the same reply");
     assert!(lock.apply("acquire a ben 1000").rejection_text().starts_with("a is held by ada until "));
-    assert!(lock.apply("acquire b ben 1000").reply_text().starts_with(&format!("held {SECOND} ")));
-    assert_eq!(lock.apply(format!("release a {FIRST}")).reply_text(), "ok");
+    assert!(lock.apply("acquire b ben 1000").reply_text().starts_with(&format!("held {SECOND_TOKEN} ")));
+    assert_eq!(lock.apply(format!("release a {FIRST_TOKEN}")).reply_text(), "ok");
     assert_eq!(lock.query("holder a").rejection_text(), "a is free");
-    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with(&format!("held {THIRD} ")));
-    assert_eq!(lock.query(format!("check a {THIRD}")).reply_text(), "ok");
+    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with(&format!("held {THIRD_TOKEN} ")));
+    assert_eq!(lock.query(format!("check a {THIRD_TOKEN}")).reply_text(), "ok");
     assert_eq!(
-        lock.query(format!("check a {FIRST}")).rejection_text(),
-        format!("a is held with the token {THIRD}, not {FIRST}")
+        lock.query(format!("check a {FIRST_TOKEN}")).rejection_text(),
+        format!("a is held with the token {THIRD_TOKEN}, not {FIRST_TOKEN}")
     );
 }
 
 #[test]
-fn a_lease_ends_by_a_timer_and_the_lock_goes_to_who_has_waited_longest() {
+fn timer_expires_lease_and_grants_oldest_waiter() {
     let mut lock = lock();
     let start = lock.position().time_ms;
     let _ = lock.apply("acquire a ada 1000");
@@ -66,11 +66,11 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_who_has_waited_longest() {
     lock.advance_ms(1);
     assert_eq!(lock.fire_timers().len(), 1);
     let holder = lock.query("holder a").reply_text();
-    assert_eq!(relative(start, &holder), format!("ben {AFTER_1000_MS} +1500"));
+    assert_eq!(with_relative_times(start, &holder), format!("ben {TOKEN_AT_1000_MS} +1500"));
     lock.advance_ms(500);
     let _ = lock.fire_timers();
     let list = lock.query("list").reply_text();
-    assert_eq!(relative(start, &list), format!("a \"c d\" {AFTER_1500_MS} +2000"));
+    assert_eq!(with_relative_times(start, &list), format!("a \"c d\" {TOKEN_AT_1500_MS} +2000"));
     lock.advance_ms(500);
     let _ = lock.fire_timers();
     assert_eq!(lock.query("list").reply_text(), "");
@@ -79,53 +79,53 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_who_has_waited_longest() {
     assert_eq!(
         events(&lock),
         [
-            format!("granted a ada {FIRST}"),
-            format!("expired a ada {FIRST}"),
-            format!("granted a ben {AFTER_1000_MS}"),
-            format!("expired a ben {AFTER_1000_MS}"),
-            format!("granted a \\\"c d\\\" {AFTER_1500_MS}"),
-            format!("expired a \\\"c d\\\" {AFTER_1500_MS}"),
+            format!("granted a ada {FIRST_TOKEN}"),
+            format!("expired a ada {FIRST_TOKEN}"),
+            format!("granted a ben {TOKEN_AT_1000_MS}"),
+            format!("expired a ben {TOKEN_AT_1000_MS}"),
+            format!("granted a \\\"c d\\\" {TOKEN_AT_1500_MS}"),
+            format!("expired a \\\"c d\\\" {TOKEN_AT_1500_MS}"),
         ]
     );
 }
 
 #[test]
-fn a_command_sees_that_a_lease_has_ended_also_before_the_timer() {
+fn command_sees_expired_lease_before_timer_fires() {
     let mut lock = lock();
     let _ = lock.apply("acquire a ada 1000");
     let _ = lock.apply("acquire a ben 1000 9000");
     lock.advance_ms(1000);
     assert_eq!(
-        lock.apply(format!("renew a {FIRST} 1000")).rejection_text(),
-        format!("a is held with the token {AFTER_1000_MS}, not {FIRST}")
+        lock.apply(format!("renew a {FIRST_TOKEN} 1000")).rejection_text(),
+        format!("a is held with the token {TOKEN_AT_1000_MS}, not {FIRST_TOKEN}")
     );
     assert_eq!(lock.query("waiters a").reply_text().lines().count(), 1, "a rejection changes nothing");
     assert!(lock.apply("acquire a cid 1000").rejection_text().starts_with("a is held by ben"));
-    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with(&format!("held {AFTER_1000_MS} ")));
+    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with(&format!("held {TOKEN_AT_1000_MS} ")));
     assert!(lock.fire_timers().is_empty(), "the timer was rescheduled");
 }
 
 #[test]
-fn renewing_puts_the_end_of_a_lease_off_and_ends_with_the_lease() {
+fn renew_extends_lease_and_fails_after_expiry() {
     let mut lock = lock();
     let start = lock.position().time_ms;
     let _ = lock.apply("acquire a ada 1000");
     lock.advance_ms(900);
-    let renewed = lock.apply(format!("renew a {FIRST} 1000")).reply_text();
-    assert_eq!(relative(start, &renewed), format!("held {FIRST} +1900"));
+    let renewed = lock.apply(format!("renew a {FIRST_TOKEN} 1000")).reply_text();
+    assert_eq!(with_relative_times(start, &renewed), format!("held {FIRST_TOKEN} +1900"));
     lock.advance_ms(999);
     let _ = lock.fire_timers();
-    assert_eq!(lock.query(format!("check a {FIRST}")).reply_text(), "ok");
+    assert_eq!(lock.query(format!("check a {FIRST_TOKEN}")).reply_text(), "ok");
     lock.advance_ms(1);
-    let rejection = lock.apply(format!("renew a {FIRST} 1000")).rejection_text();
-    assert_eq!(rejection, format!("a is free: the lease of the token {FIRST} has ended"));
+    let rejection = lock.apply(format!("renew a {FIRST_TOKEN} 1000")).rejection_text();
+    assert_eq!(rejection, format!("a is free: the lease of the token {FIRST_TOKEN} has ended"));
     lock.advance_ms(10);
     assert_eq!(lock.fire_timers().len(), 1);
-    assert_eq!(lock.apply(format!("release a {FIRST}")).rejection_text(), rejection);
+    assert_eq!(lock.apply(format!("release a {FIRST_TOKEN}")).rejection_text(), rejection);
 }
 
 #[test]
-fn who_waits_gives_up_when_patience_ends_or_by_command() {
+fn waiter_leaves_queue_on_timeout_or_cancellation() {
     let mut lock = lock();
     let _ = lock.apply("acquire a ada 10000");
     for owner in ["ben", "cid", "dan"] {
@@ -136,14 +136,14 @@ fn who_waits_gives_up_when_patience_ends_or_by_command() {
     lock.advance_ms(500);
     assert_eq!(lock.fire_timers().len(), 1);
     assert_eq!(events(&lock).last().unwrap(), "gave-up a ben");
-    assert_eq!(lock.apply(format!("release a {FIRST}")).reply_text(), "ok");
-    assert!(lock.query("holder a").reply_text().starts_with(&format!("dan {AFTER_500_MS} ")));
+    assert_eq!(lock.apply(format!("release a {FIRST_TOKEN}")).reply_text(), "ok");
+    assert!(lock.query("holder a").reply_text().starts_with(&format!("dan {TOKEN_AT_500_MS} ")));
 }
 
 #[test]
-fn any_number_of_locks_may_end_at_once() {
+fn mass_expiry_stays_within_event_limit() {
     let mut lock = lock();
-    for number in 0..locks::ENDS_PER_CALL_MAX * 2 + 10 {
+    for number in 0..locks::EXPIRATIONS_PER_CALL_MAX * 2 + 10 {
         let _ = lock.apply(format!("acquire n{number} ada 1000"));
     }
     lock.advance_ms(1000);
@@ -158,7 +158,7 @@ fn any_number_of_locks_may_end_at_once() {
 }
 
 #[test]
-fn a_group_that_is_never_idle_ends_what_is_due() {
+fn busy_group_still_expires_leases() {
     let mut lock = lock();
     for number in 0..1000 {
         let _ = lock.apply(format!("acquire n{number} ada 10"));
@@ -170,7 +170,7 @@ fn a_group_that_is_never_idle_ends_what_is_due() {
 }
 
 #[test]
-fn many_may_wait_for_a_lock_and_not_more() {
+fn wait_queue_is_bounded() {
     let mut lock = lock();
     let _ = lock.apply("acquire a ada 10000");
     for number in 0..locks::WAITERS_MAX {
@@ -182,7 +182,7 @@ fn many_may_wait_for_a_lock_and_not_more() {
 }
 
 #[test]
-fn what_cannot_be_is_rejected_with_the_reason() {
+fn invalid_requests_are_rejected_with_reason() {
     let mut lock = lock();
     for command in ["", "acquire a", "acquire a b", "release a", "ACQUIRE a b 1000"] {
         assert!(lock.apply(command).rejection_text().contains("known are `acquire NAME"), "{command}");
@@ -197,14 +197,14 @@ fn what_cannot_be_is_rejected_with_the_reason() {
 }
 
 #[test]
-fn tokens_that_earlier_versions_counted_stay_valid() {
+fn counter_tokens_of_earlier_versions_stay_valid() {
     let mut lock = lock();
     let until_ms = lock.position().time_ms + 1000;
     lock.put(keys::CLOCK, 7_u64.to_be_bytes());
-    lock.put(keys::holder(b"a"), record::Holder { token: 7, until_ms, owner: b"ada".to_vec() }.write());
+    lock.put(keys::holder(b"a"), record::Holder { token: 7, until_ms, owner: b"ada".to_vec() }.encode());
     assert_eq!(lock.apply("renew a 7 1000").reply_text(), format!("held 7 {until_ms}"));
     assert_eq!(lock.apply("release a 7").reply_text(), "ok");
-    assert_eq!(lock.apply("acquire a ben 1000").reply_text(), format!("held {FIRST} {until_ms}"));
+    assert_eq!(lock.apply("acquire a ben 1000").reply_text(), format!("held {FIRST_TOKEN} {until_ms}"));
 }
 
 #[test]

@@ -7,7 +7,7 @@ pub const TOPIC: &str = "changed";
 
 /// The payload of a change event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Changed<Name> {
+pub struct ChangeEvent<Name> {
     /// The revision of this change, which is one more than that of the previous change.
     pub revision: u64,
     /// The names of the changed items.

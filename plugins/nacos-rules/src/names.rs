@@ -40,30 +40,30 @@ pub(crate) fn is_default_cluster(name: &str) -> bool {
     name == DEFAULT_CLUSTER
 }
 
-fn is_plain(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || "-_.:".contains(letter)
+fn is_ascii_identifier(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "-_.:".contains(character)
 }
 
 /// Nacos clients accept letters and digits of every script.
-fn is_identifier(letter: char) -> bool {
-    is_plain(letter) || letter.is_alphanumeric()
+fn is_identifier(character: char) -> bool {
+    is_ascii_identifier(character) || character.is_alphanumeric()
 }
 
-fn is_visible(letter: char) -> bool {
-    !letter.is_control() && !letter.is_whitespace()
+fn is_visible(character: char) -> bool {
+    !character.is_control() && !character.is_whitespace()
 }
 
-fn check(what: &str, text: &str, characters_max: usize, may: fn(char) -> bool) -> Result<(), String> {
+fn check(kind: &str, text: &str, characters_max: usize, is_allowed: fn(char) -> bool) -> Result<(), String> {
     let characters = text.chars().count();
     if characters == 0 {
-        return Err(format!("the {what} is empty"));
+        return Err(format!("the {kind} is empty"));
     }
     if characters > characters_max {
-        return Err(format!("the {what} has {characters} characters; the most is {characters_max}"));
+        return Err(format!("the {kind} has {characters} characters; the most is {characters_max}"));
     }
-    match text.chars().find(|letter| !may(*letter)) {
+    match text.chars().find(|character| !is_allowed(*character)) {
         None => Ok(()),
-        Some(letter) => Err(format!("the {what} {text:?} must not have {letter:?}")),
+        Some(character) => Err(format!("the {kind} {text:?} must not have {character:?}")),
     }
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn check_service(text: &str) -> Result<(), String> {
 }
 
 pub(crate) fn check_cluster(text: &str) -> Result<(), String> {
-    check("cluster", text, CLUSTER_CHARACTERS_MAX, is_plain)
+    check("cluster", text, CLUSTER_CHARACTERS_MAX, is_ascii_identifier)
 }
 
 pub(crate) fn check_data_id(text: &str) -> Result<(), String> {
@@ -100,7 +100,7 @@ pub(crate) fn check_tag(text: &str) -> Result<(), String> {
 }
 
 pub(crate) fn check_gateway(text: &str) -> Result<(), String> {
-    check("gateway", text, GATEWAY_CHARACTERS_MAX, is_plain)
+    check("gateway", text, GATEWAY_CHARACTERS_MAX, is_ascii_identifier)
 }
 
 #[cfg(test)]
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_bounded_and_plain() {
+    fn names_are_checked_for_length_and_characters() {
         assert_eq!(check_data_id("app-1_2.yaml:x"), Ok(()));
         assert_eq!(check_data_id(""), Err("the dataId is empty".to_owned()));
         assert_eq!(

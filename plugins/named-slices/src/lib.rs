@@ -13,57 +13,57 @@ use std::{
 const SLICE_NAMES_MAX: usize = 16_384;
 
 /// The marker that follows the last pair of a slice.
-const END: u32 = u32::MAX;
+const END_MARKER: u32 = u32::MAX;
 
 /// Rejects a command for a name that the range does not own.
 pub fn check_command(context: &Context, name: &[u8]) -> Result<(), String> {
-    if context.owns(&context.position_of(name)) { Ok(()) } else { Err(outside(name)) }
+    if context.owns(&context.position_of(name)) { Ok(()) } else { Err(outside_range_error(name)) }
 }
 
 /// Rejects a query for a name that the range does not own.
 pub fn check_query(host: &Host, name: &[u8]) -> Result<(), String> {
-    if host.bounds().contains(&host.position_of(name)) { Ok(()) } else { Err(outside(name)) }
+    if host.bounds().contains(&host.position_of(name)) { Ok(()) } else { Err(outside_range_error(name)) }
 }
 
-fn outside(name: &[u8]) -> String {
+fn outside_range_error(name: &[u8]) -> String {
     format!("{} belongs to another range; use it as the routing key", words::written(name))
 }
 
 /// Moves pairs from the store into a slice.
 #[derive(Debug)]
-pub struct Mover<'call> {
+pub struct SliceMover<'call> {
     store: &'call mut Store,
     slice: &'call mut SnapshotWriter,
     bytes: usize,
 }
 
-impl Mover<'_> {
+impl SliceMover<'_> {
     /// Moves a pair if it exists, and returns its value.
-    pub fn key(&mut self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        self.store.get(key).map(|value| self.pair(key, &value).map(|()| value)).transpose()
+    pub fn move_key(&mut self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
+        self.store.get(key).map(|value| self.move_pair(key, &value).map(|()| value)).transpose()
     }
 
     /// Moves the pairs with a prefix. `index_key` returns the key of a pair's index entry, which moves with it.
-    pub fn prefix(&mut self, prefix: &[u8], index_key: impl Fn(&Pair) -> Option<Vec<u8>>) -> io::Result<()> {
+    pub fn move_prefix(&mut self, prefix: &[u8], index_key: impl Fn(&Pair) -> Option<Vec<u8>>) -> io::Result<()> {
         let (mut keys, mut index_keys) = (Vec::new(), Vec::new());
         for pair in self.store.prefix(prefix) {
-            self.bytes += write(self.slice, &pair.key, &pair.value)?;
+            self.bytes += write_pair(self.slice, &pair.key, &pair.value)?;
             index_keys.extend(index_key(&pair));
             keys.push(pair.key);
         }
         // A range tombstone for every name would slow all later reads.
         keys.iter().for_each(|key| self.store.delete(key));
-        index_keys.iter().try_for_each(|key| self.key(key).map(drop))
+        index_keys.iter().try_for_each(|key| self.move_key(key).map(drop))
     }
 
-    fn pair(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        self.bytes += write(self.slice, key, value)?;
+    fn move_pair(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
+        self.bytes += write_pair(self.slice, key, value)?;
         self.store.delete(key);
         Ok(())
     }
 }
 
-fn write(slice: &mut SnapshotWriter, key: &[u8], value: &[u8]) -> io::Result<usize> {
+fn write_pair(slice: &mut SnapshotWriter, key: &[u8], value: &[u8]) -> io::Result<usize> {
     for field in [key, value] {
         slice.write_all(&u32::try_from(field.len()).map_err(io::Error::other)?.to_be_bytes())?;
         slice.write_all(field)?;
@@ -77,11 +77,11 @@ pub fn release(
     context: &Context,
     store: &mut Store,
     release: &mut Release,
-    mark: u8,
-    mut move_name: impl FnMut(&mut Mover, &[u8]) -> io::Result<()>,
+    prefix: u8,
+    mut move_name: impl FnMut(&mut SliceMover, &[u8]) -> io::Result<()>,
 ) -> io::Result<Vec<u8>> {
-    let mut names = highest_names(context, store, mark, &release.floor);
-    let mut mover = Mover { store, slice: &mut release.slice, bytes: 0 };
+    let mut names = highest_names(context, store, prefix, &release.floor);
+    let mut mover = SliceMover { store, slice: &mut release.slice, bytes: 0 };
     let (mut border, mut moved) = (release.floor.clone(), 0);
     while let Some((position, name)) = names.pop_last() {
         move_name(&mut mover, &name)?;
@@ -92,21 +92,21 @@ pub fn release(
         }
     }
     // Earlier versions accepted names of other ranges. No slice includes them, and an emptied range is deleted.
-    if border == context.bounds().start && store.prefix([mark]).page(1).next().is_some() {
+    if border == context.bounds().start && store.prefix([prefix]).page(1).next().is_some() {
         return Err(io::Error::other("the range holds names of other ranges, which a merge would lose"));
     }
-    release.slice.write_all(&END.to_be_bytes())?;
+    release.slice.write_all(&END_MARKER.to_be_bytes())?;
     Ok(border)
 }
 
 /// Returns the highest names, keyed by position. Includes one more than a slice can hold, so that the caller
 /// can tell whether names remain.
-fn highest_names(host: &Host, store: &StoreView, mark: u8, floor: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    let (bounds, key) = (host.bounds(), |name: &[u8]| [&[mark], name].concat());
+fn highest_names(host: &Host, store: &StoreView, prefix: u8, floor: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let (bounds, key) = (host.bounds(), |name: &[u8]| [&[prefix], name].concat());
     let records = if host.is_hashed() {
-        store.prefix([mark]).take(usize::MAX)
+        store.prefix([prefix]).take(usize::MAX)
     } else {
-        let end = bounds.end.as_deref().map_or_else(|| vec![mark + 1], key);
+        let end = bounds.end.as_deref().map_or_else(|| vec![prefix + 1], key);
         store.range(key(floor), Some(&end)).reversed().take(SLICE_NAMES_MAX + 1)
     };
     let mut names = BTreeMap::new();

@@ -26,7 +26,7 @@ pub(crate) fn answer(store: &StoreView, query: Query) -> String {
         Query::Namespaces => line(&namespaces(store)),
         Query::Gateways => line(&inspection::gateways(store)),
         Query::Persistent { after } => line(&persistent(store, after.as_ref())),
-        Query::Changes { since } => line(&clock(store).revisions.since::<ServiceName>(store, since)),
+        Query::Changes { since } => line(&clock(store).revisions.changes_since::<ServiceName>(store, since)),
     }
 }
 

@@ -123,7 +123,7 @@ impl<'call> Registry<'call> {
             return;
         }
         self.clock.changed_ms = self.now_ms().max(self.clock.changed_ms + 1);
-        let (changed_ms, revision) = (self.clock.changed_ms, self.clock.revisions.upcoming(self.context));
+        let (changed_ms, revision) = (self.clock.changed_ms, self.clock.revisions.next_revision(self.context));
         let mut keys = Vec::with_capacity(changed.len());
         for name in &changed {
             let before = self.service(name).as_mut().map(|service| {
@@ -137,10 +137,10 @@ impl<'call> Registry<'call> {
             .map(|(name, key, before)| Entry {
                 name: *name,
                 key,
-                before: before.unwrap_or(0),
+                previous_revision: before.unwrap_or(0),
                 exists: before.is_some(),
             })
             .collect();
-        self.clock.revisions.change(self.context, self.store, &entries);
+        self.clock.revisions.record_change(self.context, self.store, &entries);
     }
 }

@@ -87,7 +87,7 @@ impl Registry<'_> {
     /// Deletes an empty service. No change is published, because subscribers already see no instances.
     fn forget_service(&mut self, name: &ServiceName) {
         if let Some(service) = self.service(name).take() {
-            self.clock.revisions.forget(self.store, &keys::name(name), service.revision);
+            self.clock.revisions.evict(self.store, &keys::name(name), service.revision);
         }
     }
 

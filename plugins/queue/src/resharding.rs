@@ -12,10 +12,10 @@ use std::io;
 impl StoreResharding for Queue {
     fn release(&self, context: &Context, store: &mut Store, release: &mut Release) -> io::Result<Vec<u8>> {
         named_slices::release(context, store, release, keys::QUEUE[0], |mover, name| {
-            mover.key(&keys::queue(name))?;
-            mover.prefix(&keys::all(READY, name), |_| None)?;
-            mover.prefix(&keys::all(DEAD, name), |_| None)?;
-            mover.prefix(&keys::all(MESSAGE, name), |pair| {
+            mover.move_key(&keys::queue(name))?;
+            mover.move_prefix(&keys::all(READY, name), |_| None)?;
+            mover.move_prefix(&keys::all(DEAD, name), |_| None)?;
+            mover.move_prefix(&keys::all(MESSAGE, name), |pair| {
                 let hidden = Message::read(&pair.value).filter(|message| message.back_ms > 0)?;
                 Some(keys::back(hidden.back_ms, name, keys::number(&pair.key)))
             })

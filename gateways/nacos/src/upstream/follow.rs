@@ -2,7 +2,7 @@
 
 use super::{query_group, parse_reply};
 use crate::refusal::Refusal;
-use nacos_rules::changes::{Changed, Changes, TOPIC};
+use nacos_rules::changes::{ChangeEvent, Changes, TOPIC};
 use quorate_client::{Client, Watched};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -26,7 +26,7 @@ pub(crate) enum ChangeNotice<Name> {
 /// Interprets an event, given that all changes up to revision `seen` are known, and advances `seen`. Returns
 /// `None` if the event is malformed, is incomplete or follows a gap.
 fn apply_event<Name: DeserializeOwned>(payload: &[u8], seen: &mut u64) -> Option<ChangeNotice<Name>> {
-    let event: Changed<Name> = serde_json::from_slice(payload).ok()?;
+    let event: ChangeEvent<Name> = serde_json::from_slice(payload).ok()?;
     if event.revision <= *seen {
         return Some(ChangeNotice::Changed(Vec::new()));
     }

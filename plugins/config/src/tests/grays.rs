@@ -5,9 +5,9 @@ use nacos_rules::gray::{BETA_ADDRESSES_MAX, GRAYS_MAX};
 
 fn with_releases() -> Harness {
     let mut config = Harness::new();
-    publish_as(&mut config, &json!({ "about": { "type": "yaml", "description": "kept" } }), "live");
-    publish_as(&mut config, &json!({ "gray": { "beta": ["10.0.0.1", "[0:0:0:0:0:0:0:1]"] } }), "beta");
-    publish_as(&mut config, &json!({ "gray": { "tag": "blue" } }), "blue");
+    publish_with(&mut config, &json!({ "about": { "type": "yaml", "description": "kept" } }), "live");
+    publish_with(&mut config, &json!({ "gray": { "beta": ["10.0.0.1", "[0:0:0:0:0:0:0:1]"] } }), "beta");
+    publish_with(&mut config, &json!({ "gray": { "tag": "blue" } }), "blue");
     config
 }
 
@@ -40,7 +40,7 @@ fn beta_takes_precedence_over_tags_and_the_published_version() {
 fn changing_or_stopping_a_release_notifies_listeners() {
     let mut config = with_releases();
     let events = config.events().len();
-    publish_as(&mut config, &json!({ "gray": { "beta": ["10.0.0.2"] } }), "beta");
+    publish_with(&mut config, &json!({ "gray": { "beta": ["10.0.0.2"] } }), "beta");
     assert_eq!(received(&mut config, "10.0.0.1", ""), "live");
     apply(&mut config, &json!({ "remove": { "config": app(), "gray": "beta" } }));
     assert_eq!(received(&mut config, "10.0.0.2", "blue"), "blue");
@@ -78,7 +78,7 @@ fn rules_and_the_number_of_releases_are_limited() {
         assert_refused(&mut config, &command(&rule), "invalid");
     }
     for tag in (0..GRAYS_MAX).chain([0]) {
-        let reply = publish_as(&mut config, &json!({ "gray": { "tag": tag.to_string() } }), "a");
+        let reply = publish_with(&mut config, &json!({ "gray": { "tag": tag.to_string() } }), "a");
         assert!(reply["published"].is_object(), "{reply}");
     }
     assert_refused(&mut config, &command(&json!({ "tag": "more" })), "invalid");

@@ -22,13 +22,13 @@ fn current(config: &mut Harness) -> Vec<Value> {
 }
 
 #[test]
-fn each_client_is_compared_with_the_version_that_it_should_have() {
+fn each_client_is_compared_with_its_expected_version() {
     let mut config = Harness::new();
     publish(&mut config, "a");
     apply(&mut config, &report("g", 0, &["10.0.0.1"]));
     apply(&mut config, &report("h", 0, &["10.0.0.2"]));
     assert_eq!(current(&mut config), [true, true]);
-    publish_as(&mut config, &json!({ "gray": { "beta": ["10.0.0.2"] } }), "b");
+    publish_with(&mut config, &json!({ "gray": { "beta": ["10.0.0.2"] } }), "b");
     assert_eq!(current(&mut config), [true, false]);
     apply(&mut config, &report("g", 1, &[]));
     assert_eq!(current(&mut config), [false]);

@@ -6,11 +6,11 @@ use super::*;
 fn expect_detects_creation_metadata_changes_and_removal() {
     let mut config = Harness::new();
     let command = |name: &str, expect: &Value| json!({ name: { "config": app(), "expect": expect } });
-    publish_as(&mut config, &json!({ "expect": "absent" }), "a");
+    publish_with(&mut config, &json!({ "expect": "absent" }), "a");
     assert_refused(&mut config, &command("publish", &json!("absent")), "conflict");
 
     let first = version(&get(&mut config).0);
-    publish_as(&mut config, &json!({ "expect": first, "about": { "description": "new" } }), "a");
+    publish_with(&mut config, &json!({ "expect": first, "about": { "description": "new" } }), "a");
     assert_refused(&mut config, &command("publish", &first), "conflict");
     assert_refused(&mut config, &command("remove", &first), "conflict");
     assert_refused(&mut config, &json!({ "remove": { "config": app(), "cas_md5": "0" } }), "other-md5");

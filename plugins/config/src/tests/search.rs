@@ -21,10 +21,10 @@ fn filters_and_scopes_select_configurations() {
     let mut config = Harness::new();
     for (name, app, tags) in [("a", "shop", "x, y"), ("b", "bank", "xy"), ("c", "shop", "")] {
         let extra = json!({ "config": { "data_id": name }, "about": { "app": app, "tags": tags } });
-        publish_as(&mut config, &extra, &format!("key={name}"));
+        publish_with(&mut config, &extra, &format!("key={name}"));
     }
     for (name, tag) in [("a", "1"), ("a", "2"), ("d", "1")] {
-        publish_as(&mut config, &json!({ "config": { "data_id": name }, "gray": { "tag": tag } }), "gray");
+        publish_with(&mut config, &json!({ "config": { "data_id": name }, "gray": { "tag": tag } }), "gray");
     }
     apply(&mut config, &json!({ "remove": { "config": { "data_id": "c" } } }));
     for (search, expected) in [
@@ -44,7 +44,7 @@ fn filters_and_scopes_select_configurations() {
 fn a_content_search_reads_a_bounded_amount_per_page() {
     let mut config = Harness::new();
     for name in ["a", "b", "c"] {
-        publish_as(&mut config, &json!({ "config": { "data_id": name } }), &name.repeat(600_000));
+        publish_with(&mut config, &json!({ "config": { "data_id": name } }), &name.repeat(600_000));
     }
     assert_eq!(pages(&mut config, json!({ "content": "*c*" })), ["", "c"]);
 }

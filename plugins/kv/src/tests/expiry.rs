@@ -3,7 +3,7 @@
 use super::{Kv, StoreHarness, kv};
 use crate::keys;
 
-fn run(kv: &mut StoreHarness<Kv>, commands: &str) -> String {
+fn apply_batch(kv: &mut StoreHarness<Kv>, commands: &str) -> String {
     kv.apply(format!("batch {commands}")).reply_text()
 }
 
@@ -16,7 +16,7 @@ fn keys_after(kv: &mut StoreHarness<Kv>, milliseconds: u64) -> String {
 #[test]
 fn keys_expire_at_their_deadlines_and_leave_nothing_behind() {
     let mut kv = kv();
-    run(&mut kv, "put-expiring late 1 200 ; put-expiring early 1 100");
+    apply_batch(&mut kv, "put-expiring late 1 200 ; put-expiring early 1 100");
     assert_eq!(kv.query("deadline late").reply_text(), (kv.position().time_ms + 200).to_string());
     assert_eq!(keys_after(&mut kv, 99), "early late");
     assert_eq!(keys_after(&mut kv, 1), "late");
@@ -27,22 +27,22 @@ fn keys_expire_at_their_deadlines_and_leave_nothing_behind() {
 }
 
 #[test]
-fn replacing_a_value_removes_its_deadline_but_merging_does_not() {
+fn replacing_clears_deadline_but_merging_keeps_it() {
     let removing = ["put k 2", "swap k 2", "cas k 1 2", "persist k", "expire k 900", "delete k ; merge k 2"];
     let keeping = ["merge k 2", "put-if-absent k 2", "expect k 1"];
-    for (commands, left) in [(&removing[..], "k"), (&["delete-range a z ; merge k 2"], "k"), (&keeping, "")] {
+    for (commands, remaining) in [(&removing[..], "k"), (&["delete-range a z ; merge k 2"], "k"), (&keeping, "")] {
         for command in commands {
             let mut kv = kv();
-            run(&mut kv, &format!("put-expiring k 1 100 ; {command}"));
-            assert_eq!(keys_after(&mut kv, 100), left, "{command}");
+            apply_batch(&mut kv, &format!("put-expiring k 1 100 ; {command}"));
+            assert_eq!(keys_after(&mut kv, 100), remaining, "{command}");
         }
     }
 }
 
 #[test]
-fn a_deadline_needs_a_key_and_a_valid_time() {
+fn deadline_requires_existing_key_and_valid_ttl() {
     let mut kv = kv();
-    assert_eq!(run(&mut kv, "expire k 10 ; persist k"), "false\nfalse");
+    assert_eq!(apply_batch(&mut kv, "expire k 10 ; persist k"), "false\nfalse");
     for ttl in [0, u64::MAX] {
         assert!(kv.apply(format!("put-expiring k 1 {ttl}")).rejection_text().contains("time to live"));
     }
@@ -52,19 +52,19 @@ fn a_deadline_needs_a_key_and_a_valid_time() {
 #[test]
 fn a_stale_index_entry_deletes_nothing() {
     let mut kv = kv();
-    run(&mut kv, "put k 1 ; put-expiring other 1 100");
-    kv.put(keys::due(kv.position().time_ms + 100, b"k"), []);
+    apply_batch(&mut kv, "put k 1 ; put-expiring other 1 100");
+    kv.put(keys::deadline_index(kv.position().time_ms + 100, b"k"), []);
     assert_eq!(keys_after(&mut kv, 100), "k");
 }
 
 #[test]
-fn a_backlog_is_swept_in_bounded_steps_by_the_timer_and_by_writes() {
+fn timer_and_writes_sweep_backlog_in_bounded_steps() {
     let mut kv = kv();
     for key in 100..359 {
-        run(&mut kv, &format!("put-expiring {key} 1 100"));
+        apply_batch(&mut kv, &format!("put-expiring {key} 1 100"));
     }
     assert_eq!(keys_after(&mut kv, 100), "356 357 358");
-    run(&mut kv, "put-expiring new 1 100");
+    apply_batch(&mut kv, "put-expiring new 1 100");
     assert_eq!(keys_after(&mut kv, 0), "358 new");
     assert_eq!(keys_after(&mut kv, 10), "new");
 }

@@ -40,7 +40,7 @@ fn step() -> impl Strategy<Value = Step> {
         (key(), value()).prop_map(|(key, value)| Step::Create(key, value)),
         (key(), value(), value()).prop_map(|(key, old, new)| Step::CompareAndSwap(key, old, new)),
         (key(), value()).prop_map(|(key, value)| Step::Swap(key, value)),
-        (key(), value(), value()).prop_map(|(key, value, between)| Step::Merge(key, value, between)),
+        (key(), value(), value()).prop_map(|(key, value, separator)| Step::Merge(key, value, separator)),
         key().prop_map(Step::Delete),
         (value(), value()).prop_map(|(start, end)| Step::DeleteRange(start, end)),
         (key(), 0_u64..4).prop_map(|(name, count)| Step::Allocate(name, count)),
@@ -49,13 +49,13 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 impl Step {
-    fn text(&self) -> String {
+    fn to_command(&self) -> String {
         let words: (&str, Vec<&Vec<u8>>) = match self {
             Self::Put(key, value) => ("put", vec![key, value]),
             Self::Create(key, value) => ("create", vec![key, value]),
             Self::CompareAndSwap(key, old, new) => ("cas", vec![key, old, new]),
             Self::Swap(key, value) => ("swap", vec![key, value]),
-            Self::Merge(key, value, between) => ("merge", vec![key, value, between]),
+            Self::Merge(key, value, separator) => ("merge", vec![key, value, separator]),
             Self::Delete(key) => ("delete", vec![key]),
             Self::DeleteRange(start, end) => ("delete-range", vec![start, end]),
             Self::Allocate(name, count) => return format!("allocate {} {count}", written(name)),
@@ -84,8 +84,8 @@ impl Model {
                 let old = self.values.insert(key.clone(), value.clone());
                 return Some(old.map(|old| written(&old)).unwrap_or_default());
             }
-            Step::Merge(key, value, between) => match self.values.get_mut(key) {
-                Some(found) => found.extend(between.iter().chain(value)),
+            Step::Merge(key, value, separator) => match self.values.get_mut(key) {
+                Some(found) => found.extend(separator.iter().chain(value)),
                 None => drop(self.values.insert(key.clone(), value.clone())),
             },
             Step::Delete(key) => drop(self.values.remove(key)),
@@ -115,7 +115,7 @@ impl Model {
     }
 }
 
-fn check(kv: &mut StoreHarness<Kv>, model: &Model) {
+fn assert_matches_model(kv: &mut StoreHarness<Kv>, model: &Model) {
     assert_eq!(kv.query("scan \"\"").reply_text(), model.lines(false));
     assert_eq!(kv.query("reverse-scan \"\"").reply_text(), model.lines(true));
     for (name, last) in &model.sequences {
@@ -131,23 +131,23 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
     #[test]
-    fn commands_do_what_they_would_to_a_map(steps in vec(step(), 0..40)) {
+    fn commands_match_map_model(steps in vec(step(), 0..40)) {
         let (mut kv, mut model) = (StoreHarness::<Kv>::new(), Model::default());
         for step in steps {
-            match (kv.apply(step.text()), model.apply(&step)) {
+            match (kv.apply(step.to_command()), model.apply(&step)) {
                 (Outcome::Reply(reply), Some(expected)) => prop_assert_eq!(reply.as_bytes(), expected.as_bytes()),
                 (Outcome::Rejection(_), None) => {}
                 (outcome, expected) => prop_assert!(false, "{:?}: {:?}, not {:?}", step, outcome, expected),
             }
         }
-        check(&mut kv, &model);
+        assert_matches_model(&mut kv, &model);
     }
 
     #[test]
-    fn a_batch_does_all_of_its_commands_or_nothing(batches in vec(vec(step(), 1..5), 0..12)) {
+    fn batches_are_atomic(batches in vec(vec(step(), 1..5), 0..12)) {
         let (mut kv, mut model) = (StoreHarness::<Kv>::new(), Model::default());
         for batch in batches {
-            let text: Vec<_> = batch.iter().map(Step::text).collect();
+            let text: Vec<_> = batch.iter().map(Step::to_command).collect();
             let mut after = model.clone();
             let expected: Option<Vec<_>> = batch.iter().map(|step| after.apply(step)).collect();
             let events = kv.events().len();
@@ -160,6 +160,6 @@ proptest! {
                 (outcome, expected) => prop_assert!(false, "{:?}: {:?}, not {:?}", batch, outcome, expected),
             }
         }
-        check(&mut kv, &model);
+        assert_matches_model(&mut kv, &model);
     }
 }

@@ -3,7 +3,7 @@
 use super::{kv, kv_with};
 
 #[test]
-fn a_swap_puts_a_value_and_gives_the_old_one_as_a_word() {
+fn swap_returns_previous_value_quoted() {
     let mut kv = kv();
     assert_eq!(kv.apply("swap colour \"light blue\"").reply_text(), "");
     assert_eq!(kv.apply("swap colour \"\"").reply_text(), "\"light blue\"");
@@ -12,7 +12,7 @@ fn a_swap_puts_a_value_and_gives_the_old_one_as_a_word() {
 }
 
 #[test]
-fn a_merge_appends_behind_a_separator_if_there_is_something_to_separate() {
+fn merge_inserts_separator_only_between_values() {
     let mut kv = kv();
     for command in ["merge tags a ,", "merge tags b ,", "merge log x", "merge log y"] {
         assert_eq!(kv.apply(command).reply_text(), "ok");
@@ -21,7 +21,7 @@ fn a_merge_appends_behind_a_separator_if_there_is_something_to_separate() {
 }
 
 #[test]
-fn a_merge_past_the_largest_value_is_rejected() {
+fn merge_beyond_value_limit_is_rejected() {
     let mut kv = kv();
     let half = "v".repeat(crate::keys::VALUE_BYTES_MAX / 2);
     let _ = kv.apply(format!("put a {half}"));
@@ -30,7 +30,7 @@ fn a_merge_past_the_largest_value_is_rejected() {
 }
 
 #[test]
-fn a_range_is_deleted_up_to_its_end_and_without_one_to_the_last_key() {
+fn delete_range_end_is_exclusive_or_unbounded() {
     let mut kv = kv_with(&[("a", "1"), ("b", "2"), ("c", "3"), ("d", "4")]);
     let _ = kv.apply("note-leader 5");
     let _ = kv.apply("allocate ids 7");
@@ -47,14 +47,14 @@ fn a_range_is_deleted_up_to_its_end_and_without_one_to_the_last_key() {
 }
 
 #[test]
-fn many_keys_are_read_at_once_and_one_without_a_value_stands_alone() {
+fn multi_get_lists_missing_keys_without_value() {
     let mut kv = kv_with(&[("a", "\"two words\""), ("c", "\"\"")]);
     assert_eq!(kv.query("multi-get a b c a").reply_text(), "a \"two words\"\nb\nc \"\"\na \"two words\"");
     assert_eq!(kv.query("multi-get a \"\"").rejection_text(), "a key has at least one byte");
 }
 
 #[test]
-fn a_reverse_scan_goes_from_the_last_key_and_says_how_to_go_on() {
+fn reverse_scan_paginates_in_descending_order() {
     let mut kv = kv_with(&[("a/1", "1"), ("a/2", "2"), ("a/3", "3"), ("b/1", "4")]);
     assert_eq!(kv.query("reverse-scan a/ 2").reply_text(), "a/3 3\na/2 2\n# more: reverse-scan a/ 2 a/2");
     assert_eq!(kv.query("reverse-scan a/ 2 a/2").reply_text(), "a/1 1");
@@ -63,7 +63,7 @@ fn a_reverse_scan_goes_from_the_last_key_and_says_how_to_go_on() {
 }
 
 #[test]
-fn a_sequence_gives_every_number_once_and_can_begin_anew() {
+fn sequence_allocates_each_number_once_until_reset() {
     let mut kv = kv();
     assert_eq!(kv.query("sequence orders").reply_text(), "0");
     assert_eq!(kv.apply("allocate orders 10").reply_text(), "1 10");
@@ -78,7 +78,7 @@ fn a_sequence_gives_every_number_once_and_can_begin_anew() {
 }
 
 #[test]
-fn a_batch_replies_a_line_a_command() {
+fn batch_replies_with_one_line_per_command() {
     let mut kv = kv();
     let reply = kv.apply("batch put a 1 ; allocate ids 3 ; swap a 2 ; cas a 2 \";\"").reply_text();
     assert_eq!(reply, "ok\n1 3\n1\nok");
@@ -88,7 +88,7 @@ fn a_batch_replies_a_line_a_command() {
 }
 
 #[test]
-fn a_batch_with_a_command_that_is_rejected_changes_and_emits_nothing() {
+fn rejected_batch_changes_and_emits_nothing() {
     let mut kv = kv_with(&[("a", "1")]);
     let rejection = kv.apply("batch put b 2 ; cas a 5 6 ; put c 3").rejection_text();
     assert_eq!(rejection, "command 2 of the batch: a is 1");
@@ -97,7 +97,7 @@ fn a_batch_with_a_command_that_is_rejected_changes_and_emits_nothing() {
 }
 
 #[test]
-fn a_batch_holds_no_batch_and_no_callback() {
+fn batch_rejects_nested_batch_and_note_leader() {
     let mut kv = kv();
     for inner in ["batch put a 1", "note-leader 1", ""] {
         let rejection = kv.apply(format!("batch {inner}")).rejection_text();

@@ -3,7 +3,7 @@
 use super::{Kv, StoreHarness, kv, kv_with};
 
 /// Returns the two ranges that result from splitting the keys `a`, `b`, `m` and `n` at `m`.
-fn halves() -> (StoreHarness<Kv>, StoreHarness<Kv>) {
+fn split_ranges() -> (StoreHarness<Kv>, StoreHarness<Kv>) {
     let mut lower = kv_with(&[("a", "1"), ("b", "2"), ("m", "3"), ("n", "4")]);
     let upper = lower.split_off("m").unwrap();
     (lower, upper)
@@ -33,7 +33,7 @@ fn values_sequences_and_deadlines_follow_their_key() {
 
 #[test]
 fn keys_of_other_ranges_are_rejected() {
-    let (mut lower, mut upper) = halves();
+    let (mut lower, mut upper) = split_ranges();
     let before = lower.pairs();
     for command in ["batch put a 9 ; put m 9", "delete-range a z", r#"batch delete-range a """#] {
         assert!(lower.apply(command).rejection_text().starts_with("BATCH_CROSSES_RANGES: m "), "{command}");
@@ -47,8 +47,8 @@ fn keys_of_other_ranges_are_rejected() {
 }
 
 #[test]
-fn local_requests_report_the_rest() {
-    let (mut lower, _) = halves();
+fn local_requests_report_keys_of_other_ranges() {
+    let (mut lower, _) = split_ranges();
     assert_eq!(lower.apply("local-batch put a # ; put m 9 ; delete b").reply_text(), "ok\n#\nok");
     assert_eq!(lower.query("local-get a m b").reply_text(), "\"#\"\n#\n");
     assert_eq!(lower.apply("local-delete-range a z").reply_text(), "# more: m");
@@ -59,7 +59,7 @@ fn local_requests_report_the_rest() {
 
 #[test]
 fn pages_continue_at_the_next_key_or_the_border() {
-    let (mut lower, mut upper) = halves();
+    let (mut lower, mut upper) = split_ranges();
     assert_eq!(lower.query("range a z 1").reply_text(), "a 1\n# more: b");
     assert_eq!(lower.query("range b z 1").reply_text(), "b 2\n# more: m");
     assert_eq!(lower.query("range b m").reply_text(), "b 2");
@@ -70,7 +70,7 @@ fn pages_continue_at_the_next_key_or_the_border() {
 }
 
 #[test]
-fn a_hashed_range_of_an_earlier_version_keeps_its_keys_and_refuses_to_reshard() {
+fn legacy_hashed_range_works_but_refuses_resharding() {
     let mut kv = kv().hashed();
     kv.put("kold", "1");
     assert_eq!(kv.apply("batch cas old 1 2 ; put new 3").reply_text(), "ok\nok");
@@ -79,8 +79,8 @@ fn a_hashed_range_of_an_earlier_version_keeps_its_keys_and_refuses_to_reshard() 
 }
 
 #[test]
-fn a_merge_does_not_discard_a_misrouted_key_of_an_earlier_version() {
-    let (mut lower, mut upper) = halves();
+fn merge_does_not_discard_legacy_misrouted_key() {
+    let (mut lower, mut upper) = split_ranges();
     lower.put("kz", "1");
     assert!(lower.merge_into(&mut upper).unwrap_err().contains("other ranges"));
 }

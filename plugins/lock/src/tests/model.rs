@@ -11,20 +11,20 @@ enum Step {
     Acquire { name: u8, owner: u8, lease_ms: u64, wait_ms: Option<u64> },
     Renew { name: u8, token: u64, lease_ms: u64 },
     Release { name: u8, token: u64 },
-    GiveUp { name: u8, owner: u8 },
-    Pass(u64),
-    Fire,
+    CancelWait { name: u8, owner: u8 },
+    AdvanceTime(u64),
+    FireTimers,
 }
 
 #[derive(Clone, Debug)]
-struct Held {
+struct ModelHolder {
     owner: u8,
     token: u64,
     until_ms: u64,
 }
 
 #[derive(Clone, Debug)]
-struct Waiting {
+struct ModelWaiter {
     owner: u8,
     lease_ms: u64,
     until_ms: u64,
@@ -34,8 +34,8 @@ struct Waiting {
 struct Model {
     now_ms: u64,
     tokens: Vec<u64>,
-    held: BTreeMap<u8, Held>,
-    waiting: BTreeMap<u8, VecDeque<Waiting>>,
+    holders: BTreeMap<u8, ModelHolder>,
+    waiters: BTreeMap<u8, VecDeque<ModelWaiter>>,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -49,9 +49,9 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (name(), 0_u64..12, time())
             .prop_map(|(name, token, lease_ms)| Step::Renew { name, token, lease_ms }),
         2 => (name(), 0_u64..12).prop_map(|(name, token)| Step::Release { name, token }),
-        1 => (name(), owner()).prop_map(|(name, owner)| Step::GiveUp { name, owner }),
-        3 => time().prop_map(Step::Pass),
-        2 => Just(Step::Fire),
+        1 => (name(), owner()).prop_map(|(name, owner)| Step::CancelWait { name, owner }),
+        3 => time().prop_map(Step::AdvanceTime),
+        2 => Just(Step::FireTimers),
     ]
 }
 
@@ -59,15 +59,15 @@ impl Model {
     fn grant(&mut self, name: u8, owner: u8, lease_ms: u64) -> String {
         let token = self.tokens.last().map_or(0, |last| last + 1).max(self.now_ms * 1000);
         self.tokens.push(token);
-        let held = Held { owner, token, until_ms: self.now_ms + lease_ms };
+        let held = ModelHolder { owner, token, until_ms: self.now_ms + lease_ms };
         let answer = format!("held {} {}", held.token, held.until_ms);
-        self.held.insert(name, held);
+        self.holders.insert(name, held);
         answer
     }
 
-    fn end(&mut self, name: u8) {
-        self.held.remove(&name);
-        let queue = self.waiting.entry(name).or_default();
+    fn end_lease(&mut self, name: u8) {
+        self.holders.remove(&name);
+        let queue = self.waiters.entry(name).or_default();
         queue.retain(|waiting| waiting.until_ms > self.now_ms);
         if let Some(next) = queue.pop_front() {
             self.grant(name, next.owner, next.lease_ms);
@@ -75,24 +75,24 @@ impl Model {
     }
 
     /// Expires the lease and the waiters of one lock, if their deadlines have passed.
-    fn settle(&mut self, name: u8) {
-        if self.held.get(&name).is_some_and(|held| held.until_ms <= self.now_ms) {
-            self.end(name);
+    fn expire(&mut self, name: u8) {
+        if self.holders.get(&name).is_some_and(|held| held.until_ms <= self.now_ms) {
+            self.end_lease(name);
         }
         let now_ms = self.now_ms;
-        self.waiting.entry(name).or_default().retain(|waiting| waiting.until_ms > now_ms);
+        self.waiters.entry(name).or_default().retain(|waiting| waiting.until_ms > now_ms);
     }
 
     /// Expires all due leases in deadline order, which is the order in which the plugin issues the next
     /// tokens.
-    fn settle_all(&mut self) {
-        let mut due: Vec<_> = self.held.iter().map(|(name, held)| (held.until_ms, *name)).collect();
+    fn expire_all(&mut self) {
+        let mut due: Vec<_> = self.holders.iter().map(|(name, held)| (held.until_ms, *name)).collect();
         due.sort_unstable();
-        due.into_iter().for_each(|(_, name)| self.settle(name));
+        due.into_iter().for_each(|(_, name)| self.expire(name));
     }
 
-    fn holds(&self, name: u8, token: u64) -> bool {
-        self.held.get(&name).is_some_and(|held| held.token == token)
+    fn is_held_with(&self, name: u8, token: u64) -> bool {
+        self.holders.get(&name).is_some_and(|held| held.token == token)
     }
 
     /// Applies `step` and returns the expected reply. Returns `None` for a rejection, which changes nothing.
@@ -100,57 +100,57 @@ impl Model {
         let (Step::Acquire { name, .. }
         | Step::Renew { name, .. }
         | Step::Release { name, .. }
-        | Step::GiveUp { name, .. }) = step
+        | Step::CancelWait { name, .. }) = step
         else {
             return None;
         };
-        let before = (self.tokens.clone(), self.held.clone(), self.waiting.clone());
-        self.settle_all();
-        self.settle(*name);
-        let reply = self.apply_settled(step);
+        let before = (self.tokens.clone(), self.holders.clone(), self.waiters.clone());
+        self.expire_all();
+        self.expire(*name);
+        let reply = self.apply_after_expiry(step);
         if reply.is_none() {
-            (self.tokens, self.held, self.waiting) = before;
+            (self.tokens, self.holders, self.waiters) = before;
         }
         reply
     }
 
-    fn apply_settled(&mut self, step: &Step) -> Option<String> {
+    fn apply_after_expiry(&mut self, step: &Step) -> Option<String> {
         match *step {
             Step::Acquire { name, owner, lease_ms, wait_ms } => {
-                let Some(held) = self.held.get(&name) else { return Some(self.grant(name, owner, lease_ms)) };
+                let Some(held) = self.holders.get(&name) else { return Some(self.grant(name, owner, lease_ms)) };
                 if held.owner == owner {
                     return Some(format!("held {} {}", held.token, held.until_ms));
                 }
                 let until_ms = self.now_ms + wait_ms?;
-                let queue = self.waiting.entry(name).or_default();
-                let place = queue.iter().position(|waiting| waiting.owner == owner).unwrap_or_else(|| {
-                    queue.push_back(Waiting { owner, lease_ms, until_ms });
+                let queue = self.waiters.entry(name).or_default();
+                let index = queue.iter().position(|waiting| waiting.owner == owner).unwrap_or_else(|| {
+                    queue.push_back(ModelWaiter { owner, lease_ms, until_ms });
                     queue.len() - 1
                 });
-                Some(format!("waiting {}", place + 1))
+                Some(format!("waiting {}", index + 1))
             }
             Step::Renew { name, token, lease_ms } => {
                 let until_ms = self.now_ms + lease_ms;
-                let held = self.held.get_mut(&name).filter(|held| held.token == token)?;
+                let held = self.holders.get_mut(&name).filter(|held| held.token == token)?;
                 held.until_ms = until_ms;
                 Some(format!("held {token} {until_ms}"))
             }
             Step::Release { name, token } => {
-                self.holds(name, token).then(|| self.end(name))?;
+                self.is_held_with(name, token).then(|| self.end_lease(name))?;
                 Some("ok".to_owned())
             }
-            Step::GiveUp { name, owner } => {
-                let queue = self.waiting.entry(name).or_default();
-                let place = queue.iter().position(|waiting| waiting.owner == owner)?;
-                queue.remove(place);
+            Step::CancelWait { name, owner } => {
+                let queue = self.waiters.entry(name).or_default();
+                let index = queue.iter().position(|waiting| waiting.owner == owner)?;
+                queue.remove(index);
                 Some("ok".to_owned())
             }
-            Step::Pass(_) | Step::Fire => None,
+            Step::AdvanceTime(_) | Step::FireTimers => None,
         }
     }
 }
 
-fn text(step: &Step) -> String {
+fn to_command(step: &Step) -> String {
     let letter = char::from;
     match step {
         Step::Acquire { name, owner, lease_ms, wait_ms } => {
@@ -159,8 +159,8 @@ fn text(step: &Step) -> String {
         }
         Step::Renew { name, token, lease_ms } => format!("renew {} {token} {lease_ms}", letter(*name)),
         Step::Release { name, token } => format!("release {} {token}", letter(*name)),
-        Step::GiveUp { name, owner } => format!("give-up {} {}", letter(*name), letter(*owner)),
-        Step::Pass(_) | Step::Fire => String::new(),
+        Step::CancelWait { name, owner } => format!("give-up {} {}", letter(*name), letter(*owner)),
+        Step::AdvanceTime(_) | Step::FireTimers => String::new(),
     }
 }
 
@@ -168,7 +168,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn locks_do_what_plain_lists_would(steps in vec(step(), 0..60)) {
+    fn commands_match_list_model(steps in vec(step(), 0..60)) {
         let mut lock = Harness::new();
         let mut model = Model { now_ms: lock.position().time_ms, ..Model::default() };
         for mut step in steps {
@@ -177,17 +177,17 @@ proptest! {
                 *token = model.tokens.get(usize::try_from(*token).unwrap()).copied().unwrap_or(0);
             }
             match &step {
-                Step::Pass(milliseconds) => {
+                Step::AdvanceTime(milliseconds) => {
                     lock.advance_ms(*milliseconds);
                     model.now_ms += milliseconds;
                 }
-                Step::Fire => {
+                Step::FireTimers => {
                     for (_, outcome) in lock.fire_timers() {
                         prop_assert!(matches!(outcome, Outcome::Reply(_)), "{:?}", outcome);
-                        model.settle_all();
+                        model.expire_all();
                     }
                 }
-                step => match (lock.apply(text(step)), model.apply(step)) {
+                step => match (lock.apply(to_command(step)), model.apply(step)) {
                     (Outcome::Reply(reply), Some(expected)) => {
                         prop_assert_eq!(reply.into_bytes(), expected.into_bytes(), "{:?}", step);
                     }

@@ -1,6 +1,6 @@
 //! Tests of moving locks between ranges in splits and merges.
 
-use super::{AFTER_500_MS, FIRST, SECOND, events, lock};
+use super::{TOKEN_AT_500_MS, FIRST_TOKEN, SECOND_TOKEN, events, lock};
 
 #[test]
 fn holders_waiters_and_deadlines_follow_their_lock() {
@@ -13,27 +13,27 @@ fn holders_waiters_and_deadlines_follow_their_lock() {
         }
         let (before, moved) = (lower.pairs(), names[1]);
         let mut upper = lower.split_off(lower.position_of(moved)).unwrap();
-        assert_eq!(upper.query(format!("check {moved} {SECOND}")).reply_text(), "ok");
+        assert_eq!(upper.query(format!("check {moved} {SECOND_TOKEN}")).reply_text(), "ok");
         assert!(lower.apply(format!("acquire {moved} eve 500")).rejection_text().contains("another range"));
         assert!(lower.query(format!("holder {moved}")).rejection_text().contains("another range"));
         lower.merge_into(&mut upper).unwrap();
         assert_eq!((upper.pairs(), lower.pairs().len()), (before, 1));
         upper.advance_ms(500);
         upper.fire_timers();
-        assert_eq!(events(&upper)[1], format!("granted a ben {AFTER_500_MS}"));
+        assert_eq!(events(&upper)[1], format!("granted a ben {TOKEN_AT_500_MS}"));
     }
 }
 
 #[test]
-fn the_tokens_of_a_free_lock_keep_increasing_in_the_new_range() {
+fn free_lock_tokens_keep_increasing_after_split() {
     let mut lower = lock();
-    lower.apply_entry(["acquire z ada 500".to_owned(), format!("release z {FIRST}")]);
+    lower.apply_entry(["acquire z ada 500".to_owned(), format!("release z {FIRST_TOKEN}")]);
     let reply = lower.split_off("m").unwrap().apply("acquire z ben 500").reply_text();
-    assert!(reply.starts_with(&format!("held {SECOND} ")), "{reply}");
+    assert!(reply.starts_with(&format!("held {SECOND_TOKEN} ")), "{reply}");
 }
 
 #[test]
-fn an_adopted_lease_expires_although_the_target_has_passed_its_deadline() {
+fn adopted_lease_expires_despite_later_expiry_cursor() {
     let mut lower = lock();
     lower.apply_entry(["acquire a ada 100", "acquire z ada 200"]);
     let mut upper = lower.split_off("m").unwrap();
@@ -42,11 +42,11 @@ fn an_adopted_lease_expires_although_the_target_has_passed_its_deadline() {
     lower.merge_into(&mut upper).unwrap();
     upper.advance_ms(10);
     upper.fire_timers();
-    assert_eq!(events(&upper), [format!("expired z ada {SECOND}"), format!("expired a ada {FIRST}")]);
+    assert_eq!(events(&upper), [format!("expired z ada {SECOND_TOKEN}"), format!("expired a ada {FIRST_TOKEN}")]);
 }
 
 #[test]
-fn a_merge_does_not_discard_a_misrouted_lock_of_an_earlier_version() {
+fn merge_does_not_discard_legacy_misrouted_lock() {
     let mut lower = lock();
     let mut upper = lower.split_off("m").unwrap();
     lower.put("hz", [1_u8; 17]);

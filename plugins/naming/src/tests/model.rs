@@ -23,29 +23,29 @@ struct Model(Vec<(&'static str, u16, Owner, u8)>);
 
 impl Model {
     fn put(&mut self, service: &'static str, port: u16, owner: Owner, weight: u8) {
-        self.0.retain(|said| (said.0, said.1, said.2) != (service, port, owner));
+        self.0.retain(|entry| (entry.0, entry.1, entry.2) != (service, port, owner));
         self.0.push((service, port, owner, weight));
     }
 
     fn apply(&mut self, step: &Step) {
         match step {
             Step::Publish { connection, service, ports } => {
-                self.0.retain(|said| {
-                    (said.0, said.2) != (*service, Some(*connection)) || ports.contains(&said.1)
+                self.0.retain(|entry| {
+                    (entry.0, entry.2) != (*service, Some(*connection)) || ports.contains(&entry.1)
                 });
                 ports.iter().for_each(|port| self.put(service, *port, Some(*connection), 1));
             }
-            Step::Close { connection } => self.0.retain(|said| said.2 != Some(*connection)),
+            Step::Close { connection } => self.0.retain(|entry| entry.2 != Some(*connection)),
             Step::Register { service, port, weight } => self.put(service, *port, None, *weight),
             Step::Deregister { service, port } => {
-                self.0.retain(|said| (said.0, said.1, said.2) != (*service, *port, None));
+                self.0.retain(|entry| (entry.0, entry.1, entry.2) != (*service, *port, None));
             }
         }
     }
 
     /// Returns the weight of the newest registration at each port.
-    fn seen(&self, service: &str) -> BTreeMap<u16, u8> {
-        self.0.iter().filter(|said| said.0 == service).map(|said| (said.1, said.3)).collect()
+    fn weights_by_port(&self, service: &str) -> BTreeMap<u16, u8> {
+        self.0.iter().filter(|entry| entry.0 == service).map(|entry| (entry.1, entry.3)).collect()
     }
 }
 
@@ -61,7 +61,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn run(naming: &mut Harness, step: &Step) {
+fn apply_step(naming: &mut Harness, step: &Step) {
     match step {
         Step::Publish { connection, service, ports } => publish(naming, *connection, service, ports),
         Step::Close { connection } => {
@@ -79,7 +79,7 @@ fn run(naming: &mut Harness, step: &Step) {
     }
 }
 
-fn seen(naming: &mut Harness, name: &str) -> BTreeMap<u16, u8> {
+fn weights_by_port(naming: &mut Harness, name: &str) -> BTreeMap<u16, u8> {
     let service = service(naming, name);
     let number = |value: &Value, default: f64| value.as_f64().unwrap_or(default);
     let instance = |instance: &Value| {
@@ -93,28 +93,28 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(128) })]
 
     #[test]
-    fn the_registry_does_what_a_plain_list_would(steps in vec(step(), 0..40), since in 0_u64..20) {
+    fn registry_matches_list_model(steps in vec(step(), 0..40), since in 0_u64..20) {
         let mut naming = naming();
         let mut model = Model::default();
         let mut at_since = None;
         for step in &steps {
-            let before = [model.seen("a"), model.seen("b")];
+            let before = [model.weights_by_port("a"), model.weights_by_port("b")];
             let events = naming.events().len();
             if events as u64 == since {
                 at_since = Some(before.clone());
             }
-            run(&mut naming, step);
+            apply_step(&mut naming, step);
             model.apply(step);
-            let after = [model.seen("a"), model.seen("b")];
-            prop_assert_eq!(&[seen(&mut naming, "a"), seen(&mut naming, "b")], &after, "{:?}", step);
+            let after = [model.weights_by_port("a"), model.weights_by_port("b")];
+            prop_assert_eq!(&[weights_by_port(&mut naming, "a"), weights_by_port(&mut naming, "b")], &after, "{:?}", step);
             prop_assert!(before == after || naming.events().len() == events + 1, "{:?} emitted no change event", step);
         }
         let Some(at_since) = at_since else { return Ok(()) };
         let changes = query(&mut naming, &json!({ "changes": { "since": since } }));
-        let told: BTreeSet<&str> =
+        let reported: BTreeSet<&str> =
             changes["names"].as_array().unwrap().iter().filter_map(|name| name["name"].as_str()).collect();
         for (name, before) in ["a", "b"].into_iter().zip(at_since) {
-            prop_assert!(before == model.seen(name) || told.contains(name), "{} changed: {}", name, changes);
+            prop_assert!(before == model.weights_by_port(name) || reported.contains(name), "{} changed: {}", name, changes);
         }
     }
 }

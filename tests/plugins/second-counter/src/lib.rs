@@ -11,7 +11,7 @@ use quorate_guest::{
     Callback, Context, Host, Lifecycle, MemoryMachine, MemoryUpgrade, Rejection, Reply, SnapshotReader,
     SnapshotWriter,
 };
-use state::{Leader, State};
+use state::{LeaderChange, State};
 use std::io::{self, Read, Write};
 
 /// The prefix of a snapshot. The first version has none.
@@ -36,7 +36,7 @@ impl MemoryMachine for SecondCounter {
             Command::Add(amount) => self.state.value.checked_add(amount),
             Command::Subtract(amount) => self.state.value.checked_sub(amount),
             Command::NoteLeader { term } => {
-                self.state.note(Leader { term, index: context.position().index });
+                self.state.record_leader(LeaderChange { term, index: context.position().index });
                 return Ok(Reply::empty());
             }
             Command::Trap => panic!("the command `trap` always ends so"),

@@ -44,7 +44,7 @@ impl StoreMachine for SecondKv {
 
 impl StoreTimers for SecondKv {
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
-        expiry::fired(context, store);
+        expiry::on_timer(context, store);
         Ok(())
     }
 }
