@@ -246,7 +246,7 @@ mod tests {
         let parsed = parse_instance(Fields(&value)).expect("an instance");
         assert_eq!(
             parsed,
-            Instance { metadata: [("a".into(), "1".into())].into(), ..Instance::at("10.0.0.1", 80) }
+            Instance { metadata: [("a".into(), "1".into())].into(), ..Instance::new("10.0.0.1", 80) }
         );
         for invalid in
             [json!({ "ip": "10.0.0.1" }), json!({ "ip": "10.0.0.1", "port": 70000 }), json!({ "port": 1 })]

@@ -163,11 +163,11 @@ mod tests {
     #[test]
     fn only_ip_addresses_in_configured_networks_are_checked() {
         let networks = ["127.0.0.0/8".parse().expect("a network")];
-        assert!(check_address(&Instance::at("127.0.0.1", 80), &networks).is_some());
+        assert!(check_address(&Instance::new("127.0.0.1", 80), &networks).is_some());
         for other in ["10.0.0.1", "localhost", "::1"] {
-            assert_eq!(check_address(&Instance::at(other, 80), &networks), None, "{other}");
+            assert_eq!(check_address(&Instance::new(other, 80), &networks), None, "{other}");
         }
-        assert_eq!(check_address(&Instance::at("127.0.0.1", 80), &[]), None);
+        assert_eq!(check_address(&Instance::new("127.0.0.1", 80), &[]), None);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Formats services and instances as the JSON that Nacos clients expect.
 
 use crate::fields::INSTANCE_ID_KEY;
-use nacos_rules::naming::{Instance, ServiceName, View};
-use nacos_rules::{Selected, select};
+use nacos_rules::naming::{Instance, ServiceName, ServiceView};
+use nacos_rules::{SelectedInstances, select};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub(crate) fn metadata(instance: &Instance) -> BTreeMap<&String, &String> {
     instance.metadata.iter().filter(|(key, _)| *key != INSTANCE_ID_KEY).collect()
 }
 
-pub(crate) fn instance_json(view: &View, instance: &Instance) -> Value {
+pub(crate) fn instance_json(view: &ServiceView, instance: &Instance) -> Value {
     json!({
         "instanceId": instance_id(&view.service, instance),
         "ip": instance.ip,
@@ -50,13 +50,13 @@ pub(crate) fn instance_json(view: &View, instance: &Instance) -> Value {
 /// Builds a service's `serviceInfo` object. `clusters` is echoed unchanged, because some clients use it in
 /// their cache key.
 pub(crate) fn service_info(
-    view: &View,
+    view: &ServiceView,
     name: &str,
     clusters: &str,
     healthy_only: bool,
     cache_ms: u64,
 ) -> Value {
-    let Selected { instances, protected } = select(view, &parse_clusters(clusters), healthy_only);
+    let SelectedInstances { instances, protected } = select(view, &parse_clusters(clusters), healthy_only);
     let hosts: Vec<Value> = instances.iter().map(|instance| instance_json(view, instance)).collect();
     json!({
         "name": name,

@@ -25,7 +25,7 @@ impl Precondition {
             && *expected_md5 != head.md5
         {
             let message = format!("the content of {} has the md5 {}, not {expected_md5}", config.data_id, head.md5);
-            return Err(Refusal::OtherMd5.because(message));
+            return Err(Refusal::OtherMd5.with_message(message));
         }
         let actual = stored.map(|head| Expected::Version { id: head.id, modified_ms: head.modified_ms });
         let problem = match (self.expect, actual) {
@@ -34,7 +34,7 @@ impl Precondition {
             (Some(expected), Some(actual)) if expected != actual => "was changed in the meantime",
             _ => return Ok(()),
         };
-        Err(Refusal::Conflict.because(format!("{} {problem}; read it again before retrying", config.data_id)))
+        Err(Refusal::Conflict.with_message(format!("{} {problem}; read it again before retrying", config.data_id)))
     }
 }
 
@@ -81,7 +81,7 @@ impl<'call> Configs<'call> {
         about: About,
         by: By,
     ) -> Result<Answer, Refused> {
-        config.check().map_err(|message| Refusal::Invalid.because(message))?;
+        config.check().map_err(|message| Refusal::Invalid.with_message(message))?;
         check_content(content)?;
         let previous: Option<Head> = read(self.store, &keys::head(&config));
         precondition.check(&config, previous.as_ref())?;
@@ -168,13 +168,13 @@ impl<'call> Configs<'call> {
 
 pub(crate) fn check_content(content: &[u8]) -> Result<(), Refused> {
     if content.is_empty() {
-        return Err(Refusal::Invalid.because("the content is empty"));
+        return Err(Refusal::Invalid.with_message("the content is empty"));
     }
     if content.len() > CONTENT_BYTES_MAX {
         let message = format!("the content has {} bytes; the most is {CONTENT_BYTES_MAX}", content.len());
-        return Err(Refusal::TooLarge.because(message));
+        return Err(Refusal::TooLarge.with_message(message));
     }
-    str::from_utf8(content).map(drop).map_err(|_| Refusal::Invalid.because("the content is not UTF-8"))
+    str::from_utf8(content).map(drop).map_err(|_| Refusal::Invalid.with_message("the content is not UTF-8"))
 }
 
 /// Normalizes the type, and keeps the previous `app` and `tags` if they are omitted. All other metadata is

@@ -41,14 +41,14 @@ impl Configs<'_> {
         by: By,
     ) -> Result<Answer, Refused> {
         let rule =
-            config.check().and_then(|()| rule.normalized()).map_err(|message| Refusal::Invalid.because(message))?;
+            config.check().and_then(|()| rule.normalized()).map_err(|message| Refusal::Invalid.with_message(message))?;
         check_content(content)?;
         let name = rule.name();
         let previous = head(self.store, &config, &name);
         precondition.check(&config, previous.as_ref())?;
         if previous.is_none() && self.store.prefix(keys::grays(&config)).count() >= GRAYS_MAX {
             let message = format!("{} already has {GRAYS_MAX} gray releases; stop one first", config.data_id);
-            return Err(Refusal::Invalid.because(message));
+            return Err(Refusal::Invalid.with_message(message));
         }
         // Clients parse content by its type, which Nacos' gray APIs usually omit.
         let kind = match read::<Head>(self.store, &keys::head(&config)) {
@@ -94,7 +94,7 @@ impl Configs<'_> {
         by: By,
     ) -> Result<Answer, Refused> {
         let gray = head(self.store, &config, name).ok_or_else(|| {
-            Refusal::Conflict.because(format!("{} has no gray release {name}", config.data_id))
+            Refusal::Conflict.with_message(format!("{} has no gray release {name}", config.data_id))
         })?;
         gray_precondition.check(&config, Some(&gray))?;
         let content = self.store.get(keys::content(&gray)).unwrap_or_default();

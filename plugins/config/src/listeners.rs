@@ -50,7 +50,7 @@ fn check(report: &Report) -> Result<(), String> {
 
 impl Configs<'_> {
     pub(crate) fn report_listeners(&mut self, report: Report) -> Result<(), Refused> {
-        check(&report).map_err(|message| Refusal::Invalid.because(message))?;
+        check(&report).map_err(|message| Refusal::Invalid.with_message(message))?;
         let Report { gateway, address, sequence, partial, summaries } = report;
         let key = keys::lease(&gateway);
         match (read::<Lease>(self.store, &key), sequence) {
@@ -59,12 +59,12 @@ impl Configs<'_> {
             (None, 0) if leases(self.store).len() < GATEWAYS_MAX => {}
             (None, 0) => {
                 return Err(
-                    Refusal::TooLarge.because(format!("{GATEWAYS_MAX} gateways already report listeners"))
+                    Refusal::TooLarge.with_message(format!("{GATEWAYS_MAX} gateways already report listeners"))
                 );
             }
             _ => {
                 return Err(
-                    Refusal::Conflict.because("the previous report is missing; restart at sequence 0")
+                    Refusal::Conflict.with_message("the previous report is missing; restart at sequence 0")
                 );
             }
         }

@@ -21,10 +21,10 @@ impl Configs<'_> {
     }
 
     pub(crate) fn describe_namespace(&mut self, namespace: Namespace, is_new: bool) -> Result<(), Refused> {
-        namespace.check().map_err(|message| Refusal::Invalid.because(message))?;
+        namespace.check().map_err(|message| Refusal::Invalid.with_message(message))?;
         let key = keys::namespace(&namespace.id);
         if is_new && self.store.contains(&key) {
-            return Err(Refusal::NamespaceExists.because(format!("there is a namespace {}", namespace.id)));
+            return Err(Refusal::NamespaceExists.with_message(format!("there is a namespace {}", namespace.id)));
         }
         self.store.put(key, json_line(&Namespace { configs: 0, ..namespace }));
         Ok(())
@@ -33,12 +33,12 @@ impl Configs<'_> {
     pub(crate) fn remove_namespace(&mut self, id: &str) -> Result<(), Refused> {
         let key = keys::namespace(id);
         if !self.store.contains(&key) {
-            return Err(Refusal::NoSuchNamespace.because(format!("there is no namespace {id}")));
+            return Err(Refusal::NoSuchNamespace.with_message(format!("there is no namespace {id}")));
         }
         let configs: u64 = read(self.store, &keys::count(id)).unwrap_or_default();
         if configs > 0 {
             let message = format!("the namespace {id} has {configs} configurations");
-            return Err(Refusal::NamespaceInUse.because(message));
+            return Err(Refusal::NamespaceInUse.with_message(message));
         }
         self.store.delete(key);
         Ok(())

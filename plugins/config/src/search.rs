@@ -2,7 +2,7 @@
 
 use crate::record::{parse, parse_history_entry};
 use crate::{keys, split_first_line};
-use nacos_rules::config::{ConfigName, Found, Head, is_like};
+use nacos_rules::config::{ConfigName, SearchPage, Head, matches_pattern};
 use nacos_rules::gray::Gray;
 use nacos_rules::search::{Scope, Search};
 use quorate_guest::StoreView;
@@ -22,7 +22,7 @@ impl Scan<'_> {
     /// Returns the version that a scanned row refers to, if it matches the search.
     fn matching(&mut self, config: &ConfigName, value: &[u8]) -> Option<Head> {
         let (store, search) = (self.store, self.search);
-        if !is_like(&config.data_id, &search.data_id) || !is_like(&config.group, &search.group) {
+        if !matches_pattern(&config.data_id, &search.data_id) || !matches_pattern(&config.group, &search.group) {
             return None;
         }
         self.read_bytes += value.len();
@@ -40,14 +40,14 @@ impl Scan<'_> {
         let matches_content = |pattern: &String| {
             let content = content.or_else(|| store.get(keys::content(&head))).unwrap_or_default();
             self.read_bytes += content.len();
-            str::from_utf8(&content).is_ok_and(|content| is_like(content, pattern))
+            str::from_utf8(&content).is_ok_and(|content| matches_pattern(content, pattern))
         };
         (search.matches_metadata(&head) && search.content.as_ref().is_none_or(matches_content))
             .then_some(head)
     }
 }
 
-pub(crate) fn search(store: &StoreView, search: &Search) -> Found {
+pub(crate) fn search(store: &StoreView, search: &Search) -> SearchPage {
     let table = match search.scope {
         None => keys::HEADS,
         Some(Scope::Gray) => keys::GRAYS,
@@ -77,5 +77,5 @@ pub(crate) fn search(store: &StoreView, search: &Search) -> Found {
         with_gray
             .extend(configs.iter().filter(|head| has_rows(keys::grays(&head.config))).map(|head| head.id));
     }
-    Found { configs, after, with_gray }
+    SearchPage { configs, after, with_gray }
 }

@@ -6,7 +6,7 @@ mod preconditions;
 mod search;
 
 use crate::{Config, history};
-use nacos_rules::config::{History, Past};
+use nacos_rules::config::{HistoryPage, Past};
 use quorate_guest::Caller;
 use quorate_guest::testing::StoreHarness;
 use serde_json::{Value, json};
@@ -213,6 +213,6 @@ fn history_records_the_verified_author_and_the_claimed_user() {
         [0, 1, 2].map(|entry| history["entries"][entry].get("author")),
         [Some(&ada), Some(&ada), None]
     );
-    let history: History = serde_json::from_value(history).unwrap();
+    let history: HistoryPage = serde_json::from_value(history).unwrap();
     assert_eq!(history.entries.iter().map(Past::user).collect::<Vec<_>>(), ["ada", "bob", ""]);
 }

@@ -233,7 +233,7 @@ pub enum Refusal {
 impl Refusal {
     /// Combines this reason with a human-readable explanation.
     #[must_use]
-    pub fn because(self, why: impl Into<String>) -> Refused {
+    pub fn with_message(self, why: impl Into<String>) -> Refused {
         Refused { reason: self, why: why.into() }
     }
 }
@@ -359,7 +359,7 @@ pub struct Head {
 
 /// One page of search results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct SearchPage {
     /// The matching configurations, ordered by name.
     pub configs: Vec<Head>,
     /// The last name that was scanned, from which the search continues. `None` on the last page.
@@ -372,7 +372,7 @@ pub struct Found {
 
 /// One page of a configuration's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct History {
+pub struct HistoryPage {
     /// The total number of entries in the history.
     pub count: usize,
     /// The entries on this page.
@@ -421,17 +421,17 @@ pub enum Change {
 
 /// Returns whether `text` matches `pattern`, in which `*` matches any text.
 #[must_use]
-pub fn is_like(text: &str, pattern: &str) -> bool {
-    let Some((begin, rest)) = pattern.split_once('*') else { return text == pattern };
-    let Some(mut text) = text.strip_prefix(begin) else { return false };
+pub fn matches_pattern(text: &str, pattern: &str) -> bool {
+    let Some((prefix, rest)) = pattern.split_once('*') else { return text == pattern };
+    let Some(mut text) = text.strip_prefix(prefix) else { return false };
     let mut parts: Vec<&str> = rest.split('*').collect();
-    let end = parts.pop().unwrap_or_default();
+    let suffix = parts.pop().unwrap_or_default();
     for part in parts {
         // The earliest match leaves the most text for the remaining parts, so no backtracking is needed.
-        let Some((_, behind)) = text.split_once(part) else { return false };
-        text = behind;
+        let Some((_, remainder)) = text.split_once(part) else { return false };
+        text = remainder;
     }
-    text.ends_with(end)
+    text.ends_with(suffix)
 }
 
 #[cfg(test)]
@@ -439,8 +439,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
-        for (text, pattern, like) in [
+    fn wildcard_matches_any_text() {
+        for (text, pattern, expected) in [
             ("app.yaml", "app.yaml", true),
             ("app.yaml", "*", true),
             ("app.yaml", "app*", true),
@@ -453,7 +453,7 @@ mod tests {
             ("", "*", true),
             ("abab", "*ab", true),
         ] {
-            assert_eq!(is_like(text, pattern), like, "{text} {pattern}");
+            assert_eq!(matches_pattern(text, pattern), expected, "{text} {pattern}");
         }
     }
 }

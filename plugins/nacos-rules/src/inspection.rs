@@ -24,7 +24,7 @@ pub struct ServiceSearch {
 
 /// A page of services, ordered by group and name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct FoundServices {
+pub struct ServiceSearchPage {
     /// The matching services.
     pub services: Vec<ServiceSummary>,
     /// The cursor from which the search continues. Absent on the last page.

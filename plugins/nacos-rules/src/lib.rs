@@ -14,4 +14,4 @@ pub mod search;
 mod selection;
 
 pub use names::{DEFAULT_CLUSTER, DEFAULT_GROUP, DEFAULT_NAMESPACE};
-pub use selection::{Selected, select};
+pub use selection::{SelectedInstances, select};

@@ -98,7 +98,7 @@ pub struct Instance {
 impl Instance {
     /// Creates an instance at this address, with default values for all other fields.
     #[must_use]
-    pub fn at(ip: &str, port: u16) -> Self {
+    pub fn new(ip: &str, port: u16) -> Self {
         Self {
             ip: ip.to_owned(),
             port,
@@ -348,7 +348,7 @@ pub enum Refusal {
 impl Refusal {
     /// Combines this reason with a human-readable explanation.
     #[must_use]
-    pub fn because(self, why: impl Into<String>) -> Refused {
+    pub fn with_message(self, why: impl Into<String>) -> Refused {
         Refused { reason: self, why: why.into() }
     }
 }
@@ -417,7 +417,7 @@ pub enum Query {
 
 /// A service with all its instances.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct View {
+pub struct ServiceView {
     /// The service's name.
     pub service: ServiceName,
     /// Whether the service exists.
@@ -438,7 +438,7 @@ pub struct View {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Services {
     /// The requested services that fit into the answer.
-    pub services: Vec<View>,
+    pub services: Vec<ServiceView>,
     /// For a `services` query, the requested names that did not fit. For a `persistent` query, the last name
     /// that was scanned. Empty on the last page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -447,7 +447,7 @@ pub struct Services {
 
 /// One page of service names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Listed {
+pub struct ServiceList {
     /// The total number of matching services.
     pub count: usize,
     /// The names on this page.

@@ -1,6 +1,6 @@
 //! Defines the `search` query of the `config` plugin.
 
-use crate::config::{ConfigName, Head, is_like};
+use crate::config::{ConfigName, Head, matches_pattern};
 use crate::names::default_namespace;
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +66,7 @@ impl Search {
     #[must_use]
     pub fn matches_metadata(&self, Head { about, .. }: &Head) -> bool {
         let mut tags = about.tags.as_deref().unwrap_or_default().split(',');
-        self.app.as_ref().is_none_or(|app| is_like(about.app.as_deref().unwrap_or_default(), app))
-            && self.tag.as_ref().is_none_or(|tag| tags.any(|own| is_like(own.trim(), tag)))
+        self.app.as_ref().is_none_or(|app| matches_pattern(about.app.as_deref().unwrap_or_default(), app))
+            && self.tag.as_ref().is_none_or(|tag| tags.any(|candidate| matches_pattern(candidate.trim(), tag)))
     }
 }

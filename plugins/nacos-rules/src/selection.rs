@@ -1,11 +1,11 @@
 //! Selects the instances of a service that a subscriber sees.
 
-use crate::naming::{Instance, View};
+use crate::naming::{Instance, ServiceView};
 use serde::{Deserialize, Serialize};
 
 /// The instances of a service that a subscriber sees.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Selected {
+pub struct SelectedInstances {
     /// The instances, ordered by address.
     pub instances: Vec<Instance>,
     /// Whether the protection threshold was reached, so that all instances are reported as healthy.
@@ -16,7 +16,7 @@ pub struct Selected {
 /// that are healthy if `healthy_only` is set. The protection threshold applies to the instances that pass
 /// these filters.
 #[must_use]
-pub fn select(view: &View, clusters: &[String], healthy_only: bool) -> Selected {
+pub fn select(view: &ServiceView, clusters: &[String], healthy_only: bool) -> SelectedInstances {
     let is_wanted = |instance: &&Instance| {
         instance.enabled
             && (clusters.is_empty() || clusters.contains(&instance.cluster))
@@ -24,13 +24,13 @@ pub fn select(view: &View, clusters: &[String], healthy_only: bool) -> Selected 
     };
     let mut instances: Vec<Instance> = view.instances.iter().filter(is_wanted).cloned().collect();
     let healthy = instances.iter().filter(|instance| instance.healthy).count();
-    let part = healthy as f64 / instances.len() as f64;
+    let healthy_fraction = healthy as f64 / instances.len() as f64;
     // With no instances the fraction is NaN, so the comparison is false.
-    let protected = view.settings.as_ref().is_some_and(|settings| part <= settings.threshold.max(0.0));
+    let protected = view.settings.as_ref().is_some_and(|settings| healthy_fraction <= settings.threshold.max(0.0));
     if protected {
         instances.iter_mut().for_each(|instance| instance.healthy = true);
     }
-    Selected { instances, protected }
+    SelectedInstances { instances, protected }
 }
 
 #[cfg(test)]
@@ -39,12 +39,12 @@ mod tests {
     use crate::naming::{ServiceName, Settings};
 
     /// Builds a service with an instance for each letter of `health`: `h` for healthy or `u` for unhealthy.
-    fn view(health: &str, threshold: Option<f64>) -> View {
+    fn view(health: &str, threshold: Option<f64>) -> ServiceView {
         let instance = |(port, letter): (u16, char)| Instance {
             healthy: letter == 'h',
-            ..Instance::at("10.0.0.1", port)
+            ..Instance::new("10.0.0.1", port)
         };
-        View {
+        ServiceView {
             service: ServiceName { namespace: "n".into(), group: "g".into(), name: "s".into() },
             exists: true,
             persistent: false,
@@ -54,12 +54,12 @@ mod tests {
         }
     }
 
-    fn health(selected: &Selected) -> String {
+    fn health(selected: &SelectedInstances) -> String {
         selected.instances.iter().map(|instance| if instance.healthy { 'h' } else { 'u' }).collect()
     }
 
     #[test]
-    fn few_healthy_ones_are_protected_by_the_rest() {
+    fn all_appear_healthy_below_protection_threshold() {
         let few = view("huu", Some(0.5));
         let all = select(&few, &[], false);
         assert_eq!((health(&all).as_str(), all.protected), ("hhh", true));
@@ -70,20 +70,20 @@ mod tests {
     }
 
     #[test]
-    fn without_any_healthy_one_only_settings_protect() {
+    fn protection_requires_service_settings() {
         assert_eq!(health(&select(&view("uu", Some(0.0)), &[], false)), "hh");
         assert_eq!(health(&select(&view("uu", None), &[], false)), "uu");
         assert!(!select(&view("", Some(0.0)), &[], false).protected, "there is nothing to protect");
     }
 
     #[test]
-    fn clusters_are_chosen_and_disabled_ones_left_out() {
+    fn filters_by_cluster_and_omits_disabled_instances() {
         let mut view = view("hhh", None);
         view.instances[0].cluster = "east".into();
         view.instances[1].enabled = false;
         let ports = |clusters: &[&str]| {
             let clusters: Vec<String> = clusters.iter().map(|name| (*name).to_owned()).collect();
-            select(&view, &clusters, false).instances.iter().map(|one| one.port).collect::<Vec<_>>()
+            select(&view, &clusters, false).instances.iter().map(|instance| instance.port).collect::<Vec<_>>()
         };
         assert_eq!(ports(&[]), [1, 3]);
         assert_eq!(ports(&["east"]), [1]);

@@ -3,30 +3,30 @@
 
 use crate::keys;
 use crate::leases::leases;
-use crate::query::{clock, name, newest_registrations, size, view};
+use crate::query::{clock, parse_service_name, newest_registrations, estimated_size, view};
 use crate::record::{Override, Service, read};
-use nacos_rules::config::is_like;
+use nacos_rules::config::matches_pattern;
 use nacos_rules::inspection::{
-    FoundServices, GatewayLease, Gateways, Inspection, Overrides, Publisher, Registration, ServiceSearch,
+    ServiceSearchPage, GatewayLease, Gateways, Inspection, Overrides, Publisher, Registration, ServiceSearch,
     ServiceSummary,
 };
-use nacos_rules::naming::{ServiceName, View};
+use nacos_rules::naming::{ServiceName, ServiceView};
 use quorate_guest::StoreView;
 
 /// A page ends after this many names, or this many bytes of instances, to stay within a query's fuel.
 const NAMES_PER_PAGE_MAX: usize = 5000;
 const BYTES_PER_PAGE_MAX: usize = 256 * 1024;
 
-pub(crate) fn search(store: &StoreView, search: &ServiceSearch) -> FoundServices {
+pub(crate) fn search(store: &StoreView, search: &ServiceSearch) -> ServiceSearchPage {
     let (clock, prefix) = (clock(store), keys::services_of(&search.namespace, None));
     let start = search
         .after
         .as_ref()
         .map_or_else(|| prefix.clone(), |name| [&keys::service(name)[..], &[0]].concat());
     let pairs = store.range(start, None).take_while(|pair| pair.key.starts_with(&prefix));
-    let matches = |text: &str, pattern: Option<&str>| pattern.is_none_or(|pattern| is_like(text, pattern));
-    let (mut found, mut bytes) = (FoundServices::default(), 0);
-    for (scanned, service) in pairs.filter_map(|pair| name(&pair.key)).enumerate() {
+    let matches = |text: &str, pattern: Option<&str>| pattern.is_none_or(|pattern| matches_pattern(text, pattern));
+    let (mut found, mut bytes) = (ServiceSearchPage::default(), 0);
+    for (scanned, service) in pairs.filter_map(|pair| parse_service_name(&pair.key)).enumerate() {
         let is_full = found.services.len() >= search.limit.max(1);
         if is_full || scanned == NAMES_PER_PAGE_MAX || bytes >= BYTES_PER_PAGE_MAX {
             return found;
@@ -34,15 +34,15 @@ pub(crate) fn search(store: &StoreView, search: &ServiceSearch) -> FoundServices
         if matches(&service.name, search.name.as_deref()) && matches(&service.group, search.group.as_deref())
         {
             let view = view(store, &clock, service.clone());
-            bytes += size(&view);
+            bytes += estimated_size(&view);
             found.services.push(summarize(view));
         }
         found.after = Some(service);
     }
-    FoundServices { after: None, ..found }
+    ServiceSearchPage { after: None, ..found }
 }
 
-fn summarize(view: View) -> ServiceSummary {
+fn summarize(view: ServiceView) -> ServiceSummary {
     ServiceSummary {
         service: view.service,
         persistent: view.persistent,

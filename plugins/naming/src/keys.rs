@@ -21,12 +21,12 @@ pub(crate) const CLOCK: &[u8] = b"t";
 pub(crate) const SERVICES: &[u8] = b"s";
 pub(crate) const GATEWAYS: &[u8] = b"g";
 pub(crate) const OWNED: &[u8] = b"o";
-pub(crate) const ENDED_OWNERS: &[u8] = b"x";
-pub(crate) const BEATS: &[u8] = b"b";
-pub(crate) const ENDINGS: &[u8] = b"e";
+pub(crate) const EXPIRED_OWNERS: &[u8] = b"x";
+pub(crate) const HEARTBEAT_ROWS: &[u8] = b"b";
+pub(crate) const EXPIRATIONS: &[u8] = b"e";
 const INSTANCES: &[u8] = b"i";
 const OVERRIDES: &[u8] = b"m";
-const NUMBERS: &[u8] = b"n";
+const HEARTBEAT_IDS: &[u8] = b"n";
 
 /// The owner of a registration, which determines its lifetime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub(crate) enum Owner<'name> {
     /// A client that is connected to a gateway.
     Connection { gateway: &'name str, connection: u64 },
     /// A client that sends periodic heartbeats to any gateway.
-    Heard,
+    Heartbeat,
     /// No owner: the instance stays until it is deregistered.
     Persistent,
 }
@@ -45,7 +45,7 @@ impl Owner<'_> {
             Self::Connection { gateway, connection } => {
                 [b"c", gateway.as_bytes(), &[0], &connection.to_be_bytes()].concat()
             }
-            Self::Heard => b"h".to_vec(),
+            Self::Heartbeat => b"h".to_vec(),
             Self::Persistent => b"p".to_vec(),
         }
     }
@@ -77,18 +77,18 @@ pub(crate) fn instances_at(service: &ServiceName, ip: &str, port: u16) -> Vec<u8
     [&instances(service)[..], ip.as_bytes(), &[0], &port.to_be_bytes()].concat()
 }
 
-fn address(address: &Address) -> Vec<u8> {
+fn encode_address(address: &Address) -> Vec<u8> {
     let Address { ip, port, cluster } = address;
     [ip.as_bytes(), &[0], &port.to_be_bytes(), cluster.as_bytes(), &[0]].concat()
 }
 
 /// Returns the store key prefix of all owners' registrations of one address.
-pub(crate) fn published_at(service: &ServiceName, at: &Address) -> Vec<u8> {
-    [instances(service), address(at)].concat()
+pub(crate) fn published_at(service: &ServiceName, instance_address: &Address) -> Vec<u8> {
+    [instances(service), encode_address(instance_address)].concat()
 }
 
-pub(crate) fn published(service: &ServiceName, at: &Address, owner: Owner<'_>) -> Vec<u8> {
-    [published_at(service, at), owner.key()].concat()
+pub(crate) fn published(service: &ServiceName, instance_address: &Address, owner: Owner<'_>) -> Vec<u8> {
+    [published_at(service, instance_address), owner.key()].concat()
 }
 
 /// Returns the store key prefix of a service's overrides.
@@ -96,8 +96,8 @@ pub(crate) fn overrides(service: &ServiceName) -> Vec<u8> {
     [OVERRIDES, &name(service)].concat()
 }
 
-pub(crate) fn overridden(service: &ServiceName, at: &Address) -> Vec<u8> {
-    [overrides(service), address(at)].concat()
+pub(crate) fn instance_override(service: &ServiceName, instance_address: &Address) -> Vec<u8> {
+    [overrides(service), encode_address(instance_address)].concat()
 }
 
 pub(crate) fn gateway(name: &str) -> Vec<u8> {
@@ -114,20 +114,20 @@ pub(crate) fn owned(gateway: &str, connection: u64, service: &ServiceName) -> Ve
     [owned_by(gateway, Some(connection)), name(service)].concat()
 }
 
-pub(crate) fn ended_owner(owned_by: &[u8]) -> Vec<u8> {
-    [ENDED_OWNERS, owned_by].concat()
+pub(crate) fn expired_owner(owned_by: &[u8]) -> Vec<u8> {
+    [EXPIRED_OWNERS, owned_by].concat()
 }
 
-pub(crate) fn number(number: u64) -> Vec<u8> {
-    [NUMBERS, &number.to_be_bytes()].concat()
+pub(crate) fn heartbeat_id(id: u64) -> Vec<u8> {
+    [HEARTBEAT_IDS, &id.to_be_bytes()].concat()
 }
 
-pub(crate) fn beats(block: u64) -> Vec<u8> {
-    [BEATS, &block.to_be_bytes()].concat()
+pub(crate) fn heartbeat_row(row: u64) -> Vec<u8> {
+    [HEARTBEAT_ROWS, &row.to_be_bytes()].concat()
 }
 
-pub(crate) fn ending(at_ms: u64, of: &[u8]) -> Vec<u8> {
-    [ENDINGS, &at_ms.to_be_bytes(), of].concat()
+pub(crate) fn expiration(at_ms: u64, record_key: &[u8]) -> Vec<u8> {
+    [EXPIRATIONS, &at_ms.to_be_bytes(), record_key].concat()
 }
 
 /// Decodes the number that follows the one-byte prefix of a key.

@@ -4,7 +4,7 @@
 //! gateways are unavailable, so an outage expires no lease.
 
 use crate::keys;
-use crate::record::{Lease, Owned, line, parse, read};
+use crate::record::{Lease, OwnedAddresses, to_json, parse, read};
 use crate::registry::Registry;
 use nacos_rules::naming::{Answer, Refusal, Refused, check_gateway_name};
 use quorate_guest::{Pair, StoreView};
@@ -15,26 +15,26 @@ use std::collections::BTreeSet;
 const LEASE_MS: u64 = 60_000;
 /// Gateways send a keep-alive every 5 seconds. A gap longer than this between keep-alives from any gateway is
 /// an outage, and does not count against leases.
-const REPORTS_APART_MS_MAX: u64 = 10_000;
+const KEEP_ALIVE_GAP_MS_MAX: u64 = 10_000;
 /// The number of an expired owner's records that are read in one scan.
 const ENTRIES_PER_SCAN: usize = 64;
 /// The maximum number of heartbeat IDs in one keep-alive.
-const HEARD_MAX: u64 = 100_000;
+const HEARTBEAT_IDS_MAX: u64 = 100_000;
 
 /// Parses ranges of heartbeat IDs, such as `1-40,57`.
-fn numbers(text: &str) -> Result<BTreeSet<u64>, String> {
-    let mut numbers = BTreeSet::new();
+fn parse_id_ranges(text: &str) -> Result<BTreeSet<u64>, String> {
+    let mut ids = BTreeSet::new();
     for part in text.split(',').filter(|part| !part.is_empty()) {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        let number = |text: &str| text.parse::<u64>().map_err(|_| format!("{part:?} is no range of numbers"));
-        let (first, last) = (number(first)?, number(last)?);
+        let parse_id = |text: &str| text.parse::<u64>().map_err(|_| format!("{part:?} is no range of numbers"));
+        let (first, last) = (parse_id(first)?, parse_id(last)?);
         let count = last.saturating_sub(first).saturating_add(1);
-        if count > HEARD_MAX || numbers.len() as u64 + count > HEARD_MAX {
-            return Err(format!("more than {HEARD_MAX} numbers are heard at once"));
+        if count > HEARTBEAT_IDS_MAX || ids.len() as u64 + count > HEARTBEAT_IDS_MAX {
+            return Err(format!("more than {HEARTBEAT_IDS_MAX} numbers are heard at once"));
         }
-        numbers.extend(first..=last);
+        ids.extend(first..=last);
     }
-    Ok(numbers)
+    Ok(ids)
 }
 
 /// Returns all gateway leases, ordered by gateway name.
@@ -51,9 +51,9 @@ impl Registry<'_> {
         read(self.store, &keys::gateway(gateway))
     }
 
-    pub(crate) fn known_lease(&self, gateway: &str) -> Result<Lease, Refused> {
+    pub(crate) fn require_lease(&self, gateway: &str) -> Result<Lease, Refused> {
         self.lease(gateway).ok_or_else(|| {
-            Refusal::UnknownGateway.because(format!("the gateway {gateway} has not said that it is there"))
+            Refusal::UnknownGateway.with_message(format!("the gateway {gateway} has not said that it is there"))
         })
     }
 
@@ -64,18 +64,18 @@ impl Registry<'_> {
 
     /// Handles a gateway's keep-alive: renews or creates its lease, records the reported heartbeats, and
     /// expires silent gateways.
-    pub(crate) fn alive(&mut self, gateway: &str, first: bool, heard: &str) -> Result<Answer, Refused> {
-        check_gateway_name(gateway).map_err(|why| Refusal::Invalid.because(why))?;
-        let heard = numbers(heard).map_err(|why| Refusal::Invalid.because(why))?;
+    pub(crate) fn keep_alive(&mut self, gateway: &str, is_first: bool, heartbeat_ids: &str) -> Result<Answer, Refused> {
+        check_gateway_name(gateway).map_err(|message| Refusal::Invalid.with_message(message))?;
+        let heartbeat_ids = parse_id_ranges(heartbeat_ids).map_err(|message| Refusal::Invalid.with_message(message))?;
         let now_ms = self.now_ms();
-        let apart_ms = now_ms.saturating_sub(self.clock.reported_ms);
-        if apart_ms <= REPORTS_APART_MS_MAX {
-            self.clock.served_ms += apart_ms;
+        let gap_ms = now_ms.saturating_sub(self.clock.reported_ms);
+        if gap_ms <= KEEP_ALIVE_GAP_MS_MAX {
+            self.clock.served_ms += gap_ms;
         }
         self.clock.reported_ms = now_ms;
-        let is_ending = self.store.contains(keys::ended_owner(&keys::owned_by(gateway, None)));
+        let is_being_removed = self.store.contains(keys::expired_owner(&keys::owned_by(gateway, None)));
         let lease = self.lease(gateway).or_else(|| {
-            (first && !is_ending).then(|| {
+            (is_first && !is_being_removed).then(|| {
                 self.clock.last_gateway += 1;
                 Lease { number: self.clock.last_gateway, served_ms: 0 }
             })
@@ -83,77 +83,77 @@ impl Registry<'_> {
         let unknown = match lease {
             Some(lease) => {
                 let lease = Lease { served_ms: self.clock.served_ms, ..lease };
-                self.store.put(keys::gateway(gateway), line(&lease));
-                self.hear(lease.number, &heard)
+                self.store.put(keys::gateway(gateway), to_json(&lease));
+                self.record_heartbeats(lease.number, &heartbeat_ids)
             }
             None => BTreeSet::new(),
         };
         self.restart_lost_timer();
-        self.end_gateways();
-        self.end_owners();
+        self.expire_gateways();
+        self.clean_up_expired_owners();
         let gateways = self.leases().into_iter().map(|(name, _)| name).collect();
         Ok(Answer::Alive { known: lease.is_some(), unknown: unknown.into_iter().collect(), gateways })
     }
 
-    fn end_gateways(&mut self) {
+    fn expire_gateways(&mut self) {
         for (name, lease) in self.leases() {
             if lease.served_ms + LEASE_MS < self.clock.served_ms {
                 self.store.delete(keys::gateway(&name));
-                self.store.put(keys::ended_owner(&keys::owned_by(&name, None)), []);
+                self.store.put(keys::expired_owner(&keys::owned_by(&name, None)), []);
                 // The next `record_heartbeats` pass removes the instances that sent their heartbeats to this
                 // gateway.
-                self.unfinished = true;
+                self.has_pending_cleanup = true;
             }
         }
     }
 
     /// Removes the instances that a closed connection published.
-    pub(crate) fn close(&mut self, gateway: &str, connection: u64) {
-        self.store.put(keys::ended_owner(&keys::owned_by(gateway, Some(connection))), []);
-        self.end_owners();
+    pub(crate) fn close_connection(&mut self, gateway: &str, connection: u64) {
+        self.store.put(keys::expired_owner(&keys::owned_by(gateway, Some(connection))), []);
+        self.clean_up_expired_owners();
     }
 
-    fn end_owners(&mut self) {
+    fn clean_up_expired_owners(&mut self) {
         while !self.defers_cleanup() {
-            let Some(ended) = self.store.prefix(keys::ENDED_OWNERS).page(1).next() else { return };
+            let Some(marker) = self.store.prefix(keys::EXPIRED_OWNERS).page(1).next() else { return };
             self.budget.charge_lookup();
-            let below = &ended.key[keys::ENDED_OWNERS.len()..];
-            let entries: Vec<Pair> = self.store.prefix(below).take(ENTRIES_PER_SCAN).collect();
-            let is_all = entries.len() < ENTRIES_PER_SCAN;
+            let prefix = &marker.key[keys::EXPIRED_OWNERS.len()..];
+            let entries: Vec<Pair> = self.store.prefix(prefix).take(ENTRIES_PER_SCAN).collect();
+            let is_last_page = entries.len() < ENTRIES_PER_SCAN;
             for entry in entries {
-                if let Some(mut owned) = parse::<Owned>(&entry.value) {
-                    self.remove_owned(&mut owned);
+                if let Some(mut owned) = parse::<OwnedAddresses>(&entry.value) {
+                    self.remove_connection_instances(&mut owned);
                     if !owned.addresses.is_empty() {
-                        self.store.put(entry.key, line(&owned));
+                        self.store.put(entry.key, to_json(&owned));
                         return;
                     }
                 }
                 self.store.delete(entry.key);
             }
-            if is_all {
-                self.store.delete(ended.key);
+            if is_last_page {
+                self.store.delete(marker.key);
             }
         }
     }
 
     /// Removes expired owners, instances, services and overrides, as far as the budget of one call allows.
-    pub(crate) fn end_what_is_due(&mut self) {
-        self.end_owners();
-        self.hear(0, &BTreeSet::new());
-        self.end_unused();
+    pub(crate) fn expire_due(&mut self) {
+        self.clean_up_expired_owners();
+        self.record_heartbeats(0, &BTreeSet::new());
+        self.expire_unused();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::numbers;
+    use super::parse_id_ranges;
 
     #[test]
-    fn ranges_of_numbers_are_read_and_bounded() {
-        assert_eq!(numbers("1-3,7").unwrap().into_iter().collect::<Vec<_>>(), [1, 2, 3, 7]);
-        assert!(numbers("").unwrap().is_empty());
-        assert!(numbers("3-1").unwrap().is_empty(), "a reversed range is empty");
-        assert!(numbers("x").unwrap_err().contains("no range"));
-        assert!(numbers("0-18446744073709551615").unwrap_err().contains("more than 100000"));
+    fn id_ranges_are_parsed_and_bounded() {
+        assert_eq!(parse_id_ranges("1-3,7").unwrap().into_iter().collect::<Vec<_>>(), [1, 2, 3, 7]);
+        assert!(parse_id_ranges("").unwrap().is_empty());
+        assert!(parse_id_ranges("3-1").unwrap().is_empty(), "a reversed range is empty");
+        assert!(parse_id_ranges("x").unwrap_err().contains("no range"));
+        assert!(parse_id_ranges("0-18446744073709551615").unwrap_err().contains("more than 100000"));
     }
 }

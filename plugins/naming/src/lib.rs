@@ -2,7 +2,7 @@
 //!
 //! A command consists of JSON operations, one per line; the README lists them.
 
-mod beats;
+mod heartbeats;
 mod budget;
 mod inspection;
 mod instances;
@@ -45,7 +45,7 @@ impl StoreMachine for Naming {
         let mut registry = Registry::new(context, store);
         let mut answers = Vec::with_capacity(operations.len());
         for operation in operations {
-            answers.push(record::line(&registry.apply(operation)));
+            answers.push(record::to_json(&registry.apply(operation)));
         }
         registry.finish();
         Ok(answers.join("\n").into())
@@ -61,8 +61,8 @@ impl StoreTimers for Naming {
     /// Processes due expirations, and resumes cleanup that exceeded the budget of an earlier call.
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
         let mut registry = Registry::new(context, store);
-        registry.woke();
-        registry.end_what_is_due();
+        registry.on_timer_fired();
+        registry.expire_due();
         registry.finish();
         Ok(())
     }

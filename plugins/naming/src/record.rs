@@ -44,7 +44,7 @@ pub(crate) struct Service {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Published {
+pub(crate) struct PublishedInstance {
     /// The registration's sequence number. Among the registrations of one address, the highest wins.
     pub(crate) order: u64,
     /// The gateway that holds the publisher's connection. `None` for an instance that was registered by its
@@ -70,7 +70,7 @@ pub(crate) struct Override {
 
 impl Override {
     /// Replaces the instance's published values with the overridden ones.
-    pub(crate) fn lay_over(self, instance: &mut Instance) {
+    pub(crate) fn apply_to(self, instance: &mut Instance) {
         instance.weight = self.weight.unwrap_or(instance.weight);
         instance.enabled = self.enabled.unwrap_or(instance.enabled);
         instance.metadata.extend(self.metadata);
@@ -87,7 +87,7 @@ pub(crate) struct Lease {
 
 /// The addresses that one connection publishes for a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Owned {
+pub(crate) struct OwnedAddresses {
     pub(crate) service: ServiceName,
     pub(crate) connection: u64,
     pub(crate) gateway: String,
@@ -96,14 +96,14 @@ pub(crate) struct Owned {
 
 /// The instance that a heartbeat ID refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Heard {
+pub(crate) struct HeartbeatTarget {
     pub(crate) service: ServiceName,
     pub(crate) address: Address,
 }
 
 /// A scheduled expiration of an unused service or, if `address` is set, of an instance's override.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Ending {
+pub(crate) struct Expiration {
     pub(crate) service: ServiceName,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Address>,
@@ -111,7 +111,7 @@ pub(crate) struct Ending {
 
 /// Serializes a value as one line of JSON. This fails only for maps with non-string keys, which no record
 /// has.
-pub(crate) fn line(value: &impl Serialize) -> String {
+pub(crate) fn to_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 

@@ -2,7 +2,7 @@
 
 use crate::budget::Budget;
 use crate::keys;
-use crate::record::{Clock, Service, line, read};
+use crate::record::{Clock, Service, to_json, read};
 use change_index::Entry;
 use nacos_rules::naming::ServiceName;
 use quorate_guest::{Context, Store};
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The ID of the only timer, which is set for the earliest deadline.
 const TIMER: u64 = 0;
 /// The delay after which the timer resumes cleanup that did not fit into one call.
-const PAUSE_MS: u64 = 10;
+const CLEANUP_DELAY_MS: u64 = 10;
 /// A timer that is overdue by this much is assumed to have trapped, and must be set again.
 const TIMER_OVERDUE_MS: u64 = 60_000;
 
@@ -20,19 +20,19 @@ pub(crate) struct Registry<'call> {
     pub(crate) context: &'call Context,
     pub(crate) store: &'call mut Store,
     pub(crate) clock: Clock,
-    clock_before: Clock,
-    services: BTreeMap<ServiceName, Loaded>,
+    stored_clock: Clock,
+    services: BTreeMap<ServiceName, CachedService>,
     /// The services with changes that are visible to subscribers.
     pub(crate) changed: BTreeSet<ServiceName>,
     /// Whether cleanup remains that this call could not finish.
-    pub(crate) unfinished: bool,
+    pub(crate) has_pending_cleanup: bool,
     pub(crate) budget: Budget,
 }
 
 /// A service that is cached for one call, so that it is read and written at most once.
-struct Loaded {
-    before: Option<Service>,
-    now: Option<Service>,
+struct CachedService {
+    stored: Option<Service>,
+    current: Option<Service>,
 }
 
 impl<'call> Registry<'call> {
@@ -41,11 +41,11 @@ impl<'call> Registry<'call> {
         Self {
             context,
             store,
-            clock_before: clock.clone(),
+            stored_clock: clock.clone(),
             clock,
             services: BTreeMap::new(),
             changed: BTreeSet::new(),
-            unfinished: false,
+            has_pending_cleanup: false,
             budget: Budget::default(),
         }
     }
@@ -62,9 +62,9 @@ impl<'call> Registry<'call> {
                 let bytes = settings.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
                 self.budget.charge_record(bytes, settings.metadata.len());
             }
-            Loaded { now: before.clone(), before }
+            CachedService { current: before.clone(), stored: before }
         };
-        &mut self.services.entry(name.clone()).or_insert_with(load).now
+        &mut self.services.entry(name.clone()).or_insert_with(load).current
     }
 
     /// Makes the timer fire no later than `at_ms`. A timer that is already early enough is not set again,
@@ -77,13 +77,13 @@ impl<'call> Registry<'call> {
     }
 
     /// Records that the timer has fired and is no longer set.
-    pub(crate) fn woke(&mut self) {
+    pub(crate) fn on_timer_fired(&mut self) {
         self.clock.timer_ms = None;
     }
 
     /// Returns whether the remaining cleanup must wait for the next timer, and schedules it if so.
     pub(crate) fn defers_cleanup(&mut self) -> bool {
-        self.unfinished |= self.budget.is_spent();
+        self.has_pending_cleanup |= self.budget.is_spent();
         self.budget.is_spent()
     }
 
@@ -91,33 +91,33 @@ impl<'call> Registry<'call> {
     pub(crate) fn restart_lost_timer(&mut self) {
         if self.clock.timer_ms.is_some_and(|due_ms| due_ms + TIMER_OVERDUE_MS < self.now_ms()) {
             self.clock.timer_ms = None;
-            self.unfinished = true;
+            self.has_pending_cleanup = true;
         }
     }
 
     /// Writes the changed records to the store, emits the change event, and schedules any remaining cleanup.
     pub(crate) fn finish(mut self) {
-        self.number_changes();
-        for (name, Loaded { before, now }) in std::mem::take(&mut self.services) {
-            match now {
-                Some(service) if before.as_ref() != Some(&service) => {
-                    self.store.put(keys::service(&name), line(&service));
+        self.publish_changes();
+        for (name, CachedService { stored, current }) in std::mem::take(&mut self.services) {
+            match current {
+                Some(service) if stored.as_ref() != Some(&service) => {
+                    self.store.put(keys::service(&name), to_json(&service));
                 }
-                None if before.is_some() => self.store.delete(keys::service(&name)),
+                None if stored.is_some() => self.store.delete(keys::service(&name)),
                 _ => {}
             }
         }
-        if self.unfinished {
-            self.wake_at(self.now_ms() + PAUSE_MS);
+        if self.has_pending_cleanup {
+            self.wake_at(self.now_ms() + CLEANUP_DELAY_MS);
         }
-        if self.clock != self.clock_before {
-            self.store.put(keys::CLOCK, line(&self.clock));
+        if self.clock != self.stored_clock {
+            self.store.put(keys::CLOCK, to_json(&self.clock));
         }
     }
 
     /// Assigns the next revision and a strictly higher `changed_ms` to all changed services, and emits the
     /// change event.
-    fn number_changes(&mut self) {
+    fn publish_changes(&mut self) {
         let changed = std::mem::take(&mut self.changed);
         if changed.is_empty() {
             return;
@@ -126,19 +126,19 @@ impl<'call> Registry<'call> {
         let (changed_ms, revision) = (self.clock.changed_ms, self.clock.revisions.next_revision(self.context));
         let mut keys = Vec::with_capacity(changed.len());
         for name in &changed {
-            let before = self.service(name).as_mut().map(|service| {
+            let previous_revision = self.service(name).as_mut().map(|service| {
                 service.changed_ms = changed_ms;
                 std::mem::replace(&mut service.revision, revision)
             });
-            keys.push((name, keys::name(name), before));
+            keys.push((name, keys::name(name), previous_revision));
         }
         let entries: Vec<_> = keys
             .iter()
-            .map(|(name, key, before)| Entry {
+            .map(|(name, key, previous_revision)| Entry {
                 name: *name,
                 key,
-                previous_revision: before.unwrap_or(0),
-                exists: before.is_some(),
+                previous_revision: previous_revision.unwrap_or(0),
+                exists: previous_revision.is_some(),
             })
             .collect();
         self.clock.revisions.record_change(self.context, self.store, &entries);

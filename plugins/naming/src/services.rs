@@ -1,39 +1,39 @@
 //! Manages services: whether they are persistent or ephemeral, their settings, and their expiry.
 
 use crate::keys;
-use crate::record::{Ending, Override, Service, line, parse};
+use crate::record::{Expiration, Override, Service, to_json, parse};
 use crate::registry::Registry;
 use nacos_rules::naming::{Address, Refusal, Refused, ServiceName, Settings, check_metadata};
 use quorate_guest::{Pair, Range};
 
 /// How long a service without instances and settings is retained. The override of a removed instance is
 /// retained equally long.
-pub(crate) const KEPT_EMPTY_MS: u64 = 60_000;
+pub(crate) const UNUSED_RETENTION_MS: u64 = 60_000;
 /// The maximum number of expirations that one call processes.
-const ENDINGS_PER_CALL_MAX: usize = 500;
+const EXPIRATIONS_PER_CALL_MAX: usize = 500;
 
-fn check(settings: &Settings) -> Result<(), Refused> {
-    check_metadata(&settings.metadata).map_err(|why| Refusal::Invalid.because(why))?;
+fn check_settings(settings: &Settings) -> Result<(), Refused> {
+    check_metadata(&settings.metadata).map_err(|message| Refusal::Invalid.with_message(message))?;
     if (0.0..=1.0).contains(&settings.threshold) {
         return Ok(());
     }
-    Err(Refusal::Invalid.because(format!("a threshold is from 0 to 1, not {}", settings.threshold)))
+    Err(Refusal::Invalid.with_message(format!("a threshold is from 0 to 1, not {}", settings.threshold)))
 }
 
-fn unknown(name: &ServiceName) -> Refused {
-    Refusal::NoSuchService.because(format!("there is no service {} in the group {}", name.name, name.group))
+fn no_such_service(name: &ServiceName) -> Refused {
+    Refusal::NoSuchService.with_message(format!("there is no service {} in the group {}", name.name, name.group))
 }
 
 impl Registry<'_> {
     /// Creates the service if necessary, and checks that it accepts this kind of instance. The first instance
     /// determines whether a service is persistent or ephemeral.
-    pub(crate) fn open_service(&mut self, name: &ServiceName, persistent: bool) -> Result<(), Refused> {
+    pub(crate) fn ensure_service(&mut self, name: &ServiceName, persistent: bool) -> Result<(), Refused> {
         let service = self.service(name).get_or_insert_with(|| Service { persistent, ..Service::default() });
         if service.persistent == persistent {
             return Ok(());
         }
         let kind = if service.persistent { "persistent" } else { "ephemeral" };
-        Err(Refusal::OtherKind.because(format!("the instances of {} are {kind}", name.name)))
+        Err(Refusal::OtherKind.with_message(format!("the instances of {} are {kind}", name.name)))
     }
 
     pub(crate) fn create_service(
@@ -42,13 +42,13 @@ impl Registry<'_> {
         settings: Settings,
         persistent: bool,
     ) -> Result<(), Refused> {
-        check(&settings)?;
+        check_settings(&settings)?;
         let service = self.service(name);
         if service
             .as_ref()
             .is_some_and(|service| service.settings.is_some() || service.empty_since_ms.is_none())
         {
-            return Err(Refusal::ServiceExists.because(format!("there is a service {}", name.name)));
+            return Err(Refusal::ServiceExists.with_message(format!("there is a service {}", name.name)));
         }
         // An empty service that is waiting to expire may change between persistent and ephemeral.
         let before = service.take().unwrap_or_default();
@@ -58,8 +58,8 @@ impl Registry<'_> {
     }
 
     pub(crate) fn update_service(&mut self, name: &ServiceName, settings: Settings) -> Result<(), Refused> {
-        check(&settings)?;
-        let Some(service) = self.service(name) else { return Err(unknown(name)) };
+        check_settings(&settings)?;
+        let Some(service) = self.service(name) else { return Err(no_such_service(name)) };
         service.settings = Some(settings);
         self.changed.insert(name.clone());
         Ok(())
@@ -67,17 +67,17 @@ impl Registry<'_> {
 
     pub(crate) fn remove_service(&mut self, name: &ServiceName) -> Result<(), Refused> {
         if self.service(name).is_none() {
-            return Err(unknown(name));
+            return Err(no_such_service(name));
         }
         if self.has_instances(name) {
-            return Err(Refusal::ServiceInUse.because(format!("{} has instances", name.name)));
+            return Err(Refusal::ServiceInUse.with_message(format!("{} has instances", name.name)));
         }
-        self.forget_service(name);
+        self.delete_service(name);
         Ok(())
     }
 
     pub(crate) fn check_service_exists(&mut self, name: &ServiceName) -> Result<(), Refused> {
-        if self.service(name).is_some() { Ok(()) } else { Err(unknown(name)) }
+        if self.service(name).is_some() { Ok(()) } else { Err(no_such_service(name)) }
     }
 
     fn has_instances(&self, name: &ServiceName) -> bool {
@@ -85,7 +85,7 @@ impl Registry<'_> {
     }
 
     /// Deletes an empty service. No change is published, because subscribers already see no instances.
-    fn forget_service(&mut self, name: &ServiceName) {
+    fn delete_service(&mut self, name: &ServiceName) {
         if let Some(service) = self.service(name).take() {
             self.clock.revisions.evict(self.store, &keys::name(name), service.revision);
         }
@@ -100,73 +100,73 @@ impl Registry<'_> {
 
     /// Handles the removal of an address's last registration. Schedules the expiry of its override, and of
     /// the service if it is now empty.
-    pub(crate) fn has_lost(&mut self, name: &ServiceName, address: &Address) {
+    pub(crate) fn on_address_removed(&mut self, name: &ServiceName, address: &Address) {
         let now_ms = self.now_ms();
-        let key = keys::overridden(name, address);
+        let key = keys::instance_override(name, address);
         if let Some(unused) = self.read_override(&key) {
-            self.store.put(&key, line(&Override { unused_since_ms: Some(now_ms), ..unused }));
-            self.end_override_later(name, address);
+            self.store.put(&key, to_json(&Override { unused_since_ms: Some(now_ms), ..unused }));
+            self.schedule_override_expiry(name, address);
         }
         if !self.has_instances(name)
             && let Some(service) = self.service(name)
         {
             service.empty_since_ms = Some(now_ms);
-            self.end_later(&keys::service(name), &Ending { service: name.clone(), address: None });
+            self.schedule_expiry(&keys::service(name), &Expiration { service: name.clone(), address: None });
         }
     }
 
-    pub(crate) fn end_override_later(&mut self, service: &ServiceName, address: &Address) {
-        let ending = Ending { service: service.clone(), address: Some(address.clone()) };
-        self.end_later(&keys::overridden(service, address), &ending);
+    pub(crate) fn schedule_override_expiry(&mut self, service: &ServiceName, address: &Address) {
+        let expiration = Expiration { service: service.clone(), address: Some(address.clone()) };
+        self.schedule_expiry(&keys::instance_override(service, address), &expiration);
     }
 
-    fn end_later(&mut self, key: &[u8], ending: &Ending) {
-        let at_ms = self.now_ms() + KEPT_EMPTY_MS;
-        self.store.put(keys::ending(at_ms, key), line(ending));
+    fn schedule_expiry(&mut self, key: &[u8], expiration: &Expiration) {
+        let at_ms = self.now_ms() + UNUSED_RETENTION_MS;
+        self.store.put(keys::expiration(at_ms, key), to_json(expiration));
         self.wake_at(at_ms);
     }
 
     /// Returns the scheduled expirations. The scan starts at the last processed time, so that the store need
     /// not step over tombstones.
-    fn endings(&self) -> Range<'_> {
-        let end = keys::ending(u64::MAX, &[]);
-        self.store.range(keys::ending(self.clock.ended_ms, &[]), Some(&end))
+    fn expirations(&self) -> Range<'_> {
+        let end = keys::expiration(u64::MAX, &[]);
+        self.store.range(keys::expiration(self.clock.ended_ms, &[]), Some(&end))
     }
 
     /// Deletes the services and overrides whose retention has expired, unless they are in use again.
-    pub(crate) fn end_unused(&mut self) {
+    pub(crate) fn expire_unused(&mut self) {
         let now_ms = self.now_ms();
         let is_due = |pair: &Pair| keys::read_number(&pair.key) <= now_ms;
-        let due: Vec<_> = self.endings().take_while(is_due).take(ENDINGS_PER_CALL_MAX).collect();
-        self.unfinished |= due.len() == ENDINGS_PER_CALL_MAX;
+        let due: Vec<_> = self.expirations().take_while(is_due).take(EXPIRATIONS_PER_CALL_MAX).collect();
+        self.has_pending_cleanup |= due.len() == EXPIRATIONS_PER_CALL_MAX;
         for pair in due {
             if self.defers_cleanup() {
                 break;
             }
             self.store.delete(&pair.key);
             self.clock.ended_ms = keys::read_number(&pair.key);
-            let is_over =
-                |since_ms: Option<u64>| since_ms.is_some_and(|since| since + KEPT_EMPTY_MS <= now_ms);
-            match parse::<Ending>(&pair.value) {
-                Some(Ending { service, address: Some(address) }) => {
-                    let key = keys::overridden(&service, &address);
-                    if self.newest(&service, &address).is_none()
-                        && self.read_override(&key).is_some_and(|unused| is_over(unused.unused_since_ms))
+            let has_expired =
+                |since_ms: Option<u64>| since_ms.is_some_and(|since| since + UNUSED_RETENTION_MS <= now_ms);
+            match parse::<Expiration>(&pair.value) {
+                Some(Expiration { service, address: Some(address) }) => {
+                    let key = keys::instance_override(&service, &address);
+                    if self.newest_registration(&service, &address).is_none()
+                        && self.read_override(&key).is_some_and(|unused| has_expired(unused.unused_since_ms))
                     {
                         self.store.delete(&key);
                     }
                 }
-                Some(Ending { service: name, address: None }) => {
+                Some(Expiration { service: name, address: None }) => {
                     let is_unused =
-                        |service: &Service| service.settings.is_none() && is_over(service.empty_since_ms);
+                        |service: &Service| service.settings.is_none() && has_expired(service.empty_since_ms);
                     if self.service(&name).as_ref().is_some_and(is_unused) {
-                        self.forget_service(&name);
+                        self.delete_service(&name);
                     }
                 }
                 None => {}
             }
         }
-        if let Some(next) = self.endings().page(1).next() {
+        if let Some(next) = self.expirations().page(1).next() {
             self.wake_at(keys::read_number(&next.key));
         }
     }

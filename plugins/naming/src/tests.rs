@@ -28,7 +28,7 @@ fn query(naming: &mut Harness, query: &Value) -> Value {
 }
 
 /// Applies an operation that must be refused, checks that the store is unchanged, and returns the reason.
-fn refusal(naming: &mut Harness, operation: &Value) -> String {
+fn refusal_reason(naming: &mut Harness, operation: &Value) -> String {
     let before = naming.pairs();
     let answer = apply(naming, operation);
     assert_eq!(naming.pairs(), before, "a refused operation changes nothing: {operation}");
@@ -61,11 +61,11 @@ fn ports(naming: &mut Harness, name: &str) -> String {
 
 /// Advances time and fires timers. Every 5 seconds, each gateway sends a keep-alive that reports
 /// `heartbeat_ids`.
-fn pass(naming: &mut Harness, milliseconds: u64, gateways: &[&str], heard: &str) {
+fn advance_time(naming: &mut Harness, milliseconds: u64, gateways: &[&str], heartbeat_ids: &str) {
     for _ in 0..milliseconds / 5000 {
         naming.advance_ms(5000);
         for gateway in gateways {
-            let answer = apply(naming, &json!({ "alive": { "gateway": gateway, "heard": heard } }));
+            let answer = apply(naming, &json!({ "alive": { "gateway": gateway, "heard": heartbeat_ids } }));
             assert_eq!(answer["alive"]["known"], json!(true));
         }
         for (_, outcome) in naming.fire_timers() {

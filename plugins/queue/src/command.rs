@@ -12,7 +12,7 @@ pub(crate) const DURATION_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 pub(crate) const DELIVERIES_MAX: u64 = 1000;
 
 /// The command syntax, listed in the rejection of a malformed command.
-const KNOWN: &str = "`enqueue QUEUE PAYLOAD [DELAY-MS]`, `dequeue QUEUE [VISIBILITY-MS]`, `ack QUEUE ID DELIVERY`, \
+const USAGE: &str = "`enqueue QUEUE PAYLOAD [DELAY-MS]`, `dequeue QUEUE [VISIBILITY-MS]`, `ack QUEUE ID DELIVERY`, \
     `extend QUEUE ID DELIVERY VISIBILITY-MS`, `return QUEUE ID DELIVERY`, `revive QUEUE ID`, `forget QUEUE ID`, \
     `configure QUEUE DELIVERIES VISIBILITY-MS`";
 
@@ -29,7 +29,7 @@ enum Action<'text> {
     Acknowledge { id: u64, delivery: u64 },
     Extend { id: u64, delivery: u64, visibility_ms: u64 },
     Return { id: u64, delivery: u64 },
-    Raise { id: u64, forget: bool },
+    ResolveDeadLetter { id: u64, discard: bool },
     Configure { deliveries_max: u64, visibility_ms: u64 },
 }
 
@@ -38,29 +38,29 @@ impl<'text> Command<'text> {
         let words = words::split(line)?;
         let [verb, queue, parameters @ ..] = words.as_slice() else {
             let verb = words.first().map(|verb| &**verb).unwrap_or_default();
-            return Err(unknown(verb));
+            return Err(unknown_command_error(verb));
         };
         let action = match (&**verb, parameters) {
-            (b"enqueue", [payload]) => Action::Enqueue { payload: payload_of(payload)?, delay_ms: 0 },
+            (b"enqueue", [payload]) => Action::Enqueue { payload: parse_payload(payload)?, delay_ms: 0 },
             (b"enqueue", [payload, delay]) => {
-                Action::Enqueue { payload: payload_of(payload)?, delay_ms: duration(delay)? }
+                Action::Enqueue { payload: parse_payload(payload)?, delay_ms: parse_duration(delay)? }
             }
             (b"dequeue", []) => Action::Dequeue { visibility_ms: None },
-            (b"dequeue", [visibility]) => Action::Dequeue { visibility_ms: Some(duration(visibility)?) },
+            (b"dequeue", [visibility]) => Action::Dequeue { visibility_ms: Some(parse_duration(visibility)?) },
             (b"ack", [id, delivery]) => Action::Acknowledge { id: number(id)?, delivery: number(delivery)? },
             (b"extend", [id, delivery, visibility]) => Action::Extend {
                 id: number(id)?,
                 delivery: number(delivery)?,
-                visibility_ms: duration(visibility)?,
+                visibility_ms: parse_duration(visibility)?,
             },
             (b"return", [id, delivery]) => Action::Return { id: number(id)?, delivery: number(delivery)? },
-            (b"revive", [id]) => Action::Raise { id: number(id)?, forget: false },
-            (b"forget", [id]) => Action::Raise { id: number(id)?, forget: true },
+            (b"revive", [id]) => Action::ResolveDeadLetter { id: number(id)?, discard: false },
+            (b"forget", [id]) => Action::ResolveDeadLetter { id: number(id)?, discard: true },
             (b"configure", [deliveries, visibility]) => Action::Configure {
                 deliveries_max: deliveries_max(deliveries)?,
-                visibility_ms: duration(visibility)?,
+                visibility_ms: parse_duration(visibility)?,
             },
-            _ => return Err(unknown(verb)),
+            _ => return Err(unknown_command_error(verb)),
         };
         check_name(queue)?;
         Ok(Self { queue: queue.clone(), action })
@@ -86,8 +86,8 @@ impl<'text> Command<'text> {
             Action::Extend { id, delivery, visibility_ms } => {
                 return Ok(queues.extend(name, *id, *delivery, *visibility_ms)?.to_string());
             }
-            Action::Return { id, delivery } => queues.give_back(name, *id, *delivery)?,
-            Action::Raise { id, forget } => queues.raise(name, *id, *forget)?,
+            Action::Return { id, delivery } => queues.return_message(name, *id, *delivery)?,
+            Action::ResolveDeadLetter { id, discard } => queues.resolve_dead_letter(name, *id, *discard)?,
             Action::Configure { deliveries_max, visibility_ms } => {
                 let mut record = queues.record(name);
                 (record.deliveries_max, record.visibility_ms) = (*deliveries_max, *visibility_ms);
@@ -98,11 +98,11 @@ impl<'text> Command<'text> {
     }
 }
 
-fn unknown(verb: &[u8]) -> String {
-    format!("unknown command `{}`, or not with these words; known are {KNOWN}", written(verb))
+fn unknown_command_error(verb: &[u8]) -> String {
+    format!("unknown command `{}`, or not with these words; known are {USAGE}", written(verb))
 }
 
-fn duration(word: &[u8]) -> Result<u64, String> {
+fn parse_duration(word: &[u8]) -> Result<u64, String> {
     let milliseconds = number(word)?;
     if (DURATION_MS_MIN..=DURATION_MS_MAX).contains(&milliseconds) {
         return Ok(milliseconds);
@@ -119,7 +119,7 @@ fn deliveries_max(word: &[u8]) -> Result<u64, String> {
     }
 }
 
-fn payload_of<'text>(word: &Word<'text>) -> Result<Word<'text>, String> {
+fn parse_payload<'text>(word: &Word<'text>) -> Result<Word<'text>, String> {
     match word.len() {
         0..=PAYLOAD_BYTES_MAX => Ok(word.clone()),
         bytes => Err(format!("the payload has {bytes} bytes; the most is {PAYLOAD_BYTES_MAX}")),

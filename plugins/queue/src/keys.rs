@@ -15,10 +15,10 @@ pub(crate) const QUEUE: &[u8] = b"q";
 
 /// The store key prefix of the deadline index, which orders hidden messages by the time at which they become
 /// visible.
-pub(crate) const BACK: &[u8] = b"e";
+pub(crate) const DEADLINES: &[u8] = b"e";
 
 /// The exclusive upper bound of the deadline index.
-pub(crate) const BEHIND_BACK: &[u8] = b"f";
+pub(crate) const DEADLINES_END: &[u8] = b"f";
 
 /// The store key of the `Clock`.
 pub(crate) const CLOCK: &[u8] = b"t";
@@ -40,36 +40,36 @@ pub(crate) fn queue(name: &[u8]) -> Vec<u8> {
 
 /// Returns the store key prefix of a queue's messages in the key space `prefix`: `MESSAGE`, `READY` or
 /// `DEAD`.
-pub(crate) fn all(mark: u8, name: &[u8]) -> Vec<u8> {
+pub(crate) fn message_prefix(prefix: u8, name: &[u8]) -> Vec<u8> {
     // A valid name has at most `NAME_BYTES_MAX` bytes, so its length fits.
     let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
-    [&[mark], &length[..], name].concat()
+    [&[prefix], &length[..], name].concat()
 }
 
-pub(crate) fn one(mark: u8, name: &[u8], id: u64) -> Vec<u8> {
-    [&all(mark, name)[..], &id.to_be_bytes()].concat()
+pub(crate) fn message_key(prefix: u8, name: &[u8], id: u64) -> Vec<u8> {
+    [&message_prefix(prefix, name)[..], &id.to_be_bytes()].concat()
 }
 
 /// Returns the prefix of the deadline index keys for the time `at_ms`.
-pub(crate) fn back_at(at_ms: u64) -> Vec<u8> {
-    [BACK, &at_ms.to_be_bytes()].concat()
+pub(crate) fn deadline_prefix(at_ms: u64) -> Vec<u8> {
+    [DEADLINES, &at_ms.to_be_bytes()].concat()
 }
 
 /// Returns the deadline index key of a message that becomes visible at `at_ms`.
-pub(crate) fn back(at_ms: u64, name: &[u8], id: u64) -> Vec<u8> {
-    let message = one(MESSAGE, name, id);
-    [&back_at(at_ms)[..], &message[1..]].concat()
+pub(crate) fn deadline(at_ms: u64, name: &[u8], id: u64) -> Vec<u8> {
+    let message = message_key(MESSAGE, name, id);
+    [&deadline_prefix(at_ms)[..], &message[1..]].concat()
 }
 
 /// Parses a deadline index key into the deadline, the queue's name and the message ID.
-pub(crate) fn read_back(key: &[u8]) -> Option<(u64, &[u8], u64)> {
-    let (at_ms, message) = key.strip_prefix(BACK)?.split_first_chunk()?;
+pub(crate) fn parse_deadline(key: &[u8]) -> Option<(u64, &[u8], u64)> {
+    let (at_ms, message) = key.strip_prefix(DEADLINES)?.split_first_chunk()?;
     let (length, rest) = message.split_first_chunk()?;
     let (name, id) = rest.split_at_checked(usize::from(u16::from_be_bytes(*length)))?;
-    Some((u64::from_be_bytes(*at_ms), name, number(id)))
+    Some((u64::from_be_bytes(*at_ms), name, decode_u64(id)))
 }
 
 /// Decodes the last 8 bytes of a key or value as a big-endian number.
-pub(crate) fn number(key: &[u8]) -> u64 {
-    key.last_chunk().map_or(0, |number| u64::from_be_bytes(*number))
+pub(crate) fn decode_u64(key: &[u8]) -> u64 {
+    key.last_chunk().map_or(0, |chunk| u64::from_be_bytes(*chunk))
 }

@@ -27,7 +27,7 @@ impl StoreMachine for Queue {
         let command = Command::parse(command)?;
         named_slices::check_command(context, command.name())?;
         let mut queues = Queues::new(context, store);
-        queues.bring_back_what_is_due();
+        queues.requeue_due();
         let reply = command.apply(&mut queues)?;
         queues.finish();
         Ok(reply.into())
@@ -44,7 +44,7 @@ impl StoreTimers for Queue {
     /// Requeues the hidden messages whose deadlines have passed.
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
         let mut queues = Queues::new(context, store);
-        queues.bring_back_what_is_due();
+        queues.requeue_due();
         queues.finish();
         Ok(())
     }

@@ -1,19 +1,19 @@
 //! Parses and answers read-only queries.
 
 use crate::keys::{self, DEAD, MESSAGE, READY};
-use crate::record::{Message, Record};
+use crate::record::{Message, QueueRecord};
 use quorate_guest::StoreView;
 use words::{Word, number, written};
 
 /// The default and maximum number of listed messages. The maximum also applies to the list of queues.
-pub(crate) const LISTED: u64 = 10;
-pub(crate) const LISTED_MAX: u64 = 1000;
+pub(crate) const LIST_LIMIT_DEFAULT: u64 = 10;
+pub(crate) const LIST_LIMIT_MAX: u64 = 1000;
 
 /// A list stops after the line that takes it to this size.
 pub(crate) const LIST_BYTES_MAX: usize = 256 * 1024;
 
 /// The query syntax, listed in the rejection of a malformed query.
-const KNOWN: &str = "`depth QUEUE`, `peek QUEUE [LIMIT]`, `dead QUEUE [LIMIT]`, `queues`";
+const USAGE: &str = "`depth QUEUE`, `peek QUEUE [LIMIT]`, `dead QUEUE [LIMIT]`, `queues`";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Query<'text> {
@@ -23,7 +23,7 @@ pub(crate) enum Query<'text> {
     /// Lists the ready messages or the dead letters, depending on `prefix`.
     Messages {
         queue: Word<'text>,
-        mark: u8,
+        prefix: u8,
         limit: u64,
     },
     Queues,
@@ -38,11 +38,11 @@ impl<'text> Query<'text> {
             (b"depth", [queue]) => Ok(Self::Depth { queue: queue.clone() }),
             (b"peek" | b"dead", [queue, rest @ ..]) if rest.len() <= 1 => Ok(Self::Messages {
                 queue: queue.clone(),
-                mark: if verb == b"dead" { DEAD } else { READY },
-                limit: rest.first().map_or(Ok(LISTED), |limit| listed(limit))?,
+                prefix: if verb == b"dead" { DEAD } else { READY },
+                limit: rest.first().map_or(Ok(LIST_LIMIT_DEFAULT), |limit| parse_limit(limit))?,
             }),
             (b"queues", []) => Ok(Self::Queues),
-            _ => Err(format!("unknown query `{}`; known are {KNOWN}", written(verb))),
+            _ => Err(format!("unknown query `{}`; known are {USAGE}", written(verb))),
         }
     }
 
@@ -56,43 +56,43 @@ impl<'text> Query<'text> {
     pub(crate) fn answer(&self, store: &StoreView) -> Result<String, String> {
         match self {
             Self::Depth { queue } => {
-                let record = store.get(keys::queue(queue)).and_then(|bytes| Record::read(&bytes));
-                Ok(depth(&record.unwrap_or_default()))
+                let record = store.get(keys::queue(queue)).and_then(|bytes| QueueRecord::decode(&bytes));
+                Ok(format_depth(&record.unwrap_or_default()))
             }
-            Self::Messages { queue, mark, limit } => {
+            Self::Messages { queue, prefix, limit } => {
                 let limit = usize::try_from(*limit).unwrap_or(usize::MAX);
-                let found = store.prefix(keys::all(*mark, queue)).take(limit);
-                Ok(lines(found.filter_map(|pair| {
-                    let id = keys::number(&pair.key);
-                    let message = Message::read(&store.get(keys::one(MESSAGE, queue, id))?)?;
+                let found = store.prefix(keys::message_prefix(*prefix, queue)).take(limit);
+                Ok(join_lines(found.filter_map(|pair| {
+                    let id = keys::decode_u64(&pair.key);
+                    let message = Message::decode(&store.get(keys::message_key(MESSAGE, queue, id))?)?;
                     Some(format!("{id} {} {}", message.deliveries, written(&message.payload)))
                 })))
             }
             Self::Queues => {
-                let found = store.prefix(keys::QUEUE).take(usize::try_from(LISTED_MAX).unwrap_or(usize::MAX));
-                Ok(lines(found.filter_map(|pair| {
+                let found = store.prefix(keys::QUEUE).take(usize::try_from(LIST_LIMIT_MAX).unwrap_or(usize::MAX));
+                Ok(join_lines(found.filter_map(|pair| {
                     let name = pair.key.strip_prefix(keys::QUEUE)?;
-                    Some(format!("{} {}", written(name), depth(&Record::read(&pair.value)?)))
+                    Some(format!("{} {}", written(name), format_depth(&QueueRecord::decode(&pair.value)?)))
                 })))
             }
         }
     }
 }
 
-fn depth(record: &Record) -> String {
+fn format_depth(record: &QueueRecord) -> String {
     format!("ready {} hidden {} dead {}", record.ready, record.hidden, record.dead)
 }
 
-fn listed(word: &[u8]) -> Result<u64, String> {
+fn parse_limit(word: &[u8]) -> Result<u64, String> {
     match number(word)? {
-        limit @ 1..=LISTED_MAX => Ok(limit),
-        limit => Err(format!("from 1 to {LISTED_MAX} messages are listed, not {limit}")),
+        limit @ 1..=LIST_LIMIT_MAX => Ok(limit),
+        limit => Err(format!("from 1 to {LIST_LIMIT_MAX} messages are listed, not {limit}")),
     }
 }
 
-fn lines(all: impl Iterator<Item = String>) -> String {
+fn join_lines(items: impl Iterator<Item = String>) -> String {
     let mut text = String::new();
-    for line in all {
+    for line in items {
         if text.len() >= LIST_BYTES_MAX {
             break;
         }

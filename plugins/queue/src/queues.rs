@@ -2,7 +2,7 @@
 
 use crate::clock::Clock;
 use crate::keys::{self, DEAD, MESSAGE, READY};
-use crate::record::{Message, Record};
+use crate::record::{Message, QueueRecord};
 use quorate_guest::{Context, Store};
 use words::written;
 
@@ -11,11 +11,11 @@ const TIMER: u64 = 0;
 
 /// The maximum number of messages that one call requeues. The timer fires again right afterwards for the
 /// rest, so that a call stays within its fuel and event limits however many messages are due together.
-pub(crate) const BACK_PER_CALL_MAX: usize = 100;
+pub(crate) const REQUEUES_PER_CALL_MAX: usize = 100;
 
 /// A call requeues no further messages once it has rewritten this many payload bytes. A hundred of the
 /// largest payloads would exceed the default of `changed_bytes_per_command_max`.
-const BACK_BYTES_PER_CALL_MAX: usize = 4 << 20;
+const REQUEUE_BYTES_PER_CALL_MAX: usize = 4 << 20;
 
 /// Message IDs and receipts reserved for each millisecond. They stay below 2^53 until the year 2255.
 const IDS_PER_MS: u64 = 1_000;
@@ -25,25 +25,25 @@ pub(crate) struct Queues<'call> {
     context: &'call Context,
     store: &'call mut Store,
     clock: Clock,
-    clock_before: Option<Clock>,
+    stored_clock: Option<Clock>,
 }
 
 impl<'call> Queues<'call> {
     pub(crate) fn new(context: &'call Context, store: &'call mut Store) -> Self {
-        let clock_before = store.get(keys::CLOCK).map(|bytes| Clock::read(&bytes));
-        Self { context, store, clock: clock_before.clone().unwrap_or_default(), clock_before }
+        let stored_clock = store.get(keys::CLOCK).map(|bytes| Clock::decode(&bytes));
+        Self { context, store, clock: stored_clock.clone().unwrap_or_default(), stored_clock }
     }
 
     /// Writes the `Clock` back to the store if it has changed or is missing. The first command always creates
     /// it: a group at its storage limit refuses commands that add a pair, but `dequeue` must still be able to
     /// drain it.
     pub(crate) fn finish(self) {
-        if self.clock_before.as_ref() != Some(&self.clock) {
-            self.store.put(keys::CLOCK, self.clock.write());
+        if self.stored_clock.as_ref() != Some(&self.clock) {
+            self.store.put(keys::CLOCK, self.clock.encode());
         }
     }
 
-    fn after(&self, milliseconds: u64) -> u64 {
+    fn deadline_after(&self, milliseconds: u64) -> u64 {
         self.context.time_ms().saturating_add(milliseconds)
     }
 
@@ -53,20 +53,20 @@ impl<'call> Queues<'call> {
         self.context.time_ms().saturating_mul(IDS_PER_MS)
     }
 
-    pub(crate) fn record(&self, name: &[u8]) -> Record {
-        self.store.get(keys::queue(name)).and_then(|bytes| Record::read(&bytes)).unwrap_or_default()
+    pub(crate) fn record(&self, name: &[u8]) -> QueueRecord {
+        self.store.get(keys::queue(name)).and_then(|bytes| QueueRecord::decode(&bytes)).unwrap_or_default()
     }
 
-    pub(crate) fn put_record(&mut self, name: &[u8], record: &Record) {
-        self.store.put(keys::queue(name), record.write());
+    pub(crate) fn put_record(&mut self, name: &[u8], record: &QueueRecord) {
+        self.store.put(keys::queue(name), record.encode());
     }
 
     fn message(&self, name: &[u8], id: u64) -> Option<Message> {
-        Message::read(&self.store.get(keys::one(MESSAGE, name, id))?)
+        Message::decode(&self.store.get(keys::message_key(MESSAGE, name, id))?)
     }
 
     fn put_message(&mut self, name: &[u8], id: u64, message: &Message) {
-        self.store.put(keys::one(MESSAGE, name, id), message.write());
+        self.store.put(keys::message_key(MESSAGE, name, id), message.encode());
     }
 
     /// Adds a message that becomes ready after `delay_ms`, and returns its ID.
@@ -74,7 +74,7 @@ impl<'call> Queues<'call> {
         let mut record = self.record(name);
         record.last_id = (record.last_id + 1).max(self.id_floor());
         let id = record.last_id;
-        let message = Message { deliveries: 0, back_ms: 0, payload: payload.to_vec() };
+        let message = Message { deliveries: 0, visible_at_ms: 0, payload: payload.to_vec() };
         if delay_ms == 0 {
             self.make_ready(name, id, message, &mut record);
         } else {
@@ -86,8 +86,8 @@ impl<'call> Queues<'call> {
 
     /// Delivers the message that has waited longest. Returns its ID, the receipt, and the message.
     pub(crate) fn dequeue(&mut self, name: &[u8], visibility_ms: Option<u64>) -> Option<(u64, u64, Message)> {
-        let ready = self.store.prefix(keys::all(READY, name)).page(1).next()?.key;
-        let id = keys::number(&ready);
+        let ready = self.store.prefix(keys::message_prefix(READY, name)).page(1).next()?.key;
+        let id = keys::decode_u64(&ready);
         let mut message = self.message(name, id)?;
         let mut record = self.record(name);
         self.store.delete(ready);
@@ -103,16 +103,16 @@ impl<'call> Queues<'call> {
     /// Returns the receipt of a hidden message. Earlier versions stored none, and used the delivery count as
     /// the receipt.
     fn receipt(&self, name: &[u8], id: u64, message: &Message) -> u64 {
-        let stored = self.store.get(keys::back(message.back_ms, name, id));
-        stored.filter(|bytes| !bytes.is_empty()).map_or(message.deliveries, |bytes| keys::number(&bytes))
+        let stored = self.store.get(keys::deadline(message.visible_at_ms, name, id));
+        stored.filter(|bytes| !bytes.is_empty()).map_or(message.deliveries, |bytes| keys::decode_u64(&bytes))
     }
 
     /// Returns the message if `delivery` is the receipt of its current, unexpired delivery.
-    fn delivered(&self, name: &[u8], id: u64, delivery: u64) -> Result<Message, String> {
+    fn require_delivery(&self, name: &[u8], id: u64, delivery: u64) -> Result<Message, String> {
         let message = self.message(name, id);
         message
             .filter(|message| {
-                message.back_ms > self.context.time_ms() && self.receipt(name, id, message) == delivery
+                message.visible_at_ms > self.context.time_ms() && self.receipt(name, id, message) == delivery
             })
             .ok_or_else(|| {
                 format!("delivery {delivery} of message {id} of {} has ended, or never began", written(name))
@@ -121,10 +121,10 @@ impl<'call> Queues<'call> {
 
     /// Deletes a delivered message that the consumer has processed.
     pub(crate) fn acknowledge(&mut self, name: &[u8], id: u64, delivery: u64) -> Result<(), String> {
-        let message = self.delivered(name, id, delivery)?;
+        let message = self.require_delivery(name, id, delivery)?;
         let mut record = self.record(name);
-        self.show(name, id, &message, &mut record);
-        self.store.delete(keys::one(MESSAGE, name, id));
+        self.unhide(name, id, &message, &mut record);
+        self.store.delete(keys::message_key(MESSAGE, name, id));
         self.put_record(name, &record);
         Ok(())
     }
@@ -137,30 +137,30 @@ impl<'call> Queues<'call> {
         delivery: u64,
         visibility_ms: u64,
     ) -> Result<u64, String> {
-        let message = self.delivered(name, id, delivery)?;
+        let message = self.require_delivery(name, id, delivery)?;
         let mut record = self.record(name);
-        self.show(name, id, &message, &mut record);
-        Ok(self.hide(name, id, message, delivery, visibility_ms, &mut record).back_ms)
+        self.unhide(name, id, &message, &mut record);
+        Ok(self.hide(name, id, message, delivery, visibility_ms, &mut record).visible_at_ms)
     }
 
     /// Ends a delivery early, so that the message is requeued immediately.
-    pub(crate) fn give_back(&mut self, name: &[u8], id: u64, delivery: u64) -> Result<(), String> {
-        let message = self.delivered(name, id, delivery)?;
-        self.come_back(name, id, message);
+    pub(crate) fn return_message(&mut self, name: &[u8], id: u64, delivery: u64) -> Result<(), String> {
+        let message = self.require_delivery(name, id, delivery)?;
+        self.requeue_or_dead_letter(name, id, message);
         Ok(())
     }
 
     /// Makes a dead letter ready again with a delivery count of zero, or deletes it if `discard` is set.
-    pub(crate) fn raise(&mut self, name: &[u8], id: u64, forget: bool) -> Result<(), String> {
-        let dead = keys::one(DEAD, name, id);
+    pub(crate) fn resolve_dead_letter(&mut self, name: &[u8], id: u64, discard: bool) -> Result<(), String> {
+        let dead = keys::message_key(DEAD, name, id);
         let message = self.message(name, id).filter(|_| self.store.contains(&dead));
         let message =
             message.ok_or_else(|| format!("message {id} of {} is no dead letter", written(name)))?;
         let mut record = self.record(name);
         record.dead -= 1;
         self.store.delete(dead);
-        if forget {
-            self.store.delete(keys::one(MESSAGE, name, id));
+        if discard {
+            self.store.delete(keys::message_key(MESSAGE, name, id));
         } else {
             self.make_ready(name, id, Message { deliveries: 0, ..message }, &mut record);
         }
@@ -170,41 +170,41 @@ impl<'call> Queues<'call> {
 
     /// Requeues the hidden messages whose deadlines have passed. Commands call this too, because the timer of
     /// a busy group may fire late.
-    pub(crate) fn bring_back_what_is_due(&mut self) {
+    pub(crate) fn requeue_due(&mut self) {
         let now_ms = self.context.time_ms();
         if self.clock.timer_ms.is_some_and(|at_ms| at_ms > now_ms) {
             return;
         }
         self.clock.timer_ms = None;
         // End the scan at the current time, because the store must step over the tombstones of deleted keys.
-        let later = keys::back_at(now_ms.saturating_add(1));
-        let due = self.store.range(self.clock.first_back(), Some(&later)).take(BACK_PER_CALL_MAX);
+        let scan_end = keys::deadline_prefix(now_ms.saturating_add(1));
+        let due = self.store.range(self.clock.deadline_scan_start(), Some(&scan_end)).take(REQUEUES_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
         let mut bytes = 0;
         for key in due {
-            let Some((_, name, id)) = keys::read_back(&key) else { continue };
+            let Some((_, name, id)) = keys::parse_deadline(&key) else { continue };
             if let Some(message) = self.message(name, id) {
                 bytes += message.payload.len();
-                self.come_back(name, id, message);
+                self.requeue_or_dead_letter(name, id, message);
             }
-            self.clock.came_back = key;
-            if bytes >= BACK_BYTES_PER_CALL_MAX {
+            self.clock.deadline_cursor = key;
+            if bytes >= REQUEUE_BYTES_PER_CALL_MAX {
                 break;
             }
         }
-        self.wake_for_first();
+        self.wake_at_next_deadline();
     }
 
     /// Updates the clock and the timer after adopting a slice whose earliest deadline is `earliest_ms`.
-    pub(crate) fn adopted(&mut self, earliest_ms: u64) {
-        self.clock.came_back = keys::back_at(earliest_ms).min(self.clock.came_back.clone());
+    pub(crate) fn on_slice_adopted(&mut self, earliest_ms: u64) {
+        self.clock.deadline_cursor = keys::deadline_prefix(earliest_ms).min(self.clock.deadline_cursor.clone());
         self.clock.timer_ms = None;
-        self.wake_for_first();
+        self.wake_at_next_deadline();
     }
 
-    fn wake_for_first(&mut self) {
-        let first = self.store.range(self.clock.first_back(), Some(keys::BEHIND_BACK)).page(1).next();
-        match first.as_ref().and_then(|pair| keys::read_back(&pair.key)) {
+    fn wake_at_next_deadline(&mut self) {
+        let first = self.store.range(self.clock.deadline_scan_start(), Some(keys::DEADLINES_END)).page(1).next();
+        match first.as_ref().and_then(|pair| keys::parse_deadline(&pair.key)) {
             Some((at_ms, ..)) => self.wake_at(at_ms),
             None => self.context.cancel_timer(TIMER),
         }
@@ -219,24 +219,24 @@ impl<'call> Queues<'call> {
         }
     }
 
-    fn come_back(&mut self, name: &[u8], id: u64, message: Message) {
+    fn requeue_or_dead_letter(&mut self, name: &[u8], id: u64, message: Message) {
         let mut record = self.record(name);
-        self.show(name, id, &message, &mut record);
+        self.unhide(name, id, &message, &mut record);
         if message.deliveries < record.deliveries_max {
             self.make_ready(name, id, message, &mut record);
         } else {
             record.dead += 1;
-            self.store.put(keys::one(DEAD, name, id), []);
-            self.put_message(name, id, &Message { back_ms: 0, ..message });
+            self.store.put(keys::message_key(DEAD, name, id), []);
+            self.put_message(name, id, &Message { visible_at_ms: 0, ..message });
             self.context.emit("dead", format!("{} {id}", written(name)));
         }
         self.put_record(name, &record);
     }
 
-    fn make_ready(&mut self, name: &[u8], id: u64, message: Message, record: &mut Record) {
+    fn make_ready(&mut self, name: &[u8], id: u64, message: Message, record: &mut QueueRecord) {
         record.ready += 1;
-        self.store.put(keys::one(READY, name, id), []);
-        self.put_message(name, id, &Message { back_ms: 0, ..message });
+        self.store.put(keys::message_key(READY, name, id), []);
+        self.put_message(name, id, &Message { visible_at_ms: 0, ..message });
         self.context.emit("ready", written(name));
     }
 
@@ -246,20 +246,20 @@ impl<'call> Queues<'call> {
         id: u64,
         message: Message,
         receipt: u64,
-        for_ms: u64,
-        record: &mut Record,
+        duration_ms: u64,
+        record: &mut QueueRecord,
     ) -> Message {
         record.hidden += 1;
-        let message = Message { back_ms: self.after(for_ms), ..message };
-        self.store.put(keys::back(message.back_ms, name, id), receipt.to_be_bytes());
-        self.wake_at(message.back_ms);
+        let message = Message { visible_at_ms: self.deadline_after(duration_ms), ..message };
+        self.store.put(keys::deadline(message.visible_at_ms, name, id), receipt.to_be_bytes());
+        self.wake_at(message.visible_at_ms);
         self.put_message(name, id, &message);
         message
     }
 
     /// Removes a message from the hidden state. The caller must give it a new state or delete it.
-    fn show(&mut self, name: &[u8], id: u64, message: &Message, record: &mut Record) {
+    fn unhide(&mut self, name: &[u8], id: u64, message: &Message, record: &mut QueueRecord) {
         record.hidden -= 1;
-        self.store.delete(keys::back(message.back_ms, name, id));
+        self.store.delete(keys::deadline(message.visible_at_ms, name, id));
     }
 }

@@ -9,42 +9,42 @@ mod resharding;
 type Harness = StoreHarness<Queue>;
 
 /// The first message ID that is issued at the harness's start time.
-const FIRST: u64 = 1_720_000_000_000_000;
-const SECOND: u64 = FIRST + 1;
+const FIRST_ID: u64 = 1_720_000_000_000_000;
+const SECOND_ID: u64 = FIRST_ID + 1;
 const RECEIPT: u64 = receipt(0, 1);
 const SECOND_RECEIPT: u64 = receipt(1000, 2);
 const DELAYED_RECEIPT: u64 = receipt(500, 1);
 const REVIVED_RECEIPT: u64 = receipt(2000, 1);
 
 const fn receipt(elapsed_ms: u64, deliveries: u64) -> u64 {
-    FIRST + elapsed_ms * 1000 + deliveries
+    FIRST_ID + elapsed_ms * 1000 + deliveries
 }
 
 fn queue() -> Harness {
     StoreHarness::new()
 }
 
-fn topics(queue: &Harness) -> Vec<String> {
+fn events(queue: &Harness) -> Vec<String> {
     let events = queue.events().iter();
     events.map(|event| format!("{} {}", event.topic, event.payload.escape_ascii())).collect()
 }
 
 #[test]
-fn messages_come_in_the_order_in_which_they_went_in_and_once_when_acknowledged() {
+fn acknowledged_messages_are_delivered_once_in_order() {
     let mut queue = queue();
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "", "the queue is empty");
-    assert_eq!(queue.apply("enqueue jobs \"first job\"").reply_text(), FIRST.to_string());
-    assert_eq!(queue.apply("enqueue jobs second").reply_text(), SECOND.to_string());
-    assert_eq!(queue.apply("enqueue other third").reply_text(), FIRST.to_string());
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {RECEIPT} \"first job\""));
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{SECOND} {RECEIPT} second"));
+    assert_eq!(queue.apply("enqueue jobs \"first job\"").reply_text(), FIRST_ID.to_string());
+    assert_eq!(queue.apply("enqueue jobs second").reply_text(), SECOND_ID.to_string());
+    assert_eq!(queue.apply("enqueue other third").reply_text(), FIRST_ID.to_string());
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST_ID} {RECEIPT} \"first job\""));
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{SECOND_ID} {RECEIPT} second"));
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "");
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 0 hidden 2 dead 0");
-    assert_eq!(queue.apply(format!("ack jobs {FIRST} {RECEIPT}")).reply_text(), "ok");
-    assert_eq!(queue.apply(format!("ack jobs {SECOND} {RECEIPT}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("ack jobs {FIRST_ID} {RECEIPT}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("ack jobs {SECOND_ID} {RECEIPT}")).reply_text(), "ok");
     assert!(
         queue
-            .apply(format!("ack jobs {FIRST} {RECEIPT}"))
+            .apply(format!("ack jobs {FIRST_ID} {RECEIPT}"))
             .rejection_text()
             .contains("has ended, or never began")
     );
@@ -55,11 +55,11 @@ fn messages_come_in_the_order_in_which_they_went_in_and_once_when_acknowledged()
     queue.advance_ms(60_000);
     let _ = queue.fire_timers();
     assert!(queue.timers().is_empty(), "no deadline remains");
-    assert_eq!(topics(&queue), ["ready jobs", "ready jobs", "ready other"]);
+    assert_eq!(events(&queue), ["ready jobs", "ready jobs", "ready other"]);
 }
 
 #[test]
-fn a_message_that_is_not_acknowledged_comes_back_by_a_timer() {
+fn timer_requeues_unacknowledged_message() {
     let mut queue = queue();
     let start = queue.position().time_ms;
     let _ = queue.apply("enqueue jobs a");
@@ -69,66 +69,66 @@ fn a_message_that_is_not_acknowledged_comes_back_by_a_timer() {
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 0 hidden 1 dead 0");
     assert_eq!(queue.fire_timers().len(), 1);
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 1 hidden 0 dead 0");
-    assert_eq!(topics(&queue), ["ready jobs", "ready jobs"], "waiting consumers are notified");
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {SECOND_RECEIPT} a"));
-    let late = queue.apply(format!("ack jobs {FIRST} {RECEIPT}")).rejection_text();
-    assert_eq!(late, format!("delivery {RECEIPT} of message {FIRST} of jobs has ended, or never began"));
-    assert_eq!(queue.apply(format!("ack jobs {FIRST} {SECOND_RECEIPT}")).reply_text(), "ok");
+    assert_eq!(events(&queue), ["ready jobs", "ready jobs"], "waiting consumers are notified");
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST_ID} {SECOND_RECEIPT} a"));
+    let stale_ack = queue.apply(format!("ack jobs {FIRST_ID} {RECEIPT}")).rejection_text();
+    assert_eq!(stale_ack, format!("delivery {RECEIPT} of message {FIRST_ID} of jobs has ended, or never began"));
+    assert_eq!(queue.apply(format!("ack jobs {FIRST_ID} {SECOND_RECEIPT}")).reply_text(), "ok");
 }
 
 #[test]
-fn a_delivery_that_is_over_is_over_also_before_the_timer() {
+fn delivery_expires_even_before_timer_fires() {
     let mut queue = queue();
     let _ = queue.apply("enqueue jobs a");
     let _ = queue.apply("dequeue jobs 1000");
     queue.advance_ms(1000);
     for command in [
-        format!("ack jobs {FIRST} {RECEIPT}"),
-        format!("extend jobs {FIRST} {RECEIPT} 1000"),
-        format!("return jobs {FIRST} {RECEIPT}"),
+        format!("ack jobs {FIRST_ID} {RECEIPT}"),
+        format!("extend jobs {FIRST_ID} {RECEIPT} 1000"),
+        format!("return jobs {FIRST_ID} {RECEIPT}"),
     ] {
         assert!(queue.apply(&command).rejection_text().contains("has ended"), "{command}");
     }
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {SECOND_RECEIPT} a"));
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST_ID} {SECOND_RECEIPT} a"));
     assert!(queue.fire_timers().is_empty());
 }
 
 #[test]
-fn who_needs_longer_extends_and_who_gives_up_returns() {
+fn delivery_can_be_extended_and_returned() {
     let mut queue = queue();
     let start = queue.position().time_ms;
     let _ = (queue.apply("enqueue jobs a"), queue.apply("enqueue jobs b"));
     let _ = queue.apply("dequeue jobs 1000");
     queue.advance_ms(900);
     assert_eq!(
-        queue.apply(format!("extend jobs {FIRST} {RECEIPT} 1000")).reply_text(),
+        queue.apply(format!("extend jobs {FIRST_ID} {RECEIPT} 1000")).reply_text(),
         (start + 1900).to_string()
     );
     queue.advance_ms(900);
     let _ = queue.fire_timers();
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 1 hidden 1 dead 0");
-    assert_eq!(queue.apply(format!("return jobs {FIRST} {RECEIPT}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("return jobs {FIRST_ID} {RECEIPT}")).reply_text(), "ok");
     assert_eq!(
         queue.query("peek jobs").reply_text(),
-        format!("{FIRST} 1 a\n{SECOND} 0 b"),
+        format!("{FIRST_ID} 1 a\n{SECOND_ID} 0 b"),
         "a returned message keeps its place in the queue"
     );
 }
 
 #[test]
-fn a_delayed_message_is_delivered_later() {
+fn delayed_message_is_delivered_after_its_delay() {
     let mut queue = queue();
-    assert_eq!(queue.apply("enqueue jobs later 500").reply_text(), FIRST.to_string());
-    assert_eq!(queue.apply("enqueue jobs now").reply_text(), SECOND.to_string());
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{SECOND} {RECEIPT} now"));
+    assert_eq!(queue.apply("enqueue jobs later 500").reply_text(), FIRST_ID.to_string());
+    assert_eq!(queue.apply("enqueue jobs now").reply_text(), SECOND_ID.to_string());
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{SECOND_ID} {RECEIPT} now"));
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "");
     queue.advance_ms(500);
     let _ = queue.fire_timers();
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {DELAYED_RECEIPT} later"));
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST_ID} {DELAYED_RECEIPT} later"));
 }
 
 #[test]
-fn a_message_delivered_too_often_becomes_a_dead_letter_that_can_be_revived_or_forgotten() {
+fn dead_letters_can_be_revived_or_discarded() {
     let mut queue = queue();
     assert_eq!(queue.apply("configure jobs 2 1000").reply_text(), "ok");
     let _ = (queue.apply("enqueue jobs a"), queue.apply("enqueue jobs b"));
@@ -138,28 +138,28 @@ fn a_message_delivered_too_often_becomes_a_dead_letter_that_can_be_revived_or_fo
         let _ = queue.fire_timers();
     }
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 0 hidden 0 dead 2");
-    assert_eq!(queue.query("dead jobs").reply_text(), format!("{FIRST} 2 a\n{SECOND} 2 b"));
-    assert_eq!(topics(&queue)[4..], [format!("dead jobs {FIRST}"), format!("dead jobs {SECOND}")]);
+    assert_eq!(queue.query("dead jobs").reply_text(), format!("{FIRST_ID} 2 a\n{SECOND_ID} 2 b"));
+    assert_eq!(events(&queue)[4..], [format!("dead jobs {FIRST_ID}"), format!("dead jobs {SECOND_ID}")]);
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "");
-    assert_eq!(queue.apply(format!("revive jobs {FIRST}")).reply_text(), "ok");
-    assert_eq!(queue.apply(format!("forget jobs {SECOND}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("revive jobs {FIRST_ID}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("forget jobs {SECOND_ID}")).reply_text(), "ok");
     assert_eq!(
-        queue.apply(format!("forget jobs {SECOND}")).rejection_text(),
-        format!("message {SECOND} of jobs is no dead letter")
+        queue.apply(format!("forget jobs {SECOND_ID}")).rejection_text(),
+        format!("message {SECOND_ID} of jobs is no dead letter")
     );
     assert_eq!(
         queue.apply("dequeue jobs").reply_text(),
-        format!("{FIRST} {REVIVED_RECEIPT} a"),
+        format!("{FIRST_ID} {REVIVED_RECEIPT} a"),
         "the delivery count was reset"
     );
-    assert_eq!(queue.apply(format!("ack jobs {FIRST} {REVIVED_RECEIPT}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("ack jobs {FIRST_ID} {REVIVED_RECEIPT}")).reply_text(), "ok");
     assert_eq!(queue.pairs().len(), 2, "only the queue record and the clock should remain");
 }
 
 #[test]
-fn any_number_of_messages_may_come_back_at_once() {
+fn mass_requeue_stays_within_event_limit() {
     let mut queue = queue();
-    let count = queues::BACK_PER_CALL_MAX * 2 + 10;
+    let count = queues::REQUEUES_PER_CALL_MAX * 2 + 10;
     for _ in 0..count {
         let _ = queue.apply("enqueue jobs x 1000");
     }
@@ -175,7 +175,7 @@ fn any_number_of_messages_may_come_back_at_once() {
 }
 
 #[test]
-fn a_queue_that_is_never_idle_shows_what_is_due() {
+fn busy_queue_still_reveals_due_messages() {
     let mut queue = queue();
     for _ in 0..1000 {
         let _ = queue.apply("enqueue jobs x 10");
@@ -186,7 +186,7 @@ fn a_queue_that_is_never_idle_shows_what_is_due() {
 }
 
 #[test]
-fn what_cannot_be_is_rejected_with_the_reason() {
+fn invalid_requests_are_rejected_with_reason() {
     let mut queue = queue();
     for command in ["", "enqueue", "enqueue jobs", "dequeue jobs 100 100", "ack jobs 1", "purge jobs"] {
         assert!(queue.apply(command).rejection_text().contains("known are `enqueue QUEUE"), "{command}");
@@ -220,13 +220,13 @@ fn ids_and_receipts_from_a_lost_history_are_refused() {
 }
 
 #[test]
-fn a_delivery_by_an_earlier_version_can_be_extended_and_acknowledged() {
+fn legacy_delivery_can_be_extended_and_acknowledged() {
     let mut queue = queue();
     let back_ms = queue.position().time_ms + 1000;
-    queue.put(keys::queue(b"jobs"), record::Record { last_id: 7, hidden: 1, ..Default::default() }.write());
-    let message = record::Message { deliveries: 2, back_ms, payload: Vec::new() };
-    queue.put(keys::one(keys::MESSAGE, b"jobs", 7), message.write());
-    queue.put(keys::back(back_ms, b"jobs", 7), []);
+    queue.put(keys::queue(b"jobs"), record::QueueRecord { last_id: 7, hidden: 1, ..Default::default() }.encode());
+    let message = record::Message { deliveries: 2, visible_at_ms: back_ms, payload: Vec::new() };
+    queue.put(keys::message_key(keys::MESSAGE, b"jobs", 7), message.encode());
+    queue.put(keys::deadline(back_ms, b"jobs", 7), []);
     assert_eq!(queue.apply("extend jobs 7 2 2000").reply_text(), (back_ms + 1000).to_string());
     assert_eq!(queue.apply("ack jobs 7 2").reply_text(), "ok");
 }

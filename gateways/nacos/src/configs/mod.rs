@@ -13,7 +13,7 @@ use crate::refusal::{RefusalKind, Refusal};
 use crate::upstream::{ChangeNotice, query_group, watch_changes, parse_reply};
 use bytes::Bytes;
 use nacos_rules::config::{
-    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Found, Head, History, Namespace, Past, Query,
+    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, SearchPage, Head, HistoryPage, Namespace, Past, Query,
 };
 use nacos_rules::gray::{GrayName, Rule};
 use nacos_rules::listeners::{self, Listeners, Profile, Report};
@@ -153,7 +153,7 @@ impl Configs {
         loop {
             let (namespace, data_id, group) = (namespace.to_owned(), data_id.to_owned(), group.to_owned());
             let search = Query::Search(Search { namespace, data_id, group, after, ..Search::default() });
-            let found: Found = parse_reply(&self.query(identity, &search).await?)?;
+            let found: SearchPage = parse_reply(&self.query(identity, &search).await?)?;
             all.extend(found.configs);
             after = found.after;
             if after.is_none() {
@@ -168,7 +168,7 @@ impl Configs {
         config: &ConfigName,
         skip: usize,
         limit: usize,
-    ) -> Result<History, Refusal> {
+    ) -> Result<HistoryPage, Refusal> {
         parse_reply(&self.query(identity, &Query::Past { config: config.clone(), skip, limit }).await?)
     }
 

@@ -7,7 +7,7 @@ use crate::refusal::{RefusalKind, Refusal};
 use crate::service_info::{PUSH_CACHE_MS, service_info};
 use crate::unsupported::check_selector;
 use crate::wire::Payload;
-use nacos_rules::naming::{Instance, Listed, ServiceName, View};
+use nacos_rules::naming::{Instance, ServiceList, ServiceName, ServiceView};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -92,7 +92,7 @@ impl GrpcRequest<'_> {
         self.instance_response("BatchInstanceResponse", self.try_change_instances().await)
     }
 
-    fn service_response(&self, name: &str, result: Result<(&View, &str, bool), &Refusal>) -> Payload {
+    fn service_response(&self, name: &str, result: Result<(&ServiceView, &str, bool), &Refusal>) -> Payload {
         match result {
             Ok((view, clusters, healthy_only)) => {
                 let info = service_info(view, &view.service.name, clusters, healthy_only, PUSH_CACHE_MS);
@@ -127,7 +127,7 @@ impl GrpcRequest<'_> {
         }
     }
 
-    async fn view(&self) -> Result<Arc<View>, Refusal> {
+    async fn view(&self) -> Result<Arc<ServiceView>, Refusal> {
         let service = self.service()?;
         self.gateway.naming.for_namespace(&service.namespace).view(&*self.identity().await?, &service).await
     }
@@ -142,7 +142,7 @@ impl GrpcRequest<'_> {
         }
     }
 
-    async fn try_list(self) -> Result<Listed, Refusal> {
+    async fn try_list(self) -> Result<ServiceList, Refusal> {
         let fields = self.fields;
         check_selector(fields)?;
         let (skip, page_size) = fields.page(DEFAULT_PAGE_SIZE, COUNT_MAX);

@@ -9,12 +9,12 @@ use crate::refusal::Refusal;
 use crate::service_info::{parse_clusters, instance_json};
 use crate::unsupported;
 use nacos_rules::DEFAULT_NAMESPACE;
-use nacos_rules::config::is_like;
-use nacos_rules::naming::{Instance, View};
+use nacos_rules::config::matches_pattern;
+use nacos_rules::naming::{Instance, ServiceView};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-fn service_json(view: &View, with_instances: bool) -> Value {
+fn service_json(view: &ServiceView, with_instances: bool) -> Value {
     let mut clusters: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for instance in &view.instances {
         clusters.entry(&instance.cluster).or_default().push(instance_json(view, instance));
@@ -48,15 +48,15 @@ impl HttpRequest<'_> {
     }
 
     /// Returns the number of matching services, and one page of them.
-    async fn matching_services(&self, (skip, size): (usize, usize)) -> Result<(usize, Vec<View>), Refusal> {
+    async fn matching_services(&self, (skip, size): (usize, usize)) -> Result<(usize, Vec<ServiceView>), Refusal> {
         let fields = self.fields();
         let (name, group) = (self.name_pattern("serviceNameParam")?, self.name_pattern("groupNameParam")?);
         let namespace = or_default(self.namespace(), DEFAULT_NAMESPACE);
         let (naming, identity) = (self.gateway.naming.for_namespace(&namespace), self.identity().await?);
         let mut names = naming.list_all(&identity, &namespace).await?;
         names.retain(|candidate| {
-            is_like(&candidate.name, &name)
-                && is_like(&candidate.group, &group)
+            matches_pattern(&candidate.name, &name)
+                && matches_pattern(&candidate.group, &group)
                 && ["", &candidate.group].contains(&fields.text("groupName"))
         });
         let address = fields.text("instance");

@@ -7,7 +7,7 @@ use crate::fields::{
 };
 use crate::refusal::{RefusalKind, Refusal};
 use crate::service_info::{POLL_CACHE_MS, parse_clusters, grouped_name, instance_json, instance_id, metadata, service_info};
-use nacos_rules::naming::{Address, Instance, Operation, ServiceName, View};
+use nacos_rules::naming::{Address, Instance, Operation, ServiceName, ServiceView};
 use nacos_rules::{DEFAULT_CLUSTER, select};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl HttpRequest<'_> {
         parse_service_name(self.namespace(), self.group(), self.fields().text("serviceName"))
     }
 
-    pub(crate) async fn view(&self) -> Result<Arc<View>, Refusal> {
+    pub(crate) async fn view(&self) -> Result<Arc<ServiceView>, Refusal> {
         let service = self.service()?;
         self.gateway.naming.for_namespace(&service.namespace).view(&*self.identity().await?, &service).await
     }
@@ -93,7 +93,7 @@ impl HttpRequest<'_> {
         Ok(reply)
     }
 
-    fn find_instance<'view>(&self, view: &'view View) -> Result<&'view Instance, Refusal> {
+    fn find_instance<'view>(&self, view: &'view ServiceView) -> Result<&'view Instance, Refusal> {
         let address = self.address()?;
         let found = view.instances.iter().find(|instance| instance.address() == address);
         found.ok_or_else(|| {

@@ -6,7 +6,7 @@ use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
 use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::DEFAULT_NAMESPACE;
-use nacos_rules::config::{Head, is_like};
+use nacos_rules::config::{Head, matches_pattern};
 
 /// The limit on the total content size of one page of results.
 const PAGE_BYTES_MAX: usize = 512 * 1024 * 1024;
@@ -54,7 +54,7 @@ impl HttpRequest<'_> {
             let is_on_page = count >= skip && items.len() < size;
             if is_on_page || pattern != "*" {
                 let found = configs.get(&identity, &head.config).await?;
-                let Some((head, content)) = found.filter(|(_, content)| is_like(content, &pattern)) else {
+                let Some((head, content)) = found.filter(|(_, content)| matches_pattern(content, &pattern)) else {
                     continue;
                 };
                 if is_on_page {

@@ -17,7 +17,7 @@ use crate::fields::heartbeat_interval_ms;
 use crate::guarded::Guarded;
 use crate::refusal::{RefusalKind, Refusal};
 use nacos_rules::naming::{
-    Address, Answer, Instance, Operation, Refusal as Reason, Refused, ServiceName, View,
+    Address, Answer, Instance, Operation, Refusal as Reason, Refused, ServiceName, ServiceView,
 };
 use lease_state::LeaseState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -75,7 +75,7 @@ pub(crate) struct Naming {
     heartbeats: Guarded<HashMap<InstanceKey, HeartbeatState>>,
     listener_index: ListenerIndex<ServiceName>,
     /// The cached views of the services that have subscribers.
-    views: Guarded<HashMap<ServiceName, Arc<View>>>,
+    views: Guarded<HashMap<ServiceName, Arc<ServiceView>>>,
     /// The subscribed services that have changed, each with the time at which to read it again.
     refresh_due: Guarded<BTreeMap<ServiceName, Instant>>,
     refresh_scheduled: Notify,

@@ -5,7 +5,7 @@ use crate::listener_index::Listener;
 use crate::connections::Subject;
 use crate::refusal::RefusalKind;
 use crate::upstream::{ChangeNotice, watch_changes};
-use nacos_rules::naming::{ServiceName, View};
+use nacos_rules::naming::{ServiceName, ServiceView};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -107,7 +107,7 @@ impl Naming {
         }
     }
 
-    fn push_view(&self, view: View) {
+    fn push_view(&self, view: ServiceView) {
         let view = Arc::new(view);
         self.cache_view(&view);
         for listener in self.listener_index.listeners(&view.service) {

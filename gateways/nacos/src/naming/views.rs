@@ -7,7 +7,7 @@ use crate::connections::{Connection, Subject};
 use crate::fields::COUNT_MAX;
 use crate::refusal::{RefusalKind, Refusal};
 use crate::upstream::{query_group, parse_reply};
-use nacos_rules::naming::{Listed, Query, ServiceName, Services, View};
+use nacos_rules::naming::{ServiceList, Query, ServiceName, Services, ServiceView};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -33,7 +33,7 @@ impl Naming {
         &self,
         identity: &Identity,
         mut names: Vec<ServiceName>,
-    ) -> Result<Vec<View>, Refusal> {
+    ) -> Result<Vec<ServiceView>, Refusal> {
         let cached: Vec<_> = names.iter().map(|name| self.cached_view(name)).collect();
         let mut views = Vec::new();
         while !names.is_empty() {
@@ -59,7 +59,7 @@ impl Naming {
         &self,
         identity: &Identity,
         service: &ServiceName,
-    ) -> Result<Arc<View>, Refusal> {
+    ) -> Result<Arc<ServiceView>, Refusal> {
         let pending = self.views(identity, vec![service.clone()]);
         let result = match self.cached_view(service).filter(|_| self.permits(identity, false)) {
             None => pending.await,
@@ -74,12 +74,12 @@ impl Naming {
     }
 
     /// Returns the cached view of a service that has subscribers.
-    pub(crate) fn cached_view(&self, service: &ServiceName) -> Option<Arc<View>> {
+    pub(crate) fn cached_view(&self, service: &ServiceName) -> Option<Arc<ServiceView>> {
         self.views.lock().get(service).cloned()
     }
 
     /// Caches a view, unless a newer one is already cached.
-    pub(super) fn cache_view(&self, view: &Arc<View>) {
+    pub(super) fn cache_view(&self, view: &Arc<ServiceView>) {
         let mut views = self.views.lock();
         let is_newer = views.get(&view.service).is_none_or(|cached| cached.changed_ms <= view.changed_ms);
         if is_newer {
@@ -94,7 +94,7 @@ impl Naming {
         group: Option<String>,
         skip: usize,
         limit: usize,
-    ) -> Result<Listed, Refusal> {
+    ) -> Result<ServiceList, Refusal> {
         self.query(identity, &Query::List { namespace: namespace.to_owned(), group, skip, limit }).await
     }
 
@@ -127,7 +127,7 @@ impl Naming {
         connection: &Arc<Connection>,
         service: &ServiceName,
         clusters: &str,
-    ) -> Result<Arc<View>, Refusal> {
+    ) -> Result<Arc<ServiceView>, Refusal> {
         // Pushes are read with the gateway's own identity, so check the client's permission here.
         if !self.permits(identity, false) {
             return Err(

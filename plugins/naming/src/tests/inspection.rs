@@ -1,6 +1,6 @@
 //! Tests of the queries with which operators inspect services and gateways.
 
-use super::{apply, naming, pass, publish, query};
+use super::{apply, naming, advance_time, publish, query};
 use serde_json::json;
 
 #[test]
@@ -30,16 +30,16 @@ fn operators_see_counts_publishers_and_overrides() {
 }
 
 #[test]
-fn gateways_are_listed_with_their_silence_until_their_leases_end() {
+fn gateways_are_listed_until_their_leases_expire() {
     let (mut naming, gateways) = (naming(), json!("gateways"));
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     let started_ms = query(&mut naming, &gateways)["reported_ms"].as_u64().unwrap();
-    pass(&mut naming, 20_000, &["h"], "");
+    advance_time(&mut naming, 20_000, &["h"], "");
     let listed = json!([{ "id": "g", "silent_ms": 20_000 }, { "id": "h", "silent_ms": 0 }]);
     let expected = json!({ "reported_ms": started_ms + 20_000, "gateways": listed });
     assert_eq!(query(&mut naming, &gateways), expected);
-    pass(&mut naming, 90_000, &[], "");
+    advance_time(&mut naming, 90_000, &[], "");
     assert_eq!(query(&mut naming, &gateways), expected, "only `reported_ms` reveals an outage of all gateways");
-    pass(&mut naming, 60_000, &["h"], "");
+    advance_time(&mut naming, 60_000, &["h"], "");
     assert_eq!(query(&mut naming, &gateways)["gateways"], json!([{ "id": "h", "silent_ms": 0 }]));
 }

@@ -1,10 +1,10 @@
 //! Tests of connections, gateway leases and instance heartbeats.
 
-use super::{Harness, apply, naming, pass, ports, publish, refusal, service};
+use super::{Harness, apply, naming, advance_time, ports, publish, refusal_reason, service};
 use serde_json::json;
 
 #[test]
-fn a_connection_publishes_one_entry_which_goes_with_it() {
+fn publish_replaces_and_close_removes_connection_instances() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80, 81]);
     publish(&mut naming, 2, "a", &[82]);
@@ -19,7 +19,7 @@ fn a_connection_publishes_one_entry_which_goes_with_it() {
 }
 
 #[test]
-fn a_client_that_moves_to_another_gateway_is_not_felt() {
+fn client_moving_between_gateways_emits_no_event() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80]);
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
@@ -33,7 +33,7 @@ fn a_client_that_moves_to_another_gateway_is_not_felt() {
 }
 
 #[test]
-fn an_outage_ends_no_lease_and_a_silent_gateway_does() {
+fn lease_survives_outage_but_not_gateway_silence() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     publish(&mut naming, 1, "a", &[80]);
@@ -43,22 +43,22 @@ fn an_outage_ends_no_lease_and_a_silent_gateway_does() {
         apply(&mut naming, &json!({ "alive": { "gateway": "h" } }));
     }
     assert_eq!(ports(&mut naming, "a"), "80", "leases do not count down while all gateways are silent");
-    pass(&mut naming, 60_000, &["h"], "");
+    advance_time(&mut naming, 60_000, &["h"], "");
     assert_eq!(ports(&mut naming, "a"), "80");
-    pass(&mut naming, 5_000, &["h"], "");
+    advance_time(&mut naming, 5_000, &["h"], "");
     assert_eq!(ports(&mut naming, "a"), "");
     let answer = apply(&mut naming, &json!({ "alive": { "gateway": "g" } }));
     assert_eq!(answer["alive"]["known"], json!(false), "the expired gateway must start over");
     let publish = json!({ "publish": { "gateway": "g", "connection": 1, "service": { "name": "a" }, "instances": [] } });
-    assert_eq!(refusal(&mut naming, &publish), "unknown-gateway");
+    assert_eq!(refusal_reason(&mut naming, &publish), "unknown-gateway");
 }
 
 #[test]
-fn what_a_dead_gateway_says_no_longer_counts_once_another_is_told() {
+fn publish_drops_silent_gateways_registration() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     publish(&mut naming, 1, "a", &[80]);
-    pass(&mut naming, 15_000, &["h"], "");
+    advance_time(&mut naming, 15_000, &["h"], "");
     for instances in [json!([{ "ip": "10.0.0.1", "port": 80 }]), json!([])] {
         let publish =
             json!({ "gateway": "h", "connection": 1, "service": { "name": "a" }, "instances": instances });
@@ -68,13 +68,13 @@ fn what_a_dead_gateway_says_no_longer_counts_once_another_is_told() {
 }
 
 #[test]
-fn many_instances_go_with_their_gateway_some_at_a_time() {
+fn expired_gateways_instances_are_removed_in_batches() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     for connection in 0..1200 {
         publish(&mut naming, connection, "a", &[u16::try_from(connection).unwrap()]);
     }
-    pass(&mut naming, 65_000, &["h"], "");
+    advance_time(&mut naming, 65_000, &["h"], "");
     let mut calls = 0;
     while !ports(&mut naming, "a").is_empty() {
         naming.advance_ms(10);
@@ -92,47 +92,47 @@ fn register(naming: &mut Harness, port: u16) -> u64 {
 }
 
 #[test]
-fn whoever_is_not_heard_becomes_unhealthy_and_goes() {
+fn silent_instance_becomes_unhealthy_then_expires() {
     let mut naming = naming();
-    let (one, other) = (register(&mut naming, 80), register(&mut naming, 81));
-    assert_eq!(register(&mut naming, 80), one, "re-registering keeps the heartbeat ID");
+    let (silent_id, live_id) = (register(&mut naming, 80), register(&mut naming, 81));
+    assert_eq!(register(&mut naming, 80), silent_id, "re-registering keeps the heartbeat ID");
     let events = naming.events().len();
-    pass(&mut naming, 10_000, &["g"], &other.to_string());
+    advance_time(&mut naming, 10_000, &["g"], &live_id.to_string());
     assert_eq!((ports(&mut naming, "a").as_str(), naming.events().len()), ("80 81", events));
-    pass(&mut naming, 5_000, &["g"], &other.to_string());
+    advance_time(&mut naming, 5_000, &["g"], &live_id.to_string());
     assert_eq!(ports(&mut naming, "a"), "80u 81");
-    pass(&mut naming, 5_000, &["g"], &format!("{one}-{other}"));
+    advance_time(&mut naming, 5_000, &["g"], &format!("{silent_id}-{live_id}"));
     assert_eq!(ports(&mut naming, "a"), "80 81", "a heartbeat makes the instance healthy again");
-    pass(&mut naming, 30_000, &["g"], &other.to_string());
+    advance_time(&mut naming, 30_000, &["g"], &live_id.to_string());
     assert_eq!(ports(&mut naming, "a"), "81");
-    let alive = json!({ "alive": { "gateway": "g", "heard": one.to_string() } });
+    let alive = json!({ "alive": { "gateway": "g", "heard": silent_id.to_string() } });
     assert_eq!(
         apply(&mut naming, &alive)["alive"]["unknown"],
-        json!([one]),
+        json!([silent_id]),
         "the heartbeat ID no longer belongs to an instance"
     );
 }
 
 #[test]
-fn silence_counts_only_while_the_gateway_that_heard_last_reports() {
+fn instance_silence_counts_only_while_its_gateway_reports() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
-    let number = register(&mut naming, 80);
-    pass(&mut naming, 30_000, &["h"], "");
+    let heartbeat_id = register(&mut naming, 80);
+    advance_time(&mut naming, 30_000, &["h"], "");
     assert_eq!(ports(&mut naming, "a"), "80", "the silent gateway may have received heartbeats");
-    pass(&mut naming, 5_000, &["h"], &number.to_string());
-    pass(&mut naming, 15_000, &["h"], "");
+    advance_time(&mut naming, 5_000, &["h"], &heartbeat_id.to_string());
+    advance_time(&mut naming, 15_000, &["h"], "");
     assert_eq!(ports(&mut naming, "a"), "80u");
     let address = json!({ "service": { "name": "a" }, "ip": "10.0.0.1", "port": 80 });
     apply(&mut naming, &json!({ "deregister": address }));
     assert_eq!(ports(&mut naming, "a"), "");
-    pass(&mut naming, 70_000, &["h"], "");
+    advance_time(&mut naming, 70_000, &["h"], "");
     assert_eq!(service(&mut naming, "a")["exists"], json!(false));
     assert_eq!(naming.pairs().len(), 2, "only the clock and one lease should remain: {:?}", naming.pairs());
 }
 
 #[test]
-fn a_keep_alive_sets_an_overdue_timer_again() {
+fn keep_alive_resets_overdue_timer() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80]);
     publish(&mut naming, 1, "a", &[]);

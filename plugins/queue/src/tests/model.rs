@@ -17,8 +17,8 @@ enum Step {
     Return { id: u64, delivery: u64 },
     Revive { id: u64 },
     Forget { id: u64 },
-    Pass(u64),
-    Fire,
+    AdvanceTime(u64),
+    FireTimers,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -50,8 +50,8 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (id(), delivery()).prop_map(|(id, delivery)| Step::Return { id, delivery }),
         1 => id().prop_map(|id| Step::Revive { id }),
         1 => id().prop_map(|id| Step::Forget { id }),
-        3 => time().prop_map(Step::Pass),
-        2 => Just(Step::Fire),
+        3 => time().prop_map(Step::AdvanceTime),
+        2 => Just(Step::FireTimers),
     ]
 }
 
@@ -73,7 +73,7 @@ impl Model {
         }
     }
 
-    fn settle(&mut self) {
+    fn requeue_due(&mut self) {
         let now_ms = self.now_ms;
         for (deliveries, state) in self.messages.values_mut() {
             if matches!(state, MessageState::Hidden { until_ms } if *until_ms <= now_ms) {
@@ -82,7 +82,7 @@ impl Model {
         }
     }
 
-    fn delivered(&mut self, id: u64, delivery: u64) -> Option<&mut MessageState> {
+    fn active_delivery(&mut self, id: u64, delivery: u64) -> Option<&mut MessageState> {
         let now_ms = self.now_ms;
         let receipt = *self.receipts.get(&id)?.last()?;
         match self.messages.get_mut(&id)? {
@@ -95,14 +95,14 @@ impl Model {
 
     /// Applies `step` and returns the expected reply. Returns `None` for a rejection, which changes nothing.
     fn apply(&mut self, step: &Step) -> Option<String> {
-        let mut settled = self.clone();
-        settled.settle();
-        let reply = settled.apply_settled(step)?;
-        *self = settled;
+        let mut updated = self.clone();
+        updated.requeue_due();
+        let reply = updated.apply_after_requeue(step)?;
+        *self = updated;
         Some(reply)
     }
 
-    fn apply_settled(&mut self, step: &Step) -> Option<String> {
+    fn apply_after_requeue(&mut self, step: &Step) -> Option<String> {
         let now_ms = self.now_ms;
         match *step {
             Step::Enqueue { delay_ms } => {
@@ -125,18 +125,18 @@ impl Model {
                 return Some(line.unwrap_or_default());
             }
             Step::Acknowledge { id, delivery } => {
-                self.delivered(id, delivery)?;
+                self.active_delivery(id, delivery)?;
                 self.messages.remove(&id);
             }
             Step::Extend { id, delivery, visibility_ms } => {
                 let until_ms = now_ms + visibility_ms;
-                *self.delivered(id, delivery)? = MessageState::Hidden { until_ms };
+                *self.active_delivery(id, delivery)? = MessageState::Hidden { until_ms };
                 return Some(until_ms.to_string());
             }
             Step::Return { id, delivery } => {
                 let state =
                     if delivery % 1000 < DELIVERIES_MAX { MessageState::Ready } else { MessageState::Dead };
-                *self.delivered(id, delivery)? = state;
+                *self.active_delivery(id, delivery)? = state;
             }
             Step::Revive { id } => {
                 let message = self.messages.get_mut(&id).filter(|(_, state)| *state == MessageState::Dead)?;
@@ -146,14 +146,14 @@ impl Model {
                 self.messages.get(&id).filter(|(_, state)| *state == MessageState::Dead)?;
                 self.messages.remove(&id);
             }
-            Step::Pass(_) | Step::Fire => {}
+            Step::AdvanceTime(_) | Step::FireTimers => {}
         }
         Some("ok".to_owned())
     }
 
     fn depth(&self) -> String {
         let count =
-            |is: fn(&MessageState) -> bool| self.messages.values().filter(|(_, state)| is(state)).count();
+            |predicate: fn(&MessageState) -> bool| self.messages.values().filter(|(_, state)| predicate(state)).count();
         let hidden = count(|state| matches!(state, MessageState::Hidden { .. }));
         let (ready, dead) =
             (count(|state| *state == MessageState::Ready), count(|state| *state == MessageState::Dead));
@@ -161,7 +161,7 @@ impl Model {
     }
 }
 
-fn text(step: &Step) -> String {
+fn to_command(step: &Step) -> String {
     match step {
         Step::Enqueue { delay_ms: None } => "enqueue q x".to_owned(),
         Step::Enqueue { delay_ms: Some(delay_ms) } => format!("enqueue q x {delay_ms}"),
@@ -171,7 +171,7 @@ fn text(step: &Step) -> String {
         Step::Return { id, delivery } => format!("return q {id} {delivery}"),
         Step::Revive { id } => format!("revive q {id}"),
         Step::Forget { id } => format!("forget q {id}"),
-        Step::Pass(_) | Step::Fire => String::new(),
+        Step::AdvanceTime(_) | Step::FireTimers => String::new(),
     }
 }
 
@@ -179,24 +179,24 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn queues_do_what_a_plain_list_would(steps in vec(step(), 0..60)) {
+    fn commands_match_list_model(steps in vec(step(), 0..60)) {
         let mut queue = Harness::new();
         let _ = queue.apply(format!("configure q {DELIVERIES_MAX} 1000"));
         let mut model = Model { now_ms: queue.position().time_ms, ..Model::default() };
         for mut step in steps {
             model.resolve(&mut step);
             match &step {
-                Step::Pass(milliseconds) => {
+                Step::AdvanceTime(milliseconds) => {
                     queue.advance_ms(*milliseconds);
                     model.now_ms += milliseconds;
                 }
-                Step::Fire => {
+                Step::FireTimers => {
                     for (_, outcome) in queue.fire_timers() {
                         prop_assert!(matches!(outcome, Outcome::Reply(_)), "{:?}", outcome);
-                        model.settle();
+                        model.requeue_due();
                     }
                 }
-                step => match (queue.apply(text(step)), model.apply(step)) {
+                step => match (queue.apply(to_command(step)), model.apply(step)) {
                     (Outcome::Reply(reply), Some(expected)) => {
                         prop_assert_eq!(reply.into_bytes(), expected.into_bytes(), "{:?}", step);
                     }
@@ -211,7 +211,7 @@ proptest! {
         queue.advance_ms(1_000);
         let _ = queue.fire_timers();
         model.now_ms += 1_000;
-        model.settle();
+        model.requeue_due();
         prop_assert_eq!(queue.query("depth q").reply_text(), model.depth());
         prop_assert!(queue.timers().is_empty());
         let pairs = queue.pairs().into_iter().filter(|pair| pair.key != crate::keys::CLOCK).count();

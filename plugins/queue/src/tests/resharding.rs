@@ -1,20 +1,20 @@
 //! Tests of moving queues between ranges in splits and merges.
 
-use super::{FIRST, RECEIPT, SECOND, queue, topics};
+use super::{FIRST_ID, RECEIPT, SECOND_ID, queue, events};
 
 #[test]
 fn ready_hidden_and_dead_messages_follow_their_queue() {
     for mut lower in [queue(), queue().hashed()] {
         let mut names = ["a", "bb", "c"];
         names.sort_by_key(|name| lower.position_of(name));
-        let bury = format!("return Q {FIRST} {RECEIPT}");
+        let make_dead_letter = format!("return Q {FIRST_ID} {RECEIPT}");
         let script = [
             "configure Q 1 500",
             "enqueue Q 1",
             "enqueue Q 2",
             "enqueue Q 3",
             "dequeue Q",
-            &bury,
+            &make_dead_letter,
             "dequeue Q",
         ];
         for name in names {
@@ -27,12 +27,12 @@ fn ready_hidden_and_dead_messages_follow_their_queue() {
         assert!(lower.query(format!("depth {moved}")).rejection_text().contains("another range"));
         lower.merge_into(&mut upper).unwrap();
         assert_eq!((upper.pairs(), lower.pairs().len()), (before, 1));
-        assert_eq!(upper.apply(format!("ack {moved} {SECOND} {RECEIPT}")).reply_text(), "ok");
+        assert_eq!(upper.apply(format!("ack {moved} {SECOND_ID} {RECEIPT}")).reply_text(), "ok");
     }
 }
 
 #[test]
-fn an_adopted_message_appears_although_the_target_has_passed_its_deadline() {
+fn adopted_message_appears_despite_later_deadline_cursor() {
     let mut lower = queue();
     lower.apply_entry(["enqueue a 1 100", "enqueue z 1 200"]);
     let mut upper = lower.split_off("m").unwrap();
@@ -41,5 +41,5 @@ fn an_adopted_message_appears_although_the_target_has_passed_its_deadline() {
     lower.merge_into(&mut upper).unwrap();
     upper.advance_ms(10);
     upper.fire_timers();
-    assert_eq!(topics(&upper), ["ready z", "ready a"]);
+    assert_eq!(events(&upper), ["ready z", "ready a"]);
 }
