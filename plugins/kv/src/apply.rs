@@ -77,7 +77,7 @@ impl Change<'_> {
             Self::Put { key, value } => put(context, store, key, slot, value),
             Self::Create { key, value } => {
                 if store.contains(keys::entry(slot)) {
-                    return Err(format!("{} has a value", words::written(key)).into());
+                    return Err(format!("{} has a value", words::format_word(key)).into());
                 }
                 put(context, store, key, slot, value);
             }
@@ -85,17 +85,17 @@ impl Change<'_> {
                 match store.get(keys::entry(slot)) {
                     Some(current) if current == **old => {}
                     Some(current) => {
-                        let (key, current) = (words::written(key), words::written(&current));
+                        let (key, current) = (words::format_word(key), words::format_word(&current));
                         return Err(format!("{key} is {current}").into());
                     }
-                    None => return Err(format!("{} has no value", words::written(key)).into()),
+                    None => return Err(format!("{} has no value", words::format_word(key)).into()),
                 }
                 put(context, store, key, slot, new);
             }
             Self::Swap { key, value } => {
                 let old = store.get(keys::entry(slot));
                 put(context, store, key, slot, value);
-                return Ok(old.map(|old| words::written(&old)).unwrap_or_default());
+                return Ok(old.map(|old| words::format_word(&old)).unwrap_or_default());
             }
             Self::Merge { key, value, separator } => {
                 let merged = match store.get(keys::entry(slot)) {
@@ -112,7 +112,7 @@ impl Change<'_> {
             }
             Self::PutIfAbsent { key, value } => {
                 if let Some(current) = store.get(keys::entry(slot)) {
-                    return Ok(words::written(&current));
+                    return Ok(words::format_word(&current));
                 }
                 put(context, store, key, slot, value);
                 return Ok(String::new());
@@ -131,7 +131,7 @@ impl Change<'_> {
             }
             Self::Expect { key, value } => {
                 if store.get(keys::entry(slot)).as_deref() != value.as_deref() {
-                    let key = words::written(key);
+                    let key = words::format_word(key);
                     return Err(ChangeError::Coded(format!("MISMATCH: {key} does not have the expected value")));
                 }
             }
@@ -169,7 +169,7 @@ fn delete_range(
     store.delete_range(start_key, Some(&end_key));
     expiry::clear_interval(store, &interval);
     let end = interval.border.as_deref().unwrap_or(end);
-    context.emit("delete-range", format!("{} {}", words::written(start), words::written(end)));
+    context.emit("delete-range", format!("{} {}", words::format_word(start), words::format_word(end)));
     Ok(interval.border)
 }
 
@@ -193,7 +193,7 @@ fn allocate(store: &mut Store, name: &[u8], slot: &[u8], count: u64) -> Result<S
     }
     let last = previous
         .checked_add(count)
-        .ok_or_else(|| format!("{} stands at {previous} and ends at {}", words::written(name), u64::MAX))?;
+        .ok_or_else(|| format!("{} stands at {previous} and ends at {}", words::format_word(name), u64::MAX))?;
     store.put(key, last.to_be_bytes());
     Ok(format!("{} {last}", previous + 1))
 }

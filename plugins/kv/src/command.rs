@@ -57,7 +57,7 @@ impl<'text> Command<'text> {
             return Ok(Self::Batch { changes: parse_batch(commands)?, is_local: local.is_some() });
         }
         match words::split(line)?.as_slice() {
-            [name, term] if **name == *b"note-leader" => Ok(Self::NoteLeader { term: words::number(term)? }),
+            [name, term] if **name == *b"note-leader" => Ok(Self::NoteLeader { term: words::parse_number(term)? }),
             [name, start, end] if **name == *b"local-delete-range" => {
                 Ok(Self::LocalDeleteRange { start: start.clone(), end: end.clone() })
             }
@@ -104,7 +104,7 @@ impl<'text> Change<'text> {
             (b"delete", [key]) => Self::Delete { key: key.clone() },
             (b"delete-range", [start, end]) => Self::DeleteRange { start: start.clone(), end: end.clone() },
             (b"allocate", [name, count]) => {
-                Self::Allocate { name: name.clone(), count: words::number(count)? }
+                Self::Allocate { name: name.clone(), count: words::parse_number(count)? }
             }
             (b"reset", [name]) => Self::Reset { name: name.clone() },
             (
@@ -115,7 +115,7 @@ impl<'text> Change<'text> {
                     "too many words: a value with spaces is written in quotes; known are {USAGE}"
                 ));
             }
-            _ => return Err(format!("unknown command `{}`; known are {USAGE}", words::written(name))),
+            _ => return Err(format!("unknown command `{}`; known are {USAGE}", words::format_word(name))),
         };
         change.validate()?;
         Ok(change)

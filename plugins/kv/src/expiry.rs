@@ -26,7 +26,7 @@ thread_local! {
 }
 
 pub(crate) fn parse_ttl(word: &[u8]) -> Result<u64, String> {
-    match words::number(word)? {
+    match words::parse_number(word)? {
         ttl_ms @ 1..=TTL_MS_MAX => Ok(ttl_ms),
         ttl_ms => Err(format!("the time to live must be from 1 to {TTL_MS_MAX} milliseconds, not {ttl_ms}")),
     }

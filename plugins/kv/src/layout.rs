@@ -53,14 +53,14 @@ pub(crate) fn owns(host: &Host, key: &[u8]) -> bool {
 }
 
 pub(crate) fn outside_range_error(key: &[u8]) -> String {
-    format!("{} belongs to another range; use it as the routing key", words::written(key))
+    format!("{} belongs to another range; use it as the routing key", words::format_word(key))
 }
 
 pub(crate) fn crosses_ranges_error(key: &[u8]) -> String {
     format!(
         "BATCH_CROSSES_RANGES: {} belongs to another range, and a command is atomic only within one; \
          send one command for each range",
-        words::written(key)
+        words::format_word(key)
     )
 }
 
@@ -112,7 +112,7 @@ impl Interval {
 
 /// Formats the last line of a reply, which tells the client to continue at `key`.
 pub(crate) fn continuation_line(key: &[u8]) -> String {
-    format!("# more: {}", words::written(key))
+    format!("# more: {}", words::format_word(key))
 }
 
 /// The reply line for a skipped key, which the client must send again.

@@ -84,7 +84,7 @@ impl<'text> Query<'text> {
                 }))
             }
             (b"leaders", []) => Ok(Self::Leaders),
-            _ => Err(format!("unknown query `{}`; known are {USAGE}", words::written(name))),
+            _ => Err(format!("unknown query `{}`; known are {USAGE}", words::format_word(name))),
         }
     }
 
@@ -92,7 +92,7 @@ impl<'text> Query<'text> {
         match self {
             Self::Get { key } => {
                 let value = read_row(host, store, keys::entry, key)?;
-                value.map(Reply::from).ok_or_else(|| format!("{} has no value", words::written(key)))
+                value.map(Reply::from).ok_or_else(|| format!("{} has no value", words::format_word(key)))
             }
             Self::MultiGet { keys } => Ok(multi_get(host, store, keys)?.into()),
             Self::Contains { key } => Ok(read_row(host, store, keys::entry, key)?.is_some().to_string().into()),
@@ -132,7 +132,7 @@ fn read_row(
 }
 
 fn parse_scan_limit(word: &[u8]) -> Result<u32, String> {
-    let limit = words::number(word)?;
+    let limit = words::parse_number(word)?;
     u32::try_from(limit)
         .ok()
         .filter(|limit| (1..=SCAN_PAIRS_MAX).contains(limit))
@@ -169,7 +169,7 @@ impl Scan<'_> {
                 && (index == self.limit || text.len() >= SCAN_BYTES_MAX)
             {
                 let name = if self.reverse { "reverse-scan" } else { "scan" };
-                let (prefix, last) = (words::written(&self.prefix), words::written(last));
+                let (prefix, last) = (words::format_word(&self.prefix), words::format_word(last));
                 text.push_str(&format!("\n# more: {name} {prefix} {} {last}", self.limit));
                 break;
             }

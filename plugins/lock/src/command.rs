@@ -3,7 +3,7 @@
 use crate::keys;
 use crate::locks::{Locks, WAITERS_MAX};
 use crate::record::{Holder, Waiter};
-use words::{Word, number, written};
+use words::{Word, parse_number, format_word};
 
 /// The bounds of a lease and of a wait timeout: from ten milliseconds to one day.
 pub(crate) const DURATION_MS_MIN: u64 = 10;
@@ -36,11 +36,11 @@ impl<'text> Command<'text> {
                 Self::Acquire { name, owner, lease_ms: parse_duration(lease)?, wait_ms: Some(parse_duration(wait)?) }
             }
             (b"renew", [name, token, lease]) => {
-                Self::Renew { name: name.clone(), token: number(token)?, lease_ms: parse_duration(lease)? }
+                Self::Renew { name: name.clone(), token: parse_number(token)?, lease_ms: parse_duration(lease)? }
             }
-            (b"release", [name, token]) => Self::Release { name: name.clone(), token: number(token)? },
+            (b"release", [name, token]) => Self::Release { name: name.clone(), token: parse_number(token)? },
             (b"give-up", [name, owner]) => Self::CancelWait { name: name.clone(), owner: owner.clone() },
-            _ => return Err(format!("unknown command `{}`; known are {USAGE}", written(verb))),
+            _ => return Err(format!("unknown command `{}`; known are {USAGE}", format_word(verb))),
         };
         match &command {
             Self::Acquire { name, owner, .. } | Self::CancelWait { name, owner } => {
@@ -80,7 +80,7 @@ impl<'text> Command<'text> {
                 locks.holder(name);
                 let waiting = locks.waiters(name).into_iter().find(|(_, waiter)| waiter.owner == **owner);
                 let (sequence, waiter) = waiting
-                    .ok_or_else(|| format!("{} does not wait for {}", written(owner), written(name)))?;
+                    .ok_or_else(|| format!("{} does not wait for {}", format_word(owner), format_word(name)))?;
                 locks.remove_waiter(name, sequence, &waiter);
                 Ok("ok".to_owned())
             }
@@ -89,7 +89,7 @@ impl<'text> Command<'text> {
 }
 
 fn parse_duration(word: &[u8]) -> Result<u64, String> {
-    let milliseconds = number(word)?;
+    let milliseconds = parse_number(word)?;
     if (DURATION_MS_MIN..=DURATION_MS_MAX).contains(&milliseconds) {
         return Ok(milliseconds);
     }
@@ -115,7 +115,7 @@ fn acquire(
         return Ok(held_reply(&holder));
     }
     let Some(wait_ms) = wait_ms else {
-        let (name, owner) = (written(name), written(&holder.owner));
+        let (name, owner) = (format_word(name), format_word(&holder.owner));
         return Err(format!("{name} is held by {owner} until {}", holder.until_ms));
     };
     let waiters = locks.waiters(name);
@@ -123,7 +123,7 @@ fn acquire(
         return Ok(format!("waiting {}", index + 1));
     }
     if waiters.len() >= WAITERS_MAX {
-        return Err(format!("{WAITERS_MAX} wait for {} already", written(name)));
+        return Err(format!("{WAITERS_MAX} wait for {} already", format_word(name)));
     }
     let until_ms = locks.now_ms().saturating_add(wait_ms);
     locks.push_waiter(name, &Waiter { lease_ms, until_ms, owner: owner.to_vec() });
@@ -135,8 +135,8 @@ fn require_holder(locks: &mut Locks<'_>, name: &[u8], token: u64) -> Result<Hold
     match locks.holder(name) {
         Some(holder) if holder.token == token => Ok(holder),
         Some(holder) => {
-            Err(format!("{} is held with the token {}, not {token}", written(name), holder.token))
+            Err(format!("{} is held with the token {}, not {token}", format_word(name), holder.token))
         }
-        None => Err(format!("{} is free: the lease of the token {token} has ended", written(name))),
+        None => Err(format!("{} is free: the lease of the token {token} has ended", format_word(name))),
     }
 }

@@ -4,7 +4,7 @@ use crate::clock::Clock;
 use crate::keys;
 use crate::record::{Holder, Waiter};
 use quorate_guest::{Context, Store};
-use words::written;
+use words::format_word;
 
 /// The ID of the only timer, which is set for the earliest deadline.
 const TIMER: u64 = 0;
@@ -144,7 +144,7 @@ impl<'call> Locks<'call> {
 
     fn expire_waiter(&mut self, name: &[u8], sequence: u64, waiter: &Waiter) {
         self.remove_waiter(name, sequence, waiter);
-        self.context.emit("gave-up", format!("{} {}", written(name), written(&waiter.owner)));
+        self.context.emit("gave-up", format!("{} {}", format_word(name), format_word(&waiter.owner)));
     }
 
     /// Expires the leases and waiters whose deadlines have passed. Commands call this too, because the timer
@@ -194,7 +194,7 @@ impl<'call> Locks<'call> {
     }
 
     fn emit(&self, topic: &str, name: &[u8], holder: &Holder) {
-        let (name, owner) = (written(name), written(&holder.owner));
+        let (name, owner) = (format_word(name), format_word(&holder.owner));
         self.context.emit(topic, format!("{name} {owner} {}", holder.token));
     }
 }

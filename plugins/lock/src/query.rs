@@ -3,7 +3,7 @@
 use crate::keys;
 use crate::record::{Holder, Waiter};
 use quorate_guest::StoreView;
-use words::{Word, number, written};
+use words::{Word, parse_number, format_word};
 
 /// The maximum number of locks that `list` returns.
 pub(crate) const LISTED_MAX: usize = 1000;
@@ -26,11 +26,11 @@ impl<'text> Query<'text> {
             words.split_first().map_or((&b""[..], &[][..]), |(verb, rest)| (&**verb, rest));
         match (verb, parameters) {
             (b"holder", [name]) => Ok(Self::Holder { name: name.clone() }),
-            (b"check", [name, token]) => Ok(Self::Check { name: name.clone(), token: number(token)? }),
+            (b"check", [name, token]) => Ok(Self::Check { name: name.clone(), token: parse_number(token)? }),
             (b"waiters", [name]) => Ok(Self::Waiters { name: name.clone() }),
             (b"list", []) => Ok(Self::List { prefix: Word::default() }),
             (b"list", [prefix]) => Ok(Self::List { prefix: prefix.clone() }),
-            _ => Err(format!("unknown query `{}`; known are {USAGE}", written(verb))),
+            _ => Err(format!("unknown query `{}`; known are {USAGE}", format_word(verb))),
         }
     }
 
@@ -44,7 +44,7 @@ impl<'text> Query<'text> {
     pub(crate) fn answer(&self, store: &StoreView) -> Result<String, String> {
         let holder = |name: &[u8]| {
             let holder = store.get(keys::holder(name)).and_then(|bytes| Holder::decode(&bytes));
-            holder.ok_or_else(|| format!("{} is free", written(name)))
+            holder.ok_or_else(|| format!("{} is free", format_word(name)))
         };
         match self {
             Self::Holder { name } => holder(name).map(|holder| format_holder(&holder)),
@@ -53,19 +53,19 @@ impl<'text> Query<'text> {
                 if holder.token == *token {
                     return Ok("ok".to_owned());
                 }
-                Err(format!("{} is held with the token {}, not {token}", written(name), holder.token))
+                Err(format!("{} is held with the token {}, not {token}", format_word(name), holder.token))
             }
             Self::Waiters { name } => {
                 let waiters = store.prefix(keys::waiters(name));
                 let waiters = waiters.filter_map(|pair| Waiter::decode(&pair.value));
-                let lines = waiters.map(|waiter| format!("{} {}", written(&waiter.owner), waiter.until_ms));
+                let lines = waiters.map(|waiter| format!("{} {}", format_word(&waiter.owner), waiter.until_ms));
                 Ok(lines.collect::<Vec<_>>().join("\n"))
             }
             Self::List { prefix } => {
                 let held = store.prefix(keys::holder(prefix)).take(LISTED_MAX);
                 let lines = held.filter_map(|pair| {
                     let name = pair.key.strip_prefix(keys::HOLDER)?;
-                    Some(format!("{} {}", written(name), format_holder(&Holder::decode(&pair.value)?)))
+                    Some(format!("{} {}", format_word(name), format_holder(&Holder::decode(&pair.value)?)))
                 });
                 Ok(lines.collect::<Vec<_>>().join("\n"))
             }
@@ -74,5 +74,5 @@ impl<'text> Query<'text> {
 }
 
 fn format_holder(holder: &Holder) -> String {
-    format!("{} {} {}", written(&holder.owner), holder.token, holder.until_ms)
+    format!("{} {} {}", format_word(&holder.owner), holder.token, holder.until_ms)
 }

@@ -26,7 +26,7 @@ pub fn check_query(host: &Host, name: &[u8]) -> Result<(), String> {
 }
 
 fn outside_range_error(name: &[u8]) -> String {
-    format!("{} belongs to another range; use it as the routing key", words::written(name))
+    format!("{} belongs to another range; use it as the routing key", words::format_word(name))
 }
 
 /// Moves pairs from the store into a slice.

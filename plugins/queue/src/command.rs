@@ -2,7 +2,7 @@
 
 use crate::keys::{NAME_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use crate::queues::Queues;
-use words::{Word, number, written};
+use words::{Word, parse_number, format_word};
 
 /// The bounds of a delay and of a visibility timeout: from ten milliseconds to one day.
 pub(crate) const DURATION_MS_MIN: u64 = 10;
@@ -47,15 +47,15 @@ impl<'text> Command<'text> {
             }
             (b"dequeue", []) => Action::Dequeue { visibility_ms: None },
             (b"dequeue", [visibility]) => Action::Dequeue { visibility_ms: Some(parse_duration(visibility)?) },
-            (b"ack", [id, delivery]) => Action::Acknowledge { id: number(id)?, delivery: number(delivery)? },
+            (b"ack", [id, delivery]) => Action::Acknowledge { id: parse_number(id)?, delivery: parse_number(delivery)? },
             (b"extend", [id, delivery, visibility]) => Action::Extend {
-                id: number(id)?,
-                delivery: number(delivery)?,
+                id: parse_number(id)?,
+                delivery: parse_number(delivery)?,
                 visibility_ms: parse_duration(visibility)?,
             },
-            (b"return", [id, delivery]) => Action::Return { id: number(id)?, delivery: number(delivery)? },
-            (b"revive", [id]) => Action::ResolveDeadLetter { id: number(id)?, discard: false },
-            (b"forget", [id]) => Action::ResolveDeadLetter { id: number(id)?, discard: true },
+            (b"return", [id, delivery]) => Action::Return { id: parse_number(id)?, delivery: parse_number(delivery)? },
+            (b"revive", [id]) => Action::ResolveDeadLetter { id: parse_number(id)?, discard: false },
+            (b"forget", [id]) => Action::ResolveDeadLetter { id: parse_number(id)?, discard: true },
             (b"configure", [deliveries, visibility]) => Action::Configure {
                 deliveries_max: deliveries_max(deliveries)?,
                 visibility_ms: parse_duration(visibility)?,
@@ -79,7 +79,7 @@ impl<'text> Command<'text> {
             Action::Dequeue { visibility_ms } => {
                 let delivered = queues.dequeue(name, *visibility_ms);
                 let line = delivered
-                    .map(|(id, receipt, message)| format!("{id} {receipt} {}", written(&message.payload)));
+                    .map(|(id, receipt, message)| format!("{id} {receipt} {}", format_word(&message.payload)));
                 return Ok(line.unwrap_or_default());
             }
             Action::Acknowledge { id, delivery } => queues.acknowledge(name, *id, *delivery)?,
@@ -99,11 +99,11 @@ impl<'text> Command<'text> {
 }
 
 fn unknown_command_error(verb: &[u8]) -> String {
-    format!("unknown command `{}`, or not with these words; known are {USAGE}", written(verb))
+    format!("unknown command `{}`, or not with these words; known are {USAGE}", format_word(verb))
 }
 
 fn parse_duration(word: &[u8]) -> Result<u64, String> {
-    let milliseconds = number(word)?;
+    let milliseconds = parse_number(word)?;
     if (DURATION_MS_MIN..=DURATION_MS_MAX).contains(&milliseconds) {
         return Ok(milliseconds);
     }
@@ -111,7 +111,7 @@ fn parse_duration(word: &[u8]) -> Result<u64, String> {
 }
 
 fn deliveries_max(word: &[u8]) -> Result<u64, String> {
-    match number(word)? {
+    match parse_number(word)? {
         deliveries @ 1..=DELIVERIES_MAX => Ok(deliveries),
         deliveries => {
             Err(format!("a message is delivered from 1 to {DELIVERIES_MAX} times, not {deliveries}"))

@@ -3,7 +3,7 @@
 use crate::keys::{self, DEAD, MESSAGE, READY};
 use crate::record::{Message, QueueRecord};
 use quorate_guest::StoreView;
-use words::{Word, number, written};
+use words::{Word, parse_number, format_word};
 
 /// The default and maximum number of listed messages. The maximum also applies to the list of queues.
 pub(crate) const LIST_LIMIT_DEFAULT: u64 = 10;
@@ -42,7 +42,7 @@ impl<'text> Query<'text> {
                 limit: rest.first().map_or(Ok(LIST_LIMIT_DEFAULT), |limit| parse_limit(limit))?,
             }),
             (b"queues", []) => Ok(Self::Queues),
-            _ => Err(format!("unknown query `{}`; known are {USAGE}", written(verb))),
+            _ => Err(format!("unknown query `{}`; known are {USAGE}", format_word(verb))),
         }
     }
 
@@ -65,14 +65,14 @@ impl<'text> Query<'text> {
                 Ok(join_lines(found.filter_map(|pair| {
                     let id = keys::decode_u64(&pair.key);
                     let message = Message::decode(&store.get(keys::message_key(MESSAGE, queue, id))?)?;
-                    Some(format!("{id} {} {}", message.deliveries, written(&message.payload)))
+                    Some(format!("{id} {} {}", message.deliveries, format_word(&message.payload)))
                 })))
             }
             Self::Queues => {
                 let found = store.prefix(keys::QUEUE).take(usize::try_from(LIST_LIMIT_MAX).unwrap_or(usize::MAX));
                 Ok(join_lines(found.filter_map(|pair| {
                     let name = pair.key.strip_prefix(keys::QUEUE)?;
-                    Some(format!("{} {}", written(name), format_depth(&QueueRecord::decode(&pair.value)?)))
+                    Some(format!("{} {}", format_word(name), format_depth(&QueueRecord::decode(&pair.value)?)))
                 })))
             }
         }
@@ -84,7 +84,7 @@ fn format_depth(record: &QueueRecord) -> String {
 }
 
 fn parse_limit(word: &[u8]) -> Result<u64, String> {
-    match number(word)? {
+    match parse_number(word)? {
         limit @ 1..=LIST_LIMIT_MAX => Ok(limit),
         limit => Err(format!("from 1 to {LIST_LIMIT_MAX} messages are listed, not {limit}")),
     }

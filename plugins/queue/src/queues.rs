@@ -4,7 +4,7 @@ use crate::clock::Clock;
 use crate::keys::{self, DEAD, MESSAGE, READY};
 use crate::record::{Message, QueueRecord};
 use quorate_guest::{Context, Store};
-use words::written;
+use words::format_word;
 
 /// The ID of the only timer, which is set for the earliest deadline.
 const TIMER: u64 = 0;
@@ -115,7 +115,7 @@ impl<'call> Queues<'call> {
                 message.visible_at_ms > self.context.time_ms() && self.receipt(name, id, message) == delivery
             })
             .ok_or_else(|| {
-                format!("delivery {delivery} of message {id} of {} has ended, or never began", written(name))
+                format!("delivery {delivery} of message {id} of {} has ended, or never began", format_word(name))
             })
     }
 
@@ -155,7 +155,7 @@ impl<'call> Queues<'call> {
         let dead = keys::message_key(DEAD, name, id);
         let message = self.message(name, id).filter(|_| self.store.contains(&dead));
         let message =
-            message.ok_or_else(|| format!("message {id} of {} is no dead letter", written(name)))?;
+            message.ok_or_else(|| format!("message {id} of {} is no dead letter", format_word(name)))?;
         let mut record = self.record(name);
         record.dead -= 1;
         self.store.delete(dead);
@@ -228,7 +228,7 @@ impl<'call> Queues<'call> {
             record.dead += 1;
             self.store.put(keys::message_key(DEAD, name, id), []);
             self.put_message(name, id, &Message { visible_at_ms: 0, ..message });
-            self.context.emit("dead", format!("{} {id}", written(name)));
+            self.context.emit("dead", format!("{} {id}", format_word(name)));
         }
         self.put_record(name, &record);
     }
@@ -237,7 +237,7 @@ impl<'call> Queues<'call> {
         record.ready += 1;
         self.store.put(keys::message_key(READY, name, id), []);
         self.put_message(name, id, &Message { visible_at_ms: 0, ..message });
-        self.context.emit("ready", written(name));
+        self.context.emit("ready", format_word(name));
     }
 
     fn hide(

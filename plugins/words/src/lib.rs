@@ -11,7 +11,7 @@ use std::borrow::Cow;
 pub type Word<'text> = Cow<'text, [u8]>;
 
 /// The unquoted word that separates the commands of a batch.
-const BETWEEN_COMMANDS: &[u8] = b";";
+const COMMAND_SEPARATOR: &[u8] = b";";
 
 /// Splits a line into words.
 ///
@@ -19,7 +19,7 @@ const BETWEEN_COMMANDS: &[u8] = b";";
 /// If a quote or an escape is malformed.
 pub fn split(line: &[u8]) -> Result<Vec<Word<'_>>, String> {
     let mut words = Vec::new();
-    each(line, |word, _| words.push(word))?;
+    for_each_word(line, |word, _| words.push(word))?;
     Ok(words)
 }
 
@@ -30,63 +30,63 @@ pub fn split(line: &[u8]) -> Result<Vec<Word<'_>>, String> {
 /// If a quote or an escape is malformed.
 pub fn split_commands(line: &[u8]) -> Result<Vec<Vec<Word<'_>>>, String> {
     let mut commands = vec![Vec::new()];
-    each(line, |word, is_quoted| match commands.last_mut() {
-        Some(command) if is_quoted || *word != *BETWEEN_COMMANDS => command.push(word),
+    for_each_word(line, |word, is_quoted| match commands.last_mut() {
+        Some(command) if is_quoted || *word != *COMMAND_SEPARATOR => command.push(word),
         _ => commands.push(Vec::new()),
     })?;
     Ok(commands)
 }
 
 /// Calls `visit` with each word of a line, and with whether the word was quoted.
-fn each<'text>(line: &'text [u8], mut take: impl FnMut(Word<'text>, bool)) -> Result<(), String> {
+fn for_each_word<'text>(line: &'text [u8], mut visit: impl FnMut(Word<'text>, bool)) -> Result<(), String> {
     let mut rest = line.trim_ascii_start();
     while let Some(first) = rest.first() {
         let is_quoted = *first == b'"';
-        let (word, behind) = if is_quoted { quoted(&rest[1..])? } else { plain(rest)? };
-        if behind.first().is_some_and(|byte| !byte.is_ascii_whitespace()) {
+        let (word, remainder) = if is_quoted { parse_quoted(&rest[1..])? } else { parse_unquoted(rest)? };
+        if remainder.first().is_some_and(|byte| !byte.is_ascii_whitespace()) {
             return Err(
                 "after a closing quote comes a space: to have a quote in a word, write \\\" in quotes".into(),
             );
         }
-        take(word, is_quoted);
-        rest = behind.trim_ascii_start();
+        visit(word, is_quoted);
+        rest = remainder.trim_ascii_start();
     }
     Ok(())
 }
 
-fn plain(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
-    let ordinary = ordinary_bytes(text);
-    let ends = |byte: &u8| byte.is_ascii_whitespace() || *byte == b'"';
-    let end = text[ordinary..].iter().position(ends).map_or(text.len(), |end| ordinary + end);
-    let (word, behind) = text.split_at(end);
-    if behind.first() == Some(&b'"') {
+fn parse_unquoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
+    let ordinary = ordinary_prefix_len(text);
+    let ends_word = |byte: &u8| byte.is_ascii_whitespace() || *byte == b'"';
+    let end = text[ordinary..].iter().position(ends_word).map_or(text.len(), |end| ordinary + end);
+    let (word, remainder) = text.split_at(end);
+    if remainder.first() == Some(&b'"') {
         return Err(
             "a quote inside of a word: write the whole word in quotes, and the quote in it as \\\"".into()
         );
     }
-    Ok((Cow::Borrowed(word), behind))
+    Ok((Cow::Borrowed(word), remainder))
 }
 
 /// Returns the length of a prefix of `text` that certainly contains no whitespace or quotes. Values are long,
 /// and each byte check and loop iteration costs fuel, so this checks 32 bytes per iteration, and then 8.
-fn ordinary_bytes(text: &[u8]) -> usize {
-    const EACH: u64 = u64::from_ne_bytes([1; 8]);
+fn ordinary_prefix_len(text: &[u8]) -> usize {
+    const ONE_PER_BYTE: u64 = u64::from_ne_bytes([1; 8]);
     // The result is nonzero if any byte is at most the double quote: the subtraction then sets a high bit
     // that was clear.
     let low_bytes = |chunk: &[u8; 8]| {
         let bytes = u64::from_le_bytes(*chunk);
-        bytes.wrapping_sub(EACH * u64::from(b'"' + 1)) & !bytes & (EACH << 7)
+        bytes.wrapping_sub(ONE_PER_BYTE * u64::from(b'"' + 1)) & !bytes & (ONE_PER_BYTE << 7)
     };
     let (chunks, _) = text.as_chunks();
-    let (fours, _) = chunks.as_chunks::<4>();
-    let is_ordinary = |four: &&[[u8; 8]; 4]| four.iter().map(low_bytes).fold(0, |all, low| all | low) == 0;
-    let first = 4 * fours.iter().take_while(is_ordinary).count();
+    let (blocks, _) = chunks.as_chunks::<4>();
+    let is_ordinary = |block: &&[[u8; 8]; 4]| block.iter().map(low_bytes).fold(0, |all, low| all | low) == 0;
+    let first = 4 * blocks.iter().take_while(is_ordinary).count();
     8 * (first + chunks[first..].iter().take_while(|chunk| low_bytes(chunk) == 0).count())
 }
 
 /// Parses a quoted word from `text`, which starts after the opening quote. Returns the word and the remaining
 /// input.
-fn quoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
+fn parse_quoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
     let mut word = Vec::new();
     let mut rest = text;
     loop {
@@ -100,28 +100,28 @@ fn quoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
         if rest[special] == b'"' {
             return Ok((Cow::Owned(word), &rest[special + 1..]));
         }
-        let (byte, behind) = escape(&rest[special + 1..])?;
+        let (byte, remainder) = parse_escape(&rest[special + 1..])?;
         word.push(byte);
-        rest = behind;
+        rest = remainder;
     }
 }
 
 /// Parses the escape sequence after a backslash. Returns its byte and the remaining input.
-fn escape(text: &[u8]) -> Result<(u8, &[u8]), String> {
+fn parse_escape(text: &[u8]) -> Result<(u8, &[u8]), String> {
     let unknown = || {
         let letter = text.first().map(|byte| byte.escape_ascii().to_string()).unwrap_or_default();
         format!("unknown escape \\{letter}: known are \\\" \\\\ \\n \\r \\t and \\xNN")
     };
     match text {
-        [byte @ (b'"' | b'\\'), behind @ ..] => Ok((*byte, behind)),
-        [b'n', behind @ ..] => Ok((b'\n', behind)),
-        [b'r', behind @ ..] => Ok((b'\r', behind)),
-        [b't', behind @ ..] => Ok((b'\t', behind)),
-        [b'x', high, low, behind @ ..] => {
+        [byte @ (b'"' | b'\\'), remainder @ ..] => Ok((*byte, remainder)),
+        [b'n', remainder @ ..] => Ok((b'\n', remainder)),
+        [b'r', remainder @ ..] => Ok((b'\r', remainder)),
+        [b't', remainder @ ..] => Ok((b'\t', remainder)),
+        [b'x', high, low, remainder @ ..] => {
             let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
             let (high, low) =
                 digit(*high).zip(digit(*low)).ok_or_else(|| "\\x takes two hexadecimal digits".to_owned())?;
-            Ok((high * 16 + low, behind))
+            Ok((high * 16 + low, remainder))
         }
         [b'x', ..] => Err("\\x takes two hexadecimal digits".into()),
         _ => Err(unknown()),
@@ -129,29 +129,29 @@ fn escape(text: &[u8]) -> Result<(u8, &[u8]), String> {
 }
 
 /// Appends a word to `output` so that [`split`] reads it back. The word is quoted only if necessary.
-pub fn write(word: &[u8], into: &mut String) {
+pub fn write(word: &[u8], output: &mut String) {
     if let Some(text) = plain_text(word) {
-        into.push_str(text);
+        output.push_str(text);
         return;
     }
-    into.push('"');
+    output.push('"');
     for chunk in word.utf8_chunks() {
         for character in chunk.valid().chars() {
             match character {
-                '"' => into.push_str("\\\""),
-                '\\' => into.push_str("\\\\"),
-                '\n' => into.push_str("\\n"),
-                '\r' => into.push_str("\\r"),
-                '\t' => into.push_str("\\t"),
+                '"' => output.push_str("\\\""),
+                '\\' => output.push_str("\\\\"),
+                '\n' => output.push_str("\\n"),
+                '\r' => output.push_str("\\r"),
+                '\t' => output.push_str("\\t"),
                 control if control.is_control() => {
-                    control.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| write_byte(byte, into));
+                    control.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| write_byte(byte, output));
                 }
-                other => into.push(other),
+                other => output.push(other),
             }
         }
-        chunk.invalid().iter().for_each(|byte| write_byte(*byte, into));
+        chunk.invalid().iter().for_each(|byte| write_byte(*byte, output));
     }
-    into.push('"');
+    output.push('"');
 }
 
 /// Returns the word as text if it needs no quotes.
@@ -162,17 +162,17 @@ fn plain_text(word: &[u8]) -> Option<&str> {
     (!text.is_empty() && text != ";" && !text.starts_with('#') && !text.contains(special)).then_some(text)
 }
 
-fn write_byte(byte: u8, into: &mut String) {
+fn write_byte(byte: u8, output: &mut String) {
     const DIGITS: [char; 16] =
         ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'a', 'b', 'c', 'd', 'e', 'f'];
-    into.push_str("\\x");
-    into.push(DIGITS[usize::from(byte >> 4)]);
-    into.push(DIGITS[usize::from(byte & 15)]);
+    output.push_str("\\x");
+    output.push(DIGITS[usize::from(byte >> 4)]);
+    output.push(DIGITS[usize::from(byte & 15)]);
 }
 
 /// Formats a word as text, quoted only if necessary.
 #[must_use]
-pub fn written(word: &[u8]) -> String {
+pub fn format_word(word: &[u8]) -> String {
     let mut text = String::new();
     write(word, &mut text);
     text
@@ -182,10 +182,10 @@ pub fn written(word: &[u8]) -> String {
 ///
 /// # Errors
 /// If the word is empty, contains anything but digits, or is out of range.
-pub fn number(word: &[u8]) -> Result<u64, String> {
+pub fn parse_number(word: &[u8]) -> Result<u64, String> {
     // `str::parse` also accepts a leading plus sign, which this syntax does not allow.
-    let digits = word.iter().all(u8::is_ascii_digit);
-    let text = std::str::from_utf8(word).ok().filter(|_| digits);
+    let is_all_digits = word.iter().all(u8::is_ascii_digit);
+    let text = std::str::from_utf8(word).ok().filter(|_| is_all_digits);
     text.and_then(|text| text.parse().ok())
-        .ok_or_else(|| format!("not a whole number from 0 to {}: {}", u64::MAX, written(word)))
+        .ok_or_else(|| format!("not a whole number from 0 to {}: {}", u64::MAX, format_word(word)))
 }

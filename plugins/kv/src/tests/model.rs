@@ -4,7 +4,7 @@ use crate::Kv;
 use proptest::{collection::vec, prelude::*};
 use quorate_guest::testing::{Outcome, StoreHarness};
 use std::collections::BTreeMap;
-use words::written;
+use words::format_word;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -58,10 +58,10 @@ impl Step {
             Self::Merge(key, value, separator) => ("merge", vec![key, value, separator]),
             Self::Delete(key) => ("delete", vec![key]),
             Self::DeleteRange(start, end) => ("delete-range", vec![start, end]),
-            Self::Allocate(name, count) => return format!("allocate {} {count}", written(name)),
+            Self::Allocate(name, count) => return format!("allocate {} {count}", format_word(name)),
             Self::Reset(name) => ("reset", vec![name]),
         };
-        words.1.into_iter().fold(words.0.to_owned(), |text, word| format!("{text} {}", written(word)))
+        words.1.into_iter().fold(words.0.to_owned(), |text, word| format!("{text} {}", format_word(word)))
     }
 }
 
@@ -82,7 +82,7 @@ impl Model {
             }
             Step::Swap(key, value) => {
                 let old = self.values.insert(key.clone(), value.clone());
-                return Some(old.map(|old| written(&old)).unwrap_or_default());
+                return Some(old.map(|old| format_word(&old)).unwrap_or_default());
             }
             Step::Merge(key, value, separator) => match self.values.get_mut(key) {
                 Some(found) => found.extend(separator.iter().chain(value)),
@@ -107,7 +107,7 @@ impl Model {
 
     fn lines(&self, reverse: bool) -> String {
         let mut lines: Vec<_> =
-            self.values.iter().map(|(key, value)| format!("{} {}", written(key), written(value))).collect();
+            self.values.iter().map(|(key, value)| format!("{} {}", format_word(key), format_word(value))).collect();
         if reverse {
             lines.reverse();
         }
@@ -119,11 +119,11 @@ fn assert_matches_model(kv: &mut StoreHarness<Kv>, model: &Model) {
     assert_eq!(kv.query("scan \"\"").reply_text(), model.lines(false));
     assert_eq!(kv.query("reverse-scan \"\"").reply_text(), model.lines(true));
     for (name, last) in &model.sequences {
-        assert_eq!(kv.query(format!("sequence {}", written(name))).reply_text(), last.to_string());
+        assert_eq!(kv.query(format!("sequence {}", format_word(name))).reply_text(), last.to_string());
     }
     for key in model.values.keys() {
-        let line = format!("{} {}", written(key), written(&model.values[key]));
-        assert_eq!(kv.query(format!("multi-get {}", written(key))).reply_text(), line);
+        let line = format!("{} {}", format_word(key), format_word(&model.values[key]));
+        assert_eq!(kv.query(format!("multi-get {}", format_word(key))).reply_text(), line);
     }
 }
 
