@@ -3,7 +3,7 @@
 
 use crate::{
     Plugin, Scheduled, Time,
-    decode::Invalid,
+    decode::ValidationError,
     definition::{Answer, TableDefinition},
     layout::{self, CallId},
     raw, scheduler, wire,
@@ -27,7 +27,7 @@ pub struct Caller {
 /// The read-only context of a query. It dereferences to [`raw::Host`] for the group, random numbers and logging.
 pub struct View<'a> {
     host: &'a raw::Host,
-    store: Access<'a>,
+    store: StoreAccess<'a>,
     route: &'a str,
     position: Cow<'a, [u8]>,
     tables: &'static [TableDefinition],
@@ -35,13 +35,13 @@ pub struct View<'a> {
     pub(crate) has_invalid_cursor: Cell<bool>,
 }
 
-pub(crate) enum Access<'a> {
+pub(crate) enum StoreAccess<'a> {
     Read(&'a raw::StoreView),
     Write(&'a mut raw::Store),
 }
 
 impl<'a> View<'a> {
-    pub(crate) fn new<P: Plugin>(host: &'a raw::Host, store: Access<'a>, route: &'a str) -> Self {
+    pub(crate) fn new<P: Plugin>(host: &'a raw::Host, store: StoreAccess<'a>, route: &'a str) -> Self {
         let position = host.position_of(route.as_bytes());
         Self { host, store, route, position, tables: P::TABLES, has_invalid_cursor: Cell::new(false) }
     }
@@ -60,7 +60,7 @@ impl<'a> View<'a> {
 
     /// Rejects a request whose routing key differs from its argument `field`, or that was sent to another
     /// range.
-    pub(crate) fn check_route<P: Plugin>(&self, field: Option<&str>) -> Result<(), Invalid> {
+    pub(crate) fn check_route<P: Plugin>(&self, field: Option<&str>) -> Result<(), ValidationError> {
         if P::METHODS.iter().all(|method| method.routing_key.is_none()) {
             return Ok(());
         }
@@ -69,15 +69,15 @@ impl<'a> View<'a> {
             return Ok(());
         }
         Err(match field {
-            Some(field) => Invalid::new("send the request with this value as its routing key").at(field),
-            None => Invalid::new("send the request with the empty routing key"),
+            Some(field) => ValidationError::new("send the request with this value as its routing key").at(field),
+            None => ValidationError::new("send the request with the empty routing key"),
         })
     }
 
     pub(crate) fn store(&self) -> &raw::StoreView {
         match &self.store {
-            Access::Read(store) => store,
-            Access::Write(store) => store,
+            StoreAccess::Read(store) => store,
+            StoreAccess::Write(store) => store,
         }
     }
 
@@ -91,7 +91,7 @@ impl<'a> View<'a> {
 
     pub(crate) fn finish(&self, answer: Answer) -> Answer {
         if self.has_invalid_cursor.get() {
-            return Err(Invalid::new("the cursor is too long").at("after").into());
+            return Err(ValidationError::new("the cursor is too long").at("after").into());
         }
         answer
     }
@@ -124,7 +124,7 @@ impl<'a, P: Plugin> Context<'a, P> {
         route: &'a str,
         attempt: u32,
     ) -> Self {
-        let view = View::new::<P>(raw, Access::Write(store), route);
+        let view = View::new::<P>(raw, StoreAccess::Write(store), route);
         Self { unsent_event_key: view.routing_key(), view, raw, attempt, plugin: PhantomData }
     }
 
@@ -180,7 +180,7 @@ impl<P> Context<'_, P> {
     }
 
     pub(crate) fn store_mut(&mut self) -> &mut raw::Store {
-        let Access::Write(store) = &mut self.view.store else { unreachable!("a context is writable") };
+        let StoreAccess::Write(store) = &mut self.view.store else { unreachable!("a context is writable") };
         store
     }
 }

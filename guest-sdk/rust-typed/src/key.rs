@@ -3,8 +3,8 @@
 use crate::{Data, Int64, layout};
 use quorate_values::SAFE_INTEGER_MAX;
 
-const INTEGER: u8 = 1;
-const TEXT: u8 = 2;
+const INTEGER_TAG: u8 = 1;
+const TEXT_TAG: u8 = 2;
 
 /// The key of a table: a `String`, an integer within ±(2⁵³ − 1), an [`Int64`], or a tuple of two to four of these.
 #[diagnostic::on_unimplemented(note = "a key is a `String`, an integer, or a tuple of two to four of these")]
@@ -42,14 +42,14 @@ impl KeyPart for String {}
 
 impl Key for String {
     fn take(bytes: &mut &[u8]) -> Option<Self> {
-        *bytes = bytes.strip_prefix(&[TEXT])?;
+        *bytes = bytes.strip_prefix(&[TEXT_TAG])?;
         layout::take_text(bytes)
     }
 }
 
 impl AsKey<String> for str {
     fn push(&self, bytes: &mut Vec<u8>) {
-        bytes.push(TEXT);
+        bytes.push(TEXT_TAG);
         layout::push_text(bytes, self);
     }
 }
@@ -64,7 +64,7 @@ impl KeyPart for Int64 {}
 
 impl Key for Int64 {
     fn take(bytes: &mut &[u8]) -> Option<Self> {
-        let (integer, rest) = bytes.strip_prefix(&[INTEGER])?.split_first_chunk()?;
+        let (integer, rest) = bytes.strip_prefix(&[INTEGER_TAG])?.split_first_chunk()?;
         *bytes = rest;
         Some(Self(i64::from_be_bytes(*integer) ^ i64::MIN))
     }
@@ -72,7 +72,7 @@ impl Key for Int64 {
 
 impl AsKey<Int64> for Int64 {
     fn push(&self, bytes: &mut Vec<u8>) {
-        bytes.push(INTEGER);
+        bytes.push(INTEGER_TAG);
         bytes.extend((self.0 ^ i64::MIN).to_be_bytes());
     }
 }

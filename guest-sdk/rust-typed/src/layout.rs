@@ -43,7 +43,7 @@ pub(crate) fn route(store: &StoreView, position: &[u8]) -> Option<String> {
     String::from_utf8(position.get(hash_bytes..)?.to_vec()).ok()
 }
 
-fn at_position(position: &[u8], kind: u8, name: &str) -> Vec<u8> {
+fn routed_key(position: &[u8], kind: u8, name: &str) -> Vec<u8> {
     let mut key = ROUTED.key(position);
     key.push(kind);
     push_text(&mut key, name);
@@ -51,12 +51,12 @@ fn at_position(position: &[u8], kind: u8, name: &str) -> Vec<u8> {
 }
 
 pub(crate) fn table(position: &[u8], name: &str) -> Vec<u8> {
-    at_position(position, ROW, name)
+    routed_key(position, ROW, name)
 }
 
 /// Returns the exclusive end of the keys that extend `prefix` by whole key parts. No part starts with the
 /// byte `FF`.
-pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
+pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     [prefix, &[0xff]].concat()
 }
 
@@ -80,7 +80,7 @@ pub(crate) struct CallId {
 
 impl CallId {
     pub(crate) fn key(&self) -> Vec<u8> {
-        at_position(&self.position, CALL, &self.id)
+        routed_key(&self.position, CALL, &self.id)
     }
 
     pub(crate) fn from_key(key: &[u8]) -> Option<Self> {

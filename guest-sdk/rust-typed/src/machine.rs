@@ -2,8 +2,8 @@
 
 use crate::{
     Context, Migration, Plugin, View,
-    context::Access,
-    decode::Invalid,
+    context::StoreAccess,
+    decode::ValidationError,
     definition::{Answer, Handler, Method},
     describe::describe,
     layout, raw, scheduler,
@@ -28,7 +28,7 @@ impl<P: Plugin> raw::StoreMachine for Machine<P> {
     fn apply(&self, context: &raw::Context, store: &mut raw::Store, command: &[u8]) -> Answer {
         let request = Request::parse(command)?;
         let Some(&Method { handler: Handler::Command(run), routing_key, .. }) = find::<P>(&request) else {
-            return Err(request.unknown("command"));
+            return Err(request.unknown_method("command"));
         };
         let mut context = Context::new(context, store, request.route(routing_key)?, 1);
         context.check_route::<P>(routing_key)?;
@@ -40,14 +40,14 @@ impl<P: Plugin> raw::StoreMachine for Machine<P> {
         let request = Request::parse(request)?;
         if request.method == "$describe" {
             return match request.args.as_object().and_then(|args| args.keys().next()) {
-                Some(name) => Err(Invalid::new("unknown field").at(name).into()),
+                Some(name) => Err(ValidationError::new("unknown field").at(name).into()),
                 None => Ok(wire::to_bytes(&describe::<P>()).into()),
             };
         }
         let Some(&Method { handler: Handler::Query(run), routing_key, .. }) = find::<P>(&request) else {
-            return Err(request.unknown("query"));
+            return Err(request.unknown_method("query"));
         };
-        let view = View::new::<P>(host, Access::Read(store), request.route(routing_key)?);
+        let view = View::new::<P>(host, StoreAccess::Read(store), request.route(routing_key)?);
         view.check_route::<P>(routing_key)?;
         view.finish(run(&view, &request.args))
     }
@@ -60,13 +60,13 @@ impl<P: Plugin> raw::StoreTimers for Machine<P> {
         store: &mut raw::Store,
         timer: u64,
     ) -> Result<(), raw::Rejection> {
-        let Some((id, call)) = scheduler::fired(context, store, timer) else { return Ok(()) };
+        let Some((id, call)) = scheduler::on_timer(context, store, timer) else { return Ok(()) };
         let request = Request::parse(&call.request)?;
         let route = layout::route(store, &id.position).expect("a routing key is text");
         let mut context = Context::new(context, store, &route, call.attempts);
         let answer = match find::<P>(&request) {
             Some(Method { handler: Handler::Scheduled(run), .. }) => run(&mut context, &request.args),
-            _ => Err(request.unknown("scheduled method")),
+            _ => Err(request.unknown_method("scheduled method")),
         };
         context.finish(answer).map(drop).inspect_err(|rejection| {
             let rejection = String::from_utf8_lossy(rejection.as_bytes());

@@ -63,7 +63,7 @@ impl Migration<'_> {
     }
 
     fn first(&self, start: &[u8], prefix: &[u8]) -> Option<raw::Pair> {
-        self.store.range(start, Some(&layout::end_of(prefix))).page(1).next()
+        self.store.range(start, Some(&layout::prefix_end(prefix))).page(1).next()
     }
 
     fn positions(&self) -> Vec<Vec<u8>> {
@@ -71,7 +71,7 @@ impl Migration<'_> {
             Some(layout::ROUTED.split(&self.first(start, layout::ROUTES)?.key)?.0.into_owned())
         };
         std::iter::successors(from(layout::ROUTES), |position| {
-            from(&layout::end_of(&layout::ROUTED.key(position)))
+            from(&layout::prefix_end(&layout::ROUTED.key(position)))
         })
         .collect()
     }

@@ -6,27 +6,27 @@ use crate::{
 };
 
 /// The ID of the dispatcher's timer. Each timer with a lower ID runs one call.
-const DISPATCHER: u8 = 32;
+const DISPATCHER_TIMER: u8 = 32;
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
 const RETRY_DELAY_SECONDS_MAX: u64 = 3600;
 /// A dispatcher that is more overdue than this is assumed to have lost its timer.
 const OVERDUE_MS_MAX: u64 = 60_000;
 
-pub(crate) struct Pending {
+pub(crate) struct PendingCall {
     due_ms: u64,
     pub(crate) attempts: u32,
     pub(crate) request: Vec<u8>,
 }
 
-fn get(store: &Store, id: &CallId) -> Option<Pending> {
+fn get(store: &Store, id: &CallId) -> Option<PendingCall> {
     let value = store.get(id.key())?;
     let (due_ms, rest) = value.split_first_chunk()?;
     let (attempts, request) = rest.split_first_chunk()?;
     let (due_ms, attempts) = (u64::from_be_bytes(*due_ms), u32::from_be_bytes(*attempts));
-    Some(Pending { due_ms, attempts, request: request.to_vec() })
+    Some(PendingCall { due_ms, attempts, request: request.to_vec() })
 }
 
-fn insert(store: &mut Store, id: &CallId, call: &Pending) {
+fn insert(store: &mut Store, id: &CallId, call: &PendingCall) {
     store.put(
         id.key(),
         [&call.due_ms.to_be_bytes()[..], &call.attempts.to_be_bytes(), &call.request].concat(),
@@ -34,7 +34,7 @@ fn insert(store: &mut Store, id: &CallId, call: &Pending) {
     store.put(id.index_key(call.due_ms), []);
 }
 
-pub(crate) fn remove(store: &mut Store, id: &CallId) -> Option<Pending> {
+pub(crate) fn remove(store: &mut Store, id: &CallId) -> Option<PendingCall> {
     let call = get(store, id)?;
     store.delete(id.key());
     store.delete(id.index_key(call.due_ms));
@@ -46,7 +46,7 @@ pub(crate) fn schedule(context: &Context, store: &mut Store, id: &CallId, time_m
     assert!(request.len() <= REQUEST_BYTES_MAX, "a scheduled call exceeds 64 KiB; keep its data in a table");
     let due_ms = time_ms.max(context.time_ms());
     remove(store, id);
-    insert(store, id, &Pending { due_ms, attempts: 0, request });
+    insert(store, id, &PendingCall { due_ms, attempts: 0, request });
     dispatch_by(context, store, due_ms);
 }
 
@@ -72,12 +72,12 @@ pub(crate) fn dispatch_by(context: &Context, store: &mut Store, due_ms: u64) {
 
 fn set_dispatcher(context: &Context, store: &mut Store, time_ms: u64) {
     store.put(DISPATCH_TIME, time_ms.to_be_bytes());
-    context.set_timer(DISPATCHER.into(), time_ms);
+    context.set_timer(DISPATCHER_TIMER.into(), time_ms);
 }
 
 /// Handles a timer, and returns the call to run, if any.
-pub(crate) fn fired(context: &Context, store: &mut Store, timer: u64) -> Option<(CallId, Pending)> {
-    if timer == u64::from(DISPATCHER) {
+pub(crate) fn on_timer(context: &Context, store: &mut Store, timer: u64) -> Option<(CallId, PendingCall)> {
+    if timer == u64::from(DISPATCHER_TIMER) {
         dispatch(context, store);
         return None;
     }
@@ -96,7 +96,7 @@ fn earliest(store: &Store) -> Option<(u64, CallId)> {
 /// Records each due call's retry before the call runs, because a failed call cannot write anything.
 fn dispatch(context: &Context, store: &mut Store) {
     let now_ms = context.time_ms();
-    for slot in 0..DISPATCHER {
+    for slot in 0..DISPATCHER_TIMER {
         let Some((due_ms, id)) = earliest(store).filter(|(due_ms, _)| *due_ms <= now_ms) else { break };
         store.delete(id.index_key(due_ms));
         let Some(mut call) = get(store, &id) else { continue };

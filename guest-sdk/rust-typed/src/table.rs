@@ -131,7 +131,7 @@ struct Range<'a> {
 
 impl<'a> Range<'a> {
     fn after(&self, key: Option<Vec<u8>>) -> raw::Range<'a> {
-        let (mut start, mut end) = (self.prefix.clone(), layout::end_of(&self.prefix));
+        let (mut start, mut end) = (self.prefix.clone(), layout::prefix_end(&self.prefix));
         match key {
             Some(key) if self.reverse => end = end.min(key),
             Some(key) => start = start.max(layout::successor(key)),
@@ -175,5 +175,5 @@ pub(crate) fn read<K: Key, V: DeserializeOwned>(table: &str, encoded_key: &[u8],
 
 #[track_caller]
 pub(crate) fn write(store: &mut raw::Store, key: &[u8], row: &impl Data) {
-    store.put(key, wire::storable(&wire::encode(row, "row")));
+    store.put(key, wire::to_storable_bytes(&wire::encode(row, "row")));
 }

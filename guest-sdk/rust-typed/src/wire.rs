@@ -2,7 +2,7 @@
 
 use crate::{
     Data, Plugin, Rejections,
-    decode::{self, Invalid},
+    decode::{self, ValidationError},
     definition::Answer,
     raw,
 };
@@ -47,11 +47,11 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Invalid> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, ValidationError> {
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
         let json = parse(bytes)?;
-        if !fits(&json, DEPTH_MAX) {
-            return Err(Invalid::new(format!("the request nests more than {DEPTH_MAX} arrays and objects")));
+        if !is_within_depth(&json, DEPTH_MAX) {
+            return Err(ValidationError::new(format!("the request nests more than {DEPTH_MAX} arrays and objects")));
         }
         if let Value::Object(mut fields) = json
             && let Some(Value::String(method)) = fields.remove("method")
@@ -61,35 +61,35 @@ impl Request {
         {
             return Ok(Self { method, args });
         }
-        Err(Invalid::new(r#"expected a request such as {"method": "NAME", "args": {}}"#))
+        Err(ValidationError::new(r#"expected a request such as {"method": "NAME", "args": {}}"#))
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        storable(&json!({"method": self.method, "args": self.args}))
+        to_storable_bytes(&json!({"method": self.method, "args": self.args}))
     }
 
-    pub(crate) fn route(&self, routing_key: Option<&str>) -> Result<&str, Invalid> {
+    pub(crate) fn route(&self, routing_key: Option<&str>) -> Result<&str, ValidationError> {
         let Some(key) = routing_key else { return Ok("") };
         let route =
             self.args[key].as_str().filter(|route| (1..=ROUTING_KEY_BYTES_MAX).contains(&route.len()));
         route.ok_or_else(|| {
-            Invalid::new(format!("expected a string of 1 to {ROUTING_KEY_BYTES_MAX} bytes")).at(key)
+            ValidationError::new(format!("expected a string of 1 to {ROUTING_KEY_BYTES_MAX} bytes")).at(key)
         })
     }
 
-    pub(crate) fn unknown(&self, kind: &str) -> raw::Rejection {
+    pub(crate) fn unknown_method(&self, kind: &str) -> raw::Rejection {
         rejection(UNKNOWN_METHOD, &format!("the plugin has no {kind} {:?}", excerpt(&self.method)), None)
     }
 }
 
-pub(crate) fn parse(bytes: &[u8]) -> Result<Value, Invalid> {
-    serde_json::from_slice(bytes).map_err(|error| Invalid::new(format!("invalid JSON: {error}")))
+pub(crate) fn parse(bytes: &[u8]) -> Result<Value, ValidationError> {
+    serde_json::from_slice(bytes).map_err(|error| ValidationError::new(format!("invalid JSON: {error}")))
 }
 
-fn fits(json: &Value, depth: usize) -> bool {
+fn is_within_depth(json: &Value, depth: usize) -> bool {
     match json {
-        Value::Array(items) => depth > 0 && items.iter().all(|item| fits(item, depth - 1)),
-        Value::Object(fields) => depth > 0 && fields.values().all(|field| fits(field, depth - 1)),
+        Value::Array(items) => depth > 0 && items.iter().all(|item| is_within_depth(item, depth - 1)),
+        Value::Object(fields) => depth > 0 && fields.values().all(|field| is_within_depth(field, depth - 1)),
         _ => true,
     }
 }
@@ -100,19 +100,19 @@ pub(crate) fn to_bytes(json: &Value) -> Vec<u8> {
 
 /// Like `to_bytes`, but panics if the value nests too deeply to be read back later.
 #[track_caller]
-pub(crate) fn storable(json: &Value) -> Vec<u8> {
+pub(crate) fn to_storable_bytes(json: &Value) -> Vec<u8> {
     assert!(
-        fits(json, DEPTH_MAX),
+        is_within_depth(json, DEPTH_MAX),
         "cannot store a value that nests more than {DEPTH_MAX} arrays and objects"
     );
     to_bytes(json)
 }
 
 #[track_caller]
-pub(crate) fn encode(value: &impl Serialize, what: &str) -> Value {
+pub(crate) fn encode(value: &impl Serialize, description: &str) -> Value {
     match quorate_values::to_json(value) {
         Ok(json) => json,
-        Err(error) => panic!("cannot encode the {what}: {error}"),
+        Err(error) => panic!("cannot encode the {description}: {error}"),
     }
 }
 
@@ -180,8 +180,8 @@ fn excerpt(text: &str) -> &str {
     &text[..text.floor_char_boundary(EXCERPT_BYTES_MAX)]
 }
 
-impl From<Invalid> for raw::Rejection {
-    fn from(error: Invalid) -> Self {
+impl From<ValidationError> for raw::Rejection {
+    fn from(error: ValidationError) -> Self {
         rejection(
             INVALID_ARGUMENTS,
             excerpt(&error.to_string()),

@@ -31,52 +31,52 @@ static ALLOCATOR: ArenaFirst<std::alloc::System, ARENA_BYTES> = ArenaFirst::new(
 struct Memory<const BYTES: usize>(UnsafeCell<[u8; BYTES]>);
 
 /// A bump arena, with a fallback allocator for allocations that do not fit.
-struct ArenaFirst<Rest, const BYTES: usize> {
+struct ArenaFirst<Fallback, const BYTES: usize> {
     memory: Memory<BYTES>,
     /// The offset at which the free space begins.
     next: Cell<usize>,
     /// The number of live allocations in the arena.
-    used: Cell<usize>,
-    rest: Rest,
+    live_count: Cell<usize>,
+    fallback: Fallback,
 }
 
 // SAFETY: `Cell` and `UnsafeCell` are not thread-safe, but only one thread accesses them: a plugin has no
 // threads (the host refuses shared memories), and the tests use each arena only on the thread that created
 // it.
-unsafe impl<Rest: Sync, const BYTES: usize> Sync for ArenaFirst<Rest, BYTES> {}
+unsafe impl<Fallback: Sync, const BYTES: usize> Sync for ArenaFirst<Fallback, BYTES> {}
 
-impl<Rest, const BYTES: usize> ArenaFirst<Rest, BYTES> {
-    const fn new(rest: Rest) -> Self {
+impl<Fallback, const BYTES: usize> ArenaFirst<Fallback, BYTES> {
+    const fn new(fallback: Fallback) -> Self {
         let memory = Memory(UnsafeCell::new([0; BYTES]));
-        Self { memory, next: Cell::new(0), used: Cell::new(0), rest }
+        Self { memory, next: Cell::new(0), live_count: Cell::new(0), fallback }
     }
 
-    fn begin(&self) -> *mut u8 {
+    fn base(&self) -> *mut u8 {
         self.memory.0.get().cast()
     }
 
     /// Returns the offset of `pointer` in the arena, or `None` if it points elsewhere.
     fn offset(&self, pointer: *mut u8) -> Option<usize> {
-        (pointer as usize).checked_sub(self.begin() as usize).filter(|offset| *offset < BYTES)
+        (pointer as usize).checked_sub(self.base() as usize).filter(|offset| *offset < BYTES)
     }
 
     /// Allocates from the arena's free space. Returns `None` if the arena cannot satisfy `layout`.
-    fn take(&self, layout: Layout) -> Option<*mut u8> {
+    fn bump(&self, layout: Layout) -> Option<*mut u8> {
         if layout.align() > ALIGN_MAX || layout.size() == 0 {
             return None;
         }
         let start = self.next.get().next_multiple_of(layout.align());
         let end = start.checked_add(layout.size()).filter(|end| *end <= BYTES)?;
         self.next.set(end);
-        self.used.set(self.used.get() + 1);
+        self.live_count.set(self.live_count.get() + 1);
         // SAFETY: `start` is less than `end`, which is within the arena.
-        Some(unsafe { self.begin().add(start) })
+        Some(unsafe { self.base().add(start) })
     }
 
-    fn give_back(&self, offset: usize, size: usize) {
-        let used = self.used.get() - 1;
-        self.used.set(used);
-        if used == 0 {
+    fn release(&self, offset: usize, size: usize) {
+        let live_count = self.live_count.get() - 1;
+        self.live_count.set(live_count);
+        if live_count == 0 {
             self.next.set(0);
         } else if offset + size == self.next.get() {
             self.next.set(offset);
@@ -97,27 +97,27 @@ impl<Rest, const BYTES: usize> ArenaFirst<Rest, BYTES> {
 // SAFETY: a block from `bump` lies in the arena, is aligned, and overlaps no live allocation: `next` is past
 // all of them, and moves back only over freed space. All other blocks belong to the fallback allocator, which
 // receives only its own pointers.
-unsafe impl<Rest: GlobalAlloc, const BYTES: usize> GlobalAlloc for ArenaFirst<Rest, BYTES> {
+unsafe impl<Fallback: GlobalAlloc, const BYTES: usize> GlobalAlloc for ArenaFirst<Fallback, BYTES> {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        match self.take(layout) {
+        match self.bump(layout) {
             Some(pointer) => pointer,
             // SAFETY: the caller upholds the contract of `alloc`.
-            None => unsafe { self.rest.alloc(layout) },
+            None => unsafe { self.fallback.alloc(layout) },
         }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         match self.offset(pointer) {
-            Some(offset) => self.give_back(offset, layout.size()),
+            Some(offset) => self.release(offset, layout.size()),
             // SAFETY: the pointer is outside the arena, so the fallback allocator returned it.
-            None => unsafe { self.rest.dealloc(pointer, layout) },
+            None => unsafe { self.fallback.dealloc(pointer, layout) },
         }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         let Some(offset) = self.offset(pointer) else {
             // SAFETY: the pointer is outside the arena, so the fallback allocator returned it.
-            return unsafe { self.rest.realloc(pointer, layout, new_size) };
+            return unsafe { self.fallback.realloc(pointer, layout, new_size) };
         };
         if self.resize_last(offset, layout.size(), new_size) {
             return pointer;
@@ -141,17 +141,17 @@ mod tests {
     use super::*;
     use std::alloc::System;
 
-    type Small = ArenaFirst<System, 1024>;
+    type SmallArena = ArenaFirst<System, 1024>;
 
     /// An allocation that is filled with one byte value, so that overwrites can be detected.
-    struct Piece {
+    struct Block {
         pointer: *mut u8,
         layout: Layout,
         byte: u8,
     }
 
-    impl Piece {
-        fn new(arena: &Small, size: usize, align: usize, byte: u8) -> Self {
+    impl Block {
+        fn new(arena: &SmallArena, size: usize, align: usize, byte: u8) -> Self {
             let layout = Layout::from_size_align(size, align).unwrap();
             let pointer = unsafe { arena.alloc(layout) };
             assert_eq!(pointer as usize % align, 0);
@@ -164,81 +164,81 @@ mod tests {
             assert!(bytes.iter().all(|byte| *byte == self.byte), "another allocation overwrote this block");
         }
 
-        fn resize(&mut self, arena: &Small, size: usize) {
+        fn resize(&mut self, arena: &SmallArena, size: usize) {
             let pointer = unsafe { arena.realloc(self.pointer, self.layout, size) };
-            let kept = size.min(self.layout.size());
+            let preserved = size.min(self.layout.size());
             self.pointer = pointer;
-            self.layout = Layout::from_size_align(kept, self.layout.align()).unwrap();
+            self.layout = Layout::from_size_align(preserved, self.layout.align()).unwrap();
             self.check();
             self.layout = Layout::from_size_align(size, self.layout.align()).unwrap();
             unsafe { pointer.write_bytes(self.byte, size) };
         }
 
-        fn free(self, arena: &Small) {
+        fn free(self, arena: &SmallArena) {
             self.check();
             unsafe { arena.dealloc(self.pointer, self.layout) };
         }
     }
 
     #[test]
-    fn nothing_in_use_is_ever_given_twice() {
-        let arena = Small::new(System);
-        let mut pieces: Vec<Piece> = Vec::new();
+    fn live_allocations_never_overlap() {
+        let arena = SmallArena::new(System);
+        let mut blocks: Vec<Block> = Vec::new();
         let mut state = 7_u64;
-        let mut draw = |bound: usize| {
+        let mut random_below = |bound: usize| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             usize::try_from(state >> 33).unwrap() % bound
         };
         for step in 0..50_000_usize {
-            match draw(5) {
-                0 | 1 if pieces.len() < 40 => {
-                    let (size, align) = (1 + draw(120), 1 << draw(6));
-                    pieces.push(Piece::new(&arena, size, align, u8::try_from(step % 251).unwrap()));
+            match random_below(5) {
+                0 | 1 if blocks.len() < 40 => {
+                    let (size, align) = (1 + random_below(120), 1 << random_below(6));
+                    blocks.push(Block::new(&arena, size, align, u8::try_from(step % 251).unwrap()));
                 }
-                2 if !pieces.is_empty() => {
-                    let place = draw(pieces.len());
-                    let size = 1 + draw(200);
-                    pieces[place].resize(&arena, size);
+                2 if !blocks.is_empty() => {
+                    let index = random_below(blocks.len());
+                    let size = 1 + random_below(200);
+                    blocks[index].resize(&arena, size);
                 }
                 // Free the most recent allocation, as programs usually do.
-                3 if !pieces.is_empty() => pieces.pop().unwrap().free(&arena),
-                4 if !pieces.is_empty() => {
-                    let place = draw(pieces.len());
-                    pieces.swap_remove(place).free(&arena);
+                3 if !blocks.is_empty() => blocks.pop().unwrap().free(&arena),
+                4 if !blocks.is_empty() => {
+                    let index = random_below(blocks.len());
+                    blocks.swap_remove(index).free(&arena);
                 }
                 _ => {}
             }
-            pieces.iter().for_each(Piece::check);
+            blocks.iter().for_each(Block::check);
         }
-        pieces.into_iter().for_each(|piece| piece.free(&arena));
-        assert_eq!((arena.next.get(), arena.used.get()), (0, 0));
+        blocks.into_iter().for_each(|block| block.free(&arena));
+        assert_eq!((arena.next.get(), arena.live_count.get()), (0, 0));
     }
 
     #[test]
-    fn what_is_freed_last_is_free_at_once_and_all_when_nothing_is_used() {
-        let arena = Small::new(System);
-        let first = Piece::new(&arena, 100, 8, 1);
-        let mut last = Piece::new(&arena, 100, 8, 2);
+    fn last_allocation_grows_in_place_and_is_reclaimed() {
+        let arena = SmallArena::new(System);
+        let first = Block::new(&arena, 100, 8, 1);
+        let mut last = Block::new(&arena, 100, 8, 2);
         let begin = last.pointer;
         last.resize(&arena, 300);
         assert_eq!(last.pointer, begin, "the last allocation grows in place");
         last.free(&arena);
-        assert_eq!(Piece::new(&arena, 800, 8, 3).pointer, begin);
+        assert_eq!(Block::new(&arena, 800, 8, 3).pointer, begin);
         first.free(&arena);
-        assert_eq!(arena.used.get(), 1);
+        assert_eq!(arena.live_count.get(), 1);
     }
 
     #[test]
-    fn what_does_not_fit_comes_from_elsewhere() {
-        let arena = Small::new(System);
+    fn oversized_allocations_use_fallback() {
+        let arena = SmallArena::new(System);
         for (size, align) in [(1025, 1), (8, 32)] {
-            let piece = Piece::new(&arena, size, align, 9);
-            assert_eq!(arena.offset(piece.pointer), None);
-            piece.free(&arena);
+            let block = Block::new(&arena, size, align, 9);
+            assert_eq!(arena.offset(block.pointer), None);
+            block.free(&arena);
         }
-        let mut piece = Piece::new(&arena, 1000, 1, 4);
-        piece.resize(&arena, 5000);
-        assert_eq!((arena.offset(piece.pointer), arena.used.get()), (None, 0), "the block moved out of the arena");
-        piece.free(&arena);
+        let mut block = Block::new(&arena, 1000, 1, 4);
+        block.resize(&arena, 5000);
+        assert_eq!((arena.offset(block.pointer), arena.live_count.get()), (None, 0), "the block moved out of the arena");
+        block.free(&arena);
     }
 }

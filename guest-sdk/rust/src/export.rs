@@ -159,20 +159,20 @@ macro_rules! __listed {
 #[doc(hidden)]
 #[must_use]
 pub const fn is_among(part: &str, listed: &[&str]) -> bool {
-    let mut at = 0;
-    while at < listed.len() {
-        if is_same(part.as_bytes(), listed[at].as_bytes()) {
+    let mut index = 0;
+    while index < listed.len() {
+        if bytes_equal(part.as_bytes(), listed[index].as_bytes()) {
             return true;
         }
-        at += 1;
+        index += 1;
     }
     false
 }
 
-const fn is_same(one: &[u8], other: &[u8]) -> bool {
-    let mut at = 0;
-    while at < one.len() && at < other.len() && one[at] == other[at] {
-        at += 1;
+const fn bytes_equal(left: &[u8], right: &[u8]) -> bool {
+    let mut index = 0;
+    while index < left.len() && index < right.len() && left[index] == right[index] {
+        index += 1;
     }
-    at == one.len() && at == other.len()
+    index == left.len() && index == right.len()
 }

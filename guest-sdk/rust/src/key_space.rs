@@ -106,7 +106,7 @@ impl Store {
         let mut has_released = vec![false; spaces.len()];
         let (mut border, mut bytes) = (Vec::new(), 0);
         loop {
-            let Some(Head { space, position, pair }) = highest(spaces, &heads)? else {
+            let Some(ScanHead { space, position, pair }) = highest_head(spaces, &heads)? else {
                 border.clone_from(&release.floor);
                 break;
             };
@@ -155,14 +155,14 @@ impl Store {
 }
 
 /// The next pair of one space's scan.
-struct Head<'pair> {
+struct ScanHead<'pair> {
     space: usize,
     position: Cow<'pair, [u8]>,
     pair: &'pair Pair,
 }
 
-fn highest<'pair>(spaces: &[KeySpace], heads: &'pair [Option<Pair>]) -> io::Result<Option<Head<'pair>>> {
-    let mut highest: Option<Head> = None;
+fn highest_head<'pair>(spaces: &[KeySpace], heads: &'pair [Option<Pair>]) -> io::Result<Option<ScanHead<'pair>>> {
+    let mut highest: Option<ScanHead> = None;
     for (space, pair) in heads.iter().enumerate() {
         let Some(pair) = pair else { continue };
         let Some((position, _)) = spaces[space].split(&pair.key) else {
@@ -172,7 +172,7 @@ fn highest<'pair>(spaces: &[KeySpace], heads: &'pair [Option<Pair>]) -> io::Resu
             )));
         };
         if highest.as_ref().is_none_or(|highest| highest.position < position) {
-            highest = Some(Head { space, position, pair });
+            highest = Some(ScanHead { space, position, pair });
         }
     }
     Ok(highest)

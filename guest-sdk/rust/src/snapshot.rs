@@ -27,12 +27,12 @@ impl SnapshotWriter {
 
 impl Write for SnapshotWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let taken = bytes.len().min(CHUNK_BYTES - self.buffer.len());
-        self.buffer.extend_from_slice(&bytes[..taken]);
+        let count = bytes.len().min(CHUNK_BYTES - self.buffer.len());
+        self.buffer.extend_from_slice(&bytes[..count]);
         if self.buffer.len() == CHUNK_BYTES {
             self.send();
         }
-        Ok(taken)
+        Ok(count)
     }
 
     /// Does nothing. Data is sent in fixed-size chunks, and the last chunk is sent when `save` returns.
@@ -59,10 +59,10 @@ impl SnapshotReader {
 }
 
 impl Read for SnapshotReader {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let taken = self.fill_buf()?.read(into)?;
-        self.consume(taken);
-        Ok(taken)
+    fn read(&mut self, output: &mut [u8]) -> io::Result<usize> {
+        let count = self.fill_buf()?.read(output)?;
+        self.consume(count);
+        Ok(count)
     }
 }
 

@@ -194,9 +194,9 @@ fn successor(key: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns the smallest key that sorts after all keys with `prefix`, or `None` if there is none.
 pub(crate) fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
-    let kept = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
-    let mut end = prefix[..=kept].to_vec();
-    end[kept] += 1;
+    let last_index = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
+    let mut end = prefix[..=last_index].to_vec();
+    end[last_index] += 1;
     Some(end)
 }
 
@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_prefix_is_the_first_key_behind_it() {
+    fn end_of_prefix_is_exclusive_upper_bound() {
         assert_eq!(end_of_prefix(b"user/"), Some(b"user0".to_vec()));
         assert_eq!(end_of_prefix(b"a\xff\xff"), Some(b"b".to_vec()));
         assert_eq!(end_of_prefix(b"\xff\xff"), None, "a prefix of only 0xff bytes has no upper bound");

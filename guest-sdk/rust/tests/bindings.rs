@@ -33,7 +33,7 @@ const WORLDS: [(&str, &str); 10] = [
 
 fn generate(name: &str, items: &str) -> String {
     let mut resolve = Resolve::default();
-    resolve.push_dir(root().join("../../wit")).unwrap();
+    resolve.push_dir(crate_root().join("../../wit")).unwrap();
     let world = format!("package quorate:guest; world {name}-part {{ {items} }}");
     let package = resolve.push_str("guest.wit", &world).unwrap();
     let world = resolve.select_world(&[package], None).unwrap();
@@ -55,24 +55,24 @@ fn generate(name: &str, items: &str) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-fn root() -> &'static Path {
+fn crate_root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn path(name: &str) -> PathBuf {
-    root().join("src/bindings").join(name.replace('-', "_")).with_extension("rs")
+fn bindings_path(name: &str) -> PathBuf {
+    crate_root().join("src/bindings").join(name.replace('-', "_")).with_extension("rs")
 }
 
 #[test]
-fn the_bindings_are_those_of_the_contract() {
+fn checked_in_bindings_match_the_wit() {
     for (name, items) in WORLDS {
         let generated = generate(name, items);
         if env::var_os("QUORATE_UPDATE_BINDINGS").is_some() {
-            fs::write(path(name), &generated).unwrap();
+            fs::write(bindings_path(name), &generated).unwrap();
         }
-        let found = fs::read_to_string(path(name)).unwrap_or_default();
+        let checked_in = fs::read_to_string(bindings_path(name)).unwrap_or_default();
         assert!(
-            found == generated,
+            checked_in == generated,
             "src/bindings/{name}.rs does not match wit/machine.wit; run\nQUORATE_UPDATE_BINDINGS=1 \
                  cargo test -p quorate-guest --test bindings"
         );

@@ -3,7 +3,7 @@
 //! For flattened fields and most enum representations, serde buffers the input. It then drops unknown fields and
 //! loses the path of errors. Building the schema costs fuel, so only these types use this check.
 
-use super::{EXPECTED_INTEGER, Invalid};
+use super::{EXPECTED_INTEGER, ValidationError};
 use crate::{
     definition::SchemaOf,
     describe::{items, resolve},
@@ -14,7 +14,7 @@ use serde::de::Error;
 use serde_json::Value;
 use std::ptr;
 
-pub(super) fn check(schema: SchemaOf, json: &Value) -> Result<(), Invalid> {
+pub(super) fn check(schema: SchemaOf, json: &Value) -> Result<(), ValidationError> {
     let mut generator = SchemaGenerator::default();
     let schema = schema(&mut generator);
     visit(&generator, &[&schema], json)
@@ -38,7 +38,7 @@ fn expand<'a>(generator: &'a SchemaGenerator, schema: &'a Value, json: &Value, p
     }
 }
 
-fn visit(generator: &SchemaGenerator, schemas: &[&Value], json: &Value) -> Result<(), Invalid> {
+fn visit(generator: &SchemaGenerator, schemas: &[&Value], json: &Value) -> Result<(), ValidationError> {
     let (mut all, mut parts) = (Vec::new(), Vec::<&Value>::new());
     schemas.iter().for_each(|schema| expand(generator, schema, json, &mut all));
     // In a recursive type, duplicates would multiply at every level.
@@ -61,7 +61,7 @@ fn visit(generator: &SchemaGenerator, schemas: &[&Value], json: &Value) -> Resul
         Value::Object(fields) if allows("object") => fields.iter().try_for_each(|(name, json)| {
             let schemas: Vec<_> = parts.iter().filter_map(|part| field_schema(part, name)).collect();
             if schemas.is_empty() {
-                return Err(Invalid::unknown_field(name, &[]));
+                return Err(ValidationError::unknown_field(name, &[]));
             }
             visit(generator, &schemas, json).map_err(|error| error.at(name))
         }),
@@ -77,9 +77,9 @@ fn visit(generator: &SchemaGenerator, schemas: &[&Value], json: &Value) -> Resul
         Value::String(_) if allows("string") => Ok(()),
         Value::Number(_) if allows("number") => Ok(()),
         _ if allows("integer") || is_wide => {
-            safe_integer(json).map(drop).ok_or_else(|| Invalid::new(EXPECTED_INTEGER))
+            safe_integer(json).map(drop).ok_or_else(|| ValidationError::new(EXPECTED_INTEGER))
         }
-        _ => Err(Invalid::new(format!("expected the JSON type {}", kinds.join(" or ")))),
+        _ => Err(ValidationError::new(format!("expected the JSON type {}", kinds.join(" or ")))),
     }
 }
 

@@ -1,6 +1,6 @@
 //! A strict serde `Deserializer` over a JSON value, whose errors include the path of the invalid field.
 
-use super::{EXPECTED_INTEGER, Invalid};
+use super::{EXPECTED_INTEGER, ValidationError};
 use quorate_values::safe_integer;
 use serde::de::{
     DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor,
@@ -9,17 +9,17 @@ use serde::de::{
 use serde_json::{Value, map};
 use std::cell::{Cell, RefCell};
 
-type Decoded<T> = Result<T, Invalid>;
+type Decoded<T> = Result<T, ValidationError>;
 type Names = &'static [&'static str];
 /// The name and field names of a struct.
-type Record = (&'static str, Names);
+type StructInfo = (&'static str, Names);
 
 #[derive(Default)]
 pub(super) struct State {
     pub(super) is_strict: bool,
     /// Whether serde has read a value without saying which type it expects.
     pub(super) has_buffered: Cell<bool>,
-    pub(super) not_nullable: RefCell<Vec<(Option<Record>, String)>>,
+    pub(super) not_nullable: RefCell<Vec<(Option<StructInfo>, String)>>,
 }
 
 #[derive(Clone, Copy)]
@@ -29,9 +29,9 @@ pub(super) struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    fn fields(self, record: Option<Record>) -> Decoded<Fields<'a>> {
-        let rest = self.json.as_object().ok_or_else(|| Invalid::new("expected an object"))?.iter();
-        Ok(Fields { rest, record, name: "", current: self })
+    fn fields(self, struct_info: Option<StructInfo>) -> Decoded<Fields<'a>> {
+        let rest = self.json.as_object().ok_or_else(|| ValidationError::new("expected an object"))?.iter();
+        Ok(Fields { rest, struct_info, name: "", current: self })
     }
 }
 
@@ -46,7 +46,7 @@ macro_rules! forward {
 }
 
 impl<'a> Deserializer<'a> for Decoder<'a> {
-    type Error = Invalid;
+    type Error = ValidationError;
 
     fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
         self.state.has_buffered.update(|before| before || self.json.is_object() || self.json.is_array());
@@ -62,22 +62,22 @@ impl<'a> Deserializer<'a> for Decoder<'a> {
     }
 
     fn deserialize_i64<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_i64(safe_integer(self.json).ok_or_else(|| Invalid::new(EXPECTED_INTEGER))?)
+        visitor.visit_i64(safe_integer(self.json).ok_or_else(|| ValidationError::new(EXPECTED_INTEGER))?)
     }
 
     fn deserialize_f64<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_f64(self.json.as_f64().ok_or_else(|| Invalid::new("expected a number"))?)
+        visitor.visit_f64(self.json.as_f64().ok_or_else(|| ValidationError::new("expected a number"))?)
     }
 
     fn deserialize_f32<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
         let number = self.json.as_f64().filter(|number| number.abs() <= f32::MAX.into());
         visitor.visit_f64(
-            number.ok_or_else(|| Invalid::new("expected a number in the range of a 32-bit float"))?,
+            number.ok_or_else(|| ValidationError::new("expected a number in the range of a 32-bit float"))?,
         )
     }
 
     fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_borrowed_str(self.json.as_str().ok_or_else(|| Invalid::new("expected a string"))?)
+        visitor.visit_borrowed_str(self.json.as_str().ok_or_else(|| ValidationError::new("expected a string"))?)
     }
 
     fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
@@ -89,13 +89,13 @@ impl<'a> Deserializer<'a> for Decoder<'a> {
     }
 
     fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        let all = self.json.as_array().ok_or_else(|| Invalid::new("expected an array"))?;
-        let mut elements = Elements { all, read: 0, state: self.state };
+        let all = self.json.as_array().ok_or_else(|| ValidationError::new("expected an array"))?;
+        let mut elements = Elements { items: all, next_index: 0, state: self.state };
         let value = visitor.visit_seq(&mut elements)?;
-        if elements.read == all.len() {
+        if elements.next_index == all.len() {
             Ok(value)
         } else {
-            Err(Invalid::new("the array has too many elements"))
+            Err(ValidationError::new("the array has too many elements"))
         }
     }
 
@@ -118,7 +118,7 @@ impl<'a> Deserializer<'a> for Decoder<'a> {
             Value::Object(tag) if tag.len() == 1 => {
                 visitor.visit_enum(MapAccessDeserializer::new(self.fields(None)?))
             }
-            _ => Err(Invalid::new(format!("expected one of {}", variants.join(", ")))),
+            _ => Err(ValidationError::new(format!("expected one of {}", variants.join(", ")))),
         }
     }
 
@@ -134,20 +134,20 @@ impl<'a> Deserializer<'a> for Decoder<'a> {
 }
 
 struct Elements<'a> {
-    all: &'a [Value],
-    read: usize,
+    items: &'a [Value],
+    next_index: usize,
     state: &'a State,
 }
 
 impl<'a> SeqAccess<'a> for Elements<'a> {
-    type Error = Invalid;
+    type Error = ValidationError;
 
     fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<Option<S::Value>> {
-        let Some(json) = self.all.get(self.read) else { return Ok(None) };
+        let Some(json) = self.items.get(self.next_index) else { return Ok(None) };
         let element = seed
             .deserialize(Decoder { json, state: self.state })
-            .map_err(|error| error.at_index(self.read))?;
-        self.read += 1;
+            .map_err(|error| error.at_index(self.next_index))?;
+        self.next_index += 1;
         Ok(Some(element))
     }
 }
@@ -155,7 +155,7 @@ impl<'a> SeqAccess<'a> for Elements<'a> {
 struct Fields<'a> {
     rest: map::Iter<'a>,
     /// The struct that is being read. `None` for a map, and for a struct that serde reads like a map.
-    record: Option<Record>,
+    struct_info: Option<StructInfo>,
     name: &'a str,
     current: Decoder<'a>,
 }
@@ -164,13 +164,13 @@ impl Fields<'_> {
     fn advance(&mut self) -> Decoded<bool> {
         let state = self.current.state;
         for (name, json) in self.rest.by_ref() {
-            if let Some((_, known)) = self.record
+            if let Some((_, known)) = self.struct_info
                 && state.is_strict
                 && !known.contains(&name.as_str())
             {
-                return Err(Invalid::unknown_field(name, known));
+                return Err(ValidationError::unknown_field(name, known));
             }
-            if !(json.is_null() && state.not_nullable.borrow().contains(&(self.record, name.clone()))) {
+            if !(json.is_null() && state.not_nullable.borrow().contains(&(self.struct_info, name.clone()))) {
                 (self.name, self.current.json) = (name, json);
                 return Ok(true);
             }
@@ -178,16 +178,16 @@ impl Fields<'_> {
         Ok(false)
     }
 
-    fn failed(&self, error: Invalid) -> Invalid {
-        if self.record.is_some() && self.current.json.is_null() {
-            self.current.state.not_nullable.borrow_mut().push((self.record, self.name.to_owned()));
+    fn record_failure(&self, error: ValidationError) -> ValidationError {
+        if self.struct_info.is_some() && self.current.json.is_null() {
+            self.current.state.not_nullable.borrow_mut().push((self.struct_info, self.name.to_owned()));
         }
         error.at(self.name)
     }
 }
 
 impl<'a> MapAccess<'a> for Fields<'a> {
-    type Error = Invalid;
+    type Error = ValidationError;
 
     fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<Option<S::Value>> {
         if !self.advance()? {
@@ -198,7 +198,7 @@ impl<'a> MapAccess<'a> for Fields<'a> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<S::Value> {
-        seed.deserialize(self.current).map_err(|error| self.failed(error))
+        seed.deserialize(self.current).map_err(|error| self.record_failure(error))
     }
 }
 
@@ -206,24 +206,24 @@ impl<'a> MapAccess<'a> for Fields<'a> {
 struct FieldName<'f, 'a>(&'f Fields<'a>);
 
 impl<'a> Deserializer<'a> for FieldName<'_, 'a> {
-    type Error = Invalid;
+    type Error = ValidationError;
 
     fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
         visitor.visit_borrowed_str(self.0.name)
     }
 
     fn deserialize_identifier<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        self.0.current.state.has_buffered.update(|before| before || self.0.record.is_none());
+        self.0.current.state.has_buffered.update(|before| before || self.0.struct_info.is_none());
         self.deserialize_any(visitor)
     }
 
     fn deserialize_i64<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
         let integer = self.0.name.parse::<i64>().ok().and_then(|integer| safe_integer(&integer.into()));
-        visitor.visit_i64(integer.ok_or_else(|| Invalid::new(EXPECTED_INTEGER))?)
+        visitor.visit_i64(integer.ok_or_else(|| ValidationError::new(EXPECTED_INTEGER))?)
     }
 
     fn deserialize_bool<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_bool(self.0.name.parse().map_err(Invalid::custom)?)
+        visitor.visit_bool(self.0.name.parse().map_err(ValidationError::custom)?)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Decoded<V::Value> {

@@ -12,7 +12,7 @@ use std::fmt;
 const EXPECTED_INTEGER: &str = "expected an integer within ±(2^53 - 1)";
 
 /// Decodes arguments, in which an unknown field is an error.
-pub(crate) fn strict<T: Data>(json: &Value) -> Result<T, Invalid> {
+pub(crate) fn strict<T: Data>(json: &Value) -> Result<T, ValidationError> {
     let state = State { is_strict: true, ..State::default() };
     let result = decode(json, &state);
     if state.has_buffered.get() {
@@ -22,13 +22,13 @@ pub(crate) fn strict<T: Data>(json: &Value) -> Result<T, Invalid> {
 }
 
 /// Decodes stored data, in which unknown fields are ignored.
-pub(crate) fn lenient<T: DeserializeOwned>(json: &Value) -> Result<T, Invalid> {
+pub(crate) fn lenient<T: DeserializeOwned>(json: &Value) -> Result<T, ValidationError> {
     decode(json, &State::default())
 }
 
 /// serde does not reveal which fields have a default. So if a field refuses `null`, decoding restarts with its nulls
 /// treated as absent. That happens at most once for each field of a type.
-fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, Invalid> {
+fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, ValidationError> {
     loop {
         let known = state.not_nullable.borrow().len();
         let result = T::deserialize(Decoder { json, state });
@@ -39,13 +39,13 @@ fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, Invalid
 }
 
 #[derive(Debug)]
-pub(crate) struct Invalid {
+pub(crate) struct ValidationError {
     /// The path of the invalid field, such as `.seats[2].row`.
     path: String,
     problem: String,
 }
 
-impl Invalid {
+impl ValidationError {
     pub(crate) fn new(problem: impl Into<String>) -> Self {
         Self { path: String::new(), problem: problem.into() }
     }
@@ -63,7 +63,7 @@ impl Invalid {
     }
 }
 
-impl fmt::Display for Invalid {
+impl fmt::Display for ValidationError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.path() {
             "" => formatter.write_str(&self.problem),
@@ -72,9 +72,9 @@ impl fmt::Display for Invalid {
     }
 }
 
-impl std::error::Error for Invalid {}
+impl std::error::Error for ValidationError {}
 
-impl de::Error for Invalid {
+impl de::Error for ValidationError {
     fn custom<T: fmt::Display>(problem: T) -> Self {
         Self::new(problem.to_string())
     }

@@ -16,7 +16,7 @@ fn table_names_are_unique() {
 
 #[test]
 #[should_panic = "must be a required string argument"]
-fn a_routing_key_is_required() {
+fn routing_key_must_be_required_string() {
     struct Bad;
     #[plugin]
     impl Bad {
@@ -28,7 +28,7 @@ fn a_routing_key_is_required() {
 
 #[test]
 #[should_panic = "UNKNOWN_METHOD is reserved"]
-fn the_sdks_codes_are_reserved() {
+fn sdk_rejection_codes_are_reserved() {
     #[rejections]
     enum Rejection {
         UnknownMethod,
@@ -55,7 +55,7 @@ fn a_renamed_event_is_validated() {
 
 #[test]
 #[should_panic = "return type as `Result`"]
-fn an_error_under_an_alias_is_not_a_success() {
+fn aliased_result_type_panics() {
     type Attempt = Result<u8, String>;
     struct Bad;
     #[plugin]

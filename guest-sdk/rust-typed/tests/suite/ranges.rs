@@ -28,7 +28,7 @@ fn upper_range() -> StoreHarness<Machine<Plain>> {
 }
 
 #[test]
-fn callers_choose_the_key_of_a_plugin_without_routing_keys() {
+fn unrouted_plugin_accepts_any_routing_key() {
     let mut range = upper_range();
     range.set_routing_key(Some(b"zoe"));
     assert_eq!(range.apply(r#"{"method": "mark"}"#).reply_text(), "null");

@@ -1,6 +1,6 @@
 //! The state and methods that the store and memory harnesses share.
 
-use super::host::{MemoryHost, Phase, lend};
+use super::host::{MemoryHost, Phase, run_with_host};
 use crate::{Caller, Position};
 
 /// The log time of the first command: a day in 2024. A realistic time exposes bugs that a start at 0 would
@@ -10,7 +10,7 @@ const FIRST_TIME_MS: u64 = 1_720_000_000_000;
 #[derive(Clone, Debug)]
 pub(super) struct Harness {
     pub(super) host: MemoryHost,
-    pub(super) leads: bool,
+    pub(super) is_leader: bool,
     /// The caller of subsequent commands and queries.
     pub(super) caller: Option<Caller>,
     /// The routing key of subsequent commands and queries.
@@ -22,24 +22,24 @@ impl Harness {
         let mut host = MemoryHost::default();
         // As in a real group, the first log entry is not a client's command.
         host.position = Position { index: 1, ordinal: 0, time_ms: FIRST_TIME_MS };
-        Self { host, leads: false, caller: None, routing_key: None }
+        Self { host, is_leader: false, caller: None, routing_key: None }
     }
 
     /// Returns the ID of the next due timer, if any. As in a real group, timers fire by due time, and then by
     /// ID.
-    pub(super) fn due(&self) -> Option<u64> {
+    pub(super) fn next_due_timer(&self) -> Option<u64> {
         let timers = self.host.timers.iter().filter(|(_, at_ms)| **at_ms <= self.host.position.time_ms);
         timers.map(|(id, at_ms)| (*at_ms, *id)).min().map(|(_, id)| id)
     }
 
     /// Fires all due timers in one log entry. Time does not advance meanwhile, so a timer that one of them
     /// sets is not due in the same entry.
-    pub(super) fn fire<Outcome>(
+    pub(super) fn fire_due_timers<Outcome>(
         &mut self,
         mut fire: impl FnMut(&mut Self, u64) -> Outcome,
     ) -> Vec<(u64, Outcome)> {
         let mut fired = Vec::new();
-        while let Some(id) = self.due() {
+        while let Some(id) = self.next_due_timer() {
             if fired.is_empty() {
                 self.next_entry();
             }
@@ -56,7 +56,7 @@ impl Harness {
     }
 
     /// Runs the commands in one log entry.
-    pub(super) fn entry<Command, Outcome>(
+    pub(super) fn run_entry<Command, Outcome>(
         &mut self,
         commands: impl IntoIterator<Item = Command>,
         mut apply: impl FnMut(&mut Self, Command) -> Outcome,
@@ -77,7 +77,7 @@ impl Harness {
     pub(super) fn query<Outcome>(&mut self, query: impl FnOnce() -> Outcome) -> Outcome {
         self.host.caller = self.caller.clone();
         self.host.routing_key.clone_from(&self.routing_key);
-        let outcome = lend(&mut self.host, Phase::Query, query);
+        let outcome = run_with_host(&mut self.host, Phase::Query, query);
         self.host.caller = None;
         self.host.routing_key = None;
         outcome

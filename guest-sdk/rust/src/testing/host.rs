@@ -46,7 +46,7 @@ pub(crate) enum Phase {
     Query,
     Apply,
     Callback {
-        leader: bool,
+        is_leader: bool,
     },
     Save,
     Load,
@@ -124,26 +124,26 @@ impl MemoryHost {
 }
 
 thread_local! {
-    static CURRENT: RefCell<Option<MemoryHost>> = const { RefCell::new(None) };
+    static CURRENT_HOST: RefCell<Option<MemoryHost>> = const { RefCell::new(None) };
 }
 
 /// Runs `action` in `phase`, with `host` installed as the target of this thread's host calls.
-pub(crate) fn lend<Answer>(host: &mut MemoryHost, phase: Phase, act: impl FnOnce() -> Answer) -> Answer {
+pub(crate) fn run_with_host<Answer>(host: &mut MemoryHost, phase: Phase, action: impl FnOnce() -> Answer) -> Answer {
     host.phase = phase;
     // Seed each call's random numbers from the group and the log position.
     host.random_state =
         host.group.id ^ host.position.index.rotate_left(32) ^ u64::from(host.position.ordinal);
-    let outer = CURRENT.replace(Some(mem::take(host)));
-    let answer = panic::catch_unwind(AssertUnwindSafe(act));
-    if let Some(lent) = CURRENT.replace(outer) {
-        *host = lent;
+    let outer = CURRENT_HOST.replace(Some(mem::take(host)));
+    let answer = panic::catch_unwind(AssertUnwindSafe(action));
+    if let Some(returned_host) = CURRENT_HOST.replace(outer) {
+        *host = returned_host;
     }
     answer.unwrap_or_else(|payload| panic::resume_unwind(payload))
 }
 
-fn with<Answer>(act: impl FnOnce(&mut MemoryHost) -> Answer) -> Answer {
-    CURRENT.with_borrow_mut(|current| match current {
-        Some(host) => act(host),
+fn with_current_host<Answer>(action: impl FnOnce(&mut MemoryHost) -> Answer) -> Answer {
+    CURRENT_HOST.with_borrow_mut(|current| match current {
+        Some(host) => action(host),
         None => panic!(
             "the host is available only in a plugin; run the machine in a quorate_guest::testing harness"
         ),
@@ -151,32 +151,32 @@ fn with<Answer>(act: impl FnOnce(&mut MemoryHost) -> Answer) -> Answer {
 }
 
 pub(crate) fn group() -> Group {
-    with(|host| host.group.clone())
+    with_current_host(|host| host.group.clone())
 }
 
 pub(crate) fn caller() -> Option<Caller> {
-    with(|host| host.caller.clone())
+    with_current_host(|host| host.caller.clone())
 }
 
 pub(crate) fn routing_key() -> Option<Vec<u8>> {
-    with(|host| host.routing_key.clone())
+    with_current_host(|host| host.routing_key.clone())
 }
 
 pub(crate) fn position(key: &[u8]) -> Cow<'_, [u8]> {
-    with(|host| host.position_of(key))
+    with_current_host(|host| host.position_of(key))
 }
 
 pub(crate) fn bounds() -> Bounds {
-    with(|host| host.bounds.clone())
+    with_current_host(|host| host.bounds.clone())
 }
 
 pub(crate) fn owns(_entry: u64, position: &[u8]) -> bool {
-    with(|host| host.bounds.contains(position))
+    with_current_host(|host| host.bounds.contains(position))
 }
 
 /// Returns the next number of a SplitMix64 generator.
 pub(crate) fn random() -> u64 {
-    with(|host| {
+    with_current_host(|host| {
         host.random_state = host.random_state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (host.random_state ^ (host.random_state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -185,11 +185,11 @@ pub(crate) fn random() -> u64 {
 }
 
 pub(crate) fn log(level: Level, message: &str) {
-    with(|host| host.logs.push(LogLine { level, message: message.to_owned() }));
+    with_current_host(|host| host.logs.push(LogLine { level, message: message.to_owned() }));
 }
 
 pub(crate) fn emit(topic: &str, payload: &[u8]) {
-    with(|host| {
+    with_current_host(|host| {
         assert!(host.phase == Phase::Apply, "events are emitted only while a command is applied");
         let event = Event { position: host.position, topic: topic.to_owned(), payload: payload.to_vec() };
         host.events.push(event);
@@ -200,7 +200,7 @@ pub(crate) fn emit(topic: &str, payload: &[u8]) {
 }
 
 pub(crate) fn set_event_key(key: &[u8]) {
-    with(|host| {
+    with_current_host(|host| {
         assert!(host.phase == Phase::Apply, "only a command or timer can set an event key");
         assert!(key.len() <= EVENT_KEY_BYTES_MAX, "an event key is limited to {EVENT_KEY_BYTES_MAX} bytes");
         if host.routing_key.is_none() {
@@ -210,15 +210,15 @@ pub(crate) fn set_event_key(key: &[u8]) {
 }
 
 pub(crate) fn propose(command: &[u8]) {
-    with(|host| {
-        let leading = host.phase == Phase::Callback { leader: true };
+    with_current_host(|host| {
+        let leading = host.phase == Phase::Callback { is_leader: true };
         assert!(leading, "only a leader proposes, and only in a lifecycle callback");
         host.proposals.push(command.to_vec());
     });
 }
 
 pub(crate) fn set_timer(id: u64, at_ms: u64) {
-    with(|host| {
+    with_current_host(|host| {
         assert!(
             host.phase.changes_state(),
             "timers are set only while a command is applied or a timer fires"
@@ -230,7 +230,7 @@ pub(crate) fn set_timer(id: u64, at_ms: u64) {
 }
 
 pub(crate) fn cancel_timer(id: u64) {
-    with(|host| {
+    with_current_host(|host| {
         assert!(
             host.phase.changes_state(),
             "timers are canceled only while a command is applied or a timer fires"
@@ -240,30 +240,30 @@ pub(crate) fn cancel_timer(id: u64) {
 }
 
 pub(crate) fn store_get(key: &[u8]) -> Option<Vec<u8>> {
-    with(|host| host.pairs.get(key).cloned())
+    with_current_host(|host| host.pairs.get(key).cloned())
 }
 
-fn writing(act: impl FnOnce(&mut Pairs)) {
-    with(|host| {
+fn with_writable_store(action: impl FnOnce(&mut Pairs)) {
+    with_current_host(|host| {
         assert!(host.phase.changes_state(), "the store is written only while a command is applied");
-        act(&mut host.pairs);
+        action(&mut host.pairs);
     });
 }
 
 pub(crate) fn store_put(key: &[u8], value: &[u8]) {
-    writing(|pairs| {
+    with_writable_store(|pairs| {
         pairs.insert(key.to_vec(), value.to_vec());
     });
 }
 
 pub(crate) fn store_delete(key: &[u8]) {
-    writing(|pairs| {
+    with_writable_store(|pairs| {
         pairs.remove(key);
     });
 }
 
 pub(crate) fn store_delete_range(start: &[u8], end: Option<&[u8]>) {
-    writing(|pairs| {
+    with_writable_store(|pairs| {
         pairs.retain(|key, _| key.as_slice() < start || end.is_some_and(|end| key.as_slice() >= end));
     });
 }
@@ -272,7 +272,7 @@ pub(crate) fn store_scan(start: &[u8], end: Option<&[u8]>, limit: u32, reverse: 
     if end.is_some_and(|end| end <= start) {
         return Vec::new();
     }
-    with(|host| {
+    with_current_host(|host| {
         let bounds = (Bound::Included(start), end.map_or(Bound::Unbounded, Bound::Excluded));
         let range = host.pairs.range::<[u8], _>(bounds);
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
@@ -285,16 +285,16 @@ fn page<'pairs>(pairs: impl Iterator<Item = (&'pairs Vec<u8>, &'pairs Vec<u8>)>,
     pairs
         .take(limit)
         .enumerate()
-        .take_while(|(place, (key, value))| {
+        .take_while(|(index, (key, value))| {
             bytes += key.len() + value.len();
-            *place == 0 || bytes <= SCAN_BYTES_MAX
+            *index == 0 || bytes <= SCAN_BYTES_MAX
         })
         .map(|(_, (key, value))| Pair { key: key.clone(), value: value.clone() })
         .collect()
 }
 
 pub(crate) fn snapshot_write(chunk: &[u8]) {
-    with(|host| {
+    with_current_host(|host| {
         assert!(
             matches!(host.phase, Phase::Save | Phase::Release),
             "a snapshot is written only while the state is saved"
@@ -304,7 +304,7 @@ pub(crate) fn snapshot_write(chunk: &[u8]) {
 }
 
 pub(crate) fn snapshot_read(limit: usize) -> Vec<u8> {
-    with(|host| {
+    with_current_host(|host| {
         assert!(
             matches!(host.phase, Phase::Load | Phase::Adopt),
             "a snapshot is read only while the state is loaded"

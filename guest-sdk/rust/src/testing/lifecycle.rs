@@ -1,6 +1,6 @@
 //! Invokes lifecycle callbacks in the test harnesses.
 
-use super::host::{MemoryHost, Phase, lend};
+use super::host::{MemoryHost, Phase, run_with_host};
 use crate::{Callback, Lifecycle};
 
 /// A [`Lifecycle`] callback to invoke in a test.
@@ -50,19 +50,19 @@ pub enum LifecycleEvent {
 
 /// Invokes the machine's callback for `event`, and returns whether the replica is the leader afterwards. Only
 /// a leader's callback may propose.
-pub(super) fn tell<Machine: Lifecycle>(
+pub(super) fn invoke_callback<Machine: Lifecycle>(
     machine: &Machine,
     host: &mut MemoryHost,
-    leads: bool,
+    is_leader: bool,
     event: &LifecycleEvent,
 ) -> bool {
-    let leads = match event {
+    let is_leader = match event {
         LifecycleEvent::LeaderStart { .. } => true,
         LifecycleEvent::LeaderStop { .. } | LifecycleEvent::StartFollowing { .. } => false,
-        _ => leads,
+        _ => is_leader,
     };
     let callback = Callback::new();
-    lend(host, Phase::Callback { leader: leads }, || match event {
+    run_with_host(host, Phase::Callback { is_leader }, || match event {
         LifecycleEvent::LeaderStart { term } => machine.leader_start(&callback, *term),
         LifecycleEvent::LeaderStop { term } => machine.leader_stop(&callback, *term),
         LifecycleEvent::StartFollowing { leader, term } => machine.start_following(&callback, *leader, *term),
@@ -73,5 +73,5 @@ pub(super) fn tell<Machine: Lifecycle>(
         LifecycleEvent::Error { message } => machine.error(&callback, message),
         LifecycleEvent::Shutdown => machine.shutdown(&callback),
     });
-    leads
+    is_leader
 }

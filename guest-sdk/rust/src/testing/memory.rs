@@ -1,9 +1,9 @@
 //! The test harness for memory machines.
 
 use super::harness::{Harness, common_methods};
-use super::host::{MemoryHost, Phase, lend};
+use super::host::{MemoryHost, Phase, run_with_host};
 use super::resharding::{Slice, resharding_methods};
-use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migrated};
+use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migration_result};
 use crate::{
     Context, Group, Host, Lifecycle, MemoryMachine, MemoryResharding, MemoryTimers, MemoryUpgrade, Position,
     Rejection, Reply, SnapshotReader, SnapshotWriter,
@@ -46,10 +46,10 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         commands: impl IntoIterator<Item = Command>,
     ) -> Vec<Outcome> {
         let machine = &mut self.machine;
-        self.harness.entry(commands, |harness, command| {
+        self.harness.run_entry(commands, |harness, command| {
             let command = command.as_ref();
-            let what = format!("\"{}\"", command.escape_ascii());
-            call(machine, &mut harness.host, &what, |machine, context| machine.apply(context, command))
+            let description = format!("\"{}\"", command.escape_ascii());
+            run_call(machine, &mut harness.host, &description, |machine, context| machine.apply(context, command))
         })
     }
 
@@ -63,8 +63,8 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         Machine: MemoryTimers,
     {
         let machine = &mut self.machine;
-        self.harness.fire(|harness, id| {
-            call(machine, &mut harness.host, &format!("timer {id}"), |machine, context| {
+        self.harness.fire_due_timers(|harness, id| {
+            run_call(machine, &mut harness.host, &format!("timer {id}"), |machine, context| {
                 machine.fired(context, id).map(|()| Reply::empty())
             })
         })
@@ -81,8 +81,8 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         host.snapshot = snapshot;
         host.snapshot_read = 0;
         let mut next = None;
-        let outcome = lend(host, Phase::Load, || {
-            Outcome::of(|| {
+        let outcome = run_with_host(host, Phase::Load, || {
+            Outcome::capture(|| {
                 let mut reader = SnapshotReader::default();
                 let loaded = if from == Next::STATE_VERSION {
                     Next::load(&mut reader)
@@ -93,7 +93,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
                 Ok(Reply::empty())
             })
         });
-        migrated(outcome)?;
+        migration_result(outcome)?;
         let machine = next.ok_or("the upgrade produced no machine")?;
         Ok(MemoryHarness { harness: self.harness, machine })
     }
@@ -101,7 +101,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     /// Runs a query and returns its outcome.
     pub fn query(&mut self, request: impl AsRef<[u8]>) -> Outcome {
         let machine = &self.machine;
-        self.harness.query(|| Outcome::of(|| machine.query(&Host::new(), request.as_ref())))
+        self.harness.query(|| Outcome::capture(|| machine.query(&Host::new(), request.as_ref())))
     }
 
     /// Saves the state and returns the snapshot.
@@ -109,7 +109,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     /// # Panics
     /// Panics if the machine's `save` fails.
     pub fn save(&mut self) -> Vec<u8> {
-        saved(&self.machine, &mut self.harness.host)
+        save_snapshot(&self.machine, &mut self.harness.host)
     }
 
     /// Saves the state and loads it into a new machine, as every replica does at a checkpoint.
@@ -119,8 +119,8 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     pub fn save_and_load(&mut self) {
         let bytes = self.save();
         self.machine = load(&mut self.harness.host, bytes.clone()).expect("the machine must be able to load its own snapshot");
-        let again = self.save();
-        assert!(again == bytes, "the snapshot changed after loading: {again:?} instead of {bytes:?}");
+        let resaved = self.save();
+        assert!(resaved == bytes, "the snapshot changed after loading: {resaved:?} instead of {bytes:?}");
     }
 
     /// Returns the machine, so that a test can inspect its state.
@@ -135,7 +135,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         Machine: Lifecycle,
     {
         let harness = &mut self.harness;
-        harness.leads = lifecycle::tell(&self.machine, &mut harness.host, harness.leads, event);
+        harness.is_leader = lifecycle::invoke_callback(&self.machine, &mut harness.host, harness.is_leader, event);
     }
 }
 
@@ -177,15 +177,15 @@ impl<Machine: MemoryResharding> MemoryHarness<Machine> {
 
 /// Runs one command or timer, and rolls back its effects unless it replies. Panics if a rejected call changed
 /// the machine's state.
-fn call<Machine: MemoryMachine>(
+fn run_call<Machine: MemoryMachine>(
     machine: &mut Machine,
     host: &mut MemoryHost,
-    what: &str,
-    act: impl FnOnce(&mut Machine, &Context) -> Result<Reply, Rejection>,
+    description: &str,
+    action: impl FnOnce(&mut Machine, &Context) -> Result<Reply, Rejection>,
 ) -> Outcome {
-    let before = (saved(machine, host), host.events.len(), host.timers.clone());
+    let before = (save_snapshot(machine, host), host.events.len(), host.timers.clone());
     let context = Context::new(host.position);
-    let outcome = lend(host, Phase::Apply, || Outcome::of(|| act(machine, &context)));
+    let outcome = run_with_host(host, Phase::Apply, || Outcome::capture(|| action(machine, &context)));
     if matches!(outcome, Outcome::Reply(_)) {
         return outcome;
     }
@@ -194,15 +194,15 @@ fn call<Machine: MemoryMachine>(
     if matches!(outcome, Outcome::Trapped(_)) {
         *machine = load(host, before.0).expect("the machine must be able to load its own snapshot");
     } else {
-        let unchanged = saved(machine, host) == before.0;
-        assert!(unchanged, "the machine rejected {what} and still changed its state: {outcome:?}");
+        let unchanged = save_snapshot(machine, host) == before.0;
+        assert!(unchanged, "the machine rejected {description} and still changed its state: {outcome:?}");
     }
     outcome
 }
 
-fn saved<Machine: MemoryMachine>(machine: &Machine, host: &mut MemoryHost) -> Vec<u8> {
+fn save_snapshot<Machine: MemoryMachine>(machine: &Machine, host: &mut MemoryHost) -> Vec<u8> {
     host.snapshot.clear();
-    lend(host, Phase::Save, || {
+    run_with_host(host, Phase::Save, || {
         let mut writer = SnapshotWriter::default();
         machine.save(&mut writer).expect("the machine must be able to save its state");
         writer.finish();
@@ -213,5 +213,5 @@ fn saved<Machine: MemoryMachine>(machine: &Machine, host: &mut MemoryHost) -> Ve
 fn load<Machine: MemoryMachine>(host: &mut MemoryHost, snapshot: Vec<u8>) -> io::Result<Machine> {
     host.snapshot = snapshot;
     host.snapshot_read = 0;
-    lend(host, Phase::Load, || Machine::load(&mut SnapshotReader::default()))
+    run_with_host(host, Phase::Load, || Machine::load(&mut SnapshotReader::default()))
 }

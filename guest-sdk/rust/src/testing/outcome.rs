@@ -18,8 +18,8 @@ pub enum Outcome {
 
 impl Outcome {
     /// Runs the machine, and turns a panic into an outcome.
-    pub(super) fn of(act: impl FnOnce() -> Result<Reply, Rejection>) -> Self {
-        match panic::catch_unwind(AssertUnwindSafe(act)) {
+    pub(super) fn capture(action: impl FnOnce() -> Result<Reply, Rejection>) -> Self {
+        match panic::catch_unwind(AssertUnwindSafe(action)) {
             Ok(Ok(reply)) => Self::Reply(reply),
             Ok(Err(rejection)) => Self::Rejection(rejection),
             Err(payload) => Self::Trapped(panic_message(payload.as_ref())),
@@ -96,10 +96,10 @@ pub(super) fn panic_message(payload: &(dyn Any + Send)) -> String {
 }
 
 /// Converts the outcome of a migration into a `Result` with the error or panic message.
-pub(super) fn migrated(outcome: Outcome) -> Result<(), String> {
+pub(super) fn migration_result(outcome: Outcome) -> Result<(), String> {
     match outcome {
         Outcome::Reply(_) => Ok(()),
-        Outcome::Rejection(why) => Err(text(why.into_bytes())),
+        Outcome::Rejection(rejection) => Err(text(rejection.into_bytes())),
         Outcome::Trapped(message) => Err(format!("panicked: {message}")),
     }
 }

@@ -1,7 +1,7 @@
 //! Simulates range splits and merges in the test harnesses.
 
 use super::harness::Harness;
-use super::host::{Phase, lend};
+use super::host::{Phase, run_with_host};
 use super::outcome::panic_message;
 use crate::resharding::{run_adopt, run_release};
 use crate::{Bounds, Context, Release, SnapshotReader};
@@ -31,7 +31,7 @@ impl Harness {
             let host = &mut harness.host;
             let time_ms = host.position.time_ms;
             host.snapshot.clear();
-            let start = lend(host, Phase::Release, || run_release(time_ms, floor.to_vec(), bytes, release))?;
+            let start = run_with_host(host, Phase::Release, || run_release(time_ms, floor.to_vec(), bytes, release))?;
             if *start < *floor || !host.bounds.contains(&start) {
                 return Err(format!(
                     "the border \"{}\" is below the floor or outside the range",
@@ -62,7 +62,7 @@ impl Harness {
             let time_ms = host.position.time_ms.max(slice.time_ms);
             (host.bounds, host.position.time_ms) = (bounds, time_ms);
             (host.snapshot, host.snapshot_read) = (slice.bytes.clone(), 0);
-            lend(host, Phase::Adopt, || run_adopt(time_ms, adopt))
+            run_with_host(host, Phase::Adopt, || run_adopt(time_ms, adopt))
         })
     }
 

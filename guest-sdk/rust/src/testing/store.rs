@@ -1,9 +1,9 @@
 //! The test harness for store machines.
 
 use super::harness::{Harness, common_methods};
-use super::host::{MemoryHost, Phase, lend};
+use super::host::{MemoryHost, Phase, run_with_host};
 use super::resharding::{Slice, resharding_methods};
-use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migrated};
+use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migration_result};
 use crate::{
     Context, Group, Host, Lifecycle, Pair, Position, Rejection, Reply, Store, StoreMachine, StoreResharding,
     StoreTimers, StoreUpgrade, StoreView,
@@ -34,8 +34,8 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
     ) -> Vec<Outcome> {
         // In a cluster, an instance lives for only one entry. Create a new machine for each command, so that
         // a machine that keeps state in its fields fails its tests.
-        self.harness.entry(commands, |harness, command| {
-            call(&mut harness.host, |context| {
+        self.harness.run_entry(commands, |harness, command| {
+            run_call(&mut harness.host, |context| {
                 Machine::default().apply(context, &mut Store::new(), command.as_ref())
             })
         })
@@ -47,8 +47,8 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
     where
         Machine: StoreTimers,
     {
-        self.harness.fire(|harness, id| {
-            call(&mut harness.host, |context| {
+        self.harness.fire_due_timers(|harness, id| {
+            run_call(&mut harness.host, |context| {
                 Machine::default().fired(context, &mut Store::new(), id).map(|()| Reply::empty())
             })
         })
@@ -61,13 +61,13 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
     pub fn upgraded<Next: StoreUpgrade>(mut self, from: u32) -> Result<StoreHarness<Next>, String> {
         self.harness.next_entry();
         if from != Next::STATE_VERSION {
-            let outcome = lend(&mut self.harness.host, Phase::Apply, || {
-                Outcome::of(|| {
+            let outcome = run_with_host(&mut self.harness.host, Phase::Apply, || {
+                Outcome::capture(|| {
                     Next::default().migrate(&mut Store::new(), from)?;
                     Ok(Reply::empty())
                 })
             });
-            migrated(outcome)?;
+            migration_result(outcome)?;
         }
         Ok(StoreHarness { harness: self.harness, machine: PhantomData })
     }
@@ -75,7 +75,7 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
     /// Runs a query and returns its outcome.
     pub fn query(&mut self, request: impl AsRef<[u8]>) -> Outcome {
         self.harness.query(|| {
-            Outcome::of(|| Machine::default().query(&Host::new(), &StoreView::new(), request.as_ref()))
+            Outcome::capture(|| Machine::default().query(&Host::new(), &StoreView::new(), request.as_ref()))
         })
     }
 
@@ -102,7 +102,7 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         Machine: Lifecycle,
     {
         let harness = &mut self.harness;
-        harness.leads = lifecycle::tell(&Machine::default(), &mut harness.host, harness.leads, event);
+        harness.is_leader = lifecycle::invoke_callback(&Machine::default(), &mut harness.host, harness.is_leader, event);
     }
 }
 
@@ -136,10 +136,10 @@ impl<Machine: StoreResharding> StoreHarness<Machine> {
 }
 
 /// Runs one command or timer, and rolls back its effects unless it replies.
-fn call(host: &mut MemoryHost, act: impl FnOnce(&Context) -> Result<Reply, Rejection>) -> Outcome {
+fn run_call(host: &mut MemoryHost, action: impl FnOnce(&Context) -> Result<Reply, Rejection>) -> Outcome {
     let before = (host.pairs.clone(), host.events.len(), host.timers.clone());
     let context = Context::new(host.position);
-    let outcome = lend(host, Phase::Apply, || Outcome::of(|| act(&context)));
+    let outcome = run_with_host(host, Phase::Apply, || Outcome::capture(|| action(&context)));
     if !matches!(outcome, Outcome::Reply(_)) {
         host.pairs = before.0;
         host.events.truncate(before.1);

@@ -14,9 +14,9 @@ use std::io::{self, Read, Write};
 
 /// A store machine whose behavior is selected by a one-word command.
 #[derive(Debug, Default)]
-struct Words;
+struct ScriptedMachine;
 
-impl StoreMachine for Words {
+impl StoreMachine for ScriptedMachine {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         store.put("written", command);
         context.emit("seen", command);
@@ -47,7 +47,7 @@ impl StoreMachine for Words {
     }
 }
 
-impl Lifecycle for Words {
+impl Lifecycle for ScriptedMachine {
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
         callback.propose(format!("{} leads {term}", callback.group().name));
     }
@@ -67,39 +67,39 @@ impl Lifecycle for Words {
     }
 }
 
-crate::export_store_machine!(Words, lifecycle);
+crate::export_store_machine!(ScriptedMachine, lifecycle);
 
 #[test]
-fn a_rejected_or_panicking_command_writes_and_emits_nothing() {
-    let mut words = StoreHarness::<Words>::new();
-    assert_eq!(words.apply("one").reply_text(), "one", "a command reads its own writes");
-    assert_eq!(words.apply("reject").rejection_text(), "no");
-    assert_eq!(words.apply("panic").panic_message(), "oh");
-    assert_eq!(words.query("written").reply_text(), "one");
+fn rejected_or_panicking_command_is_rolled_back() {
+    let mut harness = StoreHarness::<ScriptedMachine>::new();
+    assert_eq!(harness.apply("one").reply_text(), "one", "a command reads its own writes");
+    assert_eq!(harness.apply("reject").rejection_text(), "no");
+    assert_eq!(harness.apply("panic").panic_message(), "oh");
+    assert_eq!(harness.query("written").reply_text(), "one");
     let topics: Vec<_> =
-        words.events().iter().map(|event| (event.position.index, event.payload.clone())).collect();
+        harness.events().iter().map(|event| (event.position.index, event.payload.clone())).collect();
     assert_eq!(topics, [(2, b"one".to_vec())]);
-    assert_eq!(words.logs().len(), 3, "log lines are not part of the state");
-    assert_eq!(words.logs()[0], LogLine { level: Level::Info, message: "applied".into() });
+    assert_eq!(harness.logs().len(), 3, "log lines are not part of the state");
+    assert_eq!(harness.logs()[0], LogLine { level: Level::Info, message: "applied".into() });
 }
 
 #[test]
-fn commands_of_one_entry_share_its_index_and_have_places_of_their_own() {
-    let mut words = StoreHarness::<Words>::new().in_group(7, "team/seven");
+fn commands_in_one_entry_differ_only_in_ordinal() {
+    let mut harness = StoreHarness::<ScriptedMachine>::new().in_group(7, "team/seven");
     let answers: Vec<_> =
-        words.apply_entry(["where", "where"]).into_iter().map(Outcome::reply_text).collect();
-    words.advance_ms(5);
-    let later = words.apply("where").reply_text();
+        harness.apply_entry(["where", "where"]).into_iter().map(Outcome::reply_text).collect();
+    harness.advance_ms(5);
+    let later = harness.apply("where").reply_text();
     assert!(answers[0].starts_with("Group { id: 7, name: \"team/seven\" } Position { index: 2, ordinal: 0"));
     assert!(answers[1].contains("index: 2, ordinal: 1, time_ms: 1720000000000"), "{}", answers[1]);
     assert!(later.contains("index: 3, ordinal: 0, time_ms: 1720000000005"), "{later}");
 }
 
 #[test]
-fn random_numbers_depend_on_the_position_and_the_group_alone() {
+fn random_numbers_depend_only_on_group_and_position() {
     let draw = |group| {
-        let mut words = StoreHarness::<Words>::new().in_group(group, "a/b");
-        words.apply_entry(["random", "random"]).into_iter().map(Outcome::reply_text).collect::<Vec<_>>()
+        let mut harness = StoreHarness::<ScriptedMachine>::new().in_group(group, "a/b");
+        harness.apply_entry(["random", "random"]).into_iter().map(Outcome::reply_text).collect::<Vec<_>>()
     };
     assert_eq!(draw(1), draw(1));
     assert_ne!(draw(1), draw(2));
@@ -110,65 +110,65 @@ fn random_numbers_depend_on_the_position_and_the_group_alone() {
 }
 
 #[test]
-fn what_a_query_must_not_do_traps() {
-    let mut words = StoreHarness::<Words>::new();
-    assert!(words.query("write").panic_message().contains("only while a command is applied"));
-    assert!(words.query("emit").panic_message().contains("only while a command is applied"));
-    assert_eq!(words.query("a").rejection_text(), "absent", "nothing was written");
+fn query_that_writes_or_emits_traps() {
+    let mut harness = StoreHarness::<ScriptedMachine>::new();
+    assert!(harness.query("write").panic_message().contains("only while a command is applied"));
+    assert!(harness.query("emit").panic_message().contains("only while a command is applied"));
+    assert_eq!(harness.query("a").rejection_text(), "absent", "nothing was written");
 }
 
 #[test]
-fn a_leader_proposes_and_the_proposals_are_applied_when_asked() {
-    let mut words = StoreHarness::<Words>::new();
-    words.tell(&LifecycleEvent::LeaderStart { term: 3 });
-    words.tell(&LifecycleEvent::ConfigurationCommitted { index: 9, voters: vec![1, 2], learners: vec![3] });
-    assert_eq!(words.proposals(), [b"test/group leads 3".to_vec(), b"9 [1, 2] [3]".to_vec()]);
-    let answers: Vec<_> = words.apply_proposals().into_iter().map(Outcome::reply_text).collect();
+fn leader_proposals_are_applied_on_request() {
+    let mut harness = StoreHarness::<ScriptedMachine>::new();
+    harness.tell(&LifecycleEvent::LeaderStart { term: 3 });
+    harness.tell(&LifecycleEvent::ConfigurationCommitted { index: 9, voters: vec![1, 2], learners: vec![3] });
+    assert_eq!(harness.proposals(), [b"test/group leads 3".to_vec(), b"9 [1, 2] [3]".to_vec()]);
+    let answers: Vec<_> = harness.apply_proposals().into_iter().map(Outcome::reply_text).collect();
     assert_eq!(answers, ["test/group leads 3", "9 [1, 2] [3]"]);
-    assert!(words.proposals().is_empty());
-    words.tell(&LifecycleEvent::Shutdown);
-    assert_eq!(words.logs().last().unwrap().message, "true", "a callback reads the store");
+    assert!(harness.proposals().is_empty());
+    harness.tell(&LifecycleEvent::Shutdown);
+    assert_eq!(harness.logs().last().unwrap().message, "true", "a callback reads the store");
 }
 
 #[test]
 #[should_panic(expected = "only a leader proposes")]
-fn who_does_not_lead_cannot_propose() {
-    let mut words = StoreHarness::<Words>::new();
-    words.tell(&LifecycleEvent::LeaderStart { term: 3 });
-    words.tell(&LifecycleEvent::LeaderStop { term: 3 });
-    words.tell(&LifecycleEvent::ConfigurationCommitted { index: 9, voters: vec![], learners: vec![] });
+fn non_leader_cannot_propose() {
+    let mut harness = StoreHarness::<ScriptedMachine>::new();
+    harness.tell(&LifecycleEvent::LeaderStart { term: 3 });
+    harness.tell(&LifecycleEvent::LeaderStop { term: 3 });
+    harness.tell(&LifecycleEvent::ConfigurationCommitted { index: 9, voters: vec![], learners: vec![] });
 }
 
 #[test]
-fn ranges_read_every_pair_once_in_either_direction_whatever_the_page() {
-    let mut words = StoreHarness::<Words>::new();
+fn scans_return_each_pair_once_for_any_page_size() {
+    let mut harness = StoreHarness::<ScriptedMachine>::new();
     for number in 0..10 {
-        words.put(format!("a/{number}"), number.to_string());
+        harness.put(format!("a/{number}"), number.to_string());
     }
-    words.put("a", "before");
-    words.put("a0", "behind");
-    words.put("b/0", "other");
-    let read = |words: &mut StoreHarness<Words>, take: fn(&StoreView) -> Vec<crate::Pair>| {
+    harness.put("a", "before");
+    harness.put("a0", "behind");
+    harness.put("b/0", "other");
+    let read = |harness: &mut StoreHarness<ScriptedMachine>, scan: fn(&StoreView) -> Vec<crate::Pair>| {
         let pairs = std::cell::RefCell::new(Vec::new());
-        let mut host = words.clone_host();
-        host::lend(&mut host, host::Phase::Query, || *pairs.borrow_mut() = take(&StoreView::new()));
+        let mut host = harness.clone_host();
+        host::run_with_host(&mut host, host::Phase::Query, || *pairs.borrow_mut() = scan(&StoreView::new()));
         pairs.into_inner().into_iter().map(|pair| String::from_utf8(pair.key).unwrap()).collect::<Vec<_>>()
     };
-    let ten: Vec<_> = (0..10).map(|number| format!("a/{number}")).collect();
-    assert_eq!(read(&mut words, |store| store.prefix("a/").collect()), ten);
-    assert_eq!(read(&mut words, |store| store.prefix("a/").page(1).collect()), ten);
-    assert_eq!(read(&mut words, |store| store.prefix("a/").page(3).collect()), ten);
-    let backwards: Vec<_> = ten.iter().rev().cloned().collect();
-    assert_eq!(read(&mut words, |store| store.prefix("a/").page(3).reversed().collect()), backwards);
-    assert_eq!(read(&mut words, |store| store.range("a/8", Some(b"b")).collect()), ["a/8", "a/9", "a0"]);
-    assert_eq!(read(&mut words, |store| store.range("a/9", None).collect()), ["a/9", "a0", "b/0"]);
+    let all_keys: Vec<_> = (0..10).map(|number| format!("a/{number}")).collect();
+    assert_eq!(read(&mut harness, |store| store.prefix("a/").collect()), all_keys);
+    assert_eq!(read(&mut harness, |store| store.prefix("a/").page(1).collect()), all_keys);
+    assert_eq!(read(&mut harness, |store| store.prefix("a/").page(3).collect()), all_keys);
+    let backwards: Vec<_> = all_keys.iter().rev().cloned().collect();
+    assert_eq!(read(&mut harness, |store| store.prefix("a/").page(3).reversed().collect()), backwards);
+    assert_eq!(read(&mut harness, |store| store.range("a/8", Some(b"b")).collect()), ["a/8", "a/9", "a0"]);
+    assert_eq!(read(&mut harness, |store| store.range("a/9", None).collect()), ["a/9", "a0", "b/0"]);
     assert!(
-        read(&mut words, |store| store.range("b", Some(b"a")).collect()).is_empty(),
+        read(&mut harness, |store| store.range("b", Some(b"a")).collect()).is_empty(),
         "a range that ends before its start is empty"
     );
 }
 
-impl StoreHarness<Words> {
+impl StoreHarness<ScriptedMachine> {
     fn clone_host(&self) -> host::MemoryHost {
         self.host().clone()
     }
@@ -176,9 +176,9 @@ impl StoreHarness<Words> {
 
 /// A memory machine that appends each command to a byte vector.
 #[derive(Debug)]
-struct Bytes(Vec<u8>);
+struct AppendMachine(Vec<u8>);
 
-impl MemoryMachine for Bytes {
+impl MemoryMachine for AppendMachine {
     fn new() -> Self {
         Self(Vec::new())
     }
@@ -221,13 +221,13 @@ impl MemoryMachine for Bytes {
     }
 }
 
-impl Lifecycle for Bytes {}
+impl Lifecycle for AppendMachine {}
 
-crate::export_memory_machine!(Bytes, lifecycle);
+crate::export_memory_machine!(AppendMachine, lifecycle);
 
 #[test]
-fn a_memory_machine_goes_on_from_what_it_was_before_a_panic() {
-    let mut bytes = MemoryHarness::<Bytes>::new();
+fn memory_machine_state_is_restored_after_panic() {
+    let mut bytes = MemoryHarness::<AppendMachine>::new();
     assert_eq!(bytes.apply("ab").reply(), b"");
     assert_eq!(bytes.apply("change and panic").panic_message(), "oh");
     assert_eq!(bytes.apply("reject").rejection_text(), "no");
@@ -237,36 +237,36 @@ fn a_memory_machine_goes_on_from_what_it_was_before_a_panic() {
 
 #[test]
 #[should_panic(expected = "rejected \"change and reject\" and still changed its state")]
-fn a_rejection_that_changes_the_state_fails_the_test() {
-    let _ = MemoryHarness::<Bytes>::new().apply("change and reject");
+fn rejection_that_changes_state_fails_the_test() {
+    let _ = MemoryHarness::<AppendMachine>::new().apply("change and reject");
 }
 
 #[test]
 fn state_larger_than_a_chunk_survives_saving_and_loading() {
-    let mut bytes = MemoryHarness::<Bytes>::new();
+    let mut bytes = MemoryHarness::<AppendMachine>::new();
     let large: Vec<u8> = (b'"'..=u8::MAX).cycle().take(700_000).collect();
     let _ = bytes.apply(&large);
     bytes.save_and_load();
     assert_eq!(bytes.machine().0, large);
-    assert_eq!(MemoryHarness::<Bytes>::loaded(large.clone()).unwrap().save(), large);
+    assert_eq!(MemoryHarness::<AppendMachine>::loaded(large.clone()).unwrap().save(), large);
 }
 
 #[test]
 #[should_panic(expected = "the snapshot changed after loading")]
-fn a_machine_that_loads_less_than_it_saved_fails_the_test() {
-    let mut bytes = MemoryHarness::<Bytes>::new();
+fn lossy_snapshot_load_fails_the_test() {
+    let mut bytes = MemoryHarness::<AppendMachine>::new();
     let _ = bytes.apply("lost!");
     bytes.save_and_load();
 }
 
 #[test]
-fn a_snapshot_that_is_none_is_the_machines_own_error() {
-    let error = MemoryHarness::<Bytes>::loaded("nonsense").unwrap_err();
+fn invalid_snapshot_returns_machine_error() {
+    let error = MemoryHarness::<AppendMachine>::loaded("nonsense").unwrap_err();
     assert_eq!(error.to_string(), "no state of this machine");
 }
 
 #[test]
 #[should_panic(expected = "run the machine in a quorate_guest::testing harness")]
-fn a_machine_outside_of_a_harness_is_told_where_it_belongs() {
+fn host_call_outside_harness_panics_with_hint() {
     let _ = Host::new().random();
 }

@@ -5,9 +5,9 @@ use crate::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
 
 /// A machine that emits an event, and then sets each word of the command in turn as the event's routing key.
 #[derive(Default)]
-struct Keyed;
+struct EventKeyMachine;
 
-impl StoreMachine for Keyed {
+impl StoreMachine for EventKeyMachine {
     fn apply(&self, context: &Context, _: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         context.emit("keyed", "");
         for key in command.split(|byte| *byte == b' ').filter(|key| !key.is_empty()) {
@@ -22,8 +22,8 @@ impl StoreMachine for Keyed {
 }
 
 #[test]
-fn the_last_key_counts_unless_the_command_has_its_own() {
-    let mut harness = StoreHarness::<Keyed>::new();
+fn event_uses_last_set_key_unless_command_has_routing_key() {
+    let mut harness = StoreHarness::<EventKeyMachine>::new();
     drop(harness.apply_entry(["ada bob", ""]));
     assert!(harness.apply("k".repeat(4097)).panic_message().contains("4096 bytes"));
     harness.set_routing_key(Some(b"zoe"));

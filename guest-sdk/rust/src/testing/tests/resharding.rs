@@ -11,9 +11,9 @@ const KEYS: [&[u8]; 7] = [b"", b"\0", b"a", b"a\0", b"a\0\x01", b"a\x01", b"\xff
 
 /// A store machine that writes three key-value pairs for each routing key.
 #[derive(Default)]
-struct Pairs;
+struct PairsMachine;
 
-impl StoreMachine for Pairs {
+impl StoreMachine for PairsMachine {
     fn apply(&self, context: &Context, store: &mut Store, _: &[u8]) -> Result<Reply, Rejection> {
         let position = context.position_of(&context.routing_key().ok_or("no key")?).into_owned();
         if !context.owns(&position) {
@@ -31,7 +31,7 @@ impl StoreMachine for Pairs {
     }
 }
 
-impl StoreResharding for Pairs {
+impl StoreResharding for PairsMachine {
     fn release(&self, _: &Context, store: &mut Store, release: &mut Release) -> io::Result<Vec<u8>> {
         store.release_pairs(&[FLAT, NESTED], release, |_, _| {})
     }
@@ -41,7 +41,7 @@ impl StoreResharding for Pairs {
     }
 }
 
-fn filled(mut range: StoreHarness<Pairs>) -> StoreHarness<Pairs> {
+fn populate(mut range: StoreHarness<PairsMachine>) -> StoreHarness<PairsMachine> {
     for key in KEYS {
         range.set_routing_key(Some(key));
         range.apply("").reply();
@@ -50,26 +50,26 @@ fn filled(mut range: StoreHarness<Pairs>) -> StoreHarness<Pairs> {
 }
 
 #[test]
-fn a_split_at_any_key_divides_the_pairs_and_a_merge_restores_them() {
+fn split_partitions_pairs_and_merge_restores_them() {
     for key in KEYS {
-        for mut lower in [StoreHarness::new(), StoreHarness::new().hashed()].map(filled) {
-            let (all, border) = (lower.pairs(), lower.position_of(key));
+        for mut lower in [StoreHarness::new(), StoreHarness::new().hashed()].map(populate) {
+            let (all_pairs, border) = (lower.pairs(), lower.position_of(key));
             let mut upper = lower.split_off(&border).unwrap();
             assert_eq!(
                 (lower.pairs(), upper.pairs()),
-                all.iter().cloned().partition(|pair| pair.value < border)
+                all_pairs.iter().cloned().partition(|pair| pair.value < border)
             );
             lower.set_routing_key(Some(key));
             assert_eq!(lower.apply("").rejection_text(), "another range");
             lower.merge_into(&mut upper).unwrap();
-            assert_eq!((lower.pairs(), upper.pairs(), upper.bounds()), (vec![], all, &Bounds::ALL));
+            assert_eq!((lower.pairs(), upper.pairs(), upper.bounds()), (vec![], all_pairs, &Bounds::ALL));
         }
     }
 }
 
 #[test]
-fn the_smallest_slice_is_one_whole_position() {
-    let mut range = filled(StoreHarness::new());
+fn smallest_slice_holds_one_whole_position() {
+    let mut range = populate(StoreHarness::new());
     for (remaining, key) in KEYS.into_iter().enumerate().rev() {
         assert_eq!(range.release("", 0).unwrap().bounds.start, key);
         assert_eq!(range.pairs().len(), 3 * remaining);
@@ -78,7 +78,7 @@ fn the_smallest_slice_is_one_whole_position() {
 
 #[test]
 fn malformed_slices_and_keys_change_nothing() {
-    let mut range = filled(StoreHarness::new());
+    let mut range = populate(StoreHarness::new());
     let slice = range.release("", 1).unwrap();
     range.put(b"\xffa", "no terminator");
     let before = (range.pairs(), range.bounds().clone());
@@ -92,9 +92,9 @@ fn malformed_slices_and_keys_change_nothing() {
 }
 
 /// A memory machine that keeps all its state at the position `m`, and ignores the floor of a `release`.
-struct Single(Vec<u8>);
+struct SinglePositionMachine(Vec<u8>);
 
-impl MemoryMachine for Single {
+impl MemoryMachine for SinglePositionMachine {
     fn new() -> Self {
         Self(Vec::new())
     }
@@ -116,7 +116,7 @@ impl MemoryMachine for Single {
     }
 }
 
-impl MemoryResharding for Single {
+impl MemoryResharding for SinglePositionMachine {
     fn release(&mut self, _: &Context, release: &mut Release) -> io::Result<Vec<u8>> {
         release.slice.write_all(&std::mem::take(&mut self.0)).map(|()| "m".into())
     }
@@ -127,8 +127,8 @@ impl MemoryResharding for Single {
 }
 
 #[test]
-fn a_memory_machine_is_restored_after_an_invalid_border() {
-    let mut lower = MemoryHarness::<Single>::loaded("state").unwrap();
+fn memory_machine_is_restored_after_invalid_border() {
+    let mut lower = MemoryHarness::<SinglePositionMachine>::loaded("state").unwrap();
     assert!(lower.release("z", 1).unwrap_err().contains("below the floor"));
     assert_eq!(lower.split_off("m").unwrap().save(), b"state");
     assert_eq!(lower.save(), b"");

@@ -8,7 +8,7 @@ use crate::{
 use std::io::{self, Read, Write};
 
 /// Runs a test command that sets or cancels timers. Both test machines share it.
-fn command(context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
+fn run_command(context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
     match command {
         b"two" => {
             context.set_timer(1, context.time_ms() + 200);
@@ -32,7 +32,7 @@ fn command(context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
 }
 
 /// Emits a `fired` event for timer `id`. Timer 3 then rejects, and timer 4 panics.
-fn after(context: &Context, id: u64) -> Result<(), Rejection> {
+fn on_timer(context: &Context, id: u64) -> Result<(), Rejection> {
     context.emit("fired", id.to_string());
     match id {
         3 => Err("no".into()),
@@ -42,16 +42,16 @@ fn after(context: &Context, id: u64) -> Result<(), Rejection> {
 }
 
 #[derive(Debug, Default)]
-struct Stored;
+struct TimerStoreMachine;
 
-impl StoreMachine for Stored {
+impl StoreMachine for TimerStoreMachine {
     fn apply(&self, context: &Context, store: &mut Store, bytes: &[u8]) -> Result<Reply, Rejection> {
         if let [b'=', digit] = bytes {
             context.set_timer(u64::from(digit - b'0'), context.time_ms() + 100);
             return Ok(Reply::empty());
         }
         store.put("last", bytes);
-        command(context, bytes)
+        run_command(context, bytes)
     }
 
     fn query(&self, _host: &Host, store: &StoreView, _request: &[u8]) -> Result<Reply, Rejection> {
@@ -59,28 +59,28 @@ impl StoreMachine for Stored {
     }
 }
 
-impl StoreTimers for Stored {
+impl StoreTimers for TimerStoreMachine {
     fn fired(&self, context: &Context, store: &mut Store, id: u64) -> Result<(), Rejection> {
         store.put("fired", id.to_string());
         if id == 5 {
             context.set_timer(5, 0);
         }
-        after(context, id)
+        on_timer(context, id)
     }
 }
 
-crate::export_store_machine!(Stored, timers);
+crate::export_store_machine!(TimerStoreMachine, timers);
 
 #[derive(Debug)]
-struct Remembered(Vec<u8>);
+struct TimerMemoryMachine(Vec<u8>);
 
-impl MemoryMachine for Remembered {
+impl MemoryMachine for TimerMemoryMachine {
     fn new() -> Self {
         Self(Vec::new())
     }
 
     fn apply(&mut self, context: &Context, bytes: &[u8]) -> Result<Reply, Rejection> {
-        command(context, bytes)
+        run_command(context, bytes)
     }
 
     fn query(&self, _host: &Host, _request: &[u8]) -> Result<Reply, Rejection> {
@@ -98,78 +98,78 @@ impl MemoryMachine for Remembered {
     }
 }
 
-impl MemoryTimers for Remembered {
+impl MemoryTimers for TimerMemoryMachine {
     fn fired(&mut self, context: &Context, id: u64) -> Result<(), Rejection> {
         self.0.extend(id.to_string().bytes());
-        after(context, id)
+        on_timer(context, id)
     }
 }
 
-crate::export_memory_machine!(Remembered, timers);
+crate::export_memory_machine!(TimerMemoryMachine, timers);
 
-fn ids(fired: &[(u64, Outcome)]) -> Vec<u64> {
+fn timer_ids(fired: &[(u64, Outcome)]) -> Vec<u64> {
     fired.iter().map(|(id, _)| *id).collect()
 }
 
 #[test]
-fn timers_fire_when_time_has_come_in_the_order_of_their_times() {
-    let mut stored = StoreHarness::<Stored>::new();
-    let mut remembered = MemoryHarness::<Remembered>::new();
-    stored.apply("two").reply();
-    remembered.apply("two").reply();
-    assert!(stored.fire_timers().is_empty() && remembered.fire_timers().is_empty());
-    for (passed, expected) in [(99, vec![]), (1, vec![2]), (100, vec![1])] {
-        stored.advance_ms(passed);
-        remembered.advance_ms(passed);
-        assert_eq!(ids(&stored.fire_timers()), expected);
-        assert_eq!(ids(&remembered.fire_timers()), expected);
+fn due_timers_fire_in_deadline_order() {
+    let mut store_harness = StoreHarness::<TimerStoreMachine>::new();
+    let mut memory_harness = MemoryHarness::<TimerMemoryMachine>::new();
+    store_harness.apply("two").reply();
+    memory_harness.apply("two").reply();
+    assert!(store_harness.fire_timers().is_empty() && memory_harness.fire_timers().is_empty());
+    for (elapsed_ms, expected) in [(99, vec![]), (1, vec![2]), (100, vec![1])] {
+        store_harness.advance_ms(elapsed_ms);
+        memory_harness.advance_ms(elapsed_ms);
+        assert_eq!(timer_ids(&store_harness.fire_timers()), expected);
+        assert_eq!(timer_ids(&memory_harness.fire_timers()), expected);
     }
-    assert_eq!(stored.query("").reply_text(), "1");
-    assert_eq!(remembered.query("").reply_text(), "21");
-    let positions: Vec<_> = stored.events().iter().map(|event| event.position.index).collect();
+    assert_eq!(store_harness.query("").reply_text(), "1");
+    assert_eq!(memory_harness.query("").reply_text(), "21");
+    let positions: Vec<_> = store_harness.events().iter().map(|event| event.position.index).collect();
     assert_eq!(positions, [3, 4], "each firing has its own log entry");
-    assert!(stored.timers().is_empty());
+    assert!(store_harness.timers().is_empty());
 }
 
 #[test]
-fn what_rejects_or_panics_sets_and_cancels_nothing() {
-    let mut stored = StoreHarness::<Stored>::new();
-    stored.apply("two").reply();
-    let _ = (stored.apply("reject"), stored.apply("panic"));
-    assert!(stored.apply("many").panic_message().contains("a group allows 256 timers"));
-    assert_eq!(stored.timers().len(), 2);
-    stored.apply("cancel").reply();
-    assert_eq!(stored.timers().len(), 1);
+fn rejected_or_panicking_command_leaves_timers_unchanged() {
+    let mut store_harness = StoreHarness::<TimerStoreMachine>::new();
+    store_harness.apply("two").reply();
+    let _ = (store_harness.apply("reject"), store_harness.apply("panic"));
+    assert!(store_harness.apply("many").panic_message().contains("a group allows 256 timers"));
+    assert_eq!(store_harness.timers().len(), 2);
+    store_harness.apply("cancel").reply();
+    assert_eq!(store_harness.timers().len(), 1);
 }
 
 #[test]
-fn a_timer_is_gone_once_it_fired_whatever_came_of_it() {
-    let mut stored = StoreHarness::<Stored>::new();
+fn fired_timer_is_removed_regardless_of_outcome() {
+    let mut store_harness = StoreHarness::<TimerStoreMachine>::new();
     for command in ["=3", "=4", "=5"] {
-        stored.apply(command).reply();
+        store_harness.apply(command).reply();
     }
-    stored.advance_ms(100);
-    let fired = stored.fire_timers();
+    store_harness.advance_ms(100);
+    let fired = store_harness.fire_timers();
     assert!(matches!(fired[0], (3, Outcome::Rejection(_))));
     assert!(matches!(fired[1], (4, Outcome::Trapped(_))));
     assert!(matches!(fired[2], (5, Outcome::Reply(_))));
-    assert_eq!(stored.events().len(), 1);
-    assert_eq!(stored.timers(), [(5, stored.position().time_ms + 10)], "timer 5 set itself again, and is due after the minimum delay");
+    assert_eq!(store_harness.events().len(), 1);
+    assert_eq!(store_harness.timers(), [(5, store_harness.position().time_ms + 10)], "timer 5 set itself again, and is due after the minimum delay");
 }
 
 #[test]
-fn a_timer_of_a_time_that_has_come_is_due_a_little_later() {
-    let mut remembered = MemoryHarness::<Remembered>::new();
-    remembered.apply("at once").reply();
-    assert!(remembered.fire_timers().is_empty());
-    remembered.advance_ms(10);
-    assert_eq!(ids(&remembered.fire_timers()), [1]);
-    remembered.save_and_load();
+fn timer_set_in_the_past_fires_after_minimum_delay() {
+    let mut memory_harness = MemoryHarness::<TimerMemoryMachine>::new();
+    memory_harness.apply("at once").reply();
+    assert!(memory_harness.fire_timers().is_empty());
+    memory_harness.advance_ms(10);
+    assert_eq!(timer_ids(&memory_harness.fire_timers()), [1]);
+    memory_harness.save_and_load();
 }
 
 #[test]
-fn a_query_sets_no_timer() {
+fn query_cannot_set_a_timer() {
     let mut host = host::MemoryHost::default();
-    let set = || host::lend(&mut host, host::Phase::Query, || host::set_timer(1, 1));
+    let set = || host::run_with_host(&mut host, host::Phase::Query, || host::set_timer(1, 1));
     assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(set)).is_err());
 }
