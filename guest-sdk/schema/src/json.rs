@@ -10,8 +10,8 @@ use serde_json::Value;
 pub fn compact(json: &[u8]) -> serde_json::Result<String> {
     serde_json::from_slice::<Value>(json)?;
     let text = String::from_utf8_lossy(json);
-    let kept = scan(&text).filter(|&(c, in_string)| in_string || !c.is_ascii_whitespace());
-    Ok(printable(&kept.map(|(c, _)| c).collect::<String>()))
+    let significant = scan(&text).filter(|&(c, in_string)| in_string || !c.is_ascii_whitespace());
+    Ok(printable(&significant.map(|(c, _)| c).collect::<String>()))
 }
 
 /// Indents the result of [`compact`].

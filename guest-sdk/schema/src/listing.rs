@@ -45,10 +45,10 @@ impl Description {
     /// Returns a signature such as `add(name: text, amount?: integer = 1) -> integer`.
     #[must_use]
     pub fn signature(&self, method: &Method) -> String {
-        self.signature_of(method, true)
+        self.format_signature(method, true)
     }
 
-    fn signature_of(&self, method: &Method, shows_fields: bool) -> String {
+    fn format_signature(&self, method: &Method, shows_fields: bool) -> String {
         let arguments = match self.record(&method.args).filter(|_| shows_fields) {
             Some(record) => self.field_list(&record.fields),
             None => self.type_name(&method.args),
@@ -61,10 +61,10 @@ impl Description {
 
     fn field_list(&self, fields: &[Field]) -> String {
         let fields = fields.iter().map(|field| {
-            let mark = if field.optional { "?" } else { "" };
+            let marker = if field.optional { "?" } else { "" };
             let default = field.default.as_ref().map(|value| printable(&format!(" = {value}")));
             format!(
-                "{}{mark}: {}{}",
+                "{}{marker}: {}{}",
                 label(&field.name),
                 self.type_name(&field.ty),
                 default.unwrap_or_default()
@@ -86,7 +86,7 @@ impl Description {
                     let inline = self
                         .record(&method.args)
                         .filter(|record| record.fields.is_empty() || !shared.contains(&*record.name));
-                    let mut title = self.signature_of(method, inline.is_some());
+                    let mut title = self.format_signature(method, inline.is_some());
                     title.extend(
                         method.routing_key.iter().map(|key| format!("  [routing key: {}]", label(key))),
                     );
@@ -113,9 +113,9 @@ impl Description {
             let title = format!("{} = {{{}}}", record.name, self.field_list(&record.fields));
             entry(&title, record.description.as_deref(), &record.fields)
         });
-        let enums = client.enums.iter().map(|choice| {
-            let values: Vec<_> = choice.values.iter().map(|value| quoted(value)).collect();
-            entry(&format!("{} = {}", choice.name, values.join(" | ")), choice.description.as_deref(), &[])
+        let enums = client.enums.iter().map(|enum_type| {
+            let values: Vec<_> = enum_type.values.iter().map(|value| quoted(value)).collect();
+            entry(&format!("{} = {}", enum_type.name, values.join(" | ")), enum_type.description.as_deref(), &[])
         });
         let sections: [(&str, String); 5] = [
             ("Commands", methods(MethodKind::Command)),

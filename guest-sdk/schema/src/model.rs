@@ -23,7 +23,7 @@ pub struct Description {
     pub records: Vec<Record>,
     pub enums: Vec<Enum>,
     /// The numbers of leading `records` and `enums` that are visible to clients.
-    pub(crate) public_types: (usize, usize),
+    pub(crate) public_type_counts: (usize, usize),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,10 +180,10 @@ impl Description {
     #[must_use]
     pub fn for_client(&self, scope: &mut Scope) -> Self {
         let mut client = Self { scheduled: Vec::new(), tables: Vec::new(), ..self.clone() };
-        client.records.truncate(self.public_types.0);
-        client.enums.truncate(self.public_types.1);
+        client.records.truncate(self.public_type_counts.0);
+        client.enums.truncate(self.public_type_counts.1);
         let records = client.records.iter_mut().map(|record| &mut record.name);
-        for name in records.chain(client.enums.iter_mut().map(|choice| &mut choice.name)) {
+        for name in records.chain(client.enums.iter_mut().map(|enum_type| &mut enum_type.name)) {
             *name = scope.claim(name);
         }
         client

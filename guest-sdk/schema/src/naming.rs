@@ -13,10 +13,10 @@ const IDENTIFIER_CHARS_MAX: usize = 80;
 fn words(text: &str) -> Vec<String> {
     let chars: Vec<char> = text.chars().take(IDENTIFIER_CHARS_MAX).collect();
     let mut spaced = String::new();
-    for (at, c) in chars.iter().enumerate() {
-        let continues_acronym = at > 0
-            && chars[at - 1].is_ascii_uppercase()
-            && !chars.get(at + 1).is_some_and(char::is_ascii_lowercase);
+    for (index, c) in chars.iter().enumerate() {
+        let continues_acronym = index > 0
+            && chars[index - 1].is_ascii_uppercase()
+            && !chars.get(index + 1).is_some_and(char::is_ascii_lowercase);
         if c.is_ascii_uppercase() && !continues_acronym {
             spaced.push(' ');
         }
@@ -30,27 +30,27 @@ fn words(text: &str) -> Vec<String> {
 
 /// Converts `dark-green` to `DarkGreen`.
 #[must_use]
-pub fn pascal(text: &str) -> String {
+pub fn pascal_case(text: &str) -> String {
     words(text).iter().map(|word| word[..1].to_ascii_uppercase() + &word[1..]).collect()
 }
 
 /// Converts `dark-green` to `darkGreen`.
 #[must_use]
-pub fn camel(text: &str) -> String {
-    let name = pascal(text);
+pub fn camel_case(text: &str) -> String {
+    let name = pascal_case(text);
     name[..1].to_ascii_lowercase() + &name[1..]
 }
 
 /// Converts `darkGreen` to `dark_green`.
 #[must_use]
-pub fn snake(text: &str) -> String {
+pub fn snake_case(text: &str) -> String {
     words(text).join("_")
 }
 
 /// Converts `dark-green` to `DARK_GREEN`.
 #[must_use]
-pub fn screaming(text: &str) -> String {
-    snake(text).to_ascii_uppercase()
+pub fn screaming_snake_case(text: &str) -> String {
+    snake_case(text).to_ascii_uppercase()
 }
 
 /// Whether `text` matches `[A-Za-z][A-Za-z0-9_]*`.

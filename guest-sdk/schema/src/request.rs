@@ -150,7 +150,7 @@ fn assign<'a>(
             return assign(description, object, inner, rest, text);
         }
     } else {
-        let is_null = nullable && text == "null" && !has_the_value_null(description, inner);
+        let is_null = nullable && text == "null" && !accepts_literal_null(description, inner);
         let json = if is_null { text.to_owned() } else { convert(description, inner, text)? };
         if object.insert(key, Node::Json(json)).is_none() {
             return Ok(());
@@ -160,7 +160,7 @@ fn assign<'a>(
 }
 
 /// Whether the word `null` is an ordinary value of `ty`, as it is for text.
-fn has_the_value_null(description: &Description, ty: &Type) -> bool {
+fn accepts_literal_null(description: &Description, ty: &Type) -> bool {
     !matches!(ty.shape, Shape::Int64 | Shape::Uint64 | Shape::Decimal | Shape::Time)
         && convert(description, ty, "null").is_ok()
 }
@@ -174,9 +174,9 @@ fn without_null(ty: &Type) -> &Type {
 
 /// Returns the JSON for `text` as a value of `ty`.
 fn convert(description: &Description, ty: &Type, text: &str) -> Result<String, String> {
-    let json_if = |fits: fn(&Value) -> bool, expected: &str| {
+    let json_if = |is_valid: fn(&Value) -> bool, expected: &str| {
         let json =
-            json::compact(text.as_bytes()).ok().filter(|_| text.parse().is_ok_and(|value| fits(&value)));
+            json::compact(text.as_bytes()).ok().filter(|_| text.parse().is_ok_and(|value| is_valid(&value)));
         json.ok_or_else(|| format!("expected {expected}, but got {}", quoted(text)))
     };
     match &ty.shape {

@@ -1,6 +1,6 @@
 //! Expands `#[events]` and `#[rejections]`, which declare externally tagged serde enums.
 
-use crate::{conditions, derives, doc_comment, fail, is, take};
+use crate::{conditions, derives, doc_comment, fail, has_name, take_attributes};
 use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{ItemEnum, Result};
@@ -14,7 +14,7 @@ pub(crate) fn rejections(mut item: ItemEnum) -> Result<TokenStream> {
     let mut arms = Vec::new();
     for variant in &mut item.variants {
         let (name, doc) = (&variant.ident, doc_comment(&variant.attrs).replace('\n', " "));
-        let message: TokenStream = match take(&mut variant.attrs, &["message"]).pop() {
+        let message: TokenStream = match take_attributes(&mut variant.attrs, &["message"]).pop() {
             Some(message) => message.parse_args()?,
             None if doc.is_empty() => quote!("{}", ::std::stringify!(#name)),
             None => quote!("{}", #doc),
@@ -40,7 +40,7 @@ fn tagged(item: &ItemEnum, case: &str) -> Result<TokenStream> {
         return fail(&item.generics, "events and rejections cannot be generic");
     }
     let attributes = item.attrs.iter().chain(item.variants.iter().flat_map(|variant| &variant.attrs));
-    for attribute in attributes.filter(|attribute| is(attribute, &["serde"])) {
+    for attribute in attributes.filter(|attribute| has_name(attribute, &["serde"])) {
         let mut tokens = attribute.meta.require_list()?.tokens.clone().into_iter();
         if let Some(token) = tokens.find(|token| matches!(&*token.to_string(), "tag" | "untagged")) {
             return fail(

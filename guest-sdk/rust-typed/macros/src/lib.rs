@@ -53,7 +53,7 @@ fn derives() -> proc_macro2::TokenStream {
 
 fn doc_comment(attributes: &[Attribute]) -> String {
     let line = |attribute: &Attribute| match &attribute.meta.require_name_value().ok()?.value {
-        Expr::Lit(ExprLit { lit: Lit::Str(text), .. }) if is(attribute, &["doc"]) => {
+        Expr::Lit(ExprLit { lit: Lit::Str(text), .. }) if has_name(attribute, &["doc"]) => {
             Some(text.value().trim().into())
         }
         _ => None,
@@ -61,18 +61,18 @@ fn doc_comment(attributes: &[Attribute]) -> String {
     attributes.iter().filter_map(line).collect::<Vec<String>>().join("\n")
 }
 
-fn is(attribute: &Attribute, names: &[&str]) -> bool {
+fn has_name(attribute: &Attribute, names: &[&str]) -> bool {
     names.iter().any(|name| attribute.path().is_ident(name))
 }
 
 /// Removes and returns the attributes with these names.
-fn take(attributes: &mut Vec<Attribute>, names: &[&str]) -> Vec<Attribute> {
-    attributes.extract_if(.., |attribute| is(attribute, names)).collect()
+fn take_attributes(attributes: &mut Vec<Attribute>, names: &[&str]) -> Vec<Attribute> {
+    attributes.extract_if(.., |attribute| has_name(attribute, names)).collect()
 }
 
 /// Returns an item's `cfg` attributes, which all generated code that refers to the item needs too.
 fn conditions(attributes: &[Attribute]) -> proc_macro2::TokenStream {
-    let conditions = attributes.iter().filter(|attribute| is(attribute, &["cfg"]));
+    let conditions = attributes.iter().filter(|attribute| has_name(attribute, &["cfg"]));
     quote!(#(#conditions)*)
 }
 

@@ -1,6 +1,6 @@
 //! Expands one command, query or scheduled method of a plugin.
 
-use crate::{conditions, derives, doc_comment, fail, is, is_type, take};
+use crate::{conditions, derives, doc_comment, fail, has_name, is_type, take_attributes};
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::{Attribute, FnArg, Ident, ImplItemFn, Meta, Pat, Result, ReturnType, Signature, Type};
@@ -25,12 +25,12 @@ struct Parameter {
 }
 
 pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemFn) -> Result<Method> {
-    let (is_query, is_scheduled) = (is(marker, &["query"]), is(marker, &["scheduled"]));
+    let (is_query, is_scheduled) = (has_name(marker, &["query"]), has_name(marker, &["scheduled"]));
     let parameters = parameters(&mut function.sig, is_query)?;
     let routing_key = routing_key(marker, &parameters)?;
     let has_routing_key = routing_key.is_some();
     // The SDK uses the routing key even if the function does not.
-    if let Some(key) = routing_key.as_ref().filter(|key| parameters.iter().any(|it| it.name == **key)) {
+    if let Some(key) = routing_key.as_ref().filter(|key| parameters.iter().any(|candidate| candidate.name == **key)) {
         function.block.stmts.insert(0, syn::parse_quote!(let _ = &#key;));
     }
     let routing_key =
@@ -133,8 +133,8 @@ fn parameters(signature: &mut Signature, is_query: bool) -> Result<Vec<Parameter
         if matches!(*input.ty, Type::Reference(_) | Type::ImplTrait(_)) {
             return fail(&input.ty, "an argument must have a concrete, owned type, such as `String`");
         }
-        let whole = take(&mut input.attrs, &["args"]).pop();
-        let attributes = take(&mut input.attrs, &["doc", "serde", "schemars"]);
+        let whole = take_attributes(&mut input.attrs, &["args"]).pop();
+        let attributes = take_attributes(&mut input.attrs, &["doc", "serde", "schemars"]);
         if whole.is_some() && !(is_single && attributes.is_empty()) {
             return fail(
                 whole,
@@ -156,7 +156,7 @@ fn routing_key(marker: &Attribute, parameters: &[Parameter]) -> Result<Option<Id
     if matches!(marker.meta, Meta::Path(_)) {
         return Ok(key);
     }
-    if is(marker, &["scheduled"]) {
+    if has_name(marker, &["scheduled"]) {
         return fail(marker, "a scheduled method has no options; it inherits the routing key");
     }
     marker.parse_nested_meta(|option| {
@@ -165,7 +165,7 @@ fn routing_key(marker: &Attribute, parameters: &[Parameter]) -> Result<Option<Id
         }
         let name: Ident = option.value()?.parse()?;
         // Attributes can change the names in JSON. `$describe` checks those.
-        if !parameters.iter().any(|it| it.name == name || it.is_whole || !it.attributes.is_empty()) {
+        if !parameters.iter().any(|candidate| candidate.name == name || candidate.is_whole || !candidate.attributes.is_empty()) {
             return fail(name, "the routing key must be one of the method's arguments");
         }
         key = Some(name);

@@ -1,6 +1,6 @@
 //! Expands `#[plugin]` on an `impl` block.
 
-use crate::{conditions, fail, is, is_type, method, take};
+use crate::{conditions, fail, has_name, is_type, method, take_attributes};
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
 use std::num::NonZeroU32;
@@ -31,9 +31,9 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 tables.push(quote!(#conditions Self::#name.definition()));
             }
             ImplItem::Fn(function) => {
-                match &take(&mut function.attrs, &["command", "query", "scheduled", "migrate"])[..] {
+                match &take_attributes(&mut function.attrs, &["command", "query", "scheduled", "migrate"])[..] {
                     [] => {}
-                    [marker] if !is(marker, &["migrate"]) => {
+                    [marker] if !has_name(marker, &["migrate"]) => {
                         methods.push(method::expand(&plugin, marker, function)?);
                     }
                     [marker] if migration.is_none() => migration = Some(migrate(marker, function)?),

@@ -4,7 +4,7 @@ use crate::{enums, plugin};
 use proc_macro2::TokenStream;
 
 #[test]
-fn mistakes_in_a_plugin_are_explained() {
+fn invalid_plugins_get_explanatory_errors() {
     for (function, expected) in [
         ("#[query] async fn f(c: &View) {}", "cannot be async"),
         ("#[query] fn f<T>(c: &View) {}", "cannot be generic"),
@@ -28,7 +28,7 @@ fn mistakes_in_a_plugin_are_explained() {
 }
 
 #[test]
-fn events_are_tagged_by_their_name() {
+fn events_must_be_externally_tagged() {
     let item = syn::parse_str("#[serde(untagged)] enum E { A }").unwrap();
     assert!(enums::events(&item).unwrap_err().to_string().contains("other tagging"));
 }

@@ -5,7 +5,7 @@ mod values;
 
 use crate::{Description, Method, MethodKind, Type, listing::label};
 use std::fmt;
-use values::{Flow, Values};
+use values::{Flow, ValueComparison};
 
 /// The maximum number of types, fields and enum values that one comparison visits.
 const STEPS_MAX: usize = 1_000_000;
@@ -42,12 +42,12 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
         return comparison.changes;
     };
     for method in old.methods.iter().chain(&old.scheduled) {
-        comparison.method(method);
+        comparison.compare_method(method);
     }
     for event in &old.events {
         let subject = format!("event {}", event.name);
         match new.events.iter().find(|next| next.name == event.name) {
-            Some(next) => comparison.values(&subject, "payload", Flow::Output, &event.payload, &next.payload),
+            Some(next) => comparison.compare_values(&subject, "payload", Flow::Output, &event.payload, &next.payload),
             None => comparison.report(&subject, "was removed"),
         }
     }
@@ -55,7 +55,7 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
         let subject = format!("rejection {}", rejection.code);
         let next = new.rejections.iter().find(|next| next.code == rejection.code);
         match (&rejection.data, next.map(|next| &next.data)) {
-            (Some(data), Some(Some(next))) => comparison.values(&subject, "data", Flow::Output, data, next),
+            (Some(data), Some(Some(next))) => comparison.compare_values(&subject, "data", Flow::Output, data, next),
             (Some(_), Some(None)) => comparison.report(&subject, "no longer has data"),
             _ => {}
         }
@@ -64,8 +64,8 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
     for table in old.tables.iter().filter(|_| old.state_version == new.state_version) {
         let subject = format!("table {}", table.name);
         if let Some(next) = new.tables.iter().find(|next| next.name == table.name) {
-            comparison.values(&subject, "key", Flow::Row, &table.key, &next.key);
-            comparison.values(&subject, "row", Flow::Row, &table.row, &next.row);
+            comparison.compare_values(&subject, "key", Flow::Row, &table.key, &next.key);
+            comparison.compare_values(&subject, "row", Flow::Row, &table.row, &next.row);
         } else {
             comparison.report_unreachable(
                 &subject,
@@ -84,13 +84,13 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn method(&mut self, old: &Method) {
+    fn compare_method(&mut self, old: &Method) {
         let subject = format!("{} {}", old.kind, old.name);
         let flow = if old.kind == MethodKind::Scheduled { Flow::PendingCall } else { Flow::Arguments };
         match self.new.methods.iter().chain(&self.new.scheduled).find(|new| new.name == old.name) {
-            None => self.push(&subject, String::new(), flow, "was removed"),
+            None => self.push_change(&subject, String::new(), flow, "was removed"),
             Some(new) if new.kind != old.kind => {
-                self.push(&subject, String::new(), flow, &format!("is now a {}", new.kind));
+                self.push_change(&subject, String::new(), flow, &format!("is now a {}", new.kind));
             }
             Some(new) => {
                 if new.routing_key != old.routing_key {
@@ -101,22 +101,22 @@ impl Comparison<'_> {
                         &format!("the routing key changed from {from} to {to}"),
                     );
                 }
-                self.values(&subject, "args", flow, &old.args, &new.args);
-                self.values(&subject, "result", Flow::Output, &old.result, &new.result);
+                self.compare_values(&subject, "args", flow, &old.args, &new.args);
+                self.compare_values(&subject, "result", Flow::Output, &old.result, &new.result);
             }
         }
     }
 
-    fn values(&mut self, subject: &str, root: &str, flow: Flow, old: &Type, new: &Type) {
+    fn compare_values(&mut self, subject: &str, root: &str, flow: Flow, old: &Type, new: &Type) {
         for (path, message) in
-            Values::compare(flow, (self.old, old), (self.new, new), root, &mut self.steps_left)
+            ValueComparison::compare(flow, (self.old, old), (self.new, new), root, &mut self.steps_left)
         {
-            self.push(subject, path, flow, &message);
+            self.push_change(subject, path, flow, &message);
         }
     }
 
     fn report(&mut self, subject: &str, message: &str) {
-        self.push(subject, String::new(), Flow::Output, message);
+        self.push_change(subject, String::new(), Flow::Output, message);
     }
 
     /// Reports a change that makes stored rows unreachable.
@@ -125,7 +125,7 @@ impl Comparison<'_> {
         self.changes.push(BreakingChange { subject, path: String::new(), message, affects_state: true });
     }
 
-    fn push(&mut self, subject: &str, path: String, flow: Flow, message: &str) {
+    fn push_change(&mut self, subject: &str, path: String, flow: Flow, message: &str) {
         let consequence = match flow {
             Flow::Arguments | Flow::Output => "",
             Flow::PendingCall => "; pending calls may fail",

@@ -30,7 +30,7 @@ pub(super) enum Flow {
     Output,
 }
 
-pub(super) struct Values<'a> {
+pub(super) struct ValueComparison<'a> {
     flow: Flow,
     writer: &'a Description,
     reader: &'a Description,
@@ -40,7 +40,7 @@ pub(super) struct Values<'a> {
     problems: Vec<(String, String)>,
 }
 
-impl<'a> Values<'a> {
+impl<'a> ValueComparison<'a> {
     /// Returns the path and message of each problem. A record's problems appear only at its first path.
     pub(super) fn compare(
         flow: Flow,
@@ -71,12 +71,12 @@ impl<'a> Values<'a> {
         }
     }
 
-    fn changed(&mut self, path: &str, what: &str, written: &str, read: &str) {
+    fn report_changed(&mut self, path: &str, property: &str, written: &str, read: &str) {
         let (old, new) = if self.flow == Flow::Output { (read, written) } else { (written, read) };
-        self.report(path, &format!("{what} changed from {old} to {new}"));
+        self.report(path, &format!("{property} changed from {old} to {new}"));
     }
 
-    fn unreadable(&mut self, path: &str, value: &str) {
+    fn report_unreadable(&mut self, path: &str, value: &str) {
         let verb = if self.flow == Flow::Output { "can now be" } else { "no longer accepts" };
         self.report(path, &format!("{verb} {value}"));
     }
@@ -96,22 +96,22 @@ impl<'a> Values<'a> {
             (Shape::Null, Shape::Nullable(_)) if plugin_reads => {}
             (_, Shape::Nullable(read)) => self.check(written, read, path),
             (Shape::Nullable(written), _) => {
-                self.unreadable(path, "null");
+                self.report_unreadable(path, "null");
                 self.check(written, read, path);
             }
             (Shape::Union(members), _) => members.iter().for_each(|member| self.check(member, read, path)),
-            (_, Shape::Union(members)) => self.alternatives(written, members, path),
+            (_, Shape::Union(members)) => self.check_alternatives(written, members, path),
             (Shape::Record(written), Shape::Record(read)) => {
                 if self.visited.insert((*written, *read)) {
-                    self.records(&writer[*written], &reader[*read], path);
+                    self.check_records(&writer[*written], &reader[*read], path);
                 }
             }
-            (Shape::Enum(written), Shape::Enum(read)) => self.enums(&writer[*written], &reader[*read], path),
+            (Shape::Enum(written), Shape::Enum(read)) => self.check_enums(&writer[*written], &reader[*read], path),
             (Shape::List(written), Shape::List(read)) => self.check(written, read, &format!("{path}[]")),
             (Shape::Map(written), Shape::Map(read)) => self.check(written, read, &format!("{path}.*")),
             (Shape::Tuple(written), Shape::Tuple(read)) if written.len() == read.len() => {
-                for (at, (written, read)) in written.iter().zip(read).enumerate() {
-                    self.check(written, read, &format!("{path}[{at}]"));
+                for (index, (written, read)) in written.iter().zip(read).enumerate() {
+                    self.check(written, read, &format!("{path}[{index}]"));
                 }
             }
             (Shape::Integer, Shape::Float) | (Shape::Enum(_) | Shape::Time | Shape::Decimal, Shape::Text) => {
@@ -120,15 +120,15 @@ impl<'a> Values<'a> {
             (Shape::Integer, Shape::Uint64)
                 if plugin_reads && implies(&written.constraints, "minimum", &0.into()) => {}
             (written, read) if written == read => {}
-            _ => return self.changed(path, "the type", &writer.type_name(written), &reader.type_name(read)),
+            _ => return self.report_changed(path, "the type", &writer.type_name(written), &reader.type_name(read)),
         }
         // For a nullable type or a union, the constraints of each member were already checked above.
         if !matches!(written.shape, Shape::Nullable(_) | Shape::Union(_)) {
-            self.constraints(written, read, path);
+            self.check_constraints(written, read, path);
         }
     }
 
-    fn constraints(&mut self, written: &Type, read: &Type, path: &str) {
+    fn check_constraints(&mut self, written: &Type, read: &Type, path: &str) {
         for (keyword, required) in &read.constraints {
             let [given, needed] = [written.constraints.get(keyword), Some(required)]
                 .map(|value| value.map_or("(none)".to_owned(), |value| printable(&value.to_string())));
@@ -139,15 +139,15 @@ impl<'a> Values<'a> {
                 if read.shape == Shape::Any {
                     return self.report(path, "changed in a way that cannot be compared");
                 }
-                self.changed(path, &label(keyword), &given, &needed);
+                self.report_changed(path, &label(keyword), &given, &needed);
             }
         }
     }
 
     /// Reports the problems of the union member that best matches `written`. Reports nothing if a member
     /// matches.
-    fn alternatives(&mut self, written: &Type, members: &[Type], path: &str) {
-        let earlier = std::mem::take(&mut self.problems);
+    fn check_alternatives(&mut self, written: &Type, members: &[Type], path: &str) {
+        let earlier_problems = std::mem::take(&mut self.problems);
         let mut closest: Option<Vec<_>> = None;
         for member in members {
             if !self.charge(self.visited.len()) {
@@ -163,20 +163,20 @@ impl<'a> Values<'a> {
             self.visited = visited;
             closest = closest.into_iter().chain([problems]).min_by_key(Vec::len);
         }
-        self.problems = earlier.into_iter().chain(closest.unwrap_or_default()).take(PROBLEMS_MAX).collect();
+        self.problems = earlier_problems.into_iter().chain(closest.unwrap_or_default()).take(PROBLEMS_MAX).collect();
     }
 
-    fn enums(&mut self, written: &Enum, read: &Enum, path: &str) {
+    fn check_enums(&mut self, written: &Enum, read: &Enum, path: &str) {
         self.charge(written.values.iter().chain(&read.values).map(|value| STEP_BYTES + value.len()).sum());
         let known: BTreeSet<_> = read.values.iter().collect();
         let unknown: Vec<_> =
             written.values.iter().filter(|value| !known.contains(value)).map(|value| quoted(value)).collect();
         if !unknown.is_empty() {
-            self.unreadable(path, &unknown.join(" or "));
+            self.report_unreadable(path, &unknown.join(" or "));
         }
     }
 
-    fn records(&mut self, written: &Record, read: &Record, path: &str) {
+    fn check_records(&mut self, written: &Record, read: &Record, path: &str) {
         self.charge(
             written.fields.iter().chain(&read.fields).map(|field| STEP_BYTES + field.name.len()).sum(),
         );

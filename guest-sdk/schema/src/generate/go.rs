@@ -4,7 +4,7 @@
 use super::{HEADER, Options, tuples};
 use crate::{
     Description, Enum, Field, Method, MethodKind, Record, Shape, Type,
-    naming::{Scope, comment_lines, pascal, quoted, snake},
+    naming::{Scope, comment_lines, pascal_case, quoted, snake_case},
 };
 use std::collections::BTreeSet;
 
@@ -24,10 +24,10 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     let mut description = description.for_client(&mut names);
     let first_tuple = tuples::replace_with_records(&mut description, &mut names);
     let mut file =
-        File { description: &description, client, names, imports: ["context"].into(), body: String::new() };
+        GoFile { description: &description, client, names, imports: ["context"].into(), body: String::new() };
 
-    file.methods();
-    let mut definitions = file.events() + &file.rejections();
+    file.write_methods();
+    let mut definitions = file.write_events() + &file.write_rejections();
     if !description.routing_keys().is_empty() {
         definitions += "\ttyped.FollowByKey(g)\n";
     }
@@ -35,10 +35,10 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         definitions += &format!("\ttyped.DefineRoutingKey(g, {}, {})\n", quoted(method), quoted(field));
     }
     for (index, record) in description.records.iter().enumerate() {
-        file.record(record, index >= first_tuple);
+        file.write_record(record, index >= first_tuple);
     }
-    for choice in &description.enums {
-        file.enumeration(choice);
+    for enum_type in &description.enums {
+        file.write_enum(enum_type);
     }
     let imports: String = file.imports.iter().map(|path| format!("\t\"{path}\"\n")).collect();
     Ok(format!(
@@ -78,7 +78,7 @@ func (c *{client}) Watch(ctx context.Context, options ...quorate.WatchOption) (*
     ))
 }
 
-struct File<'a> {
+struct GoFile<'a> {
     description: &'a Description,
     client: &'a str,
     names: Scope,
@@ -87,12 +87,12 @@ struct File<'a> {
     body: String,
 }
 
-impl File<'_> {
+impl GoFile<'_> {
     fn declare(&mut self, summary: &str, description: Option<&str>, code: &str) {
         self.body += &format!("\n{}\n{code}\n", comment(summary, description));
     }
 
-    fn imported(&mut self, package: &'static str, name: &str) -> String {
+    fn import(&mut self, package: &'static str, name: &str) -> String {
         self.imports.insert(package);
         name.to_owned()
     }
@@ -100,7 +100,7 @@ impl File<'_> {
     fn type_name(&mut self, ty: &Type) -> String {
         match &ty.shape {
             Shape::Any | Shape::Union(_) | Shape::Tuple(_) => {
-                self.imported("encoding/json", "json.RawMessage")
+                self.import("encoding/json", "json.RawMessage")
             }
             Shape::Null => "typed.None".into(),
             Shape::Boolean => "bool".into(),
@@ -111,7 +111,7 @@ impl File<'_> {
             Shape::Uint64 => "uint64".into(),
             Shape::Decimal => "typed.Decimal".into(),
             Shape::Bytes => "[]byte".into(),
-            Shape::Time => self.imported("time", "time.Time"),
+            Shape::Time => self.import("time", "time.Time"),
             Shape::Enum(id) => self.description[*id].name.clone(),
             Shape::Record(id) => self.description[*id].name.clone(),
             Shape::List(item) => format!("[]{}", self.type_name(item)),
@@ -120,17 +120,17 @@ impl File<'_> {
         }
     }
 
-    fn methods(&mut self) {
+    fn write_methods(&mut self) {
         let mut members = Scope::new(["Group", "Watch"]);
         let methods = &self.description.methods;
         // The plugin's own names take precedence over the derived `Follow` methods.
-        let names: Vec<_> = methods.iter().map(|method| members.claim(&exported(&method.name))).collect();
+        let names: Vec<_> = methods.iter().map(|method| members.claim(&exported_name(&method.name))).collect();
         for (method, name) in methods.iter().zip(names) {
-            self.method(method, &name, &mut members);
+            self.write_method(method, &name, &mut members);
         }
     }
 
-    fn method(&mut self, method: &Method, name: &str, members: &mut Scope) {
+    fn write_method(&mut self, method: &Method, name: &str, members: &mut Scope) {
         let (client, wire, result) = (self.client, quoted(&method.name), self.type_name(&method.result));
         let (parameter, args) = match self.description.record(&method.args) {
             Some(record) if record.fields.is_empty() => (String::new(), format!("{}{{}}", record.name)),
@@ -156,7 +156,7 @@ impl File<'_> {
         }
         let follow = members.claim(&format!("Follow{name}"));
         let snapshot = self.names.claim(&format!("{name}Snapshot"));
-        let items = self.imported("iter", "iter.Seq2[quorate.Item, error]");
+        let items = self.import("iter", "iter.Seq2[quorate.Item, error]");
         let code = format!(
             "func (c *{client}) {follow}(ctx context.Context, {parameter}topics ...string) {items} {{\n\
              \treturn typed.Follow[{result}](ctx, c.group, {wire}, {args}, topics...)\n}}"
@@ -171,10 +171,10 @@ impl File<'_> {
     }
 
     /// Declares a type for each event, and returns the statements that register them.
-    fn events(&mut self) -> String {
+    fn write_events(&mut self) -> String {
         let mut statements = String::new();
         for event in &self.description.events {
-            let (name, topic) = (self.names.claim(&(exported(&event.name) + "Event")), quoted(&event.name));
+            let (name, topic) = (self.names.claim(&(exported_name(&event.name) + "Event")), quoted(&event.name));
             let code =
                 format!("type {name} struct {{\n\ttyped.Event[{}]\n}}", self.type_name(&event.payload));
             self.declare(&format!("{name} is the event {topic}."), event.description.as_deref(), &code);
@@ -184,11 +184,11 @@ impl File<'_> {
     }
 
     /// Declares a type for each rejection code, and returns the statements that register them.
-    fn rejections(&mut self) -> String {
+    fn write_rejections(&mut self) -> String {
         let mut statements = String::new();
         for rejection in &self.description.rejections {
             let (name, wire) =
-                (self.names.claim(&(exported(&rejection.code) + "Error")), quoted(&rejection.code));
+                (self.names.claim(&(exported_name(&rejection.code) + "Error")), quoted(&rejection.code));
             let data = self.type_name(rejection.data.as_ref().unwrap_or(&Shape::Null.into()));
             let code = format!("type {name} struct {{\n\ttyped.Rejected[{data}]\n}}");
             self.declare(
@@ -201,18 +201,18 @@ impl File<'_> {
         statements
     }
 
-    fn record(&mut self, record: &Record, is_tuple: bool) {
+    fn write_record(&mut self, record: &Record, is_tuple: bool) {
         let (name, mut members) = (&record.name, Scope::default());
         let mut code = format!("type {name} struct {{\n{}", if is_tuple { "\ttyped.Tuple\n\n" } else { "" });
         // `gofmt` aligns the fields from one comment to the next.
         for run in record.fields.chunk_by(|_, next| next.description.is_none()) {
             let columns =
-                |field: &Field| [members.claim(&exported(&field.name)), self.field_type(field), tag(field)];
+                |field: &Field| [members.claim(&exported_name(&field.name)), self.field_type(field), struct_tag(field)];
             let rows: Vec<_> = run.iter().map(columns).collect();
             if let Some(description) = &run[0].description {
                 code += &format!("\t{}\n", comment(&format!("{}:", rows[0][0]), Some(description)));
             }
-            code += &aligned(&rows);
+            code += &align_columns(&rows);
         }
         let summary = format!("{name} is a {}.", if is_tuple { "tuple" } else { "record" });
         self.declare(&summary, record.description.as_deref(), &(code + "}"));
@@ -225,40 +225,40 @@ impl File<'_> {
         format!("{pointer}{}", self.type_name(&field.ty))
     }
 
-    fn enumeration(&mut self, choice: &Enum) {
-        let name = &choice.name;
+    fn write_enum(&mut self, enum_type: &Enum) {
+        let name = &enum_type.name;
         self.declare(
             &format!("{name} is an enum."),
-            choice.description.as_deref(),
+            enum_type.description.as_deref(),
             &format!("type {name} string"),
         );
         let columns = |value: &String| {
             [
-                self.names.claim(&format!("{name}{}", exported(value))),
+                self.names.claim(&format!("{name}{}", exported_name(value))),
                 name.clone(),
                 format!("= {}", quoted(value)),
             ]
         };
-        let rows: Vec<_> = choice.values.iter().map(columns).collect();
+        let rows: Vec<_> = enum_type.values.iter().map(columns).collect();
         let summary = format!("The values of [{name}]. A newer plugin may return others.");
-        self.declare(&summary, None, &format!("const (\n{})", aligned(&rows)));
+        self.declare(&summary, None, &format!("const (\n{})", align_columns(&rows)));
     }
 }
 
 /// Converts `user_id` to `UserID`.
-fn exported(text: &str) -> String {
+fn exported_name(text: &str) -> String {
     let capitalize = |word: &str| {
         if INITIALISMS.contains(&word) || word.starts_with(|c: char| c.is_ascii_digit()) {
             word.to_ascii_uppercase()
         } else {
-            pascal(word)
+            pascal_case(word)
         }
     };
-    snake(text).split('_').map(capitalize).collect()
+    snake_case(text).split('_').map(capitalize).collect()
 }
 
 /// Returns a field's struct tag. A name that a `json` tag cannot express goes into a `quorate` tag.
-fn tag(field: &Field) -> String {
+fn struct_tag(field: &Field) -> String {
     let (name, option) = (&field.name, if field.optional { ",omitzero" } else { "" });
     if !["", "-"].contains(&name.as_str())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c))
@@ -277,7 +277,7 @@ fn comment(summary: &str, description: Option<&str>) -> String {
     text.trim_end().replace("``", "\"").replace("''", "\"")
 }
 
-fn aligned(rows: &[[String; 3]]) -> String {
+fn align_columns(rows: &[[String; 3]]) -> String {
     let [first, second] = [0, 1].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
     rows.iter().map(|[name, ty, rest]| format!("\t{name:first$} {ty:second$} {rest}\n")).collect()
 }
@@ -287,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_keyword_is_not_a_package() {
+    fn keyword_is_refused_as_package_name() {
         let options = Options { name: "Map".into(), package: None };
         assert!(generate(&Description::default(), &options).unwrap_err().contains("\"map\" is a keyword"));
     }

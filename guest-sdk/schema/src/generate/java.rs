@@ -6,7 +6,7 @@ mod types;
 use super::{HEADER, Options, tuples};
 use crate::{
     Description, Event, Method, MethodKind, Rejection,
-    naming::{Scope, camel, comment_lines, pascal, quoted},
+    naming::{Scope, camel_case, comment_lines, pascal_case, quoted},
 };
 use std::collections::BTreeSet;
 use types::JavaType;
@@ -58,9 +58,9 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     let mut description = description.for_client(&mut names);
     let first_tuple = tuples::replace_with_records(&mut description, &mut names);
     let mut class =
-        Class { description: &description, names, definitions: String::new(), body: String::new() };
+        JavaClass { description: &description, names, definitions: String::new(), body: String::new() };
 
-    class.methods(client);
+    class.write_methods(client);
     if !description.routing_keys().is_empty() {
         class.definitions += "        this.group.followByKey();\n";
     }
@@ -68,23 +68,23 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         class.definitions +=
             &format!("        this.group.defineRoutingKey({}, {});\n", quoted(method), quoted(field));
     }
-    description.events.iter().for_each(|event| class.event(event));
-    description.rejections.iter().for_each(|rejection| class.rejection(rejection));
+    description.events.iter().for_each(|event| class.write_event(event));
+    description.rejections.iter().for_each(|rejection| class.write_rejection(rejection));
     for (index, record) in description.records.iter().enumerate() {
         if record.fields.len() <= types::FIELDS_MAX {
-            class.body += &types::record(&description, record, index >= first_tuple);
+            class.body += &types::render_record(&description, record, index >= first_tuple);
         }
     }
-    class.body.extend(description.enums.iter().map(types::enumeration));
+    class.body.extend(description.enums.iter().map(types::render_enum));
 
     let code = class.finish(client);
     let words: BTreeSet<_> = code.split(|c: char| !c.is_ascii_alphanumeric()).collect();
     let used = IMPORTS.iter().filter(|path| words.contains(simple_name(path)));
     let imports: String = used.map(|path| format!("import {path};\n")).collect();
-    Ok(ascii(&format!("// {HEADER}\n\n{package}{imports}\n{code}")))
+    Ok(escape_non_ascii(&format!("// {HEADER}\n\n{package}{imports}\n{code}")))
 }
 
-struct Class<'a> {
+struct JavaClass<'a> {
     description: &'a Description,
     names: Scope,
     /// The constructor's statements that register events and rejections.
@@ -92,14 +92,14 @@ struct Class<'a> {
     body: String,
 }
 
-impl Class<'_> {
-    fn methods(&mut self, client: &str) {
+impl JavaClass<'_> {
+    fn write_methods(&mut self, client: &str) {
         let mut members = member_scope("group watch");
         let methods = &self.description.methods;
         // The plugin's own names take precedence over the derived `follow` methods.
-        let names: Vec<_> = methods.iter().map(|method| members.claim(&camel(&method.name))).collect();
+        let names: Vec<_> = methods.iter().map(|method| members.claim(&camel_case(&method.name))).collect();
         for (method, name) in methods.iter().zip(names) {
-            self.method(method, &name, &mut members);
+            self.write_method(method, &name, &mut members);
         }
         let with_null = members.claim("withNull");
         self.body += &format!(
@@ -112,8 +112,8 @@ impl Class<'_> {
         );
     }
 
-    fn method(&mut self, method: &Method, name: &str, members: &mut Scope) {
-        let [args, result] = [&method.args, &method.result].map(|ty| JavaType::of(self.description, ty));
+    fn write_method(&mut self, method: &Method, name: &str, members: &mut Scope) {
+        let [args, result] = [&method.args, &method.result].map(|ty| JavaType::from_type(self.description, ty));
         let (parameter, forwarded, value) = match self.description.record(&method.args) {
             Some(record) if record.fields.is_empty() => (String::new(), "", format!("new {}()", record.name)),
             _ => (format!("{} args, ", args.boxed), "args, ", "args".to_owned()),
@@ -139,8 +139,8 @@ impl Class<'_> {
 "
         );
         if method.kind == MethodKind::Query {
-            let follow = members.claim(&format!("follow{}", pascal(name)));
-            let snapshot = self.names.claim(&(pascal(name) + "Snapshot"));
+            let follow = members.claim(&format!("follow{}", pascal_case(name)));
+            let snapshot = self.names.claim(&(pascal_case(name) + "Snapshot"));
             self.body += &format!(
                 "
     /** Delivers a {{@link {snapshot}}} and then later events. See {{@link TypedGroup#follow}}. */
@@ -155,9 +155,9 @@ impl Class<'_> {
         }
     }
 
-    fn event(&mut self, event: &Event) {
-        let (name, topic) = (self.names.claim(&(pascal(&event.name) + "Event")), quoted(&event.name));
-        let payload = JavaType::of(self.description, &event.payload);
+    fn write_event(&mut self, event: &Event) {
+        let (name, topic) = (self.names.claim(&(pascal_case(&event.name) + "Event")), quoted(&event.name));
+        let payload = JavaType::from_type(self.description, &event.payload);
         self.definitions +=
             &format!("        this.group.defineEvent({topic}, {}, {name}::new);\n", payload.codec);
         self.body += &format!(
@@ -167,12 +167,12 @@ impl Class<'_> {
         );
     }
 
-    fn rejection(&mut self, rejection: &Rejection) {
+    fn write_rejection(&mut self, rejection: &Rejection) {
         let (name, code) =
-            (self.names.claim(&(pascal(&rejection.code) + "Exception")), quoted(&rejection.code));
+            (self.names.claim(&(pascal_case(&rejection.code) + "Exception")), quoted(&rejection.code));
         let doc = javadoc(&format!("The rejection {code}."), rejection.description.as_deref(), &[]);
         let data = rejection.data.as_ref().map_or_else(String::new, |data| {
-            let JavaType { boxed, codec, .. } = JavaType::of(self.description, data);
+            let JavaType { boxed, codec, .. } = JavaType::from_type(self.description, data);
             format!("\n        public {boxed} data() {{\n            return data({codec});\n        }}\n")
         });
         self.definitions += &format!("        this.group.defineRejection({code}, {name}::new);\n");
@@ -255,7 +255,7 @@ fn escape_javadoc(text: &str) -> String {
 }
 
 /// Escapes non-ASCII characters, because Java 17 reads source files in the platform's encoding.
-fn ascii(source: &str) -> String {
+fn escape_non_ascii(source: &str) -> String {
     let mut escaped = String::with_capacity(source.len());
     for unit in source.encode_utf16() {
         match u8::try_from(unit) {
@@ -280,6 +280,6 @@ mod tests {
 
     #[test]
     fn a_unicode_escape_cannot_end_a_comment() {
-        assert_eq!(ascii(&escape_javadoc(r"\u002a/ \é")), r"&#92;u002a/ &#92;\u00e9");
+        assert_eq!(escape_non_ascii(&escape_javadoc(r"\u002a/ \é")), r"&#92;u002a/ &#92;\u00e9");
     }
 }

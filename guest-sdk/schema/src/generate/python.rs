@@ -4,7 +4,7 @@
 use super::{HEADER, Options};
 use crate::{
     Description, Field, Method, MethodKind, Record, Shape, Type,
-    naming::{Scope, comment_lines, pascal, quoted, snake},
+    naming::{Scope, comment_lines, pascal_case, quoted, snake_case},
 };
 use std::collections::BTreeSet;
 
@@ -24,49 +24,49 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     if types.claim(name) != *name {
         return Err(format!("the client name {name} is reserved in Python"));
     }
-    let (async_name, any_event) =
+    let (async_name, event_union) =
         (types.claim(&format!("Async{name}")), types.claim(&format!("{name}Event")));
-    let module = Module::new(description, &mut types, any_event);
-    let mut blocks = module.types();
-    blocks.extend([module.constants(), module.client(name, false), module.client(&async_name, true)]);
+    let module = PythonModule::new(description, &mut types, event_union);
+    let mut blocks = module.render_types();
+    blocks.extend([module.render_constants(), module.render_client(name, false), module.render_client(&async_name, true)]);
     blocks.retain(|block| !block.is_empty());
     let body = blocks.join("\n\n");
     Ok(format!("# {HEADER}\n\n{}\n\n{body}", imports(&body)))
 }
 
 /// A description with the Python name of each item, in the same order.
-struct Module {
+struct PythonModule {
     description: Description,
-    any_event: String,
+    event_union: String,
     events: Vec<String>,
     rejections: Vec<String>,
     methods: Vec<String>,
     /// The name of each method's `follow_` variant. `None` for commands.
-    followers: Vec<Option<String>>,
+    follow_methods: Vec<Option<String>>,
     /// The names of fields and methods, which hide built-in types such as `list` in a class body.
     members: BTreeSet<String>,
 }
 
-impl Module {
-    fn new(description: &Description, types: &mut Scope, any_event: String) -> Self {
+impl PythonModule {
+    fn new(description: &Description, types: &mut Scope, event_union: String) -> Self {
         let description = description.for_client(types);
-        let mut class = |name: &str, suffix: &str| types.claim(&(pascal(name) + suffix));
+        let mut class = |name: &str, suffix: &str| types.claim(&(pascal_case(name) + suffix));
         let events = description.events.iter().map(|event| class(&event.name, "Event")).collect();
-        let rejections = description.rejections.iter().map(|each| class(&each.code, "Rejection")).collect();
+        let rejections = description.rejections.iter().map(|item| class(&item.code, "Rejection")).collect();
         let mut scope = member_scope("group watch");
         let methods: Vec<_> =
-            description.methods.iter().map(|each| scope.claim(&snake(&each.name))).collect();
-        let follower = |method: &Method| {
+            description.methods.iter().map(|item| scope.claim(&snake_case(&item.name))).collect();
+        let follow_name = |method: &Method| {
             (method.kind == MethodKind::Query)
-                .then(|| scope.claim(&format!("follow_{}", snake(&method.name))))
+                .then(|| scope.claim(&format!("follow_{}", snake_case(&method.name))))
         };
-        let followers = description.methods.iter().map(follower).collect();
+        let follow_methods = description.methods.iter().map(follow_name).collect();
         let fields = description.records.iter().flat_map(|record| field_names(record, ""));
         let members = fields.chain(methods.iter().cloned()).collect();
-        Self { description, any_event, events, rejections, methods, followers, members }
+        Self { description, event_union, events, rejections, methods, follow_methods, members }
     }
 
-    fn hint(&self, ty: &Type) -> String {
+    fn type_hint(&self, ty: &Type) -> String {
         let builtin = |name: &str| {
             if self.members.contains(name) { format!("builtins.{name}") } else { name.to_owned() }
         };
@@ -84,30 +84,30 @@ impl Module {
             Shape::Time => "datetime".to_owned(),
             Shape::Enum(id) => self.description[*id].name.clone(),
             Shape::Record(id) => self.description[*id].name.clone(),
-            Shape::List(item) => format!("{}[{}]", builtin("list"), self.hint(item)),
-            Shape::Map(value) => format!("{}[{}, {}]", builtin("dict"), builtin("str"), self.hint(value)),
+            Shape::List(item) => format!("{}[{}]", builtin("list"), self.type_hint(item)),
+            Shape::Map(value) => format!("{}[{}, {}]", builtin("dict"), builtin("str"), self.type_hint(value)),
             Shape::Tuple(items) => {
-                let items: Vec<_> = items.iter().map(|item| self.hint(item)).collect();
+                let items: Vec<_> = items.iter().map(|item| self.type_hint(item)).collect();
                 format!("{}[{}]", builtin("tuple"), items.join(", "))
             }
-            Shape::Nullable(inner) => nullable(self.hint(inner)),
+            Shape::Nullable(inner) => nullable(self.type_hint(inner)),
         }
     }
 
     fn field_hint(&self, field: &Field) -> String {
-        if field.optional { nullable(self.hint(&field.ty)) } else { self.hint(&field.ty) }
+        if field.optional { nullable(self.type_hint(&field.ty)) } else { self.type_hint(&field.ty) }
     }
 
-    fn types(&self) -> Vec<String> {
+    fn render_types(&self) -> Vec<String> {
         let mut blocks = Vec::new();
-        for choice in &self.description.enums {
-            let values: Vec<_> = choice.values.iter().map(|value| quoted(value)).collect();
-            let alias = wrapped("", &format!("{}: TypeAlias = Literal[", choice.name), &values, "]");
-            blocks.push(alias + &docstring("", choice.description.as_deref()));
+        for enum_type in &self.description.enums {
+            let values: Vec<_> = enum_type.values.iter().map(|value| quoted(value)).collect();
+            let alias = wrap_list("", &format!("{}: TypeAlias = Literal[", enum_type.name), &values, "]");
+            blocks.push(alias + &docstring("", enum_type.description.as_deref()));
         }
-        blocks.extend(self.description.records.iter().map(|record| self.record(record)));
+        blocks.extend(self.description.records.iter().map(|record| self.render_record(record)));
         for (event, name) in self.description.events.iter().zip(&self.events) {
-            let head = format!("{name}(typed.Event[{}])", self.hint(&event.payload));
+            let head = format!("{name}(typed.Event[{}])", self.type_hint(&event.payload));
             blocks.push(class(
                 &head,
                 event.description.as_deref(),
@@ -115,9 +115,9 @@ impl Module {
             ));
         }
         let union = if self.events.is_empty() { "Never".to_owned() } else { self.events.join(" | ") };
-        blocks.push(format!("{}: TypeAlias = {union}\n", self.any_event));
+        blocks.push(format!("{}: TypeAlias = {union}\n", self.event_union));
         for (rejection, name) in self.description.rejections.iter().zip(&self.rejections) {
-            let data = rejection.data.as_ref().map_or("None".to_owned(), |data| self.hint(data));
+            let data = rejection.data.as_ref().map_or("None".to_owned(), |data| self.type_hint(data));
             let body = format!("    code = {}\n", quoted(&rejection.code));
             blocks.push(class(
                 &format!("{name}(typed.Rejection[{data}])"),
@@ -128,7 +128,7 @@ impl Module {
         blocks
     }
 
-    fn record(&self, record: &Record) -> String {
+    fn render_record(&self, record: &Record) -> String {
         let mut body = String::new();
         for (field, name) in record.fields.iter().zip(field_names(record, "")) {
             let metadata = format!("metadata={{\"json\": {}}}", quoted(&field.name));
@@ -146,44 +146,44 @@ impl Module {
         format!("@dataclasses.dataclass(frozen=True, kw_only=True)\n{class}")
     }
 
-    fn constants(&self) -> String {
+    fn render_constants(&self) -> String {
         let define = |(method, name): (&Method, &String)| {
-            let result = self.hint(&method.result);
-            let open = format!("{} = typed.Method[{result}](", constant(name));
-            wrapped("", &open, &[quoted(&method.name), self.hint(&method.args), result], ")")
+            let result = self.type_hint(&method.result);
+            let open = format!("{} = typed.Method[{result}](", constant_name(name));
+            wrap_list("", &open, &[quoted(&method.name), self.type_hint(&method.args), result], ")")
         };
         self.description.methods.iter().zip(&self.methods).map(define).collect()
     }
 
-    fn client(&self, name: &str, is_async: bool) -> String {
+    fn render_client(&self, name: &str, is_async: bool) -> String {
         let (prefix, def, wait, style) =
             if is_async { ("Async", "async def", "await ", "asyncio") } else { ("", "def", "", "blocking") };
         let mut body = "    _canonical = True\n".to_owned();
-        body += &wrapped("    ", "_events = [", &self.events, "]");
-        body += &wrapped("    ", "_rejections = [", &self.rejections, "]");
+        body += &wrap_list("    ", "_events = [", &self.events, "]");
+        body += &wrap_list("    ", "_rejections = [", &self.rejections, "]");
         let keys = self.description.routing_keys().into_iter();
         let keys: Vec<_> =
             keys.map(|(method, field)| format!("{}: {}", quoted(method), quoted(field))).collect();
         if !keys.is_empty() {
             body += "    _follows_by_key = True\n";
-            body += &wrapped("    ", "_routing_keys = {", &keys, "}");
+            body += &wrap_list("    ", "_routing_keys = {", &keys, "}");
         }
         for ((method, name), follower) in
-            self.description.methods.iter().zip(&self.methods).zip(&self.followers)
+            self.description.methods.iter().zip(&self.methods).zip(&self.follow_methods)
         {
             let (parameters, args) = self.arguments(method);
-            let call = [constant(name), args, "options".to_owned()];
+            let call = [constant_name(name), args, "options".to_owned()];
             let mut define = |name: &str, verb: &str, options: &str, result: &str, text: Option<&str>| {
                 let parameters = [&parameters[..], &[format!("**options: Unpack[typed.{options}]")]].concat();
                 body += "\n";
-                body += &wrapped("    ", &format!("{def} {name}("), &parameters, &format!(") -> {result}:"));
+                body += &wrap_list("    ", &format!("{def} {name}("), &parameters, &format!(") -> {result}:"));
                 body += &docstring("        ", text);
-                body += &wrapped("        ", &format!("return {wait}self.{verb}("), &call, ")");
+                body += &wrap_list("        ", &format!("return {wait}self.{verb}("), &call, ")");
             };
-            let (result, text) = (self.hint(&method.result), method.description.as_deref());
+            let (result, text) = (self.type_hint(&method.result), method.description.as_deref());
             if let Some(follower) = follower {
                 define(name, "_query", "QueryOptions", &result, text);
-                let stream = format!("typed.{prefix}Stream[typed.Snapshot[{result}] | {}]", self.any_event);
+                let stream = format!("typed.{prefix}Stream[typed.Snapshot[{result}] | {}]", self.event_union);
                 let text = format!("Yields the result of `{name}`, and then every later event.");
                 define(follower, "_follow", "FollowOptions", &stream, Some(&text));
             } else {
@@ -191,14 +191,14 @@ impl Module {
             }
         }
         let text = format!("The {style} client: `{name}(client.group('TENANT/NAME'))`.");
-        class(&format!("{name}(typed.{prefix}Client[{}])", self.any_event), Some(&text), &body)
+        class(&format!("{name}(typed.{prefix}Client[{}])", self.event_union), Some(&text), &body)
     }
 
     /// Returns a method's parameters, and the expression that combines them into its arguments.
     fn arguments(&self, method: &Method) -> (Vec<String>, String) {
         let mut parameters = vec!["self".to_owned()];
         let Some(record) = self.description.record(&method.args) else {
-            parameters.push(format!("args: {}", self.hint(&method.args)));
+            parameters.push(format!("args: {}", self.type_hint(&method.args)));
             return (parameters, "args".to_owned());
         };
         // Keyword-only, because a compatible version of the plugin can reorder its arguments.
@@ -210,7 +210,7 @@ impl Module {
             parameters.push(format!("{parameter}: {}{default}", self.field_hint(field)));
             values.push(format!("{attribute}={parameter}"));
         }
-        (parameters, wrapped("            ", &format!("{}(", record.name), &values, ")").trim().to_owned())
+        (parameters, wrap_list("            ", &format!("{}(", record.name), &values, ")").trim().to_owned())
     }
 }
 
@@ -220,14 +220,14 @@ fn member_scope(reserved: &str) -> Scope {
 
 fn field_names(record: &Record, reserved: &str) -> Vec<String> {
     let mut scope = member_scope(reserved);
-    record.fields.iter().map(|field| scope.claim(&snake(&field.name))).collect()
+    record.fields.iter().map(|field| scope.claim(&snake_case(&field.name))).collect()
 }
 
 fn default(field: &Field) -> Option<&'static str> {
     field.optional.then_some(if field.nullable { "typed.ABSENT" } else { "None" })
 }
 
-fn constant(method: &str) -> String {
+fn constant_name(method: &str) -> String {
     format!("_{}", method.to_ascii_uppercase())
 }
 
@@ -258,7 +258,7 @@ fn docstring(indent: &str, text: Option<&str>) -> String {
 }
 
 /// Formats a bracketed list on one line if it fits, and otherwise with one item per line.
-fn wrapped(indent: &str, open: &str, items: &[String], close: &str) -> String {
+fn wrap_list(indent: &str, open: &str, items: &[String], close: &str) -> String {
     let line = format!("{indent}{open}{}{close}", items.join(", "));
     if line.len() <= LINE_CHARS_MAX || items.is_empty() {
         return line + "\n";

@@ -3,21 +3,21 @@
 use super::{HEADER, Options};
 use crate::{
     Description, Enum, Method, MethodKind, Record, Shape, Type,
-    naming::{Scope, comment_lines, pascal, snake},
+    naming::{Scope, comment_lines, pascal_case, snake_case},
 };
 
 const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false \
     final fn for gen if impl in let loop macro match mod move mut override priv pub ref return self static struct \
     super trait true try type typeof unsafe unsized use virtual where while yield";
 /// The type and variant names that the generated code relies on, which a plugin's types must not shadow.
-const TYPES: &str = "BTreeMap Box None Option Result Self Some String Vec";
-const METHODS: &str = "clone group into new try_into watch";
+const RESERVED_TYPES: &str = "BTreeMap Box None Option Result Self Some String Vec";
+const RESERVED_METHODS: &str = "clone group into new try_into watch";
 /// The standard library implements its traits for tuples up to this length.
 const TUPLE_PARTS_MAX: usize = 12;
 const SERDE: &str = "serde::Serialize, serde::Deserialize)]\n#[serde(crate = \"typed::serde\")]";
 
 pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
-    let (name, mut types) = (&options.name, Scope::new(TYPES.split(' ')));
+    let (name, mut types) = (&options.name, Scope::new(RESERVED_TYPES.split(' ')));
     if types.claim(name) != *name {
         return Err(format!("the client name {name} is reserved in Rust"));
     }
@@ -25,14 +25,14 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     let writer = Writer(&description.for_client(&mut types));
     let Description { methods, events, rejections, records, enums, .. } = writer.0;
 
-    let mut scope = Scope::new(KEYWORDS.split(' ').chain(METHODS.split(' ')));
-    let methods: String = methods.iter().map(|method| writer.method(method, &mut scope)).collect();
+    let mut scope = Scope::new(KEYWORDS.split(' ').chain(RESERVED_METHODS.split(' ')));
+    let methods: String = methods.iter().map(|method| writer.render_method(method, &mut scope)).collect();
     let events =
-        writer.variants(&event, events.iter().map(|it| (&*it.name, &it.description, Some(&it.payload))));
-    let rejections = rejections.iter().map(|it| (&*it.code, &it.description, it.data.as_ref()));
-    let rejections = writer.variants(&rejection, rejections);
+        writer.render_variants(&event, events.iter().map(|item| (&*item.name, &item.description, Some(&item.payload))));
+    let rejections = rejections.iter().map(|item| (&*item.code, &item.description, item.data.as_ref()));
+    let rejections = writer.render_variants(&rejection, rejections);
     let types: String =
-        records.iter().map(|record| writer.record(record)).chain(enums.iter().map(choice)).collect();
+        records.iter().map(|record| writer.render_record(record)).chain(enums.iter().map(render_enum)).collect();
     let keys: String = description.routing_keys().iter().map(|key| format!("        {key:?},\n")).collect();
     let keys = if keys.is_empty() {
         keys
@@ -94,7 +94,7 @@ struct Writer<'a>(&'a Description);
 impl Writer<'_> {
     /// Returns the Rust type for `ty`. With `boxed`, records that are not inside a list or map are put in a
     /// `Box`.
-    fn ty(&self, ty: &Type, boxed: bool) -> String {
+    fn type_name(&self, ty: &Type, boxed: bool) -> String {
         match &ty.shape {
             Shape::Null => "()".into(),
             Shape::Boolean => "bool".into(),
@@ -109,25 +109,25 @@ impl Writer<'_> {
             Shape::Enum(id) => self.0[*id].name.clone(),
             Shape::Record(id) if boxed => format!("Box<{}>", self.0[*id].name),
             Shape::Record(id) => self.0[*id].name.clone(),
-            Shape::List(item) => format!("Vec<{}>", self.ty(item, false)),
-            Shape::Map(value) => format!("BTreeMap<String, {}>", self.ty(value, false)),
-            Shape::Nullable(inner) => format!("Option<{}>", self.ty(inner, boxed)),
+            Shape::List(item) => format!("Vec<{}>", self.type_name(item, false)),
+            Shape::Map(value) => format!("BTreeMap<String, {}>", self.type_name(value, false)),
+            Shape::Nullable(inner) => format!("Option<{}>", self.type_name(inner, boxed)),
             Shape::Tuple(parts) if parts.len() <= TUPLE_PARTS_MAX => {
-                let parts: Vec<_> = parts.iter().map(|part| self.ty(part, boxed)).collect();
+                let parts: Vec<_> = parts.iter().map(|part| self.type_name(part, boxed)).collect();
                 format!("({}{})", parts.join(", "), if parts.len() == 1 { "," } else { "" })
             }
             Shape::Any | Shape::Tuple(_) | Shape::Union(_) => "typed::Value".into(),
         }
     }
 
-    fn method(&self, method: &Method, scope: &mut Scope) -> String {
+    fn render_method(&self, method: &Method, scope: &mut Scope) -> String {
         let kind = if method.kind == MethodKind::Query { "Query" } else { "Command" };
         let (parameter, args) = match self.0.record(&method.args) {
             Some(record) if record.fields.is_empty() => (String::new(), "&()"),
-            _ => (format!(", args: &{}", self.ty(&method.args, false)), "args"),
+            _ => (format!(", args: &{}", self.type_name(&method.args, false)), "args"),
         };
-        let (doc, result) = (doc(&method.description, "    "), self.ty(&method.result, false));
-        let (name, function) = (&method.name, scope.claim(&snake(&method.name)));
+        let (doc, result) = (doc(&method.description, "    "), self.type_name(&method.result, false));
+        let (name, function) = (&method.name, scope.claim(&snake_case(&method.name)));
         format!(
             "
 {doc}    pub fn {function}(&self{parameter}) -> typed::{kind}<Self, {result}> {{
@@ -138,16 +138,16 @@ impl Writer<'_> {
     }
 
     /// Renders the enum of events or rejections from each variant's name, description and content type.
-    fn variants<'a>(
+    fn render_variants<'a>(
         &self,
         name: &str,
         variants: impl Iterator<Item = (&'a str, &'a Option<String>, Option<&'a Type>)>,
     ) -> String {
         let (mut scope, mut declarations, mut arms) = (Scope::new(["Self"]), String::new(), String::new());
         for (tag, description, content) in variants {
-            let variant = scope.claim(&pascal(tag));
+            let variant = scope.claim(&pascal_case(tag));
             let (content, decoded) = match content.filter(|ty| ty.shape != Shape::Null) {
-                Some(ty) => (format!("({})", self.ty(ty, false)), "serde_json::from_slice(json).map"),
+                Some(ty) => (format!("({})", self.type_name(ty, false)), "serde_json::from_slice(json).map"),
                 None => (String::new(), "Ok"),
             };
             declarations += &format!("{}    {variant}{content},\n", doc(description, "    "));
@@ -169,12 +169,12 @@ impl typed::Variants for {name} {{
         )
     }
 
-    fn record(&self, record: &Record) -> String {
+    fn render_record(&self, record: &Record) -> String {
         let (mut scope, mut fields) = (Scope::new(KEYWORDS.split(' ')), String::new());
         for field in &record.fields {
-            let (name, mut ty) = (scope.claim(&snake(&field.name)), self.ty(&field.ty, field.recursive));
+            let (name, mut ty) = (scope.claim(&snake_case(&field.name)), self.type_name(&field.ty, field.recursive));
             fields += &doc(&field.description, "    ");
-            fields += &rename(&name, &field.name);
+            fields += &rename_attribute(&name, &field.name);
             if field.optional {
                 fields += "    #[serde(skip_serializing_if = \"Option::is_none\")]\n";
                 ty = format!("Option<{ty}>");
@@ -197,11 +197,11 @@ fn has_default(ty: &Type) -> bool {
     }
 }
 
-fn choice(Enum { name, description, values }: &Enum) -> String {
+fn render_enum(Enum { name, description, values }: &Enum) -> String {
     let (doc, mut scope, mut variants) = (doc(description, ""), Scope::new(["Self"]), String::new());
     for value in values {
-        let variant = scope.claim(&pascal(value));
-        variants += &format!("{}    {variant},\n", rename(&variant, value));
+        let variant = scope.claim(&pascal_case(value));
+        variants += &format!("{}    {variant},\n", rename_attribute(&variant, value));
     }
     variants += &format!(
         "    /// A value from a newer plugin. It cannot be sent.\n    #[serde(other, skip_serializing)]\n    {},\n",
@@ -212,7 +212,7 @@ fn choice(Enum { name, description, values }: &Enum) -> String {
     )
 }
 
-fn rename(identifier: &str, json: &str) -> String {
+fn rename_attribute(identifier: &str, json: &str) -> String {
     if identifier == json { String::new() } else { format!("    #[serde(rename = {json:?})]\n") }
 }
 

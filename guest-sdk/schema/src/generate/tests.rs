@@ -20,7 +20,7 @@ const CLIENTS: &[(&str, Option<&str>, &str)] = &[
 ];
 
 #[test]
-fn the_checked_in_clients_are_current() {
+fn checked_in_clients_are_up_to_date() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut stale = Vec::new();
     for &(name, package, file) in CLIENTS {

@@ -2,15 +2,15 @@
 
 use crate::{
     Description, Field, Record, RecordId, Shape, Type,
-    naming::{Scope, pascal},
+    naming::{Scope, pascal_case},
 };
 use std::mem;
 
 /// Replaces each tuple with a new record that has the fields `item0`, `item1` and so on, and is named after the place
 /// where it occurs. Returns the index of the first such record.
 pub(super) fn replace_with_records(description: &mut Description, scope: &mut Scope) -> usize {
-    let first = description.records.len();
-    let mut tuples = Tuples { scope, first, records: Vec::new() };
+    let first_index = description.records.len();
+    let mut tuples = TupleReplacer { scope, first_index, records: Vec::new() };
     for record in &mut description.records {
         for field in &mut record.fields {
             tuples.replace(&mut field.ty, &format!("{} {}", record.name, field.name));
@@ -29,21 +29,21 @@ pub(super) fn replace_with_records(description: &mut Description, scope: &mut Sc
         }
     }
     description.records.extend(tuples.records);
-    first
+    first_index
 }
 
-struct Tuples<'a> {
+struct TupleReplacer<'a> {
     scope: &'a mut Scope,
-    first: usize,
+    first_index: usize,
     records: Vec<Record>,
 }
 
-impl Tuples<'_> {
-    fn replace(&mut self, ty: &mut Type, place: &str) {
+impl TupleReplacer<'_> {
+    fn replace(&mut self, ty: &mut Type, name_hint: &str) {
         match &mut ty.shape {
-            Shape::List(inner) | Shape::Map(inner) | Shape::Nullable(inner) => self.replace(inner, place),
+            Shape::List(inner) | Shape::Map(inner) | Shape::Nullable(inner) => self.replace(inner, name_hint),
             Shape::Tuple(items) => {
-                let name = self.scope.claim(&pascal(place));
+                let name = self.scope.claim(&pascal_case(name_hint));
                 let mut fields = Vec::new();
                 for (index, mut ty) in mem::take(items).into_iter().enumerate() {
                     self.replace(&mut ty, &format!("{name} item{index}"));
@@ -58,7 +58,7 @@ impl Tuples<'_> {
                         recursive: false,
                     });
                 }
-                ty.shape = Shape::Record(RecordId(self.first + self.records.len()));
+                ty.shape = Shape::Record(RecordId(self.first_index + self.records.len()));
                 self.records.push(Record { name, description: None, fields });
             }
             _ => {}

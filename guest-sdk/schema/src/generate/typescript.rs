@@ -3,7 +3,7 @@
 use super::{HEADER, Options};
 use crate::{
     Description, Method, MethodKind, Shape, Type,
-    naming::{Scope, camel, comment_lines, is_identifier, quoted},
+    naming::{Scope, camel_case, comment_lines, is_identifier, quoted},
 };
 
 /// The capitalized names that the generated code, or the compiler's output for it, relies on.
@@ -18,8 +18,8 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         return Err(format!("the client name {name} is reserved in TypeScript"));
     }
     let api = format!("{name}Api");
-    let file = File(description.for_client(&mut Scope::new(GLOBALS.into_iter().chain([name, &api]))));
-    let (types, interface, schema, methods) = (file.types(), file.interface(), file.schema(), file.methods());
+    let file = TypeScriptFile(description.for_client(&mut Scope::new(GLOBALS.into_iter().chain([name, &api]))));
+    let (types, interface, schema, methods) = (file.render_types(), file.render_interface(), file.render_schema(), file.render_methods());
     Ok(format!(
         r#"// {HEADER}
 
@@ -40,26 +40,26 @@ const schema: quorate.Schema = {schema};
     ))
 }
 
-struct File(Description);
+struct TypeScriptFile(Description);
 
-impl File {
-    fn types(&self) -> String {
-        let enums = self.0.enums.iter().map(|choice| {
-            let values = join(&choice.values, " | ", |value| quoted(value));
-            format!("{}export type {} = {values};\n\n", doc(choice.description.as_deref()), choice.name)
+impl TypeScriptFile {
+    fn render_types(&self) -> String {
+        let enums = self.0.enums.iter().map(|enum_type| {
+            let values = join(&enum_type.values, " | ", |value| quoted(value));
+            format!("{}export type {} = {values};\n\n", doc(enum_type.description.as_deref()), enum_type.name)
         });
         let records = self.0.records.iter().map(|record| {
             let fields = record.fields.iter().map(|field| {
                 let default = field.default.as_ref().map(|value| format!("@defaultValue {value}"));
                 let notes: Vec<_> = field.description.iter().cloned().chain(default).collect();
-                let (mark, absent) = if field.optional { ("?", " | undefined") } else { ("", "") };
+                let (marker, absent) = if field.optional { ("?", " | undefined") } else { ("", "") };
                 let has_null = matches!(field.ty.shape, Shape::Any | Shape::Null);
                 let null = if field.nullable && !has_null { " | null" } else { "" };
                 format!(
-                    "{}{}{mark}: {}{null}{absent};",
+                    "{}{}{marker}: {}{null}{absent};",
                     doc(Some(&notes.join("\n"))),
                     key(&field.name),
-                    self.ty(&field.ty)
+                    self.type_name(&field.ty)
                 )
             });
             let definition = if record.fields.is_empty() {
@@ -72,20 +72,20 @@ impl File {
         enums.chain(records).collect()
     }
 
-    fn interface(&self) -> String {
+    fn render_interface(&self) -> String {
         let queries = self.0.methods.iter().filter(|method| method.kind == MethodKind::Query).map(|query| {
             format!(
                 "{}: {{ args: {}; result: {} }};",
                 query.name,
-                self.ty(&query.args),
-                self.ty(&query.result)
+                self.type_name(&query.args),
+                self.type_name(&query.result)
             )
         });
         let events = self.0.events.iter().map(|event| {
-            format!("{}{}: {};", doc(event.description.as_deref()), event.name, self.ty(&event.payload))
+            format!("{}{}: {};", doc(event.description.as_deref()), event.name, self.type_name(&event.payload))
         });
         let rejections = self.0.rejections.iter().map(|rejection| {
-            let data = rejection.data.as_ref().map_or("undefined".to_owned(), |data| self.ty(data));
+            let data = rejection.data.as_ref().map_or("undefined".to_owned(), |data| self.type_name(data));
             format!("{}{}: {data};", doc(rejection.description.as_deref()), rejection.code)
         });
         block([
@@ -95,23 +95,23 @@ impl File {
         ])
     }
 
-    fn methods(&self) -> String {
+    fn render_methods(&self) -> String {
         let mut members = Scope::new(MEMBERS.split(' '));
         let methods =
-            self.0.methods.iter().map(|method| self.method(method, &members.claim(&camel(&method.name))));
+            self.0.methods.iter().map(|method| self.render_method(method, &members.claim(&camel_case(&method.name))));
         methods.map(|method| format!("\n{}", indent(&method))).collect()
     }
 
-    fn method(&self, method: &Method, name: &str) -> String {
+    fn render_method(&self, method: &Method, name: &str) -> String {
         let (call, options) = match method.kind {
             MethodKind::Query => ("$query", "QueryOptions"),
             _ => ("$submit", "SubmitOptions"),
         };
         let is_optional =
             self.0.record(&method.args).is_some_and(|args| args.fields.iter().all(|field| field.optional));
-        let args = self.ty(&method.args) + if is_optional { " = {}" } else { "" };
+        let args = self.type_name(&method.args) + if is_optional { " = {}" } else { "" };
         let result =
-            if method.result.shape == Shape::Null { "void".to_owned() } else { self.ty(&method.result) };
+            if method.result.shape == Shape::Null { "void".to_owned() } else { self.type_name(&method.result) };
         format!(
             "{}{name}(args: {args}, options?: quorate.{options}): Promise<{result}> {}",
             doc(method.description.as_deref()),
@@ -119,7 +119,7 @@ impl File {
         )
     }
 
-    fn ty(&self, ty: &Type) -> String {
+    fn type_name(&self, ty: &Type) -> String {
         match &ty.shape {
             Shape::Any => "unknown".to_owned(),
             Shape::Null => "null".to_owned(),
@@ -131,36 +131,36 @@ impl File {
             Shape::Time => "Date".to_owned(),
             Shape::Enum(_) | Shape::Record(_) => self.0.type_name(ty),
             Shape::List(item) if matches!(item.shape, Shape::Nullable(_) | Shape::Union(_)) => {
-                format!("({})[]", self.ty(item))
+                format!("({})[]", self.type_name(item))
             }
-            Shape::List(item) => format!("{}[]", self.ty(item)),
-            Shape::Map(value) => format!("Record<string, {}>", self.ty(value)),
-            Shape::Tuple(parts) => format!("[{}]", join(parts, ", ", |part| self.ty(part))),
-            Shape::Nullable(inner) => format!("{} | null", self.ty(inner)),
-            Shape::Union(members) => join(members, " | ", |member| self.ty(member)),
+            Shape::List(item) => format!("{}[]", self.type_name(item)),
+            Shape::Map(value) => format!("Record<string, {}>", self.type_name(value)),
+            Shape::Tuple(parts) => format!("[{}]", join(parts, ", ", |part| self.type_name(part))),
+            Shape::Nullable(inner) => format!("{} | null", self.type_name(inner)),
+            Shape::Union(members) => join(members, " | ", |member| self.type_name(member)),
         }
     }
 
     /// Renders the schema object from which the client library decodes results, events and rejections.
-    fn schema(&self) -> String {
-        let entry = |name: &str, ty| format!("{name}: {},", self.shape(ty));
+    fn render_schema(&self) -> String {
+        let entry = |name: &str, ty| format!("{name}: {},", self.render_shape(ty));
         let results = self.0.methods.iter().map(|method| entry(&method.name, &method.result));
         let events = self.0.events.iter().map(|event| entry(&event.name, &event.payload));
         let rejections = self.0.rejections.iter().map(|rejection| match &rejection.data {
             Some(data) => entry(&rejection.code, data),
             None => format!("{}: \"json\",", rejection.code),
         });
-        let enums = self.0.enums.iter().map(|choice| {
-            format!("{}: {{ enum: [{}] }},", choice.name, join(&choice.values, ", ", |value| quoted(value)))
+        let enums = self.0.enums.iter().map(|enum_type| {
+            format!("{}: {{ enum: [{}] }},", enum_type.name, join(&enum_type.values, ", ", |value| quoted(value)))
         });
         let records = self.0.records.iter().map(|record| {
             let fields = join(&record.fields, ", ", |field| {
-                let mark = match (field.optional, field.nullable) {
+                let marker = match (field.optional, field.nullable) {
                     (false, _) => "",
                     (true, false) => ", \"optional\"",
                     (true, true) => ", \"nullish\"",
                 };
-                format!("[{}, {}{mark}]", quoted(&field.name), self.shape(&field.ty))
+                format!("[{}, {}{marker}]", quoted(&field.name), self.render_shape(&field.ty))
             });
             format!("{}: {{ fields: [{fields}] }},", record.name)
         });
@@ -177,14 +177,14 @@ impl File {
         ])
     }
 
-    fn shape(&self, ty: &Type) -> String {
+    fn render_shape(&self, ty: &Type) -> String {
         match &ty.shape {
-            Shape::List(item) => format!("{{ list: {} }}", self.shape(item)),
-            Shape::Map(value) => format!("{{ map: {} }}", self.shape(value)),
-            Shape::Nullable(inner) => format!("{{ nullable: {} }}", self.shape(inner)),
-            Shape::Tuple(parts) => format!("{{ tuple: [{}] }}", join(parts, ", ", |part| self.shape(part))),
+            Shape::List(item) => format!("{{ list: {} }}", self.render_shape(item)),
+            Shape::Map(value) => format!("{{ map: {} }}", self.render_shape(value)),
+            Shape::Nullable(inner) => format!("{{ nullable: {} }}", self.render_shape(inner)),
+            Shape::Tuple(parts) => format!("{{ tuple: [{}] }}", join(parts, ", ", |part| self.render_shape(part))),
             Shape::Union(members) => {
-                format!("{{ union: [{}] }}", join(members, ", ", |member| self.shape(member)))
+                format!("{{ union: [{}] }}", join(members, ", ", |member| self.render_shape(member)))
             }
             _ => quoted(&self.0.type_name(ty)),
         }

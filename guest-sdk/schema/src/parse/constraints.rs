@@ -5,13 +5,13 @@ use serde_json::Value;
 
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
 /// The number of JSON types, and so the maximum number of alternatives in a `type` array.
-const JSON_TYPES: usize = 7;
+const JSON_TYPE_COUNT: usize = 7;
 
 /// Adds the keywords of `schema` that apply to the shape of `ty`.
 pub(super) fn add(ty: &mut Type, schema: &Value) {
     let keywords: &[&str] = match &mut ty.shape {
         Shape::Nullable(inner) => return add(inner, schema),
-        Shape::Union(members) if members.len() <= JSON_TYPES => {
+        Shape::Union(members) if members.len() <= JSON_TYPE_COUNT => {
             return members.iter_mut().for_each(|member| add(member, schema));
         }
         Shape::Boolean => &["enum"],
@@ -55,12 +55,12 @@ fn add_integer_bounds(ty: &mut Type, schema: &Value) {
         _ => (-SAFE_INTEGER_MAX, SAFE_INTEGER_MAX),
     };
     let number = |keyword: &str| schema[keyword].as_f64();
-    let lows =
+    let lower_bounds =
         [number("minimum").map(f64::ceil), number("exclusiveMinimum").map(|bound| bound.floor() + 1.0)];
-    let highs =
+    let upper_bounds =
         [number("maximum").map(f64::floor), number("exclusiveMaximum").map(|bound| bound.ceil() - 1.0)];
-    let low = lows.into_iter().flatten().fold(low, f64::max);
-    let high = highs.into_iter().flatten().fold(high, f64::min);
+    let low = lower_bounds.into_iter().flatten().fold(low, f64::max);
+    let high = upper_bounds.into_iter().flatten().fold(high, f64::min);
     for (keyword, bound) in [("minimum", low), ("maximum", high)] {
         if bound.abs() < SAFE_INTEGER_MAX {
             #[expect(

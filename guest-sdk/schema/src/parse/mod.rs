@@ -8,11 +8,11 @@ mod unions;
 
 use crate::{
     Description, Event, Method, MethodKind, Rejection, Shape, Table,
-    naming::{is_identifier, pascal, quoted},
+    naming::{is_identifier, pascal_case, quoted},
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, fmt};
-use types::Types;
+use types::TypeParser;
 
 /// The size limit of a description.
 pub const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
@@ -53,7 +53,7 @@ impl Description {
         let root: Value = serde_json::from_slice(json.strip_prefix(b"\xef\xbb\xbf").unwrap_or(json))
             .map_err(|error| ParseError::NotADescription(format!("invalid UTF-8 JSON: {error}")))?;
         match root["format"].as_u64() {
-            Some(FORMAT) => sections(&root).map_err(ParseError::Invalid),
+            Some(FORMAT) => parse_sections(&root).map_err(ParseError::Invalid),
             Some(format) => Err(ParseError::Invalid(format!(
                 "the description has format {format}, but this release of Quorate reads format {FORMAT}"
             ))),
@@ -62,30 +62,30 @@ impl Description {
     }
 }
 
-fn sections(root: &Value) -> Result<Description, String> {
-    let mut types = Types::new(root);
+fn parse_sections(root: &Value) -> Result<Description, String> {
+    let mut types = TypeParser::new(root);
     let mut methods =
         section(root, "commands", |name, entry| method(&mut types, MethodKind::Command, name, entry))?;
     methods
         .extend(section(root, "queries", |name, entry| method(&mut types, MethodKind::Query, name, entry))?);
     let events = section(root, "events", |name, entry| {
-        let payload = types.parse(required(entry, "payload")?, &(pascal(name) + "Payload"))?;
+        let payload = types.parse(required(entry, "payload")?, &(pascal_case(name) + "Payload"))?;
         Ok(Event { name: name.to_owned(), description: description(entry), payload })
     })?;
     let mut rejections = section(root, "rejections", |code, entry| {
         let data = entry.get("data").filter(|data| !data.is_null());
-        let data = data.map(|data| types.parse(data, &(pascal(code) + "Data"))).transpose()?;
+        let data = data.map(|data| types.parse(data, &(pascal_case(code) + "Data"))).transpose()?;
         let data = data.filter(|data| data.shape != Shape::Null);
         Ok(Rejection { code: code.to_owned(), description: description(entry), data })
     })?;
     rejections.retain(|rejection| !BUILT_IN_CODES.contains(&rejection.code.as_str()));
-    let public_types = (types.records.len(), types.enums.len());
+    let public_type_counts = (types.records.len(), types.enums.len());
 
     let scheduled =
         section(root, "scheduled", |name, entry| method(&mut types, MethodKind::Scheduled, name, entry))?;
     let tables = section(root, "tables", |name, entry| {
-        let key = types.parse(required(entry, "key")?, &(pascal(name) + "Key"))?;
-        let row = types.parse(required(entry, "row")?, &(pascal(name) + "Row"))?;
+        let key = types.parse(required(entry, "key")?, &(pascal_case(name) + "Key"))?;
+        let row = types.parse(required(entry, "row")?, &(pascal_case(name) + "Row"))?;
         Ok(Table { name: name.to_owned(), key, row })
     })?;
     let mut names = BTreeSet::new();
@@ -96,7 +96,7 @@ fn sections(root: &Value) -> Result<Description, String> {
         .get("stateVersion")
         .map_or(Some(0), Value::as_u64)
         .ok_or("stateVersion: expected a non-negative integer")?;
-    let Types { mut records, enums, .. } = types;
+    let TypeParser { mut records, enums, .. } = types;
     records::mark_recursion(&mut records);
     Ok(Description {
         state_version,
@@ -107,7 +107,7 @@ fn sections(root: &Value) -> Result<Description, String> {
         tables,
         records,
         enums,
-        public_types,
+        public_type_counts,
     })
 }
 
@@ -134,15 +134,15 @@ fn section<'a, T>(
 }
 
 fn method<'a>(
-    types: &mut Types<'a>,
+    types: &mut TypeParser<'a>,
     kind: MethodKind,
     name: &str,
     entry: &'a Value,
 ) -> Result<Method, String> {
-    let args = types.parse_arguments(required(entry, "args")?, &(pascal(name) + "Args"))?;
+    let args = types.parse_arguments(required(entry, "args")?, &(pascal_case(name) + "Args"))?;
     let result = match kind {
         MethodKind::Scheduled => Shape::Null.into(),
-        _ => types.parse(required(entry, "result")?, &(pascal(name) + "Result"))?,
+        _ => types.parse(required(entry, "result")?, &(pascal_case(name) + "Result"))?,
     };
     let routing_key = entry["routingKey"].as_str().map(str::to_owned);
     Ok(Method { name: name.to_owned(), kind, description: description(entry), args, result, routing_key })

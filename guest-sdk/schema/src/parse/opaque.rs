@@ -1,6 +1,6 @@
 //! Reduces an unsupported schema to a form that changes only if its validation does.
 
-use super::types::Types;
+use super::types::TypeParser;
 use crate::{Shape, Type};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -16,9 +16,9 @@ struct References<'a> {
     ordered: Vec<&'a str>,
 }
 
-impl<'a> Types<'a> {
+impl<'a> TypeParser<'a> {
     /// Returns [`Shape::Any`], constrained by the schema's keywords and the definitions that they reach.
-    pub(super) fn unsupported(&mut self, schema: &'a Value) -> Result<Type, String> {
+    pub(super) fn parse_unsupported(&mut self, schema: &'a Value) -> Result<Type, String> {
         let mut references = References::default();
         self.charge(schema)?;
         let Value::Object(mut keywords) = references.reduce(schema) else { return Ok(Shape::Any.into()) };
@@ -42,13 +42,13 @@ impl<'a> References<'a> {
             Value::Object(keywords) => keywords
                 .iter()
                 .filter(|(keyword, _)| !ANNOTATIONS.contains(&keyword.as_str()))
-                .map(|(keyword, value)| (keyword, self.keyword(keyword, value)))
+                .map(|(keyword, value)| (keyword, self.reduce_keyword(keyword, value)))
                 .collect(),
             _ => schema.clone(),
         }
     }
 
-    fn keyword(&mut self, keyword: &str, value: &'a Value) -> Value {
+    fn reduce_keyword(&mut self, keyword: &str, value: &'a Value) -> Value {
         match (keyword, value) {
             ("const" | "enum" | "dependentRequired", _) => value.clone(),
             // These keys are field names, so keep them even if they equal an annotation keyword such as

@@ -2,7 +2,7 @@
 
 use super::{
     description,
-    types::{Name, Types},
+    types::{TypeName, TypeParser},
 };
 use crate::{Field, Record, Shape, Type};
 use serde_json::Value;
@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const FIELDS_MAX: usize = 1_000;
 
-impl<'a> Types<'a> {
-    pub(super) fn fields(&mut self, schema: &'a Value, record: &str) -> Result<Vec<Field>, String> {
+impl<'a> TypeParser<'a> {
+    pub(super) fn parse_fields(&mut self, schema: &'a Value, record: &str) -> Result<Vec<Field>, String> {
         let required = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let required: BTreeMap<&str, usize> = required.zip(0..).collect();
         let mut properties: Vec<_> = schema["properties"].as_object().into_iter().flatten().collect();
@@ -21,7 +21,7 @@ impl<'a> Types<'a> {
         properties.sort_by_key(|(name, _)| required.get(name.as_str()).unwrap_or(&usize::MAX));
         let fields = properties.into_iter().map(|(name, schema)| {
             let optional = !required.contains_key(name.as_str());
-            let ty = self.visit(schema, Name::Invented(&format!("{record} {name}")))?;
+            let ty = self.visit(schema, TypeName::Derived(&format!("{record} {name}")))?;
             let nullable = optional && matches!(ty.shape, Shape::Nullable(_) | Shape::Null | Shape::Any);
             let ty = match ty {
                 Type { shape: Shape::Nullable(inner), .. } if optional => *inner,
@@ -46,7 +46,7 @@ impl<'a> Types<'a> {
 pub(super) fn mark_recursion(records: &mut [Record]) {
     let mut containers = vec![BTreeSet::new(); records.len()];
     for (outer, record) in records.iter().enumerate() {
-        for inner in record.fields.iter().flat_map(|field| embedded(&field.ty)) {
+        for inner in record.fields.iter().flat_map(|field| embedded_records(&field.ty)) {
             containers[inner].insert(outer);
         }
     }
@@ -58,17 +58,17 @@ pub(super) fn mark_recursion(records: &mut [Record]) {
             }
         }
         for field in &mut record.fields {
-            field.recursive = embedded(&field.ty).into_iter().any(|inner| contains_record[inner]);
+            field.recursive = embedded_records(&field.ty).into_iter().any(|inner| contains_record[inner]);
         }
     }
 }
 
 /// Returns the indexes of the records that a value of `ty` holds directly, rather than in a list or map.
-fn embedded(ty: &Type) -> Vec<usize> {
+fn embedded_records(ty: &Type) -> Vec<usize> {
     match &ty.shape {
         Shape::Record(id) => vec![id.0],
-        Shape::Nullable(inner) => embedded(inner),
-        Shape::Tuple(parts) | Shape::Union(parts) => parts.iter().flat_map(embedded).collect(),
+        Shape::Nullable(inner) => embedded_records(inner),
+        Shape::Tuple(parts) | Shape::Union(parts) => parts.iter().flat_map(embedded_records).collect(),
         _ => Vec::new(),
     }
 }

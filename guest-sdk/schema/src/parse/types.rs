@@ -2,11 +2,11 @@
 
 use super::{
     constraints, description, excerpt,
-    unions::{kinds, string_constants, union},
+    unions::{json_types, string_constants, union},
 };
 use crate::{
     Enum, EnumId, Record, RecordId, Shape, Type,
-    naming::{Scope, pascal},
+    naming::{Scope, pascal_case},
 };
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -24,34 +24,34 @@ const EXPANDED_BYTES_MAX: usize = 8 << 20;
 const NAMED_TYPES_MAX: usize = 4_000;
 
 /// Collects the records and enums of one description.
-pub(super) struct Types<'a> {
+pub(super) struct TypeParser<'a> {
     root: &'a Value,
     pub(super) records: Vec<Record>,
     pub(super) enums: Vec<Enum>,
     /// The type names in use, in lowercase.
     names: Scope,
     /// The lowercase names in `$defs`, which derived names must avoid.
-    declared: BTreeSet<String>,
+    declared_names: BTreeSet<String>,
     /// The named type of each schema that has one, by the schema's address.
-    named: BTreeMap<*const Value, Shape>,
+    named_types: BTreeMap<*const Value, Shape>,
     /// The definitions that are just a named type, and so need no expansion.
     resolved: BTreeMap<*const Value, Shape>,
     /// Records whose fields are not parsed yet. Deferring them lets the parsing of recursive types terminate.
     pending: VecDeque<(RecordId, &'a Value)>,
     /// The schemas that are being parsed, outermost first.
     stack: Vec<&'a Value>,
-    schemas: usize,
+    schema_count: usize,
     expanded_bytes: usize,
 }
 
 /// The name that a schema gets if it is a record or enum.
 #[derive(Clone, Copy)]
-pub(super) enum Name<'n> {
+pub(super) enum TypeName<'n> {
     Declared(&'n str),
-    Invented(&'n str),
+    Derived(&'n str),
 }
 
-impl<'a> Types<'a> {
+impl<'a> TypeParser<'a> {
     pub(super) fn new(root: &'a Value) -> Self {
         let definitions = root["$defs"].as_object().into_iter().flatten();
         Self {
@@ -59,22 +59,22 @@ impl<'a> Types<'a> {
             records: Vec::new(),
             enums: Vec::new(),
             names: Scope::default(),
-            declared: definitions.map(|(name, _)| pascal(name).to_ascii_lowercase()).collect(),
-            named: BTreeMap::new(),
+            declared_names: definitions.map(|(name, _)| pascal_case(name).to_ascii_lowercase()).collect(),
+            named_types: BTreeMap::new(),
             resolved: BTreeMap::new(),
             pending: VecDeque::new(),
             stack: Vec::new(),
-            schemas: 0,
+            schema_count: 0,
             expanded_bytes: 0,
         }
     }
 
     /// Parses a schema and all records that it refers to.
     pub(super) fn parse(&mut self, schema: &'a Value, name: &str) -> Result<Type, String> {
-        let ty = self.visit(schema, Name::Invented(name))?;
+        let ty = self.visit(schema, TypeName::Derived(name))?;
         while let Some((id, schema)) = self.pending.pop_front() {
             let name = self.records[id.0].name.clone();
-            self.records[id.0].fields = self.fields(schema, &name)?;
+            self.records[id.0].fields = self.parse_fields(schema, &name)?;
         }
         Ok(ty)
     }
@@ -84,16 +84,16 @@ impl<'a> Types<'a> {
         let ty = self.parse(schema, name)?;
         let object = schema["$ref"].as_str().and_then(|reference| self.resolve(reference)).unwrap_or(schema);
         if matches!(ty.shape, Shape::Map(_)) && object.get("additionalProperties").is_none() {
-            let name = self.claim(schema, Name::Invented(name))?;
+            let name = self.claim_name(schema, TypeName::Derived(name))?;
             self.records.push(Record { name, description: None, fields: Vec::new() });
             return Ok(Shape::Record(RecordId(self.records.len() - 1)).into());
         }
         Ok(ty)
     }
 
-    pub(super) fn visit(&mut self, schema: &'a Value, name: Name) -> Result<Type, String> {
-        self.schemas += 1;
-        if self.schemas > SCHEMAS_MAX {
+    pub(super) fn visit(&mut self, schema: &'a Value, name: TypeName) -> Result<Type, String> {
+        self.schema_count += 1;
+        if self.schema_count > SCHEMAS_MAX {
             return Err(format!("the description expands to more than {SCHEMAS_MAX} schemas"));
         }
         if self.stack.len() >= DEPTH_MAX {
@@ -112,35 +112,35 @@ impl<'a> Types<'a> {
         ty
     }
 
-    fn child(&mut self, schema: &'a Value, parent: Name, suffix: &str) -> Result<Type, String> {
-        let (Name::Declared(parent) | Name::Invented(parent)) = parent;
-        self.visit(schema, Name::Invented(&format!("{} {suffix}", pascal(parent))))
+    fn visit_child(&mut self, schema: &'a Value, parent: TypeName, suffix: &str) -> Result<Type, String> {
+        let (TypeName::Declared(parent) | TypeName::Derived(parent)) = parent;
+        self.visit(schema, TypeName::Derived(&format!("{} {suffix}", pascal_case(parent))))
     }
 
-    fn normalize(&mut self, schema: &'a Value, name: Name) -> Result<Type, String> {
+    fn normalize(&mut self, schema: &'a Value, name: TypeName) -> Result<Type, String> {
         let structures = ["$ref", "allOf", "anyOf", "oneOf", "properties"];
         if structures.iter().filter(|key| schema.get(key).is_some()).count() > 1 {
-            return self.unsupported(schema);
+            return self.parse_unsupported(schema);
         }
         let alternatives = schema["anyOf"].as_array().or(schema["oneOf"].as_array());
         let mut ty = if let Some(reference) = schema["$ref"].as_str() {
-            self.reference(reference)?
+            self.parse_reference(reference)?
         } else if let Some([only]) = schema["allOf"].as_array().map(Vec::as_slice) {
             self.visit(only, name)?
         } else if let Some(values) = string_constants(schema) {
             let null = values.iter().any(|value| value.is_null()).then(|| Shape::Null.into());
-            return Ok(union([self.enumeration(schema, &values, name)?.into()].into_iter().chain(null)));
+            return Ok(union([self.parse_enum(schema, &values, name)?.into()].into_iter().chain(null)));
         } else if let Some(alternatives) = alternatives {
-            match self.alternatives(alternatives, name)? {
+            match self.parse_alternatives(alternatives, name)? {
                 Type { shape: Shape::Any, constraints } if !constraints.is_empty() => {
-                    return self.unsupported(schema);
+                    return self.parse_unsupported(schema);
                 }
                 ty => ty,
             }
         } else {
-            let kinds = kinds(schema).into_iter().map(|kind| self.shape(kind, schema, name).map(Type::from));
+            let kinds = json_types(schema).into_iter().map(|kind| self.parse_shape(kind, schema, name).map(Type::from));
             match union(kinds.collect::<Result<Vec<_>, _>>()?) {
-                Type { shape: Shape::Any, .. } => return self.unsupported(schema),
+                Type { shape: Shape::Any, .. } => return self.parse_unsupported(schema),
                 ty => ty,
             }
         };
@@ -164,7 +164,7 @@ impl<'a> Types<'a> {
             .or_else(|| self.root.pointer(&percent_decode_str(pointer).decode_utf8_lossy()))
     }
 
-    fn reference(&mut self, reference: &str) -> Result<Type, String> {
+    fn parse_reference(&mut self, reference: &str) -> Result<Type, String> {
         let target = self
             .resolve(reference)
             .ok_or_else(|| format!("the reference {} is not in `$defs`", excerpt(reference)))?;
@@ -173,27 +173,27 @@ impl<'a> Types<'a> {
         }
         self.charge(target)?;
         let name = percent_decode_str(reference.rsplit('/').next().unwrap_or_default()).decode_utf8_lossy();
-        let ty = self.visit(target, Name::Declared(&name.replace("~1", "/").replace("~0", "~")))?;
+        let ty = self.visit(target, TypeName::Declared(&name.replace("~1", "/").replace("~0", "~")))?;
         if matches!(ty.shape, Shape::Record(_) | Shape::Enum(_)) && ty.constraints.is_empty() {
             self.resolved.insert(target, ty.shape.clone());
         }
         Ok(ty)
     }
 
-    fn alternatives(&mut self, schemas: &'a [Value], name: Name) -> Result<Type, String> {
+    fn parse_alternatives(&mut self, schemas: &'a [Value], name: TypeName) -> Result<Type, String> {
         let is_single = schemas.iter().filter(|schema| schema["type"] != "null").count() == 1;
-        let types = schemas.iter().enumerate().map(|(at, schema)| {
+        let types = schemas.iter().enumerate().map(|(index, schema)| {
             if is_single {
                 return self.visit(schema, name);
             }
             let mut properties = schema["properties"].as_object().into_iter().flatten();
             let tag = properties.find_map(|(_, property)| property["const"].as_str());
-            self.child(schema, name, &tag.map_or_else(|| format!("Variant{}", at + 1), pascal))
+            self.visit_child(schema, name, &tag.map_or_else(|| format!("Variant{}", index + 1), pascal_case))
         });
         Ok(union(types.collect::<Result<Vec<_>, _>>()?))
     }
 
-    fn shape(&mut self, kind: &str, schema: &'a Value, name: Name) -> Result<Shape, String> {
+    fn parse_shape(&mut self, kind: &str, schema: &'a Value, name: TypeName) -> Result<Shape, String> {
         Ok(match (kind, schema["format"].as_str()) {
             ("null", _) => Shape::Null,
             ("boolean", _) => Shape::Boolean,
@@ -205,29 +205,29 @@ impl<'a> Types<'a> {
             ("string", Some("date-time")) => Shape::Time,
             ("string", _) if schema["contentEncoding"] == "base64" => Shape::Bytes,
             ("string", _) => Shape::Text,
-            ("array", _) => self.array(schema, name)?,
-            ("object", _) => self.object(schema, name)?,
+            ("array", _) => self.parse_array(schema, name)?,
+            ("object", _) => self.parse_object(schema, name)?,
             _ => Shape::Any,
         })
     }
 
-    fn array(&mut self, schema: &'a Value, name: Name) -> Result<Shape, String> {
+    fn parse_array(&mut self, schema: &'a Value, name: TypeName) -> Result<Shape, String> {
         let items = schema.get("items").unwrap_or(&Value::Bool(true));
         let Some(parts) = schema["prefixItems"].as_array().or(items.as_array()) else {
-            return Ok(Shape::List(Box::new(self.child(items, name, "Item")?)));
+            return Ok(Shape::List(Box::new(self.visit_child(items, name, "Item")?)));
         };
-        let has_optional_parts = schema["minItems"].as_u64().is_some_and(|least| least < parts.len() as u64);
+        let has_optional_parts = schema["minItems"].as_u64().is_some_and(|min_items| min_items < parts.len() as u64);
         if parts.is_empty() || items.is_object() || has_optional_parts {
             return Ok(Shape::Any);
         }
         let parts =
-            parts.iter().enumerate().map(|(at, part)| self.child(part, name, &format!("Part{}", at + 1)));
+            parts.iter().enumerate().map(|(index, part)| self.visit_child(part, name, &format!("Part{}", index + 1)));
         Ok(Shape::Tuple(parts.collect::<Result<_, _>>()?))
     }
 
-    fn object(&mut self, schema: &'a Value, name: Name) -> Result<Shape, String> {
-        let others = schema.get("additionalProperties");
-        let is_open = others.is_some_and(|others| *others != false);
+    fn parse_object(&mut self, schema: &'a Value, name: TypeName) -> Result<Shape, String> {
+        let additional = schema.get("additionalProperties");
+        let is_open = additional.is_some_and(|additional| *additional != false);
         let fields = schema["properties"].as_object();
         let has_fields = fields.is_some_and(|fields| !fields.is_empty());
         let patterns: Vec<_> = schema["patternProperties"].as_object().into_iter().flatten().collect();
@@ -237,25 +237,25 @@ impl<'a> Types<'a> {
             [_, ..] => return Ok(Shape::Any),
             // A record would drop the other keys.
             [] if has_fields && is_open => return Ok(Shape::Any),
-            [] if is_open || (fields.is_none() && others.is_none()) => others.unwrap_or(&Value::Bool(true)),
-            [] => return self.record(schema, name),
+            [] if is_open || (fields.is_none() && additional.is_none()) => additional.unwrap_or(&Value::Bool(true)),
+            [] => return self.parse_record(schema, name),
         };
-        Ok(Shape::Map(Box::new(self.child(values, name, "Value")?)))
+        Ok(Shape::Map(Box::new(self.visit_child(values, name, "Value")?)))
     }
 
-    fn record(&mut self, schema: &'a Value, name: Name) -> Result<Shape, String> {
-        if !self.named.contains_key(&ptr::from_ref(schema)) {
-            let (id, name) = (RecordId(self.records.len()), self.claim(schema, name)?);
+    fn parse_record(&mut self, schema: &'a Value, name: TypeName) -> Result<Shape, String> {
+        if !self.named_types.contains_key(&ptr::from_ref(schema)) {
+            let (id, name) = (RecordId(self.records.len()), self.claim_name(schema, name)?);
             self.records.push(Record { name, description: description(schema), fields: Vec::new() });
             self.pending.push_back((id, schema));
-            self.named.insert(schema, Shape::Record(id));
+            self.named_types.insert(schema, Shape::Record(id));
         }
-        Ok(self.named[&ptr::from_ref(schema)].clone())
+        Ok(self.named_types[&ptr::from_ref(schema)].clone())
     }
 
-    fn enumeration(&mut self, schema: &Value, values: &[&Value], name: Name) -> Result<Shape, String> {
-        if !self.named.contains_key(&ptr::from_ref(schema)) {
-            let (id, name) = (EnumId(self.enums.len()), self.claim(schema, name)?);
+    fn parse_enum(&mut self, schema: &Value, values: &[&Value], name: TypeName) -> Result<Shape, String> {
+        if !self.named_types.contains_key(&ptr::from_ref(schema)) {
+            let (id, name) = (EnumId(self.enums.len()), self.claim_name(schema, name)?);
             let mut seen = BTreeSet::new();
             let values = values.iter().filter_map(|value| value.as_str()).filter(|value| seen.insert(*value));
             self.enums.push(Enum {
@@ -263,20 +263,20 @@ impl<'a> Types<'a> {
                 description: description(schema),
                 values: values.map(str::to_owned).collect(),
             });
-            self.named.insert(schema, Shape::Enum(id));
+            self.named_types.insert(schema, Shape::Enum(id));
         }
-        Ok(self.named[&ptr::from_ref(schema)].clone())
+        Ok(self.named_types[&ptr::from_ref(schema)].clone())
     }
 
-    fn claim(&mut self, schema: &Value, name: Name) -> Result<String, String> {
+    fn claim_name(&mut self, schema: &Value, name: TypeName) -> Result<String, String> {
         if self.records.len() + self.enums.len() >= NAMED_TYPES_MAX {
             return Err(format!("the description has more than {NAMED_TYPES_MAX} records and enums"));
         }
         let name = match name {
-            Name::Declared(name) => pascal(name),
-            Name::Invented(name) => {
-                let name = pascal(schema["title"].as_str().unwrap_or(name));
-                if self.declared.contains(&name.to_ascii_lowercase()) { name + "Inline" } else { name }
+            TypeName::Declared(name) => pascal_case(name),
+            TypeName::Derived(name) => {
+                let name = pascal_case(schema["title"].as_str().unwrap_or(name));
+                if self.declared_names.contains(&name.to_ascii_lowercase()) { name + "Inline" } else { name }
             }
         };
         let unique = self.names.claim(&name.to_ascii_lowercase());

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Returns the JSON types that a schema permits. The set is empty if the schema does not specify any.
-pub(super) fn kinds(schema: &Value) -> BTreeSet<&str> {
+pub(super) fn json_types(schema: &Value) -> BTreeSet<&str> {
     match &schema["type"] {
         Value::String(kind) => [kind.as_str()].into(),
         Value::Array(kinds) => kinds.iter().filter_map(Value::as_str).collect(),

@@ -12,8 +12,8 @@ fn changes(old: Value, new: Value) -> Vec<String> {
 
 /// Changes a schema from `old` to `new` in a command, query, scheduled method, event, rejection and table.
 /// Returns the first letter of each of these that breaks.
-fn broken(old: &Value, new: &Value) -> String {
-    let everywhere = |schema| {
+fn broken_subjects(old: &Value, new: &Value) -> String {
+    let describe = |schema| {
         json!({
             "commands": {"c": {"args": schema, "result": {}}},
             "queries": {"q": {"args": {}, "result": schema}},
@@ -23,7 +23,7 @@ fn broken(old: &Value, new: &Value) -> String {
             "tables": {"t": {"key": {}, "row": schema}},
         })
     };
-    changes(everywhere(old), everywhere(new)).iter().map(|change| &change[..1]).collect()
+    changes(describe(old), describe(new)).iter().map(|change| &change[..1]).collect()
 }
 
 #[test]
@@ -31,56 +31,56 @@ fn narrowing_breaks_inputs_and_widening_breaks_outputs() {
     let variant = |tag| record(&[("kind", json!({"const": tag}))]);
     let list = |item| json!({"type": "array", "items": item});
     for (narrow, wide) in [
-        (of("integer"), of("number")),
-        (of("string"), json!({})),
-        (of("string"), json!({"type": ["string", "null"]})),
-        (of("string"), json!({"type": ["string", "boolean"]})),
+        (type_schema("integer"), type_schema("number")),
+        (type_schema("string"), json!({})),
+        (type_schema("string"), json!({"type": ["string", "null"]})),
+        (type_schema("string"), json!({"type": ["string", "boolean"]})),
         (json!({"enum": ["a"]}), json!({"enum": ["b", "a"]})),
-        (list(json!({"enum": ["a"]})), list(of("string"))),
+        (list(json!({"enum": ["a"]})), list(type_schema("string"))),
         (json!({"type": "integer", "exclusiveMinimum": 0}), json!({"type": "integer", "minimum": 0})),
         (json!({"type": "number", "exclusiveMaximum": 1}), json!({"type": "number", "maximum": 1})),
         (json!({"type": "integer", "const": 1}), json!({"type": "integer", "enum": [1, 2]})),
         (json!({"type": "string", "maxLength": 3}), json!({"type": "string", "maxLength": 4})),
-        (json!({"type": "string", "pattern": "^a"}), of("string")),
-        (json!({"not": of("string")}), json!(true)),
-        (record(&[("a", of("string"))]), record(&[("a?", of("string"))])),
+        (json!({"type": "string", "pattern": "^a"}), type_schema("string")),
+        (json!({"not": type_schema("string")}), json!(true)),
+        (record(&[("a", type_schema("string"))]), record(&[("a?", type_schema("string"))])),
         (
             json!({"oneOf": [variant("a"), variant("b")]}),
             json!({"oneOf": [variant("c"), variant("b"), variant("a")]}),
         ),
     ] {
-        assert_eq!([broken(&wide, &narrow), broken(&narrow, &wide)], ["cst", "qer"], "{narrow} and {wide}");
+        assert_eq!([broken_subjects(&wide, &narrow), broken_subjects(&narrow, &wide)], ["cst", "qer"], "{narrow} and {wide}");
     }
 }
 
 #[test]
-fn fields_follow_the_rules_of_their_reader() {
+fn field_compatibility_depends_on_the_reader() {
     let (none, optional, required) =
-        (record(&[]), record(&[("a?", of("string"))]), record(&[("a", of("string"))]));
-    assert_eq!(broken(&none, &optional), "");
-    assert_eq!(broken(&none, &required), "cst");
-    assert_eq!(broken(&optional, &none), "cqser");
-    assert_eq!(broken(&of("integer"), &json!({"type": "string", "format": "int64"})), "qer");
-    assert_eq!(broken(&none, &record(&[("a", json!({"type": ["string", "null"], "default": null}))])), "");
+        (record(&[]), record(&[("a?", type_schema("string"))]), record(&[("a", type_schema("string"))]));
+    assert_eq!(broken_subjects(&none, &optional), "");
+    assert_eq!(broken_subjects(&none, &required), "cst");
+    assert_eq!(broken_subjects(&optional, &none), "cqser");
+    assert_eq!(broken_subjects(&type_schema("integer"), &json!({"type": "string", "format": "int64"})), "qer");
+    assert_eq!(broken_subjects(&none, &record(&[("a", json!({"type": ["string", "null"], "default": null}))])), "");
     for name in ["a", "a?"] {
         let defaulted = record(&[(name, json!({"type": "string", "default": ""}))]);
-        assert_eq!([broken(&none, &defaulted), broken(&defaulted, &defaulted)], ["", ""]);
+        assert_eq!([broken_subjects(&none, &defaulted), broken_subjects(&defaulted, &defaulted)], ["", ""]);
     }
 }
 
 #[test]
 fn equivalent_schemas_are_compatible() {
     let zod = json!({"type": "integer", "exclusiveMinimum": 0, "maximum": 9_007_199_254_740_991_u64});
-    assert_eq!(broken(&zod, &json!({"type": "integer", "format": "int64", "minimum": 1})), "");
-    let renamed = String::from_utf8_lossy(AWKWARD).replace("Tree\"", "Node\"");
-    let [old, new] = [AWKWARD, renamed.as_bytes()].map(|json| Description::parse(json).unwrap());
+    assert_eq!(broken_subjects(&zod, &json!({"type": "integer", "format": "int64", "minimum": 1})), "");
+    let renamed = String::from_utf8_lossy(AWKWARD_DESCRIPTION).replace("Tree\"", "Node\"");
+    let [old, new] = [AWKWARD_DESCRIPTION, renamed.as_bytes()].map(|json| Description::parse(json).unwrap());
     assert_eq!(breaking_changes(&old, Some(&new)), []);
     assert_eq!(breaking_changes(&old, None)[0].to_string(), "plugin: is no longer typed");
 }
 
 #[test]
-fn changes_of_the_interface_and_the_tables_are_named() {
-    let (method, table) = (json!({"args": {}, "result": {}}), json!({"key": of("string"), "row": {}}));
+fn interface_and_table_changes_are_reported() {
+    let (method, table) = (json!({"args": {}, "result": {}}), json!({"key": type_schema("string"), "row": {}}));
     let old = json!({
         "commands": {"gone": method, "routed": method, "swapped": method},
         "scheduled": {"expire": method},
@@ -92,7 +92,7 @@ fn changes_of_the_interface_and_the_tables_are_named() {
         "commands": {"added": method, "routed": {"args": {}, "result": {}, "routingKey": "show"}},
         "queries": {"swapped": method},
         "rejections": {"TAKEN": {}},
-        "tables": {"seats": {"key": of("integer"), "row": {}}},
+        "tables": {"seats": {"key": type_schema("integer"), "row": {}}},
     });
     let expected = [
         "command gone: was removed",
@@ -110,27 +110,27 @@ fn changes_of_the_interface_and_the_tables_are_named() {
 }
 
 #[test]
-fn a_comparison_that_exceeds_a_limit_does_not_pass() {
+fn exceeding_a_comparison_limit_counts_as_breaking() {
     let fork =
-        |next: Value| json!({"anyOf": [record(&[("a", next.clone())]), record(&[("a", next)]), of("null")]});
+        |next: Value| json!({"anyOf": [record(&[("a", next.clone())]), record(&[("a", next)]), type_schema("null")]});
     let fields = |next: Value| record(&[("a", next)]);
     let large = |value: &str| json!({"enum": [value.repeat(10_000)]});
     let [old, new] = ["a", "b"].map(|value| chain(40, fork, large(value)).unwrap());
     assert_eq!(breaking_changes(&old, Some(&new))[0].message, "is too complex to compare");
-    let [old, new] = ["string", "integer"].map(|last| chain(300, fields, of(last)).unwrap());
+    let [old, new] = ["string", "integer"].map(|last| chain(300, fields, type_schema(last)).unwrap());
     assert_eq!(breaking_changes(&old, Some(&new))[0].message, "is nested too deeply to compare");
 }
 
 #[test]
-fn an_unsupported_schema_breaks_unless_only_names_and_annotations_change() {
+fn unsupported_schema_breaks_unless_only_names_or_annotations_change() {
     let version = |name: &str, field: Value, other: &str| {
         json!({
-            "tables": {"t": {"key": {}, "row": {"anyOf": [{"allOf": [reference(name), {}]}, of(other)]}}},
+            "tables": {"t": {"key": {}, "row": {"anyOf": [{"allOf": [reference(name), {}]}, type_schema(other)]}}},
             "$defs": {name: record(&[("title", field), ("next?", reference(name))])},
         })
     };
-    let count = |new| changes(version("A", of("string"), "null"), new).len();
+    let count = |new| changes(version("A", type_schema("string"), "null"), new).len();
     assert_eq!(count(version("B", json!({"type": "string", "description": "New."}), "null")), 0);
-    assert_eq!(count(version("A", of("integer"), "null")), 1);
-    assert_eq!(count(version("A", of("string"), "boolean")), 1);
+    assert_eq!(count(version("A", type_schema("integer"), "null")), 1);
+    assert_eq!(count(version("A", type_schema("string"), "boolean")), 1);
 }

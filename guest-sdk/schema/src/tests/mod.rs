@@ -8,14 +8,14 @@ mod text;
 use crate::{Description, ParseError};
 use serde_json::{Map, Value, json};
 
-const AWKWARD: &[u8] = include_bytes!("../../../../tests/typed/awkward.json");
+const AWKWARD_DESCRIPTION: &[u8] = include_bytes!("../../../../tests/typed/awkward.json");
 
 fn parse(mut sections: Value) -> Result<Description, ParseError> {
     sections["format"] = 1.into();
     Description::parse(sections.to_string().as_bytes())
 }
 
-fn of(kind: &str) -> Value {
+fn type_schema(kind: &str) -> Value {
     json!({"type": kind})
 }
 
@@ -34,7 +34,7 @@ fn record(fields: &[(&str, Value)]) -> Value {
 /// Parses `length` definitions, each of which `link` builds from a reference to the next.
 fn chain(length: usize, link: impl Fn(Value) -> Value, last: Value) -> Result<Description, ParseError> {
     let mut definitions: Map<_, _> =
-        (0..length).map(|at| (at.to_string(), link(reference(at + 1)))).collect();
+        (0..length).map(|index| (index.to_string(), link(reference(index + 1)))).collect();
     definitions.insert(length.to_string(), last);
     parse(json!({"events": {"e": {"payload": reference(0)}}, "$defs": definitions}))
 }

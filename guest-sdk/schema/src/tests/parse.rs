@@ -4,11 +4,11 @@ use super::*;
 use crate::{DESCRIPTION_BYTES_MAX, naming::Scope};
 
 #[test]
-fn the_dialects_of_schema_libraries_are_normalized() {
+fn schemas_from_different_libraries_are_normalized() {
     let int64 = json!({"type": "string", "format": "int64"});
     for (schema, expected) in [
         (json!({"type": ["string", "null"], "format": "date-time"}), "time | null"),
-        (json!({"anyOf": [int64, of("integer"), of("null")]}), "int64 | null"),
+        (json!({"anyOf": [int64, type_schema("integer"), type_schema("null")]}), "int64 | null"),
         (json!({"type": "integer", "format": "int64"}), "integer"),
         (json!({"type": "string", "format": "base64", "contentEncoding": "base64"}), "bytes"),
         (json!({"enum": ["a", null]}), "SoldPayload | null"),
@@ -31,8 +31,8 @@ fn the_dialects_of_schema_libraries_are_normalized() {
 }
 
 #[test]
-fn only_direct_containment_is_recursive() {
-    let description = Description::parse(AWKWARD).unwrap();
+fn only_directly_embedded_records_are_marked_recursive() {
+    let description = Description::parse(AWKWARD_DESCRIPTION).unwrap();
     let fields = description.records.iter().flat_map(|record| &record.fields);
     let recursive: Vec<_> = fields.filter(|field| field.recursive).map(|field| &field.name).collect();
     assert_eq!(recursive, ["link", "parent", "tree", "next"]);
@@ -41,7 +41,7 @@ fn only_direct_containment_is_recursive() {
 #[test]
 fn clients_get_distinct_names_and_no_private_types() {
     let description = parse(json!({
-        "commands": {"put": {"args": of("object"), "result": reference("PutArgs")}},
+        "commands": {"put": {"args": type_schema("object"), "result": reference("PutArgs")}},
         "events": {"a": {"payload": reference("Putargs")}, "b": {"payload": reference("String")}},
         "tables": {"t": {"key": {"enum": ["k"]}, "row": record(&[])}},
         "$defs": {"PutArgs": record(&[]), "Putargs": record(&[]), "String": record(&[])},
@@ -63,10 +63,10 @@ fn invalid_and_oversized_descriptions_are_refused() {
         (parse(json!({"commands": {"a": method}, "queries": {"a": method}})), "two methods are named a"),
         (parse(json!({"queries": {"a": {"args": {}}}})), "queries.a: `result` is missing"),
         (parse(json!({"events": {"a": {"payload": reference("Gone")}}})), "is not in `$defs`"),
-        (chain(100, |next| next, of("null")), "nested"),
-        (chain(20, twice, of("null")), "expands"),
+        (chain(100, |next| next, type_schema("null")), "nested"),
+        (chain(20, twice, type_schema("null")), "expands"),
         (chain(10, twice, json!({"type": "string", "pattern": "a".repeat(100_000)})), "expands"),
-        (chain(5_000, |next| record(&[("next", next)]), of("null")), "records and enums"),
+        (chain(5_000, |next| record(&[("next", next)]), type_schema("null")), "records and enums"),
     ] {
         assert!(
             matches!(&parsed, Err(ParseError::Invalid(why)) if why.contains(expected)),

@@ -3,10 +3,10 @@
 use super::*;
 use crate::request::{find_method, from_json, from_pairs, routing_key};
 
-const PROBE: &[u8] = include_bytes!("../../../../tests/typed/probe.json");
+const PROBE_DESCRIPTION: &[u8] = include_bytes!("../../../../tests/typed/probe.json");
 
 fn build(line: &str) -> Result<String, String> {
-    let description = Description::parse(AWKWARD).unwrap();
+    let description = Description::parse(AWKWARD_DESCRIPTION).unwrap();
     let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
     from_pairs(&description, find_method(&description, &words[0])?, &words[1..])
 }
@@ -26,7 +26,7 @@ fn values_are_converted_by_their_type() {
 }
 
 #[test]
-fn mistakes_are_explained() {
+fn invalid_arguments_get_helpful_errors() {
     for (line, expected) in [
         ("shpes", "unknown method shpes; did you mean shapes?"),
         ("expire", "scheduled method"),
@@ -45,7 +45,7 @@ fn mistakes_are_explained() {
         let error = build(line).unwrap_err();
         assert!(error.contains(expected), "{line}: {error}");
     }
-    let method = &Description::parse(AWKWARD).unwrap().methods[0];
+    let method = &Description::parse(AWKWARD_DESCRIPTION).unwrap().methods[0];
     assert!(from_json(method, "[]").unwrap_err().contains("must be a JSON object"));
     assert!(from_json(method, r#"{},"method":"a""#).unwrap_err().contains("not valid JSON"));
 }
@@ -57,15 +57,15 @@ fn the_routing_key_comes_from_the_declared_argument() {
         let method = find_method(&description, method).unwrap();
         routing_key(&description, from_json(method, args).unwrap().as_bytes())
     };
-    assert_eq!(key(PROBE, "get", r#"{"route": "zo\u00eb"}"#).unwrap(), "zoë");
-    assert_eq!(key(PROBE, "get", r#"{"route": 7}"#).unwrap(), "");
-    assert_eq!(key(PROBE, "add", r#"{"route": "a"}"#).unwrap(), "");
-    assert_eq!(key(AWKWARD, "type", "{}"), None);
+    assert_eq!(key(PROBE_DESCRIPTION, "get", r#"{"route": "zo\u00eb"}"#).unwrap(), "zoë");
+    assert_eq!(key(PROBE_DESCRIPTION, "get", r#"{"route": 7}"#).unwrap(), "");
+    assert_eq!(key(PROBE_DESCRIPTION, "add", r#"{"route": "a"}"#).unwrap(), "");
+    assert_eq!(key(AWKWARD_DESCRIPTION, "type", "{}"), None);
 }
 
 #[test]
 fn an_optional_argument_can_be_null() {
-    let description = Description::parse(PROBE).unwrap();
+    let description = Description::parse(PROBE_DESCRIPTION).unwrap();
     let pairs = ["color", "int64", "integer", "list", "text"].map(|name| format!("{name}=null"));
     assert_eq!(
         from_pairs(&description, find_method(&description, "echo").unwrap(), &pairs).unwrap(),

@@ -3,16 +3,16 @@
 use super::*;
 use crate::{
     json::{compact, indent},
-    naming::{Scope, camel, comment_lines, quoted, snake},
+    naming::{Scope, camel_case, comment_lines, quoted, snake_case},
 };
 
 #[test]
 fn any_text_becomes_an_identifier_a_literal_and_a_comment() {
     assert_eq!(
-        ["HTTPServer", "dark-green", "int64", "1st", "座"].map(snake),
+        ["HTTPServer", "dark-green", "int64", "1st", "座"].map(snake_case),
         ["http_server", "dark_green", "int64", "value_1st", "value"]
     );
-    assert_eq!(camel("SOLD_OUT"), "soldOut");
+    assert_eq!(camel_case("SOLD_OUT"), "soldOut");
     let mut scope = Scope::new(["a", "a2"]);
     assert_eq!(["a", "a", "a_", "b"].map(|name| scope.claim(name)), ["a_", "a3", "a__", "b"]);
     assert_eq!(quoted("\"\\\n\u{9b}\u{2028}é"), r#""\"\\\n\u009b\u2028é""#);
@@ -27,8 +27,8 @@ fn reformatting_keeps_numbers_strings_and_key_order() {
 }
 
 #[test]
-fn a_listing_defines_the_public_types_and_is_safe_for_a_terminal() {
-    let listing = Description::parse(AWKWARD).unwrap().listing();
+fn listing_defines_public_types_and_is_terminal_safe() {
+    let listing = Description::parse(AWKWARD_DESCRIPTION).unwrap().listing();
     for line in
         ["  pair() -> [int64, bytes]", "  class: ClassData", "  Link = {tree: Tree, next: Link | null}"]
     {

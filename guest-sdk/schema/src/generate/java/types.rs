@@ -3,7 +3,7 @@
 use super::{escape_javadoc, javadoc, member_scope};
 use crate::{
     Description, Enum, Field, Record, Shape, Type,
-    naming::{Scope, camel, quoted, screaming},
+    naming::{Scope, camel_case, quoted, screaming_snake_case},
 };
 
 /// The maximum number of fields in a Java record: a constructor has 254 parameter slots, and a `long` takes
@@ -19,12 +19,12 @@ pub(super) struct JavaType {
 }
 
 impl JavaType {
-    pub(super) fn of(description: &Description, ty: &Type) -> Self {
+    pub(super) fn from_type(description: &Description, ty: &Type) -> Self {
         let new = |boxed: String, codec: String| Self { boxed, codec, primitive: None };
         let basic = |boxed: &str, codec: &str| new(boxed.into(), format!("Codec.{codec}"));
         let named = |name: &str| new(name.into(), format!("{name}.CODEC"));
         let wrap = |inner, open: &str, close: &str, method: &str| {
-            let Self { boxed, codec, .. } = Self::of(description, inner);
+            let Self { boxed, codec, .. } = Self::from_type(description, inner);
             new(format!("{open}{boxed}{close}"), format!("{codec}.{method}()"))
         };
         match &ty.shape {
@@ -54,19 +54,19 @@ impl JavaType {
     }
 }
 
-struct Component<'a> {
+struct RecordComponent<'a> {
     field: &'a Field,
     name: String,
     ty: JavaType,
 }
 
-impl Component<'_> {
+impl RecordComponent<'_> {
     fn declaration(&self) -> String {
         format!("{} {}", if self.field.optional { &self.ty.boxed } else { self.ty.unboxed() }, self.name)
     }
 
     /// Returns the start of the codec call that reads or writes the field.
-    fn access(&self) -> String {
+    fn codec_call(&self) -> String {
         let method = if self.field.optional { "optional" } else { "required" };
         format!("{method}({}, {}", quoted(&self.field.name), self.ty.codec)
     }
@@ -79,7 +79,7 @@ impl Component<'_> {
 }
 
 /// Joins items with commas. If the result is too long for one line, puts each item on its own line.
-fn list(items: impl Iterator<Item = String>, indent: usize) -> String {
+fn comma_list(items: impl Iterator<Item = String>, indent: usize) -> String {
     const INLINE_BYTES_MAX: usize = 70;
     let (items, line): (Vec<_>, _) = (items.collect(), format!("\n{:indent$}", ""));
     let inline = items.join(", ");
@@ -90,22 +90,22 @@ fn list(items: impl Iterator<Item = String>, indent: usize) -> String {
     }
 }
 
-pub(super) fn record(description: &Description, record: &Record, is_tuple: bool) -> String {
+pub(super) fn render_record(description: &Description, record: &Record, is_tuple: bool) -> String {
     let (name, mut members) = (&record.name, member_scope("build builder"));
     let mut components = Vec::new();
     for field in &record.fields {
-        let (name, ty) = (members.claim(&camel(&field.name)), JavaType::of(description, &field.ty));
-        components.push(Component { field, name, ty });
+        let (name, ty) = (members.claim(&camel_case(&field.name)), JavaType::from_type(description, &field.ty));
+        components.push(RecordComponent { field, name, ty });
     }
     let kind = if is_tuple { "tuple" } else { "record" };
-    let tags: Vec<_> = components.iter().filter_map(Component::documentation).collect();
+    let tags: Vec<_> = components.iter().filter_map(RecordComponent::documentation).collect();
     let doc = javadoc(&format!("A {kind}."), record.description.as_deref(), &tags);
-    let declarations = list(components.iter().map(Component::declaration), 12);
-    let reads = list(components.iter().map(|c| format!("in.{})", c.access())), 24);
+    let declarations = comma_list(components.iter().map(RecordComponent::declaration), 12);
+    let reads = comma_list(components.iter().map(|c| format!("in.{})", c.codec_call())), 24);
     let writes: String =
-        components.iter().map(|c| format!("\n{:24}.{}, value.{}())", "", c.access(), c.name)).collect();
+        components.iter().map(|c| format!("\n{:24}.{}, value.{}())", "", c.codec_call(), c.name)).collect();
     let builder = if record.fields.iter().any(|field| field.optional) {
-        builder(name, &components)
+        render_builder(name, &components)
     } else {
         String::new()
     };
@@ -120,9 +120,9 @@ pub(super) fn record(description: &Description, record: &Record, is_tuple: bool)
     )
 }
 
-fn builder(record: &str, components: &[Component<'_>]) -> String {
-    let parameters = list(components.iter().filter(|c| !c.field.optional).map(Component::declaration), 16);
-    let arguments = list(components.iter().map(|c| c.name.clone()), 24);
+fn render_builder(record: &str, components: &[RecordComponent<'_>]) -> String {
+    let parameters = comma_list(components.iter().filter(|c| !c.field.optional).map(RecordComponent::declaration), 16);
+    let arguments = comma_list(components.iter().map(|c| c.name.clone()), 24);
     let [mut fields, mut assignments, mut setters] = [const { String::new() }; 3];
     for component in components {
         let (name, declaration) = (&component.name, component.declaration());
@@ -158,12 +158,12 @@ fn builder(record: &str, components: &[Component<'_>]) -> String {
     )
 }
 
-pub(super) fn enumeration(choice: &Enum) -> String {
-    let (name, doc) = (&choice.name, javadoc("An enum.", choice.description.as_deref(), &[]));
+pub(super) fn render_enum(enum_type: &Enum) -> String {
+    let (name, doc) = (&enum_type.name, javadoc("An enum.", enum_type.description.as_deref(), &[]));
     let mut members = Scope::new(["CODEC", "UNRECOGNIZED"]);
     let constant =
-        |value: &String| format!("        {}({}),\n", members.claim(&screaming(value)), quoted(value));
-    let constants: String = choice.values.iter().map(constant).collect();
+        |value: &String| format!("        {}({}),\n", members.claim(&screaming_snake_case(value)), quoted(value));
+    let constants: String = enum_type.values.iter().map(constant).collect();
     format!(
         "{doc}
     public enum {name} {{

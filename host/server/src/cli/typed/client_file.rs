@@ -6,7 +6,7 @@ use quorate_proto::reason;
 use quorate_schema::{
     Description,
     generate::{HEADER, Language, Options, generate},
-    naming::{is_identifier, pascal},
+    naming::{is_identifier, pascal_case},
 };
 use std::{
     ffi::OsStr,
@@ -117,7 +117,7 @@ pub(super) fn file_name(path: &Path) -> String {
 }
 
 fn client_name(name: &str) -> String {
-    if is_identifier(name) && name.starts_with(char::is_uppercase) { name.to_owned() } else { pascal(name) }
+    if is_identifier(name) && name.starts_with(char::is_uppercase) { name.to_owned() } else { pascal_case(name) }
 }
 
 /// Returns the package that the language's conventions give to a file at `path`.
@@ -147,7 +147,7 @@ fn go_package(directory: &Path) -> Option<String> {
         Some(lines.find_map(|line| line.strip_prefix("package "))?.split_whitespace().next()?.to_owned())
     });
     let declared = packages.filter(|package| !package.ends_with("_test")).min();
-    declared.or_else(|| Some(pascal(directory.file_name()?.to_str()?).to_lowercase()))
+    declared.or_else(|| Some(pascal_case(directory.file_name()?.to_str()?).to_lowercase()))
 }
 
 /// Reads at most `bytes_max` of a regular file. A missing file counts as empty.
