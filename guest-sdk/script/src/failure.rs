@@ -10,12 +10,12 @@ pub enum ScriptError {
     #[error("{0}")]
     Syntax(#[from] toml::de::Error),
     /// A step is invalid.
-    #[error("case {case:?}, step {step}: {why}")]
+    #[error("case {case:?}, step {step}: {reason}")]
     Step {
         case: String,
         /// The 1-based step number.
         step: usize,
-        why: String,
+        reason: String,
     },
     /// The script has no cases.
     #[error("the script has no [[case]]")]
@@ -26,22 +26,22 @@ pub enum ScriptError {
 #[derive(Debug, thiserror::Error)]
 pub enum CaseFailure {
     /// A step's result differs from the script's expectation.
-    #[error("case {case:?}, step {step} ({action}): {why}")]
-    Differs {
+    #[error("case {case:?}, step {step} ({action}): {reason}")]
+    StepMismatch {
         case: String,
         /// The 1-based step number.
         step: usize,
         /// A short description of the step.
         action: String,
         /// The expected and the actual result.
-        why: String,
+        reason: String,
     },
     /// Replaying the log after a restart produced a different state.
     #[error(
         "case {case:?}: the replica reached a different state after restarting and replaying the same \
          entries"
     )]
-    NotTheSameAgain { case: String },
+    ReplayDiverged { case: String },
     /// The case fails only if the state is saved and loaded after each entry.
     #[error(
         "{0}\n    this fails only when the state is saved and loaded after each entry, as a group does at \
@@ -49,13 +49,13 @@ pub enum CaseFailure {
     )]
     AfterCheckpoints(Box<CaseFailure>),
     /// The case passes in one range, but not while ranges split and merge.
-    #[error("case {case:?}, {when}, in {partitioning} ranges: {why}")]
+    #[error("case {case:?}, {stage}, in {partitioning} ranges: {reason}")]
     Resharding {
         case: String,
         /// The step that failed, or the final check after the last step.
-        when: String,
+        stage: String,
         partitioning: Partitioning,
-        why: String,
+        reason: String,
     },
     /// The host failed, so the case proves nothing about the plugin.
     #[error("case {case:?}: the host failed: {fault}")]
@@ -67,7 +67,7 @@ impl CaseFailure {
     pub(crate) fn after_checkpoints(self) -> Self {
         match self {
             Self::Host { .. } => self,
-            departed => Self::AfterCheckpoints(Box::new(departed)),
+            failure => Self::AfterCheckpoints(Box::new(failure)),
         }
     }
 }

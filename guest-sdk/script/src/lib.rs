@@ -16,11 +16,11 @@ mod script;
 mod step_log;
 mod typed;
 
-pub use data::Data;
+pub use data::BytesLiteral;
 pub use failure::{CaseFailure, ScriptError};
-pub use replica::{ScriptReplica, TIME_MS};
-pub use resharding::{MoveError, ScriptRanges, run_resharding};
-pub use runner::{Subject, Summary, run, run_and_log, run_case};
-pub use script::{Case, Expected, FormerState, Script, Step};
+pub use replica::{ScriptReplica, INITIAL_TIME_MS};
+pub use resharding::{ReshardingError, ScriptRanges, run_resharding};
+pub use runner::{PluginUnderTest, Summary, run, run_and_log, run_case};
+pub use script::{Case, Expected, PreviousState, Script, Step};
 pub use step_log::StepLog;
 pub use typed::{MethodCall, same_json};

@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The log time before the first entry.
-pub const TIME_MS: u64 = 1_000;
+pub const INITIAL_TIME_MS: u64 = 1_000;
 
 /// The only replica of an in-memory group. Its clock advances only with its log.
 pub struct ScriptReplica {
-    memory: InMemoryReplica,
+    inner: InMemoryReplica,
     /// Collects the lines that the plugin logs while its state is saved or loaded.
     log: MemoryLog,
     time_ms: u64,
@@ -31,12 +31,12 @@ pub struct ScriptReplica {
 /// Hides the checkpoint after each entry from the plugin, by passing it the positions that its calls would
 /// otherwise have.
 #[derive(Clone, Copy)]
-struct WithoutCheckpoints;
+struct HideCheckpoints;
 
-impl Interceptor for WithoutCheckpoints {
-    fn before(&self, _: CallKind, at: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
+impl Interceptor for HideCheckpoints {
+    fn before(&self, _: CallKind, position: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
         // Maps the indexes 2, 4, 6, ... to 2, 3, 4, ...
-        Ok(Position { index: at.index / 2 + 1, ..at })
+        Ok(Position { index: position.index / 2 + 1, ..position })
     }
 }
 
@@ -64,8 +64,8 @@ impl ScriptReplica {
         let mut start =
             ReplicaStart { log_sink: Arc::new(log.clone()), ..disk.start(plugin, digest, limits) };
         start.initial.range = range.map(Arc::new);
-        let memory = InMemoryReplica::open_on(start, disk)?;
-        Ok(Self { memory, log, time_ms: TIME_MS, caller: None, route: None, takes_checkpoints: false })
+        let inner = InMemoryReplica::open_on(start, disk)?;
+        Ok(Self { inner, log, time_ms: INITIAL_TIME_MS, caller: None, route: None, takes_checkpoints: false })
     }
 
     /// Like `new`, but the replica takes a checkpoint after each entry. A correct plugin cannot tell the
@@ -78,21 +78,21 @@ impl ScriptReplica {
         digest: PluginDigest,
         limits: GroupLimits,
     ) -> Result<Self, ReplicaFault> {
-        let plugin = Arc::new(InterceptedPlugin { plugin, interceptor: WithoutCheckpoints });
+        let plugin = Arc::new(InterceptedPlugin { plugin, interceptor: HideCheckpoints });
         Ok(Self { takes_checkpoints: true, ..Self::new(plugin, digest, limits)? })
     }
 
     fn append(&mut self, body: EntryBody) -> Result<EntryResult, ReplicaFault> {
-        let result = self.memory.append(body)?;
+        let result = self.inner.append(body)?;
         if self.takes_checkpoints {
-            self.memory.append(EntryBody::Checkpoint { time_ms: self.time_ms })?;
+            self.inner.append(EntryBody::Checkpoint { time_ms: self.time_ms })?;
         }
         Ok(result)
     }
 
     #[must_use]
     pub fn replica(&self) -> &Replica {
-        &self.memory.replica
+        &self.inner.replica
     }
 
     /// Returns the caller of commands and queries, which is initially `None`.
@@ -116,7 +116,7 @@ impl ScriptReplica {
         self.replica().applied().range.clone().unwrap_or_default()
     }
 
-    pub(crate) fn order(&mut self, order: RangeOrder) -> Result<Arc<RangeState>, ReplicaFault> {
+    pub(crate) fn apply_order(&mut self, order: RangeOrder) -> Result<Arc<RangeState>, ReplicaFault> {
         self.append(EntryBody::Order { time_ms: self.time_ms, order: order.into() })?;
         Ok(self.range())
     }
@@ -124,8 +124,8 @@ impl ScriptReplica {
     /// Appends no-op entries until the log has reached `index` and `time_ms`.
     pub(crate) fn skip_to(&mut self, index: u64, time_ms: u64) -> Result<(), ReplicaFault> {
         self.time_ms = self.time_ms.max(time_ms);
-        while self.memory.index() < index || self.replica().applied().time_ms < time_ms {
-            self.order(RangeOrder::Shard)?;
+        while self.inner.index() < index || self.replica().applied().time_ms < time_ms {
+            self.apply_order(RangeOrder::Shard)?;
         }
         Ok(())
     }
@@ -133,14 +133,14 @@ impl ScriptReplica {
     /// Returns the contents of a store machine's store.
     #[must_use]
     pub fn pairs(&self) -> BTreeMap<Bytes, Bytes> {
-        self.memory.disk.state.pairs()
+        self.inner.disk.state.pairs()
     }
 
     /// Advances log time by one millisecond, and applies the commands as one entry.
     ///
     /// # Errors
     /// Fails on a host fault.
-    pub fn entry(&mut self, commands: Vec<Bytes>) -> Result<Vec<Call>, ReplicaFault> {
+    pub fn apply_entry(&mut self, commands: Vec<Bytes>) -> Result<Vec<Call>, ReplicaFault> {
         self.time_ms = self.time_ms.saturating_add(1);
         let commands = commands
             .into_iter()
@@ -153,7 +153,7 @@ impl ScriptReplica {
     ///
     /// # Errors
     /// Fails on a host fault.
-    pub fn pass(&mut self, milliseconds: u64) -> Result<Vec<Call>, ReplicaFault> {
+    pub fn advance_time(&mut self, milliseconds: u64) -> Result<Vec<Call>, ReplicaFault> {
         self.time_ms = self.time_ms.saturating_add(milliseconds);
         Ok(self.append(EntryBody::Timers { time_ms: self.time_ms })?.commands)
     }
@@ -163,15 +163,15 @@ impl ScriptReplica {
     /// # Errors
     /// Fails on a host fault.
     pub fn query(&mut self, request: &Bytes) -> Result<Call, ReplicaFault> {
-        self.memory.query_routed(request, self.caller.as_ref(), self.route.as_ref())
+        self.inner.query_routed(request, self.caller.as_ref(), self.route.as_ref())
     }
 
     /// Runs the plugin's lifecycle callback for `event`.
     ///
     /// # Errors
     /// Fails on a host fault.
-    pub fn tell(&mut self, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
-        self.memory.run_callback(event)
+    pub fn run_callback(&mut self, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
+        self.inner.run_callback(event)
     }
 
     /// Takes a checkpoint: a memory machine saves its state, and continues from the saved state. Returns
@@ -192,8 +192,8 @@ impl ScriptReplica {
 
     /// Returns the snapshot that the latest checkpoint wrote.
     #[must_use]
-    pub fn saved(&self) -> Option<Bytes> {
-        let snapshots = &self.memory.disk.snapshots;
+    pub fn saved_state(&self) -> Option<Bytes> {
+        let snapshots = &self.inner.disk.snapshots;
         snapshots.content(*snapshots.indexes().last()?)
     }
 
@@ -202,9 +202,9 @@ impl ScriptReplica {
     /// # Errors
     /// Fails on a host fault.
     pub fn restart(&mut self) -> Result<bool, ReplicaFault> {
-        let applied = self.memory.replica.applied().clone();
-        self.memory.reopen()?;
-        self.memory.catch_up()?;
-        Ok(*self.memory.replica.applied() == applied)
+        let applied = self.inner.replica.applied().clone();
+        self.inner.reopen()?;
+        self.inner.catch_up()?;
+        Ok(*self.inner.replica.applied() == applied)
     }
 }

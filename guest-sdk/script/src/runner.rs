@@ -1,9 +1,9 @@
 //! Runs the cases of a script, and compares each step's results with the expected ones.
 
-use crate::data::Shown;
-use crate::replica::{ScriptReplica, TIME_MS};
-use crate::script::Answer;
-use crate::{Case, CaseFailure, Expected, FormerState, Script, Step, StepLog, typed};
+use crate::data::DisplayBytes;
+use crate::replica::{ScriptReplica, INITIAL_TIME_MS};
+use crate::script::ExpectedOutcome;
+use crate::{Case, CaseFailure, Expected, PreviousState, Script, Step, StepLog, typed};
 use bytes::Bytes;
 use quorate_replica::in_memory::{MemoryStore, group};
 use quorate_replica::ports::{
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// The plugin that a script runs against, with its group's settings.
 #[derive(Clone)]
-pub struct Subject {
+pub struct PluginUnderTest {
     pub plugin: Arc<dyn Plugin>,
     /// The hash that identifies the plugin.
     pub digest: PluginDigest,
@@ -40,7 +40,7 @@ pub struct Summary {
 ///
 /// # Errors
 /// Returns the failure of each failed case. A failure does not stop the remaining cases.
-pub fn run(subject: &Subject, script: &Script) -> Result<Summary, Vec<CaseFailure>> {
+pub fn run(subject: &PluginUnderTest, script: &Script) -> Result<Summary, Vec<CaseFailure>> {
     run_and_log(subject, script, &mut |_| {})
 }
 
@@ -50,15 +50,15 @@ pub fn run(subject: &Subject, script: &Script) -> Result<Summary, Vec<CaseFailur
 /// # Errors
 /// As [`run`].
 pub fn run_and_log(
-    subject: &Subject,
+    subject: &PluginUnderTest,
     script: &Script,
-    tell: &mut dyn FnMut(StepLog),
+    on_log: &mut dyn FnMut(StepLog),
 ) -> Result<Summary, Vec<CaseFailure>> {
     let mut summary = Summary { cases: script.cases.len(), ..Summary::default() };
     let mut failures = Vec::new();
     for case in &script.cases {
         summary.steps += case.steps.len();
-        match follow(subject, case, tell) {
+        match run_case_and_log(subject, case, on_log) {
             Ok(fuel) => summary.fuel = summary.fuel.saturating_add(fuel),
             Err(failure) => failures.push(failure),
         }
@@ -70,74 +70,74 @@ pub fn run_and_log(
 ///
 /// # Errors
 /// Returns the case's first failure.
-pub fn run_case(subject: &Subject, case: &Case) -> Result<u64, CaseFailure> {
-    follow(subject, case, &mut |_| {})
+pub fn run_case(subject: &PluginUnderTest, case: &Case) -> Result<u64, CaseFailure> {
+    run_case_and_log(subject, case, &mut |_| {})
 }
 
-fn follow(subject: &Subject, case: &Case, tell: &mut dyn FnMut(StepLog)) -> Result<u64, CaseFailure> {
-    let host = |fault| CaseFailure::Host { case: case.name.clone(), fault };
-    let Subject { plugin, digest, limits } = subject;
-    let replica = ScriptReplica::new(plugin.clone(), *digest, limits.clone()).map_err(host)?;
-    let fuel = follow_on(replica, subject, case, tell)?;
+fn run_case_and_log(subject: &PluginUnderTest, case: &Case, on_log: &mut dyn FnMut(StepLog)) -> Result<u64, CaseFailure> {
+    let host_failure = |fault| CaseFailure::Host { case: case.name.clone(), fault };
+    let PluginUnderTest { plugin, digest, limits } = subject;
+    let replica = ScriptReplica::new(plugin.clone(), *digest, limits.clone()).map_err(host_failure)?;
+    let fuel = run_steps(replica, subject, case, on_log)?;
     if plugin.kind() == MachineKind::Memory {
         // Run the case again with checkpoints. The final restart replays the commands, so it cannot detect
         // state that `save` omits.
         let replica =
-            ScriptReplica::with_checkpoints(plugin.clone(), *digest, limits.clone()).map_err(host)?;
-        follow_on(replica, subject, case, &mut |_| {}).map_err(CaseFailure::after_checkpoints)?;
+            ScriptReplica::with_checkpoints(plugin.clone(), *digest, limits.clone()).map_err(host_failure)?;
+        run_steps(replica, subject, case, &mut |_| {}).map_err(CaseFailure::after_checkpoints)?;
     }
     Ok(fuel)
 }
 
-fn follow_on(
+fn run_steps(
     mut replica: ScriptReplica,
-    subject: &Subject,
+    subject: &PluginUnderTest,
     case: &Case,
-    tell: &mut dyn FnMut(StepLog),
+    on_log: &mut dyn FnMut(StepLog),
 ) -> Result<u64, CaseFailure> {
-    let mut tell_lines = |step, action, lines: Vec<LogLine>| {
+    let mut report_lines = |step, action, lines: Vec<LogLine>| {
         if !lines.is_empty() {
-            tell(StepLog { case: case.name.clone(), step, action, lines });
+            on_log(StepLog { case: case.name.clone(), step, action, lines });
         }
     };
-    let host = |fault| CaseFailure::Host { case: case.name.clone(), fault };
-    let mut seen = Seen::default();
-    for (place, (step, expected)) in case.steps.iter().enumerate() {
-        replica.set_routing_key(case.keys.get(&place).cloned());
-        let done = perform(subject, &mut replica, step, expected, &mut seen);
+    let host_failure = |fault| CaseFailure::Host { case: case.name.clone(), fault };
+    let mut output = StepOutput::default();
+    for (index, (step, expected)) in case.steps.iter().enumerate() {
+        replica.set_routing_key(case.routing_keys.get(&index).cloned());
+        let result = run_step(subject, &mut replica, step, expected, &mut output);
         // The `load` lines come first, because an instance that trapped is recreated from the saved state
         // before the step runs.
         let mut lines = replica.take_logs();
-        lines.append(&mut seen.lines);
-        tell_lines(Some(place + 1), action(step), lines);
-        done.map_err(host)?.map_err(|why| CaseFailure::Differs {
+        lines.append(&mut output.lines);
+        report_lines(Some(index + 1), describe_step(step), lines);
+        result.map_err(host_failure)?.map_err(|reason| CaseFailure::StepMismatch {
             case: case.name.clone(),
-            step: place + 1,
-            action: action(step),
-            why,
+            step: index + 1,
+            action: describe_step(step),
+            reason,
         })?;
     }
-    let is_same = replica.restart();
-    tell_lines(None, action(&Step::Restart), replica.take_logs());
-    if is_same.map_err(host)? {
-        Ok(seen.fuel)
+    let is_state_equal = replica.restart();
+    report_lines(None, describe_step(&Step::Restart), replica.take_logs());
+    if is_state_equal.map_err(host_failure)? {
+        Ok(output.fuel)
     } else {
-        Err(CaseFailure::NotTheSameAgain { case: case.name.clone() })
+        Err(CaseFailure::ReplayDiverged { case: case.name.clone() })
     }
 }
 
-type Done = Result<(), String>;
+type CheckResult = Result<(), String>;
 
 /// The fuel and log lines that steps produce, collected for reporting.
 #[derive(Default)]
-struct Seen {
+struct StepOutput {
     /// The fuel consumed by all commands and timers of the case.
     fuel: u64,
     /// The lines that the plugin logged in the latest step.
     lines: Vec<LogLine>,
 }
 
-impl Seen {
+impl StepOutput {
     /// Adds the fuel and log lines of an entry's calls.
     fn add(&mut self, calls: &[Call]) {
         for call in calls {
@@ -147,40 +147,40 @@ impl Seen {
     }
 }
 
-fn perform(
-    subject: &Subject,
+fn run_step(
+    subject: &PluginUnderTest,
     replica: &mut ScriptReplica,
     step: &Step,
     expected: &Expected,
-    seen: &mut Seen,
-) -> Result<Done, ReplicaFault> {
+    output: &mut StepOutput,
+) -> Result<CheckResult, ReplicaFault> {
     Ok(match step {
         Step::Apply(commands) => {
-            let calls = replica.entry(commands.clone())?;
-            seen.add(&calls);
-            compare(expected, &calls)
+            let calls = replica.apply_entry(commands.clone())?;
+            output.add(&calls);
+            check_calls(expected, &calls)
         }
-        Step::Pass(milliseconds) => {
-            let calls = replica.pass(*milliseconds)?;
-            seen.add(&calls);
-            compare(expected, &calls)
+        Step::AdvanceTime(milliseconds) => {
+            let calls = replica.advance_time(*milliseconds)?;
+            output.add(&calls);
+            check_calls(expected, &calls)
         }
         Step::Query(request) => {
             let call = replica.query(request)?;
-            seen.lines.extend_from_slice(&call.logs);
-            compare(expected, &[call])
+            output.lines.extend_from_slice(&call.logs);
+            check_calls(expected, &[call])
         }
         Step::Caller(caller) => {
             replica.set_caller(Some(caller.clone()));
             Ok(())
         }
-        Step::Tell(event) => {
-            let callback = replica.tell(event)?;
-            seen.lines.extend_from_slice(&callback.logs);
+        Step::Lifecycle(event) => {
+            let callback = replica.run_callback(event)?;
+            output.lines.extend_from_slice(&callback.logs);
             match &callback.failure {
-                Some(trap) => Err(format!("the callback trapped: {trap}{}", logged(&callback.logs))),
-                None => compare_logs(expected, callback.logs.iter()).and_then(|()| {
-                    compare_list("proposes", expected.proposals.as_deref(), &callback.proposals)
+                Some(trap) => Err(format!("the callback trapped: {trap}{}", format_logs(&callback.logs))),
+                None => check_logs(expected, callback.logs.iter()).and_then(|()| {
+                    check_list("proposes", expected.proposals.as_deref(), &callback.proposals)
                 }),
             }
         }
@@ -189,11 +189,11 @@ fn perform(
                 Err(format!("failed to save or load the state: {failure}"))
             }
             Some(CheckpointResult::Taken(_)) => {
-                let saved = replica.saved().unwrap_or_default();
+                let saved = replica.saved_state().unwrap_or_default();
                 match &expected.saved {
                     // The snapshot starts with the host's own data, so compare only its end.
-                    Some(wanted) if !saved.ends_with(wanted) => {
-                        Err(format!("expected the saved state {}, found {}", Shown(wanted), Shown(&saved)))
+                    Some(expected_state) if !saved.ends_with(expected_state) => {
+                        Err(format!("expected the saved state {}, found {}", DisplayBytes(expected_state), DisplayBytes(&saved)))
                     }
                     _ => Ok(()),
                 }
@@ -211,16 +211,16 @@ fn perform(
             }
         }
         Step::Load { state, query } => {
-            let call = load(subject, state, query.as_ref(), replica.caller(), &mut seen.lines)
+            let call = load(subject, state, query.as_ref(), replica.caller(), &mut output.lines)
                 .map_err(|fault| ReplicaFault::Host { operation: "loading a state", fault })?;
-            seen.lines.extend_from_slice(&call.logs);
-            compare(expected, &[call])
+            output.lines.extend_from_slice(&call.logs);
+            check_calls(expected, &[call])
         }
         Step::Migrate { state, from, query } => {
-            let call = migrate(subject, state, *from, query.as_ref(), replica.caller(), &mut seen.lines)
+            let call = migrate(subject, state, *from, query.as_ref(), replica.caller(), &mut output.lines)
                 .map_err(|fault| ReplicaFault::Host { operation: "migrating a state", fault })?;
-            seen.lines.extend_from_slice(&call.logs);
-            compare(expected, &[call])
+            output.lines.extend_from_slice(&call.logs);
+            check_calls(expected, &[call])
         }
     })
 }
@@ -228,8 +228,8 @@ fn perform(
 /// Migrates the state of another version in a fresh instance, and then runs `query`, if any. A refused
 /// migration counts as a rejection. Appends the migration's log lines to `lines`.
 fn migrate(
-    subject: &Subject,
-    state: &FormerState,
+    subject: &PluginUnderTest,
+    state: &PreviousState,
     from: u32,
     query: Option<&Bytes>,
     caller: Option<&Caller>,
@@ -239,21 +239,21 @@ fn migrate(
         return Ok(Call::from_outcome(Outcome::Rejection("the plugin does not export `upgrade`".into())));
     }
     let mut instance = subject.plugin.start(&group(), &subject.limits)?;
-    let at = Position { index: 1, ordinal: 0, time_ms: TIME_MS };
+    let position = Position { index: 1, ordinal: 0, time_ms: INITIAL_TIME_MS };
     let store = MemoryStore::default();
     let migrated = match state {
-        FormerState::Saved(saved) => {
-            let migrated = instance.migrate_memory(at, from, Box::new(Cursor::new(saved.clone())));
+        PreviousState::Saved(saved) => {
+            let migrated = instance.migrate_memory(position, from, Box::new(Cursor::new(saved.clone())));
             lines.append(&mut instance.take_logs());
             migrated?
         }
-        FormerState::Pairs(pairs) => {
+        PreviousState::Pairs(pairs) => {
             let point = AppliedPoint::initial(Configuration::default());
             let mut loader = store.begin_load()?;
             loader.put(pairs.clone().into_iter().collect())?;
             loader.finish(&point)?;
             let overlay = Overlay::for_migration(store.view()?, &subject.limits);
-            let migrated = instance.migrate_store(at, from, overlay);
+            let migrated = instance.migrate_store(position, from, overlay);
             lines.append(&mut instance.take_logs());
             let (migrated, mut overlay) = migrated?;
             overlay.commit_command();
@@ -264,92 +264,92 @@ fn migrate(
         }
     };
     instance.set_caller(caller);
-    answered(migrated, query, |request| instance.query(at, request, store.view()?))
+    query_after_load(migrated, query, |request| instance.query(position, request, store.view()?))
 }
 
 /// Loads `state` in a fresh instance, and then runs `query`, if any. A refused state counts as a rejection.
 /// Appends the lines logged during the load to `lines`.
 fn load(
-    subject: &Subject,
+    subject: &PluginUnderTest,
     state: &Bytes,
     query: Option<&Bytes>,
     caller: Option<&Caller>,
     lines: &mut Vec<LogLine>,
 ) -> Result<Call, HostFault> {
     let mut instance = subject.plugin.start(&group(), &subject.limits)?;
-    let at = Position { index: 1, ordinal: 0, time_ms: TIME_MS };
-    let loaded = instance.load(at, Box::new(Cursor::new(state.clone())));
+    let position = Position { index: 1, ordinal: 0, time_ms: INITIAL_TIME_MS };
+    let loaded = instance.load(position, Box::new(Cursor::new(state.clone())));
     lines.append(&mut instance.take_logs());
     instance.set_caller(caller);
-    answered(loaded?, query, |request| instance.query(at, request, Arc::new(EmptyView)))
+    query_after_load(loaded?, query, |request| instance.query(position, request, Arc::new(EmptyView)))
 }
 
-fn answered(
-    taken_over: Result<(), CallFailure>,
+fn query_after_load(
+    load_result: Result<(), CallFailure>,
     query: Option<&Bytes>,
-    ask: impl FnOnce(&Bytes) -> Result<Call, HostFault>,
+    run_query: impl FnOnce(&Bytes) -> Result<Call, HostFault>,
 ) -> Result<Call, HostFault> {
-    match (taken_over, query) {
-        (Ok(()), Some(request)) => ask(request),
+    match (load_result, query) {
+        (Ok(()), Some(request)) => run_query(request),
         (Ok(()), None) => Ok(Call::from_outcome(Outcome::Reply(Bytes::new()))),
-        (Err(CallFailure::Refused(why)), _) => Ok(Call::from_outcome(Outcome::Rejection(why.into()))),
+        (Err(CallFailure::Refused(reason)), _) => Ok(Call::from_outcome(Outcome::Rejection(reason.into()))),
         (Err(CallFailure::Trapped(trap)), _) => Ok(Call::from_outcome(Outcome::Trapped(trap))),
     }
 }
 
-fn compare(expected: &Expected, calls: &[Call]) -> Done {
-    if let Some(answers) = &expected.answers {
-        if answers.len() != calls.len() {
-            return Err(format!("expected {} answers, found {}", answers.len(), calls.len()));
+fn check_calls(expected: &Expected, calls: &[Call]) -> CheckResult {
+    if let Some(outcomes) = &expected.outcomes {
+        if outcomes.len() != calls.len() {
+            return Err(format!("expected {} answers, found {}", outcomes.len(), calls.len()));
         }
-        for (place, (answer, call)) in answers.iter().zip(calls).enumerate() {
-            let of = if calls.len() == 1 { String::new() } else { format!("call {}: ", place + 1) };
-            compare_answer(answer, call).map_err(|why| format!("{of}{why}"))?;
+        for (index, (outcome, call)) in outcomes.iter().zip(calls).enumerate() {
+            let prefix = if calls.len() == 1 { String::new() } else { format!("call {}: ", index + 1) };
+            check_outcome(outcome, call).map_err(|reason| format!("{prefix}{reason}"))?;
         }
     } else if let Some(call) = calls.iter().find(|call| matches!(call.outcome, Outcome::Trapped(_))) {
         // A trap fails the step unless the script explicitly expects it.
-        return Err(format!("found {}{}", shown(&call.outcome), logged(&call.logs)));
+        return Err(format!("found {}{}", describe_outcome(&call.outcome), format_logs(&call.logs)));
     }
     let events: Vec<Bytes> = calls
         .iter()
         .flat_map(|call| &call.events)
         .map(|event| [event.topic.as_bytes(), b" ", &event.payload].concat().into())
         .collect();
-    compare_list("emits", expected.events.as_deref(), &events)?;
-    compare_logs(expected, calls.iter().flat_map(|call| &call.logs))
+    check_list("emits", expected.events.as_deref(), &events)?;
+    check_logs(expected, calls.iter().flat_map(|call| &call.logs))
 }
 
-fn compare_answer(answer: &Answer, call: &Call) -> Done {
-    let same = match (answer, &call.outcome) {
-        (Answer::Reply(wanted), Outcome::Reply(found))
-        | (Answer::Rejected(wanted), Outcome::Rejection(found)) => wanted == found,
-        (Answer::Result(wanted), Outcome::Reply(found)) => typed::has_result(found, wanted),
-        (Answer::Code(wanted), Outcome::Rejection(found)) => typed::has_code(found, wanted),
-        (Answer::Trapped(words), Outcome::Trapped(trap)) => {
-            trap.to_string().contains(words) || call.logs.iter().any(|line| line.message.contains(words))
+fn check_outcome(expected_outcome: &ExpectedOutcome, call: &Call) -> CheckResult {
+    let is_match = match (expected_outcome, &call.outcome) {
+        (ExpectedOutcome::Reply(expected), Outcome::Reply(actual))
+        | (ExpectedOutcome::Rejected(expected), Outcome::Rejection(actual)) => expected == actual,
+        (ExpectedOutcome::Result(expected), Outcome::Reply(actual)) => typed::has_result(actual, expected),
+        (ExpectedOutcome::Code(expected), Outcome::Rejection(actual)) => typed::has_code(actual, expected),
+        (ExpectedOutcome::Trapped(text), Outcome::Trapped(trap)) => {
+            trap.to_string().contains(text) || call.logs.iter().any(|line| line.message.contains(text))
         }
         _ => false,
     };
-    if same {
+    if is_match {
         return Ok(());
     }
-    let wanted = match answer {
-        Answer::Reply(bytes) => format!("the reply {}", Shown(bytes)),
-        Answer::Rejected(bytes) => format!("the rejection {}", Shown(bytes)),
-        Answer::Result(value) => format!("the result {}", Shown(value.to_string().as_bytes())),
-        Answer::Code(code) => format!("a rejection with the code {code:?}"),
-        Answer::Trapped(words) => format!("a trap containing {words:?}"),
+    let expected = match expected_outcome {
+        ExpectedOutcome::Reply(bytes) => format!("the reply {}", DisplayBytes(bytes)),
+        ExpectedOutcome::Rejected(bytes) => format!("the rejection {}", DisplayBytes(bytes)),
+        ExpectedOutcome::Result(value) => format!("the result {}", DisplayBytes(value.to_string().as_bytes())),
+        ExpectedOutcome::Code(code) => format!("a rejection with the code {code:?}"),
+        ExpectedOutcome::Trapped(text) => format!("a trap containing {text:?}"),
     };
-    Err(format!("expected {wanted}, found {}{}", shown(&call.outcome), logged(&call.logs)))
+    Err(format!("expected {expected}, found {}{}", describe_outcome(&call.outcome), format_logs(&call.logs)))
 }
 
-pub(crate) fn shown(outcome: &Outcome) -> String {
+pub(crate) fn describe_outcome(outcome: &Outcome) -> String {
     match outcome {
-        Outcome::Reply(bytes) => format!("the reply {}", Shown(bytes)),
-        Outcome::Rejection(bytes) => format!("the rejection {}", Shown(bytes)),
+        Outcome::Reply(bytes) => format!("the reply {}", DisplayBytes(bytes)),
+        Outcome::Rejection(bytes) => format!("the rejection {}", DisplayBytes(bytes)),
         Outcome::Trapped(trap) => format!("a trap ({trap})"),
         Outcome::Frozen => "no reply (the group is frozen)".to_owned(),
-        Outcome::Retention(answer) => format!("no reply ({answer:?})"),
+        Outcome::Retention(result) => format!("no reply ({result:?})"),
         Outcome::Range(refusal) => format!("no reply ({refusal})"),
         Outcome::Full => "no reply (the group is full)".to_owned(),
         Outcome::Session(_) => "no reply (a session outcome)".to_owned(),
@@ -357,7 +357,7 @@ pub(crate) fn shown(outcome: &Outcome) -> String {
 }
 
 /// Formats log lines for a failure message. They usually contain a panic's message.
-pub(crate) fn logged(logs: &[LogLine]) -> String {
+pub(crate) fn format_logs(logs: &[LogLine]) -> String {
     logs.iter().fold(String::new(), |mut text, line| {
         // Writing to a string cannot fail.
         let _ = write!(text, "\n    {line}");
@@ -365,42 +365,42 @@ pub(crate) fn logged(logs: &[LogLine]) -> String {
     })
 }
 
-fn compare_logs<'a>(expected: &Expected, logs: impl Iterator<Item = &'a LogLine>) -> Done {
-    let wanted: Option<Vec<Bytes>> =
+fn check_logs<'a>(expected: &Expected, logs: impl Iterator<Item = &'a LogLine>) -> CheckResult {
+    let expected_lines: Option<Vec<Bytes>> =
         expected.logs.as_ref().map(|lines| lines.iter().map(|line| line.clone().into()).collect());
-    let found: Vec<Bytes> = logs.map(|line| line.to_string().into()).collect();
-    compare_list("logs", wanted.as_deref(), &found)
+    let actual: Vec<Bytes> = logs.map(|line| line.to_string().into()).collect();
+    check_list("logs", expected_lines.as_deref(), &actual)
 }
 
-fn compare_list(verb: &str, wanted: Option<&[Bytes]>, found: &[Bytes]) -> Done {
-    let Some(wanted) = wanted else { return Ok(()) };
-    if wanted == found {
+fn check_list(verb: &str, expected: Option<&[Bytes]>, actual: &[Bytes]) -> CheckResult {
+    let Some(expected) = expected else { return Ok(()) };
+    if expected == actual {
         return Ok(());
     }
-    let list = |all: &[Bytes]| {
-        let all: Vec<String> = all.iter().map(|bytes| Shown(bytes).to_string()).collect();
-        if all.is_empty() { "nothing".to_owned() } else { all.join(", ") }
+    let list = |items: &[Bytes]| {
+        let items: Vec<String> = items.iter().map(|bytes| DisplayBytes(bytes).to_string()).collect();
+        if items.is_empty() { "nothing".to_owned() } else { items.join(", ") }
     };
-    Err(format!("expected that the plugin {verb} {}, found {}", list(wanted), list(found)))
+    Err(format!("expected that the plugin {verb} {}, found {}", list(expected), list(actual)))
 }
 
-pub(crate) fn action(step: &Step) -> String {
+pub(crate) fn describe_step(step: &Step) -> String {
     match step {
         Step::Apply(commands) => match commands.as_slice() {
-            [command] => format!("apply {}", Shown(command)),
+            [command] => format!("apply {}", DisplayBytes(command)),
             commands => format!("an entry of {} commands", commands.len()),
         },
-        Step::Query(request) => format!("query {}", Shown(request)),
-        Step::Pass(milliseconds) => format!("advance time by {milliseconds} ms"),
+        Step::Query(request) => format!("query {}", DisplayBytes(request)),
+        Step::AdvanceTime(milliseconds) => format!("advance time by {milliseconds} ms"),
         Step::Caller(caller) => format!("call as {:?}", caller.name()),
-        Step::Tell(event) => format!("tell {event:?}"),
+        Step::Lifecycle(event) => format!("tell {event:?}"),
         Step::Checkpoint => "checkpoint".into(),
         Step::Restart => "restart".into(),
-        Step::Load { state, .. } => format!("load {}", Shown(state)),
-        Step::Migrate { state: FormerState::Saved(saved), from, .. } => {
-            format!("migrate {} from version {from}", Shown(saved))
+        Step::Load { state, .. } => format!("load {}", DisplayBytes(state)),
+        Step::Migrate { state: PreviousState::Saved(saved), from, .. } => {
+            format!("migrate {} from version {from}", DisplayBytes(saved))
         }
-        Step::Migrate { state: FormerState::Pairs(pairs), from, .. } => {
+        Step::Migrate { state: PreviousState::Pairs(pairs), from, .. } => {
             format!("migrate a store of {} pairs from version {from}", pairs.len())
         }
     }

@@ -1,6 +1,6 @@
 //! Defines test scripts, and parses them from TOML.
 
-use crate::{Data, ScriptError, typed::Json};
+use crate::{BytesLiteral, ScriptError, typed::Json};
 use bytes::Bytes;
 use quorate_replica::ports::LifecycleEvent;
 use quorate_types::{Caller, Member, MemberRole, NodeId, ROUTING_KEY_BYTES_MAX, ReplicaId};
@@ -20,7 +20,7 @@ pub struct Case {
     pub name: String,
     pub steps: Vec<(Step, Expected)>,
     /// The routing keys that the script specifies, by step index.
-    pub keys: BTreeMap<usize, Bytes>,
+    pub routing_keys: BTreeMap<usize, Bytes>,
     /// Whether [`run_resharding`](crate::run_resharding) includes the case.
     pub resharding: bool,
 }
@@ -33,11 +33,11 @@ pub enum Step {
     /// Runs a query.
     Query(Bytes),
     /// Advances log time by this many milliseconds, and fires the timers that are then due.
-    Pass(u64),
+    AdvanceTime(u64),
     /// Sets the caller of later commands and queries.
     Caller(Caller),
     /// Runs a lifecycle callback.
-    Tell(LifecycleEvent),
+    Lifecycle(LifecycleEvent),
     /// Makes a memory machine save its state, and continue from the saved state.
     Checkpoint,
     /// Restarts the replica.
@@ -50,7 +50,7 @@ pub enum Step {
     },
     /// Migrates the state of version `from` in a fresh instance, and then runs the query, if any.
     Migrate {
-        state: FormerState,
+        state: PreviousState,
         from: u32,
         query: Option<Bytes>,
     },
@@ -58,7 +58,7 @@ pub enum Step {
 
 /// The state of another plugin version, as the input of a migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FormerState {
+pub enum PreviousState {
     /// The bytes that a memory machine saved.
     Saved(Bytes),
     /// The contents of a store machine's store.
@@ -69,7 +69,7 @@ pub enum FormerState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expected {
     /// The outcome of each command or timer, or of the query or load.
-    pub answers: Option<Vec<Answer>>,
+    pub outcomes: Option<Vec<ExpectedOutcome>>,
     /// The events of all calls, each as its topic, a space and its payload.
     pub events: Option<Vec<Bytes>>,
     /// The log lines of all calls, each as its level, a space and its message.
@@ -82,7 +82,7 @@ pub struct Expected {
 
 /// The expected outcome of one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ExpectedOutcome {
     /// A reply with exactly these bytes.
     Reply(Bytes),
     /// A rejection with exactly these bytes.
@@ -106,14 +106,14 @@ impl Script {
             return Err(ScriptError::Empty);
         }
         let cases = file.cases.into_iter().map(|CaseTable { name, steps, resharding }| {
-            let mut keys = BTreeMap::new();
-            let steps = steps.into_iter().enumerate().map(|(place, step)| {
-                let invalid = |why| ScriptError::Step { case: name.clone(), step: place + 1, why };
-                keys.extend(step.routing_key().map_err(invalid)?.map(|key| (place, key)));
-                step.read().map_err(invalid)
+            let mut routing_keys = BTreeMap::new();
+            let steps = steps.into_iter().enumerate().map(|(index, step)| {
+                let invalid = |reason| ScriptError::Step { case: name.clone(), step: index + 1, reason };
+                routing_keys.extend(step.routing_key().map_err(invalid)?.map(|key| (index, key)));
+                step.into_step().map_err(invalid)
             });
             let steps = steps.collect::<Result<_, _>>()?;
-            Ok(Case { name, steps, keys, resharding: resharding.unwrap_or(true) })
+            Ok(Case { name, steps, routing_keys, resharding: resharding.unwrap_or(true) })
         });
         Ok(Self { cases: cases.collect::<Result<_, ScriptError>>()? })
     }
@@ -137,30 +137,30 @@ struct CaseTable {
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 struct StepTable {
-    apply: Option<Data>,
-    entry: Option<Vec<Data>>,
-    query: Option<Data>,
-    key: Option<Data>,
+    apply: Option<BytesLiteral>,
+    entry: Option<Vec<BytesLiteral>>,
+    query: Option<BytesLiteral>,
+    key: Option<BytesLiteral>,
     pass_ms: Option<u64>,
     caller: Option<CallerTable>,
     tell: Option<String>,
     checkpoint: Option<bool>,
     restart: Option<bool>,
-    load: Option<Data>,
-    migrate: Option<Data>,
-    migrate_store: Option<Vec<[Data; 2]>>,
+    load: Option<BytesLiteral>,
+    migrate: Option<BytesLiteral>,
+    migrate_store: Option<Vec<[BytesLiteral; 2]>>,
     from: Option<u32>,
 
-    reply: Option<Data>,
-    rejected: Option<Data>,
+    reply: Option<BytesLiteral>,
+    rejected: Option<BytesLiteral>,
     result: Option<Json>,
     code: Option<String>,
     trapped: Option<String>,
     answers: Option<Vec<AnswerTable>>,
-    events: Option<Vec<Data>>,
+    events: Option<Vec<BytesLiteral>>,
     logs: Option<Vec<String>>,
-    proposals: Option<Vec<Data>>,
-    saved: Option<Data>,
+    proposals: Option<Vec<BytesLiteral>>,
+    saved: Option<BytesLiteral>,
 }
 
 #[derive(Deserialize)]
@@ -174,25 +174,25 @@ struct CallerTable {
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct AnswerTable {
-    reply: Option<Data>,
-    rejected: Option<Data>,
+    reply: Option<BytesLiteral>,
+    rejected: Option<BytesLiteral>,
     result: Option<Json>,
     code: Option<String>,
     trapped: Option<String>,
 }
 
 impl AnswerTable {
-    fn read(self) -> Result<Option<Answer>, String> {
-        let answers = [
-            self.reply.map(|reply| reply.bytes()).transpose()?.map(Answer::Reply),
-            self.rejected.map(|rejected| rejected.bytes()).transpose()?.map(Answer::Rejected),
-            self.result.map(|result| Answer::Result(result.0)),
-            self.code.map(Answer::Code),
-            self.trapped.map(Answer::Trapped),
+    fn into_outcome(self) -> Result<Option<ExpectedOutcome>, String> {
+        let outcomes = [
+            self.reply.map(|reply| reply.bytes()).transpose()?.map(ExpectedOutcome::Reply),
+            self.rejected.map(|rejected| rejected.bytes()).transpose()?.map(ExpectedOutcome::Rejected),
+            self.result.map(|result| ExpectedOutcome::Result(result.0)),
+            self.code.map(ExpectedOutcome::Code),
+            self.trapped.map(ExpectedOutcome::Trapped),
         ];
-        let mut answers = answers.into_iter().flatten();
-        match (answers.next(), answers.next()) {
-            (answer, None) => Ok(answer),
+        let mut outcomes = outcomes.into_iter().flatten();
+        match (outcomes.next(), outcomes.next()) {
+            (outcome, None) => Ok(outcome),
             _ => Err("set only one of `reply`, `rejected`, `result`, `code` and `trapped`".into()),
         }
     }
@@ -200,7 +200,7 @@ impl AnswerTable {
 
 impl StepTable {
     fn routing_key(&self) -> Result<Option<Bytes>, String> {
-        let Some(key) = self.key.as_ref().map(Data::bytes).transpose()? else { return Ok(None) };
+        let Some(key) = self.key.as_ref().map(BytesLiteral::bytes).transpose()? else { return Ok(None) };
         let is_query = self.query.is_some() && self.load.is_none() && self.from.is_none();
         if self.apply.is_none() && self.entry.is_none() && !is_query {
             return Err("`key` is only for `apply`, `entry` and `query`".into());
@@ -211,22 +211,22 @@ impl StepTable {
         Ok(Some(key))
     }
 
-    fn read(self) -> Result<(Step, Expected), String> {
-        let all = |values: Vec<Data>| values.iter().map(Data::bytes).collect::<Result<Vec<_>, _>>();
+    fn into_step(self) -> Result<(Step, Expected), String> {
+        let expand_all = |values: Vec<BytesLiteral>| values.iter().map(BytesLiteral::bytes).collect::<Result<Vec<_>, _>>();
         let mut steps = Vec::new();
         if let Some(command) = self.apply {
             steps.push(Step::Apply(vec![command.bytes()?]));
         }
         if let Some(commands) = self.entry {
-            steps.push(Step::Apply(all(commands)?));
+            steps.push(Step::Apply(expand_all(commands)?));
         }
         let query = self.query.map(|request| request.bytes()).transpose()?;
-        let former = match (self.migrate, self.migrate_store) {
+        let previous_state = match (self.migrate, self.migrate_store) {
             (None, None) => None,
-            (Some(saved), None) => Some(FormerState::Saved(saved.bytes()?)),
+            (Some(saved), None) => Some(PreviousState::Saved(saved.bytes()?)),
             (None, Some(pairs)) => {
                 let pairs = pairs.iter().map(|[key, value]| Ok((key.bytes()?, value.bytes()?)));
-                Some(FormerState::Pairs(pairs.collect::<Result<_, String>>()?))
+                Some(PreviousState::Pairs(pairs.collect::<Result<_, String>>()?))
             }
             (Some(_), Some(_)) => {
                 return Err(
@@ -234,7 +234,7 @@ impl StepTable {
                 );
             }
         };
-        match (self.load, former, self.from, query) {
+        match (self.load, previous_state, self.from, query) {
             (Some(state), None, None, query) => steps.push(Step::Load { state: state.bytes()?, query }),
             (None, Some(state), Some(from), query) => steps.push(Step::Migrate { state, from, query }),
             (None, Some(_), None, _) => {
@@ -247,16 +247,16 @@ impl StepTable {
             (None, None, None, Some(request)) => steps.push(Step::Query(request)),
             (None, None, None, None) => {}
         }
-        steps.extend(self.pass_ms.map(Step::Pass));
+        steps.extend(self.pass_ms.map(Step::AdvanceTime));
         if let Some(CallerTable { tenant, name, role }) = self.caller {
             steps.push(Step::Caller(Caller::new(tenant.as_deref(), &name, &role)));
         }
         if let Some(line) = self.tell {
-            let event = event(&line).ok_or_else(|| format!("invalid lifecycle callback {line:?}"))?;
-            steps.push(Step::Tell(event));
+            let event = parse_event(&line).ok_or_else(|| format!("invalid lifecycle callback {line:?}"))?;
+            steps.push(Step::Lifecycle(event));
         }
-        steps.extend(self.checkpoint.filter(|told| *told).map(|_| Step::Checkpoint));
-        steps.extend(self.restart.filter(|told| *told).map(|_| Step::Restart));
+        steps.extend(self.checkpoint.filter(|is_set| *is_set).map(|_| Step::Checkpoint));
+        steps.extend(self.restart.filter(|is_set| *is_set).map(|_| Step::Restart));
         let step = match steps.len() {
             1 => steps.remove(0),
             0 => return Err(
@@ -267,28 +267,28 @@ impl StepTable {
             _ => return Err("the step has more than one action; split it into separate steps".into()),
         };
         let Self { reply, rejected, result, code, trapped, .. } = self;
-        let one = AnswerTable { reply, rejected, result, code, trapped }.read()?;
-        let answers = match (one, self.answers) {
+        let single_outcome = AnswerTable { reply, rejected, result, code, trapped }.into_outcome()?;
+        let outcomes = match (single_outcome, self.answers) {
             (Some(_), Some(_)) => {
                 return Err("`answers` cannot be combined with another expected outcome".into());
             }
-            (Some(answer), None) => Some(vec![answer]),
-            (None, Some(answers)) => {
-                let answers = answers
+            (Some(outcome), None) => Some(vec![outcome]),
+            (None, Some(outcomes)) => {
+                let outcomes = outcomes
                     .into_iter()
-                    .map(|answer| answer.read()?.ok_or_else(|| "an answer is empty".into()));
-                Some(answers.collect::<Result<_, String>>()?)
+                    .map(|outcome| outcome.into_outcome()?.ok_or_else(|| "an answer is empty".into()));
+                Some(outcomes.collect::<Result<_, String>>()?)
             }
             (None, None) => None,
         };
         let expected = Expected {
-            answers,
-            events: self.events.map(all).transpose()?,
+            outcomes,
+            events: self.events.map(expand_all).transpose()?,
             logs: self.logs,
-            proposals: self.proposals.map(all).transpose()?,
+            proposals: self.proposals.map(expand_all).transpose()?,
             saved: self.saved.map(|saved| saved.bytes()).transpose()?,
         };
-        expected.fits(&step)?;
+        expected.validate_for(&step)?;
         Ok((step, expected))
     }
 }
@@ -296,20 +296,20 @@ impl StepTable {
 impl Expected {
     /// Refuses expectations that do not apply to this kind of step, because they would always fail or always
     /// pass.
-    fn fits(&self, step: &Step) -> Result<(), String> {
-        let calls = matches!(step, Step::Apply(_) | Step::Query(_) | Step::Pass(_));
-        for (given, may, name) in [
+    fn validate_for(&self, step: &Step) -> Result<(), String> {
+        let makes_calls = matches!(step, Step::Apply(_) | Step::Query(_) | Step::AdvanceTime(_));
+        for (is_set, is_allowed, name) in [
             (
-                self.answers.is_some(),
-                calls || matches!(step, Step::Load { .. } | Step::Migrate { .. }),
+                self.outcomes.is_some(),
+                makes_calls || matches!(step, Step::Load { .. } | Step::Migrate { .. }),
                 "an expected outcome",
             ),
-            (self.events.is_some(), calls, "`events`"),
-            (self.logs.is_some(), calls || matches!(step, Step::Tell(_)), "`logs`"),
-            (self.proposals.is_some(), matches!(step, Step::Tell(_)), "`proposals`"),
+            (self.events.is_some(), makes_calls, "`events`"),
+            (self.logs.is_some(), makes_calls || matches!(step, Step::Lifecycle(_)), "`logs`"),
+            (self.proposals.is_some(), matches!(step, Step::Lifecycle(_)), "`proposals`"),
             (self.saved.is_some(), matches!(step, Step::Checkpoint), "`saved`"),
         ] {
-            if given && !may {
+            if is_set && !is_allowed {
                 return Err(format!("{name} is not allowed in this kind of step"));
             }
         }
@@ -318,7 +318,7 @@ impl Expected {
 }
 
 /// Parses a lifecycle event such as `leader-start 6`.
-fn event(line: &str) -> Option<LifecycleEvent> {
+fn parse_event(line: &str) -> Option<LifecycleEvent> {
     if let Some(message) = line.strip_prefix("error ") {
         return Some(LifecycleEvent::Error { message: message.to_owned() });
     }
@@ -334,7 +334,7 @@ fn event(line: &str) -> Option<LifecycleEvent> {
             LifecycleEvent::StopFollowing { leader: ReplicaId(number(leader)?), term: number(term)? }
         }
         ["configuration-committed", index, members @ ..] => {
-            LifecycleEvent::ConfigurationCommitted { index: number(index)?, members: self::members(members)? }
+            LifecycleEvent::ConfigurationCommitted { index: number(index)?, members: parse_members(members)? }
         }
         ["shutdown"] => LifecycleEvent::Shutdown,
         _ => return None,
@@ -342,7 +342,7 @@ fn event(line: &str) -> Option<LifecycleEvent> {
 }
 
 /// Parses a member list such as `voters 1 2 learners 3`. Each member's node ID equals its replica ID.
-fn members(words: &[&str]) -> Option<Vec<Member>> {
+fn parse_members(words: &[&str]) -> Option<Vec<Member>> {
     let mut role = None;
     let mut members = Vec::new();
     for word in words {
@@ -350,8 +350,8 @@ fn members(words: &[&str]) -> Option<Vec<Member>> {
             "voters" => role = Some(MemberRole::Voter),
             "learners" => role = Some(MemberRole::Learner),
             word => {
-                let number = word.parse().ok()?;
-                members.push(Member { replica: ReplicaId(number), node: NodeId(number), role: role? });
+                let id = word.parse().ok()?;
+                members.push(Member { replica: ReplicaId(id), node: NodeId(id), role: role? });
             }
         }
     }

@@ -28,20 +28,20 @@ impl TryFrom<toml::Value> for Json {
     type Error = String;
 
     fn try_from(value: toml::Value) -> Result<Self, String> {
-        convert(value).map(Self)
+        toml_to_json(value).map(Self)
     }
 }
 
-fn convert(value: toml::Value) -> Result<Value, String> {
+fn toml_to_json(value: toml::Value) -> Result<Value, String> {
     Ok(match value {
         toml::Value::String(text) => text.into(),
         toml::Value::Integer(number) => number.into(),
         toml::Value::Float(number) => Number::from_f64(number).ok_or("JSON has only finite numbers")?.into(),
         toml::Value::Boolean(flag) => flag.into(),
         toml::Value::Datetime(time) => time.to_string().into(),
-        toml::Value::Array(items) => items.into_iter().map(convert).collect::<Result<_, _>>()?,
+        toml::Value::Array(items) => items.into_iter().map(toml_to_json).collect::<Result<_, _>>()?,
         toml::Value::Table(fields) => {
-            let fields = fields.into_iter().map(|(name, value)| Ok((name, convert(value)?)));
+            let fields = fields.into_iter().map(|(name, value)| Ok((name, toml_to_json(value)?)));
             Value::Object(fields.collect::<Result<_, String>>()?)
         }
     })

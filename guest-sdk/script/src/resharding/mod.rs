@@ -2,10 +2,10 @@
 
 mod ranges;
 
-pub use ranges::{MoveError, ScriptRanges};
+pub use ranges::{ReshardingError, ScriptRanges};
 
-use crate::runner::{action, logged, shown};
-use crate::{Case, CaseFailure, Script, ScriptReplica, Step, Subject, data::Shown};
+use crate::runner::{describe_step, format_logs, describe_outcome};
+use crate::{Case, CaseFailure, Script, ScriptReplica, Step, PluginUnderTest, data::DisplayBytes};
 use bytes::Bytes;
 use quorate_replica::ports::{Call, GroupLimits, Outcome};
 use quorate_replica::{Random, ReplicaFault};
@@ -14,7 +14,7 @@ use quorate_types::{Bounds, Caller, Partitioning};
 use ranges::WHOLE_STATE_BYTES;
 
 /// The number of runs of a case for each partitioning, each with a different seed.
-const SEEDS: u64 = 2;
+const SEED_COUNT: u64 = 2;
 const RANGES_MAX: usize = 4;
 /// The slice sizes to request, which release one position, a few positions, and all of them.
 const SLICE_BYTES: [u32; 3] = [1, 64, WHOLE_STATE_BYTES];
@@ -30,17 +30,17 @@ const FINAL_TIMER_ROUNDS_MAX: usize = 16;
 /// Returns a failure for each case in which a slice could not be moved, or resharding changed an outcome or
 /// an event.
 pub fn run_resharding(
-    subject: &Subject,
+    subject: &PluginUnderTest,
     script: &Script,
     partitionings: &[Partitioning],
 ) -> Result<usize, Vec<CaseFailure>> {
     // Disable timer delays. A correct `adopt` would otherwise postpone a timer that is almost due, and
     // restart a timer's backoff.
     let limits = GroupLimits { timer_delay_ms_min: 0, timer_retry_ms_max: 0, ..subject.limits.clone() };
-    let subject = Subject { limits, ..subject.clone() };
+    let subject = PluginUnderTest { limits, ..subject.clone() };
     let (mut slices, mut failures) = (0, Vec::new());
     for case in script.cases.iter().filter(|case| case.resharding) {
-        let runs = partitionings.iter().flat_map(|&partitioning| (0..SEEDS).map(move |_| partitioning));
+        let runs = partitionings.iter().flat_map(|&partitioning| (0..SEED_COUNT).map(move |_| partitioning));
         match runs
             .zip(1..)
             .map(|(partitioning, seed)| run(&subject, case, partitioning, seed))
@@ -53,21 +53,21 @@ pub fn run_resharding(
     if failures.is_empty() { Ok(slices) } else { Err(failures) }
 }
 
-fn run(subject: &Subject, case: &Case, partitioning: Partitioning, seed: u64) -> Result<usize, CaseFailure> {
-    let host = |fault| CaseFailure::Host { case: case.name.clone(), fault };
-    let failed = |when: String, error| match error {
-        MoveError::Plugin(why) => {
-            CaseFailure::Resharding { case: case.name.clone(), when, partitioning, why }
+fn run(subject: &PluginUnderTest, case: &Case, partitioning: Partitioning, seed: u64) -> Result<usize, CaseFailure> {
+    let host_failure = |fault| CaseFailure::Host { case: case.name.clone(), fault };
+    let to_failure = |stage: String, error| match error {
+        ReshardingError::Plugin(reason) => {
+            CaseFailure::Resharding { case: case.name.clone(), stage, partitioning, reason }
         }
-        MoveError::Host(fault) => host(fault),
+        ReshardingError::Host(fault) => host_failure(fault),
     };
-    let mut comparison = Comparison::new(subject, partitioning, seed).map_err(host)?;
+    let mut comparison = Comparison::new(subject, partitioning, seed).map_err(host_failure)?;
     for (index, (step, _)) in case.steps.iter().enumerate() {
-        let done = comparison.step(step, case.keys.get(&index)).and_then(|()| comparison.move_at_random());
-        done.map_err(|error| failed(format!("step {} ({})", index + 1, action(step)), error))?;
+        let result = comparison.run_step(step, case.routing_keys.get(&index)).and_then(|()| comparison.reshard_randomly());
+        result.map_err(|error| to_failure(format!("step {} ({})", index + 1, describe_step(step)), error))?;
     }
-    comparison.finish().map_err(|error| failed("after the last step".into(), error))?;
-    Ok(comparison.sharded.slices())
+    comparison.finish().map_err(|error| to_failure("after the last step".into(), error))?;
+    Ok(comparison.sharded.moved_slices())
 }
 
 #[derive(Clone, PartialEq)]
@@ -85,7 +85,7 @@ impl Request {
         if self.is_query {
             Ok(vec![range.query(&self.bytes)?])
         } else {
-            range.entry(vec![self.bytes.clone()])
+            range.apply_entry(vec![self.bytes.clone()])
         }
     }
 }
@@ -104,7 +104,7 @@ struct Comparison {
 }
 
 impl Comparison {
-    fn new(subject: &Subject, partitioning: Partitioning, seed: u64) -> Result<Self, ReplicaFault> {
+    fn new(subject: &PluginUnderTest, partitioning: Partitioning, seed: u64) -> Result<Self, ReplicaFault> {
         let mut reference = ranges::open(subject, partitioning, Bounds::all())?;
         let description = match reference.query(&Bytes::from_static(DESCRIBE_QUERY))?.outcome {
             Outcome::Reply(json) => Description::parse(&json).ok(),
@@ -121,24 +121,24 @@ impl Comparison {
         })
     }
 
-    fn step(&mut self, step: &Step, key: Option<&Bytes>) -> Result<(), MoveError> {
+    fn run_step(&mut self, step: &Step, key: Option<&Bytes>) -> Result<(), ReshardingError> {
         match step {
             Step::Apply(commands) => {
-                commands.iter().try_for_each(|command| self.request(command, key, false))?;
+                commands.iter().try_for_each(|command| self.send_request(command, key, false))?;
             }
-            Step::Query(query) => self.request(query, key, true)?,
-            Step::Pass(milliseconds) => self.pass(*milliseconds)?,
+            Step::Query(query) => self.send_request(query, key, true)?,
+            Step::AdvanceTime(milliseconds) => self.advance_time(*milliseconds)?,
             Step::Caller(caller) => self.caller = Some(caller.clone()),
             Step::Checkpoint | Step::Restart => self.restart()?,
             // These steps do not change the replica's state.
-            Step::Tell(_) | Step::Load { .. } | Step::Migrate { .. } => {}
+            Step::Lifecycle(_) | Step::Load { .. } | Step::Migrate { .. } => {}
         }
         Ok(())
     }
 
-    fn request(&mut self, bytes: &Bytes, key: Option<&Bytes>, is_query: bool) -> Result<(), MoveError> {
-        let declared = || Some(routing_key(self.description.as_ref()?, bytes).unwrap_or_default().into());
-        let key = key.cloned().or_else(declared);
+    fn send_request(&mut self, bytes: &Bytes, key: Option<&Bytes>, is_query: bool) -> Result<(), ReshardingError> {
+        let declared_key = || Some(routing_key(self.description.as_ref()?, bytes).unwrap_or_default().into());
+        let key = key.cloned().or_else(declared_key);
         let request = Request { bytes: bytes.clone(), key, caller: self.caller.clone(), is_query };
         self.compare(&request)?;
         if !self.requests.contains(&request) {
@@ -147,49 +147,49 @@ impl Comparison {
         Ok(())
     }
 
-    fn compare(&mut self, request: &Request) -> Result<(), MoveError> {
+    fn compare(&mut self, request: &Request) -> Result<(), ReshardingError> {
         if request.key.is_none() {
             self.sharded.merge_all()?;
         }
-        self.align()?;
+        self.align_logs()?;
         let owner = self.sharded.owner(request.key.as_deref().unwrap_or_default());
-        let (expected, found) =
+        let (expected, actual) =
             (request.send(&mut self.reference)?, request.send(&mut self.sharded.ranges()[owner])?);
-        for (expected, found) in expected.iter().zip(&found) {
-            if expected.outcome != found.outcome && !(has_trapped(expected) && has_trapped(found)) {
-                return Err(MoveError::Plugin(format!(
+        for (expected, actual) in expected.iter().zip(&actual) {
+            if expected.outcome != actual.outcome && !(has_trapped(expected) && has_trapped(actual)) {
+                return Err(ReshardingError::Plugin(format!(
                     "{} gave {} without resharding, but {} with it{}",
-                    Shown(&request.bytes),
-                    shown(&expected.outcome),
-                    shown(&found.outcome),
-                    logged(&found.logs)
+                    DisplayBytes(&request.bytes),
+                    describe_outcome(&expected.outcome),
+                    describe_outcome(&actual.outcome),
+                    format_logs(&actual.logs)
                 )));
             }
         }
-        compare_events("the command", &expected, &found)
+        compare_events("the command", &expected, &actual)
     }
 
-    fn pass(&mut self, milliseconds: u64) -> Result<(), MoveError> {
-        self.align()?;
-        let (expected, mut found) = (self.reference.pass(milliseconds)?, Vec::new());
+    fn advance_time(&mut self, milliseconds: u64) -> Result<(), ReshardingError> {
+        self.align_logs()?;
+        let (expected, mut actual) = (self.reference.advance_time(milliseconds)?, Vec::new());
         for range in self.sharded.ranges() {
-            found.extend(range.pass(milliseconds)?);
+            actual.extend(range.advance_time(milliseconds)?);
         }
-        if let Some(trap) = found.iter().find(|call| has_trapped(call))
+        if let Some(trap) = actual.iter().find(|call| has_trapped(call))
             && !expected.iter().any(has_trapped)
         {
-            return Err(MoveError::Plugin(format!(
+            return Err(ReshardingError::Plugin(format!(
                 "a timer gave {} only with resharding",
-                shown(&trap.outcome)
+                describe_outcome(&trap.outcome)
             )));
         }
-        compare_events("timers", &expected, &found)
+        compare_events("timers", &expected, &actual)
     }
 
-    fn restart(&mut self) -> Result<(), MoveError> {
+    fn restart(&mut self) -> Result<(), ReshardingError> {
         for range in self.sharded.ranges() {
             if !range.restart()? {
-                return Err(MoveError::Plugin("a range reached a different state after a restart".into()));
+                return Err(ReshardingError::Plugin("a range reached a different state after a restart".into()));
             }
             range.checkpoint()?;
         }
@@ -197,12 +197,12 @@ impl Comparison {
     }
 
     /// Gives all logs the same index and time, so that the next call draws the same random numbers in each.
-    fn align(&mut self) -> Result<(), ReplicaFault> {
-        let mut all: Vec<_> = self.sharded.ranges().iter_mut().chain([&mut self.reference]).collect();
-        let points = all.iter().map(|range| range.replica().applied());
+    fn align_logs(&mut self) -> Result<(), ReplicaFault> {
+        let mut replicas: Vec<_> = self.sharded.ranges().iter_mut().chain([&mut self.reference]).collect();
+        let points = replicas.iter().map(|range| range.replica().applied());
         let (index, time_ms) =
             points.fold((0, 0), |last, point| (point.index.max(last.0), point.time_ms.max(last.1)));
-        all.iter_mut().try_for_each(|range| range.skip_to(index + 1, time_ms))
+        replicas.iter_mut().try_for_each(|range| range.skip_to(index + 1, time_ms))
     }
 
     /// Returns the milliseconds until the next timer is due.
@@ -212,13 +212,13 @@ impl Comparison {
     }
 
     /// Performs a random split, merge or border shift, at the key of an earlier request or by size.
-    fn move_at_random(&mut self) -> Result<(), MoveError> {
+    fn reshard_randomly(&mut self) -> Result<(), ReshardingError> {
         // Skip resharding while a timer is due: a scheduled call that moves just after its dispatch waits for
         // its retry, which is correct but differs from the reference.
         if self.next_timer_ms() == Some(0) {
             return Ok(());
         }
-        self.align()?;
+        self.align_logs()?;
         let request = self.requests.get(self.random.below_usize(self.requests.len()));
         let key = request.and_then(|request| request.key.clone()).unwrap_or_default();
         let position = self.reference.range().partitioning.position(&key);
@@ -228,12 +228,12 @@ impl Comparison {
         match self.random.below(5) {
             0 | 1 if source + 1 < count => self.sharded.shift(source, &floor, bytes),
             0..=3 if count < RANGES_MAX => self.sharded.split(source, &floor, bytes),
-            _ => self.sharded.take_back(source, &floor, bytes),
+            _ => self.sharded.release_and_roll_back(source, &floor, bytes),
         }
     }
 
     /// Moves all state to a new range, and repeats the queries before and after the remaining timers fire.
-    fn finish(&mut self) -> Result<(), MoveError> {
+    fn finish(&mut self) -> Result<(), ReshardingError> {
         self.fire_timers_within(0)?;
         self.sharded.merge_all()?;
         self.sharded.split(0, &Bytes::new(), 1)?;
@@ -247,20 +247,20 @@ impl Comparison {
         self.repeat_queries()?;
         self.fire_timers_within(u64::MAX)?;
         self.repeat_queries().map_err(|error| match error {
-            MoveError::Plugin(why) => MoveError::Plugin(format!("after the timers fired, {why}")),
-            host @ MoveError::Host(_) => host,
+            ReshardingError::Plugin(reason) => ReshardingError::Plugin(format!("after the timers fired, {reason}")),
+            host @ ReshardingError::Host(_) => host,
         })
     }
 
-    fn fire_timers_within(&mut self, wait_ms_max: u64) -> Result<(), MoveError> {
+    fn fire_timers_within(&mut self, wait_ms_max: u64) -> Result<(), ReshardingError> {
         for _ in 0..FINAL_TIMER_ROUNDS_MAX {
             let Some(wait_ms) = self.next_timer_ms().filter(|wait_ms| *wait_ms <= wait_ms_max) else { break };
-            self.pass(wait_ms)?;
+            self.advance_time(wait_ms)?;
         }
-        Ok(self.align()?)
+        Ok(self.align_logs()?)
     }
 
-    fn repeat_queries(&mut self) -> Result<(), MoveError> {
+    fn repeat_queries(&mut self) -> Result<(), ReshardingError> {
         self.requests
             .clone()
             .iter()
@@ -274,8 +274,8 @@ fn has_trapped(call: &Call) -> bool {
 }
 
 /// Compares the emitted events, ignoring their order, because events of different ranges are unordered.
-fn compare_events(source: &str, expected: &[Call], found: &[Call]) -> Result<(), MoveError> {
-    let sorted = [expected, found].map(|calls| {
+fn compare_events(source: &str, expected: &[Call], actual: &[Call]) -> Result<(), ReshardingError> {
+    let sorted = [expected, actual].map(|calls| {
         let events = calls.iter().flat_map(|call| &call.events);
         let mut events: Vec<_> =
             events.map(|event| [event.topic.as_bytes(), b" ", &event.payload].concat()).collect();
@@ -285,7 +285,7 @@ fn compare_events(source: &str, expected: &[Call], found: &[Call]) -> Result<(),
     if sorted[0] == sorted[1] {
         return Ok(());
     }
-    let [expected, found] = sorted
-        .map(|events| events.iter().map(|event| Shown(event).to_string()).collect::<Vec<_>>().join(", "));
-    Err(MoveError::Plugin(format!("{source} emitted [{expected}] without resharding, but [{found}] with it")))
+    let [expected, actual] = sorted
+        .map(|events| events.iter().map(|event| DisplayBytes(event).to_string()).collect::<Vec<_>>().join(", "));
+    Err(ReshardingError::Plugin(format!("{source} emitted [{expected}] without resharding, but [{actual}] with it")))
 }

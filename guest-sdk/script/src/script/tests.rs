@@ -2,27 +2,27 @@
 
 use super::*;
 
-fn step(text: &str) -> Result<(Step, Expected), String> {
+fn parse_step(text: &str) -> Result<(Step, Expected), String> {
     let script = Script::parse(&format!("[[case]]\nname = 'c'\nsteps = [{text}]"));
     script.map(|mut script| script.cases.remove(0).steps.remove(0)).map_err(|error| error.to_string())
 }
 
 #[test]
-fn a_step_says_what_happens_and_what_must_come_of_it() {
-    let (found, expected) = step("{ apply = 'add 5', reply = '5', events = ['changed 5'] }").unwrap();
-    assert_eq!(found, Step::Apply(vec!["add 5".into()]));
-    assert_eq!(expected.answers, Some(vec![Answer::Reply("5".into())]));
+fn step_parses_into_action_and_expectations() {
+    let (parsed, expected) = parse_step("{ apply = 'add 5', reply = '5', events = ['changed 5'] }").unwrap();
+    assert_eq!(parsed, Step::Apply(vec!["add 5".into()]));
+    assert_eq!(expected.outcomes, Some(vec![ExpectedOutcome::Reply("5".into())]));
     assert_eq!(expected.events, Some(vec!["changed 5".into()]));
-    let (found, expected) =
-        step("{ entry = ['a', 'b'], answers = [{ rejected = 'no' }, { trapped = '' }] }").unwrap();
-    assert_eq!(found, Step::Apply(vec!["a".into(), "b".into()]));
-    assert_eq!(expected.answers, Some(vec![Answer::Rejected("no".into()), Answer::Trapped(String::new())]));
-    let (found, _) = step("{ migrate-store = [['a', '1']], from = 2, query = 'b' }").unwrap();
+    let (parsed, expected) =
+        parse_step("{ entry = ['a', 'b'], answers = [{ rejected = 'no' }, { trapped = '' }] }").unwrap();
+    assert_eq!(parsed, Step::Apply(vec!["a".into(), "b".into()]));
+    assert_eq!(expected.outcomes, Some(vec![ExpectedOutcome::Rejected("no".into()), ExpectedOutcome::Trapped(String::new())]));
+    let (parsed, _) = parse_step("{ migrate-store = [['a', '1']], from = 2, query = 'b' }").unwrap();
     let pairs = [("a".into(), "1".into())].into();
-    assert_eq!(found, Step::Migrate { state: FormerState::Pairs(pairs), from: 2, query: Some("b".into()) });
-    let (found, _) = step("{ tell = 'configuration-committed 9 voters 1 learners 3' }").unwrap();
-    let Step::Tell(LifecycleEvent::ConfigurationCommitted { index: 9, members }) = found else {
-        panic!("{found:?}")
+    assert_eq!(parsed, Step::Migrate { state: PreviousState::Pairs(pairs), from: 2, query: Some("b".into()) });
+    let (parsed, _) = parse_step("{ tell = 'configuration-committed 9 voters 1 learners 3' }").unwrap();
+    let Step::Lifecycle(LifecycleEvent::ConfigurationCommitted { index: 9, members }) = parsed else {
+        panic!("{parsed:?}")
     };
     assert_eq!(
         members.iter().map(|member| member.role).collect::<Vec<_>>(),
@@ -32,17 +32,17 @@ fn a_step_says_what_happens_and_what_must_come_of_it() {
 
 #[test]
 fn typed_requests_and_results_are_written_in_toml() {
-    let (found, expected) =
-        step("{ apply = { method = 'plan', args = { at = 2026-01-02T03:04:05Z } }, result = [1] }").unwrap();
-    assert_eq!(found, Step::Apply(vec![r#"{"method":"plan","args":{"at":"2026-01-02T03:04:05Z"}}"#.into()]));
-    assert_eq!(expected.answers, Some(vec![Answer::Result(serde_json::json!([1]))]));
-    assert!(step("{ apply = { method = 'plan', arg = {} } }").is_err());
-    assert!(step("{ apply = { method = 'plan' }, result = 1, code = 'A' }").is_err());
+    let (parsed, expected) =
+        parse_step("{ apply = { method = 'plan', args = { at = 2026-01-02T03:04:05Z } }, result = [1] }").unwrap();
+    assert_eq!(parsed, Step::Apply(vec![r#"{"method":"plan","args":{"at":"2026-01-02T03:04:05Z"}}"#.into()]));
+    assert_eq!(expected.outcomes, Some(vec![ExpectedOutcome::Result(serde_json::json!([1]))]));
+    assert!(parse_step("{ apply = { method = 'plan', arg = {} } }").is_err());
+    assert!(parse_step("{ apply = { method = 'plan' }, result = 1, code = 'A' }").is_err());
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_with_its_place() {
-    for (text, said) in [
+fn invalid_step_is_refused_with_its_location() {
+    for (text, expected) in [
         ("{ }", "has no action"),
         ("{ apply = 'a', query = 'b' }", "more than one action"),
         ("{ apply = 'a', reply = 'b', rejected = 'c' }", "only one of `reply`"),
@@ -58,19 +58,19 @@ fn what_makes_no_sense_is_refused_with_its_place() {
         ("{ aply = 'a' }", "unknown field `aply`"),
         ("{ entry = ['a'], answers = [{}] }", "an answer is empty"),
     ] {
-        let error = step(text).unwrap_err();
-        assert!(error.contains(said), "{text}: {error}");
+        let error = parse_step(text).unwrap_err();
+        assert!(error.contains(expected), "{text}: {error}");
     }
-    assert!(step("{ }").unwrap_err().starts_with("case \"c\", step 1: "));
+    assert!(parse_step("{ }").unwrap_err().starts_with("case \"c\", step 1: "));
     assert!(matches!(Script::parse(""), Err(ScriptError::Empty)));
 }
 
 #[test]
-fn only_a_request_has_a_routing_key() {
+fn routing_key_is_allowed_only_on_requests() {
     let parse = |step: &str| {
         Script::parse(&format!("[[case]]\nname = 'a'\nsteps = [{{ apply = 'a' }}, {{ {step} }}]"))
     };
-    assert_eq!(parse("query = 'q', key = ''").unwrap().cases[0].keys, [(1, Bytes::new())].into());
+    assert_eq!(parse("query = 'q', key = ''").unwrap().cases[0].routing_keys, [(1, Bytes::new())].into());
     for (step, expected) in [
         ("pass-ms = 1, key = 'k'", "`key` is only for"),
         ("load = '', query = 'q', key = 'k'", "`key` is only for"),

@@ -24,7 +24,7 @@ impl Running {
         &mut self,
         commands: impl IntoIterator<Item = Command>,
     ) -> Vec<Call> {
-        self.0.entry(commands.into_iter().map(Into::into).collect()).unwrap()
+        self.0.apply_entry(commands.into_iter().map(Into::into).collect()).unwrap()
     }
 
     pub(crate) fn apply(&mut self, command: impl Into<Bytes>) -> Call {
@@ -33,7 +33,7 @@ impl Running {
 
     /// Advances log time, and fires the timers that are then due.
     pub(crate) fn pass(&mut self, milliseconds: u64) -> Vec<Call> {
-        self.0.pass(milliseconds).unwrap()
+        self.0.advance_time(milliseconds).unwrap()
     }
 
     pub(crate) fn query(&mut self, request: impl Into<Bytes>) -> Call {
@@ -41,7 +41,7 @@ impl Running {
     }
 
     pub(crate) fn tell(&mut self, event: &LifecycleEvent) -> Callback {
-        self.0.tell(event).unwrap()
+        self.0.run_callback(event).unwrap()
     }
 
     pub(crate) fn checkpoint(&mut self) -> CheckpointResult {
@@ -54,7 +54,7 @@ impl Running {
 
     /// Returns the snapshot that the latest checkpoint wrote.
     pub(crate) fn saved(&self) -> Bytes {
-        self.0.saved().expect("a checkpoint was taken")
+        self.0.saved_state().expect("a checkpoint was taken")
     }
 
     /// Restarts the replica, and asserts that replay reaches the same state.

@@ -4,17 +4,17 @@
 use crate::engine;
 use crate::exports::{built, template};
 use quorate_replica::ports::GroupLimits;
-use quorate_script::{Script, Subject};
+use quorate_script::{Script, PluginUnderTest};
 use quorate_toolchain::{BuildError, c, go, javascript};
 use quorate_types::Partitioning::{Hashed, Ordered};
 
 /// Runs `script` on the component, and panics if the build or a case failed. Returns `None` if the build was
 /// skipped.
-fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Option<Subject> {
+fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Option<PluginUnderTest> {
     let bytes = component?.unwrap_or_else(|error| panic!("{error}"));
     let plugin = engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
     let digest = plugin.checked().digest;
-    let subject = Subject { plugin, digest, limits: GroupLimits::default() };
+    let subject = PluginUnderTest { plugin, digest, limits: GroupLimits::default() };
     if let Err(failures) = quorate_script::run(&subject, &Script::parse(script).unwrap()) {
         let failures: Vec<String> = failures.iter().map(ToString::to_string).collect();
         panic!("{}", failures.join("\n"));

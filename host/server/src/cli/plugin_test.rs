@@ -14,7 +14,7 @@ use quorate_api::ApiError;
 use quorate_proto::reason;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::RequestError;
-use quorate_script::{Script, ScriptError, StepLog, Subject, Summary, run_and_log, run_resharding};
+use quorate_script::{Script, ScriptError, StepLog, PluginUnderTest, Summary, run_and_log, run_resharding};
 use quorate_types::Partitioning;
 use std::path::PathBuf;
 
@@ -61,7 +61,7 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     if quorate_machine::requests_timer_retries(&bytes) {
         limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
     }
-    let subject = Subject { plugin, digest, limits };
+    let subject = PluginUnderTest { plugin, digest, limits };
     if arguments.resharding {
         require_resharding(&subject, &script).inspect_err(|_| spinner.finish_and_clear())?;
     }
@@ -93,7 +93,7 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     output.print(&TestReport { file: arguments.file.clone(), cases, steps, fuel, slices, logs })
 }
 
-fn require_resharding(subject: &Subject, script: &Script) -> Result<(), Failure> {
+fn require_resharding(subject: &PluginUnderTest, script: &Script) -> Result<(), Failure> {
     if !subject.plugin.reshards() {
         return Err(Failure::new(reason::PLUGIN_TEST_FAILED, "the plugin does not export `resharding`")
             .remedy("implement `release` and `adopt`, or give a typed method a routing key; see docs/plugins/resharding.md"));

@@ -13,14 +13,14 @@ use quorate_replica::{
     in_memory::InMemoryReplica,
     ports::{Call, GroupLimits, Outcome},
 };
-use quorate_script::{Case, Script, Step, TIME_MS};
+use quorate_script::{Case, Script, Step, INITIAL_TIME_MS};
 use std::{env, fs, path::Path};
 
 /// The reply of a call, followed by its events.
 fn observed(step: &Step, call: &Call) -> String {
     // A timer may reject, and is then retried.
     assert!(
-        matches!((step, &call.outcome), (_, Outcome::Reply(_)) | (Step::Pass(_), Outcome::Rejection(_))),
+        matches!((step, &call.outcome), (_, Outcome::Reply(_)) | (Step::AdvanceTime(_), Outcome::Rejection(_))),
         "{step:?}: {:?}",
         call.outcome
     );
@@ -36,7 +36,7 @@ fn run(replica: &mut InMemoryReplica, time_ms: &mut u64, case: &Case) -> Vec<Vec
                 *time_ms += 1;
                 replica.append(EntryBody::commands(*time_ms, commands.clone())).map(|result| result.commands)
             }
-            Step::Pass(milliseconds) => {
+            Step::AdvanceTime(milliseconds) => {
                 *time_ms += milliseconds;
                 replica.append(EntryBody::Timers { time_ms: *time_ms }).map(|result| result.commands)
             }
@@ -62,7 +62,7 @@ fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
     let [then, now] = [released.clone(), compile(&component(name))].map(|reader| {
         let opened =
             InMemoryReplica::open(released.clone(), released.checked().digest, GroupLimits::default());
-        let (mut replica, mut time_ms) = (opened.expect("a replica"), TIME_MS);
+        let (mut replica, mut time_ms) = (opened.expect("a replica"), INITIAL_TIME_MS);
         let written = run(&mut replica, &mut time_ms, write).concat().concat();
         assert!(!written.contains("refused"), "the script does not write its whole state: {written}");
         replica.start.plugin = reader;

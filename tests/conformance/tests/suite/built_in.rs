@@ -5,7 +5,7 @@ use crate::components::{compiled, component};
 use bytes::Bytes;
 use quorate_replica::ports::{Call, LifecycleEvent, Outcome};
 use quorate_replica_testing::Random;
-use quorate_script::{ScriptReplica, Subject};
+use quorate_script::{ScriptReplica, PluginUnderTest};
 use std::path::Path;
 
 const ENTRIES: u64 = 300;
@@ -63,7 +63,7 @@ fn say(lines: &[&str], random: &mut Random) -> Bytes {
 }
 
 /// Returns a trace of everything that a plugin answers, emits and proposes for a fixed sequence of requests.
-fn behaviour(subject: &Subject, requests: &Requests) -> Vec<String> {
+fn behaviour(subject: &PluginUnderTest, requests: &Requests) -> Vec<String> {
     let mut replica =
         ScriptReplica::new(subject.plugin.clone(), subject.digest, subject.limits.clone()).unwrap();
     let mut random = Random::new(1);
@@ -75,14 +75,14 @@ fn behaviour(subject: &Subject, requests: &Requests) -> Vec<String> {
     let mut replied = 0;
     for _ in 0..ENTRIES {
         let command = say(requests.commands, &mut random);
-        let call = replica.entry(vec![command.clone()]).unwrap().remove(0);
+        let call = replica.apply_entry(vec![command.clone()]).unwrap().remove(0);
         replied += u64::from(see(&command, call));
         let query = say(requests.queries, &mut random);
         see(&query, replica.query(&query).unwrap());
     }
     assert!(replied > ENTRIES / 4, "{seen:?}");
     for term in TERMS {
-        let proposals = replica.tell(&LifecycleEvent::LeaderStart { term }).unwrap().proposals;
+        let proposals = replica.run_callback(&LifecycleEvent::LeaderStart { term }).unwrap().proposals;
         seen.push(format!("leader of term {term}: {proposals:?}"));
     }
     seen

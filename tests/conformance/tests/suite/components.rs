@@ -2,7 +2,7 @@
 
 use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::GroupLimits;
-use quorate_script::{Script, Step, Subject};
+use quorate_script::{Script, Step, PluginUnderTest};
 use quorate_skip::say_skipped;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,9 +21,9 @@ pub(crate) fn engine() -> &'static Engine {
 }
 
 /// Compiles the component `NAME.wasm` with `engine` instead of the shared engine.
-pub(crate) fn load(engine: &Engine, name: &str) -> Subject {
+pub(crate) fn load(engine: &Engine, name: &str) -> PluginUnderTest {
     let plugin = engine.compile(&fs::read(folder().join(format!("{name}.wasm"))).unwrap()).unwrap();
-    Subject { digest: plugin.digest(), plugin, limits: GroupLimits::default() }
+    PluginUnderTest { digest: plugin.digest(), plugin, limits: GroupLimits::default() }
 }
 
 /// Returns the directory that holds the built components.
@@ -36,12 +36,12 @@ fn folder() -> PathBuf {
 
 /// Returns the plugin `name` in this language. If the language is skipped, reports that in the test output
 /// and returns `None`.
-pub(crate) fn subject(language: &str, name: &str) -> Option<Subject> {
+pub(crate) fn subject(language: &str, name: &str) -> Option<PluginUnderTest> {
     unless_skipped(language, &format!("{language}-{name}"))
 }
 
 /// Returns the component `NAME.wasm`, or `None` if its language is skipped.
-pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<Subject> {
+pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<PluginUnderTest> {
     if let Ok(why) = fs::read_to_string(folder().join(format!("{language}.skipped"))) {
         say_skipped(name, &why);
         return None;
@@ -50,12 +50,12 @@ pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<Subject> {
 }
 
 /// Returns the compiled plugin for a file in the components directory.
-pub(crate) fn component(file: &str) -> Subject {
+pub(crate) fn component(file: &str) -> PluginUnderTest {
     compiled(&folder().join(file))
 }
 
 /// Returns the compiled plugin for the file at `path`. Each file is compiled once per process.
-pub(crate) fn compiled(path: &Path) -> Subject {
+pub(crate) fn compiled(path: &Path) -> PluginUnderTest {
     type Compiled = Arc<OnceLock<Arc<CompiledPlugin>>>;
     static ALL: Mutex<BTreeMap<PathBuf, Compiled>> = Mutex::new(BTreeMap::new());
     let compiled =
@@ -73,7 +73,7 @@ pub(crate) fn compiled(path: &Path) -> Subject {
         })
         .clone();
     let digest = plugin.checked().digest;
-    Subject { plugin, digest, limits: GroupLimits::default() }
+    PluginUnderTest { plugin, digest, limits: GroupLimits::default() }
 }
 
 /// Whether `LANGUAGE-NAME.wasm` imports `range`, and whether it exports `resharding`.

@@ -11,7 +11,7 @@ use quorate_replica::{
     ports::{GroupLimits, Outcome},
 };
 use quorate_replica_testing::{Random, fuzz::Fuzz};
-use quorate_script::Subject;
+use quorate_script::PluginUnderTest;
 use std::collections::BTreeMap;
 
 /// The number of seeds, and of entries per seed, for compiled languages. `INTERPRETED_RUNS` has those for the
@@ -143,7 +143,7 @@ fn without_rewinding() -> Engine {
     Engine::new(&EngineConfig { rewind_instances: false, ..config() }).unwrap()
 }
 
-fn balance(subject: Subject, entries: u64) -> Fuzz {
+fn balance(subject: PluginUnderTest, entries: u64) -> Fuzz {
     Fuzz {
         plugin: subject.plugin,
         variant: None,
@@ -157,7 +157,7 @@ fn balance(subject: Subject, entries: u64) -> Fuzz {
     }
 }
 
-fn dictionary(subject: Subject, entries: u64) -> Fuzz {
+fn dictionary(subject: PluginUnderTest, entries: u64) -> Fuzz {
     let questions = texts(&["scan k", "scan n"]);
     Fuzz { command: change, query: look_up, harmless: look_up, questions, ..balance(subject, entries) }
 }
@@ -175,7 +175,7 @@ fn faulty() -> Fuzz {
         timer_delay_ms_min: 10,
         ..GroupLimits::default()
     };
-    let subject = Subject { limits, ..component("faulty.wasm") };
+    let subject = PluginUnderTest { limits, ..component("faulty.wasm") };
     let questions = texts(&["get", "noted"]);
     Fuzz { command: misbehave, query: provoke, harmless: peek, questions, ..balance(subject, ENTRIES) }
 }
@@ -185,7 +185,7 @@ fn cells() -> Fuzz {
     let component = Guest::store().lifecycle("").apply(CELLS).query(ADDRESS).bytes();
     let plugin = engine().compile(&component).unwrap();
     let limits = GroupLimits { memory_bytes_max: 2 << 16, value_bytes_max: 40_000, ..GroupLimits::default() };
-    let subject = Subject { digest: plugin.digest(), plugin, limits };
+    let subject = PluginUnderTest { digest: plugin.digest(), plugin, limits };
     let (query, harmless) = (read_cell as fn(&mut Random) -> Bytes, read_cell as fn(&mut Random) -> Bytes);
     Fuzz {
         variant: Some(without_rewinding().compile(&component).unwrap()),

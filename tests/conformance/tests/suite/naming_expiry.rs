@@ -2,7 +2,7 @@
 
 use crate::components::component;
 use quorate_replica::{EntryBody, in_memory::InMemoryReplica, ports::Outcome};
-use quorate_script::TIME_MS;
+use quorate_script::INITIAL_TIME_MS;
 
 const INSTANCES: u16 = 500;
 
@@ -15,7 +15,7 @@ impl Registry {
     fn new() -> Self {
         let subject = component("naming.wasm");
         let replica = InMemoryReplica::open(subject.plugin, subject.digest, subject.limits).unwrap();
-        let mut registry = Self { replica, time_ms: TIME_MS };
+        let mut registry = Self { replica, time_ms: INITIAL_TIME_MS };
         registry.apply(r#"{"alive":{"gateway":"g","first":true}}"#.to_owned());
         registry
     }

@@ -21,7 +21,7 @@ const REFERENCE: &str = "(local.set $i (i32.const 0))
 fn replies(plugin: Arc<dyn Plugin>, digest: PluginDigest, command: &'static str) -> Vec<Bytes> {
     let mut replica = ScriptReplica::new(plugin, digest, GroupLimits::default()).unwrap();
     let entries = [vec![command.into(), command.into()], vec![command.into()]];
-    let calls = entries.into_iter().flat_map(|entry| replica.entry(entry).unwrap());
+    let calls = entries.into_iter().flat_map(|entry| replica.apply_entry(entry).unwrap());
     let reply = |call: quorate_replica::ports::Call| match call.outcome {
         Outcome::Reply(reply) => reply,
         other => panic!("{other:?}"),

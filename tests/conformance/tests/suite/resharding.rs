@@ -4,11 +4,11 @@
 use crate::components::{component, range_interfaces, script, subject};
 use bytes::Bytes;
 use quorate_replica::ports::Outcome;
-use quorate_script::{Script, ScriptRanges, Subject, run, run_resharding};
+use quorate_script::{Script, ScriptRanges, PluginUnderTest, run, run_resharding};
 use quorate_types::Partitioning::{Hashed, Ordered};
 
 #[track_caller]
-pub(crate) fn assert_passes(subject: &Subject, script: &Script) {
+pub(crate) fn assert_passes(subject: &PluginUnderTest, script: &Script) {
     run(subject, script).unwrap();
     assert!(run_resharding(subject, script, &[Ordered, Hashed]).unwrap() > 0);
 }
@@ -41,7 +41,7 @@ fn keeps_the_notes(language: &str) {
     let whole = &mut group.ranges()[0];
     for (key, count) in [("a", 1), ("b", 130)] {
         whole.set_routing_key(Some(key.into()));
-        whole.entry(vec![Bytes::from(vec![7; 9_000]); count]).unwrap();
+        whole.apply_entry(vec![Bytes::from(vec![7; 9_000]); count]).unwrap();
     }
     let before = whole.pairs();
     group.split(0, &Bytes::new(), 1).unwrap();

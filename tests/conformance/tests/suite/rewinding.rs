@@ -7,14 +7,14 @@ use crate::{
 use bytes::Bytes;
 use quorate_machine::{Engine, EngineConfig};
 use quorate_replica::ports::Outcome;
-use quorate_script::{ScriptReplica, Subject};
+use quorate_script::{ScriptReplica, PluginUnderTest};
 use serde_json::json;
 
 /// Enough entries, with a query after each, for the saved pages to be trimmed once.
 const ENTRIES: u64 = 10;
 
 /// Applies entries of varying sizes with a query after each, and returns the reply and fuel of every call.
-fn run(subject: &Subject, is_typed: bool) -> Vec<(Bytes, u64)> {
+fn run(subject: &PluginUnderTest, is_typed: bool) -> Vec<(Bytes, u64)> {
     let mut replica =
         ScriptReplica::new(subject.plugin.clone(), subject.digest, subject.limits.clone()).unwrap();
     let mut calls = Vec::new();
@@ -27,7 +27,7 @@ fn run(subject: &Subject, is_typed: bool) -> Vec<(Bytes, u64)> {
         } else {
             (format!("put k{entry} v").into(), format!("get k{entry}").into())
         };
-        calls.extend(replica.entry((0..=entry % 4).map(|_| command.clone()).collect()).unwrap());
+        calls.extend(replica.apply_entry((0..=entry % 4).map(|_| command.clone()).collect()).unwrap());
         calls.push(replica.query(&query).unwrap());
     }
     let replies = calls.into_iter().map(|call| match call.outcome {

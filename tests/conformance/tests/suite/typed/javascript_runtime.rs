@@ -11,7 +11,7 @@ const DECLARATIONS: &str = include_str!("../../../../../guest-sdk/js/quorate/glo
 /// Applies the methods as one entry on a new replica, and returns the IDs of the last.
 fn ids_after(methods: &[&str]) -> Option<Vec<String>> {
     let commands = methods.iter().map(|method| request(method, &json!({}))).collect();
-    let calls = Probe::start("typescript")?.replica.entry(commands).unwrap();
+    let calls = Probe::start("typescript")?.replica.apply_entry(commands).unwrap();
     Some(from_value(result(calls.last().unwrap())).unwrap())
 }
 
@@ -25,7 +25,7 @@ fn ids_differ_within_and_between_entries() {
     let Some(mut probe) = Probe::start("typescript") else { return };
     let mut seen = BTreeSet::new();
     for _ in 0..2 {
-        for call in probe.replica.entry(vec![request("ids", &json!({})); 2]).unwrap() {
+        for call in probe.replica.apply_entry(vec![request("ids", &json!({})); 2]).unwrap() {
             let ids: [String; 5] = from_value(result(&call)).unwrap();
             let [v4, v7, next_v7, nanoid, _] = &ids;
             assert_eq!((v4.len(), &v4[13..15], &v7[13..15], nanoid.len()), (36, "-4", "-7", 21));

@@ -72,7 +72,7 @@ pub(super) fn describes_itself(probe: &mut Probe) {
 
 pub(super) fn discards_the_effects_of_a_rejection(probe: &mut Probe) {
     let add = |amount| request("add", &json!({"name": "a", "amount": amount}));
-    let calls = probe.replica.entry(vec![add(2), add(-5), add(1)]).unwrap();
+    let calls = probe.replica.apply_entry(vec![add(2), add(-5), add(1)]).unwrap();
     let rejected = rejection(&calls[1]);
     assert_eq!(json!([rejected["code"], rejected["data"]]), json!(["NEGATIVE", {"total": -3}]));
     assert!(rejected["message"].is_string() && calls[1].events.is_empty());

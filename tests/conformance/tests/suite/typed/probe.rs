@@ -3,12 +3,12 @@
 use crate::components::unless_skipped;
 use bytes::Bytes;
 use quorate_replica::ports::{Call, Outcome};
-use quorate_script::{ScriptReplica, Subject, same_json};
+use quorate_script::{ScriptReplica, PluginUnderTest, same_json};
 use serde_json::{Value, json};
 
 pub(crate) struct Probe {
     pub(crate) language: &'static str,
-    pub(crate) subject: Subject,
+    pub(crate) subject: PluginUnderTest,
     pub(crate) replica: ScriptReplica,
 }
 
@@ -23,7 +23,7 @@ impl Probe {
     }
 
     pub(crate) fn apply(&mut self, request: impl Into<Bytes>) -> Call {
-        self.replica.entry(vec![request.into()]).unwrap().remove(0)
+        self.replica.apply_entry(vec![request.into()]).unwrap().remove(0)
     }
 
     /// Applies a command that must succeed, and returns its result.

@@ -22,7 +22,7 @@ pub(super) fn stores_rows_by_position(probe: &mut Probe) {
     let range = &mut sharded.ranges()[0];
     let fill = request("fill", &json!({"route": "abc", "name": "n", "start": 0, "count": 1, "value": "v"}));
     let plan = request("plan", &json!({"route": "abc", "id": "i", "at": "1970-01-01T00:00:02Z"}));
-    range.entry(vec![fill, plan]).unwrap();
+    range.apply_entry(vec![fill, plan]).unwrap();
     let pairs = range.pairs();
     let position = b"\xba\x78\x16\xbf\x8f\x01\xcf\xeaabc\0\x01";
     assert!(pairs.contains_key(&*[b"\xfe\x01", &position[..], b"\x02i\0\x01"].concat()), "{pairs:?}");

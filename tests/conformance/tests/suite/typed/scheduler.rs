@@ -15,7 +15,7 @@ fn plan(probe: &mut Probe, route: &str, id: &str, at_ms: u64, failure: Option<&s
 fn run_until(probe: &mut Probe, time_ms: u64) -> Vec<String> {
     let mut ran = Vec::new();
     while probe.replica.replica().applied().time_ms < time_ms {
-        for event in probe.replica.pass(TICK_MS).unwrap().iter().flat_map(events) {
+        for event in probe.replica.advance_time(TICK_MS).unwrap().iter().flat_map(events) {
             ran.push(format!("{}/{}", event[1]["id"].as_str().unwrap(), event[1]["attempt"]));
         }
     }
@@ -72,7 +72,7 @@ pub(super) fn is_not_postponed_by_new_calls(probe: &mut Probe) {
     let mut ran = 0;
     for id in 0..20 {
         plan(probe, "r", &id.to_string(), 500 - id, None);
-        ran += probe.replica.pass(1).unwrap().iter().flat_map(events).count();
+        ran += probe.replica.advance_time(1).unwrap().iter().flat_map(events).count();
     }
     assert!(ran >= 5, "{ran}");
 }

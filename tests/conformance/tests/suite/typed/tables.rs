@@ -1,7 +1,7 @@
 //! Tables, pages and their layout in the store.
 
 use super::probe::{Probe, assert_invalid, assert_same, request};
-use quorate_script::{FormerState, Script, Step};
+use quorate_script::{PreviousState, Script, Step};
 use serde_json::{Value, json};
 
 fn fill(probe: &mut Probe, route: &str, name: &str, start: i64, count: u32, value: &str) {
@@ -109,7 +109,7 @@ pub(super) fn migrates_the_rows_of_every_route(probe: &mut Probe) {
         let step = format!("{{ migrate-store = [], from = 0, query = {get}, result = {{ value = 'v!' }} }}");
         let mut script = Script::parse(&format!("[[case]]\nname = 'migration'\nsteps = [{step}]")).unwrap();
         if let Step::Migrate { state, .. } = &mut script.cases[0].steps[0].0 {
-            *state = FormerState::Pairs(old.replica.pairs());
+            *state = PreviousState::Pairs(old.replica.pairs());
         }
         quorate_script::run(&probe.subject, &script).unwrap();
     }
