@@ -22,20 +22,20 @@ pub(crate) const ALL: [Language; 5] = [
         packages: &rust::DEBIAN_PACKAGES,
         ready: || rust::Toolchain::find(Path::new(".")).map(|_| ()),
     },
-    Language { name: "c", title: "C", packages: &c::DEBIAN_PACKAGES, ready: c::ready },
+    Language { name: "c", title: "C", packages: &c::DEBIAN_PACKAGES, ready: c::check_toolchain },
     Language {
         name: "js",
         title: "JavaScript",
         packages: &javascript::DEBIAN_PACKAGES,
-        ready: javascript::ready,
+        ready: javascript::check_toolchain,
     },
-    Language { name: "python", title: "Python", packages: &python::DEBIAN_PACKAGES, ready: python::ready },
+    Language { name: "python", title: "Python", packages: &python::DEBIAN_PACKAGES, ready: python::check_toolchain },
     Language {
         name: "go",
         title: "Go",
         // Go is installed only on request, with `setup --go`, because Debian's version is often too old.
         packages: &[],
-        ready: go::ready,
+        ready: go::check_toolchain,
     },
 ];
 

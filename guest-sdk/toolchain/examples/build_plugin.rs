@@ -9,11 +9,11 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = env::args_os().skip(1).collect();
-    let [folder, out] = arguments.as_slice() else {
+    let [directory, out] = arguments.as_slice() else {
         eprintln!("usage: build_plugin DIRECTORY OUT.wasm");
         return ExitCode::from(2);
     };
-    match build_plugin(Path::new(folder), Path::new(out), &mut |step| eprintln!("{step}")) {
+    match build_plugin(Path::new(directory), Path::new(out), &mut |step| eprintln!("{step}")) {
         Ok(built) => {
             println!("{}  {}  {}", built.digest, built.component.display(), built.compiler);
             ExitCode::SUCCESS

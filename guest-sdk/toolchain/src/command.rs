@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Prefixes of the cargo variables that configure where packages come from. These are the user's own
 /// settings, and are preserved.
-const KEPT_PREFIXES: [&str; 5] =
+const PRESERVED_PREFIXES: [&str; 5] =
     ["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTRY", "CARGO_REGISTRIES_"];
 
 /// Creates a command without the environment variables that an outer cargo, or a shell set up for another
@@ -15,12 +15,12 @@ const KEPT_PREFIXES: [&str; 5] =
 ///
 /// Under `cargo run` or `cargo test`, the environment selects another compiler, target directory, flags and
 /// wrappers. Each of them would silently change or break the plugin's build.
-pub(crate) fn clean(program: &Path) -> Command {
+pub(crate) fn clean_command(program: &Path) -> Command {
     let mut command = Command::new(program);
     let names: Vec<OsString> = env::vars_os().map(|(name, _)| name).collect();
     let inside_cargo = names.iter().any(|name| name == "CARGO");
     for name in names {
-        if leaks(&name, inside_cargo) {
+        if is_outer_build_variable(&name, inside_cargo) {
             command.env_remove(name);
         }
     }
@@ -30,9 +30,9 @@ pub(crate) fn clean(program: &Path) -> Command {
     command
 }
 
-fn leaks(name: &OsStr, inside_cargo: bool) -> bool {
+fn is_outer_build_variable(name: &OsStr, inside_cargo: bool) -> bool {
     let Some(name) = name.to_str() else { return false };
-    if KEPT_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+    if PRESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
         return false;
     }
     // Under cargo, these variables come from the outer build. Otherwise the user set them, so they are
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_settings_of_an_outer_build_do_not_leak_in() {
+    fn outer_build_variables_are_removed() {
         for name in [
             "CARGO",
             "CARGO_MANIFEST_DIR",
@@ -72,30 +72,30 @@ mod tests {
             "RUSTFLAGS",
             "RUSTDOCFLAGS",
         ] {
-            assert!(leaks(OsStr::new(name), false), "{name}");
+            assert!(is_outer_build_variable(OsStr::new(name), false), "{name}");
         }
     }
 
     #[test]
-    fn the_users_own_settings_stay() {
+    fn user_variables_are_preserved() {
         for name in
             ["PATH", "HOME", "CARGO_HOME", "RUSTUP_HOME", "CARGO_NET_OFFLINE", "CARGO_HTTP_PROXY", "TMPDIR"]
         {
-            assert!(!leaks(OsStr::new(name), true), "{name}");
+            assert!(!is_outer_build_variable(OsStr::new(name), true), "{name}");
         }
         for name in ["RUSTUP_TOOLCHAIN", "LD_LIBRARY_PATH"] {
-            assert!(!leaks(OsStr::new(name), false), "{name} set by hand");
-            assert!(leaks(OsStr::new(name), true), "{name} set by cargo");
+            assert!(!is_outer_build_variable(OsStr::new(name), false), "{name} set by hand");
+            assert!(is_outer_build_variable(OsStr::new(name), true), "{name} set by cargo");
         }
     }
 
     #[test]
-    fn a_cleaned_command_hears_nothing_of_the_test_run_it_is_part_of() {
+    fn clean_command_does_not_inherit_cargo_variables() {
         // Cargo sets CARGO_MANIFEST_DIR for every test.
         assert!(env::var_os("CARGO_MANIFEST_DIR").is_some(), "this test runs under cargo");
-        let output = clean(Path::new("env")).output().unwrap();
-        let seen = String::from_utf8(output.stdout).unwrap();
-        assert!(!seen.lines().any(|line| line.starts_with("CARGO_MANIFEST_DIR=")), "{seen}");
-        assert!(seen.lines().any(|line| line == "RUSTUP_AUTO_INSTALL=0"), "{seen}");
+        let output = clean_command(Path::new("env")).output().unwrap();
+        let environment = String::from_utf8(output.stdout).unwrap();
+        assert!(!environment.lines().any(|line| line.starts_with("CARGO_MANIFEST_DIR=")), "{environment}");
+        assert!(environment.lines().any(|line| line == "RUSTUP_AUTO_INSTALL=0"), "{environment}");
     }
 }

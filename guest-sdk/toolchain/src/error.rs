@@ -10,58 +10,58 @@ use std::path::PathBuf;
 pub enum BuildError {
     /// The plugin's directory does not exist.
     #[error("directory {} does not exist; specify the directory that contains the plugin's Cargo.toml or \
-         quorate.toml", folder.display())]
-    NoFolder {
-        folder: PathBuf,
+         quorate.toml", directory.display())]
+    NoDirectory {
+        directory: PathBuf,
     },
     /// The directory contains no plugin manifest.
     #[error(
         "{} contains no Cargo.toml (Rust) or quorate.toml (other languages); specify the plugin's \
          directory, or create a plugin with `quorate plugin new NAME`",
-        folder.display()
+        directory.display()
     )]
     NoManifest {
-        folder: PathBuf,
+        directory: PathBuf,
     },
     /// The plugin's Cargo.toml is invalid.
     #[error("invalid package manifest {}: {problem}", path.display())]
-    Manifest {
+    CargoManifest {
         path: PathBuf,
         problem: String,
     },
     /// The plugin's quorate.toml is invalid.
     #[error("invalid plugin manifest {}: {problem}", path.display())]
-    Description {
+    PluginManifest {
         path: PathBuf,
         problem: String,
     },
     /// The plugin's directory is too large or too deeply nested to contain only sources.
     #[error("at {}, the plugin's directory exceeds {megabytes} MB or is nested too deeply; move files other than \
          sources out of it", path.display())]
-    TooMuchSource {
+    SourceTooLarge {
         /// The path at which the limit was exceeded.
         path: PathBuf,
         /// The size limit.
         megabytes: u64,
     },
     /// A package that the build needs could not be installed.
-    #[error("failed to install {what} from {from}; check that the registry is reachable\n{output}")]
+    #[error("failed to install {package} from {registry}; check that the registry is reachable\n{output}")]
     Install {
-        what: &'static str,
-        from: &'static str,
+        package: &'static str,
+        registry: &'static str,
         /// The output of the package manager.
         output: String,
     },
     /// The directory contains no source files.
-    #[error("{} contains no source files: expected {what}", folder.display())]
+    #[error("{} contains no source files: expected {expected}", directory.display())]
     NoSources {
-        folder: PathBuf,
+        directory: PathBuf,
         /// The kind of file that is missing, such as "a .c file".
-        what: &'static str,
+        expected: &'static str,
     },
     /// The package's crate type is not `cdylib`, so it builds no WebAssembly module.
     #[error(
-        "the package in {} does not build a WebAssembly module: its crate type is {found}; add to the \
+        "the package in {} does not build a WebAssembly module: its crate type is {crate_types}; add to the \
          manifest:\n[lib]\ncrate-type = [\"cdylib\"]",
         path.display()
     )]
@@ -69,12 +69,12 @@ pub enum BuildError {
         /// The path of the package's Cargo.toml.
         path: PathBuf,
         /// The package's actual crate types.
-        found: String,
+        crate_types: String,
     },
     /// The output directory does not exist.
-    #[error("cannot write the component: directory {} does not exist; create it first", folder.display())]
-    NoOutputFolder {
-        folder: PathBuf,
+    #[error("cannot write the component: directory {} does not exist; create it first", directory.display())]
+    NoOutputDirectory {
+        directory: PathBuf,
     },
     /// No usable compiler is installed.
     #[error(transparent)]
@@ -108,16 +108,16 @@ pub enum BuildError {
         source: ComponentError,
     },
     /// A file or process operation failed.
-    #[error("failed to {what} {}: {source}", path.display())]
+    #[error("failed to {operation} {}: {source}", path.display())]
     Io {
         /// The operation, as a verb phrase that completes "failed to".
-        what: &'static str,
+        operation: &'static str,
         path: PathBuf,
         source: io::Error,
     },
     /// Neither `XDG_CACHE_HOME` nor `HOME` is set to an absolute path.
     #[error("no cache directory for compiled code; set XDG_CACHE_HOME or HOME")]
-    NoCacheFolder,
+    NoCacheDirectory,
 }
 
 /// An error from looking for a usable compiler.
@@ -128,23 +128,23 @@ pub enum ToolchainError {
     #[error(
         "no installed Rust compiler can build for WebAssembly.\n{}\nWith rustup, run:  rustup target add \
          {target}\nOn Debian, run:    apt-get install --no-install-recommends {packages}",
-        found.join("\n"),
+        attempts.join("\n"),
         target = crate::TARGET,
         packages = DEBIAN_PACKAGES.join(" ")
     )]
     NotFound {
         /// One line for each compiler that was tried, with the reason that it is unusable.
-        found: Vec<String>,
+        attempts: Vec<String>,
     },
     /// The toolchain for a language other than Rust is missing.
-    #[error("found no {what}.\n{}\nOn Debian, run:    {install}", found.join("\n"))]
+    #[error("found no {tool}.\n{}\nOn Debian, run:    {install_command}", attempts.join("\n"))]
     Missing {
         /// A description of the missing tool.
-        what: &'static str,
+        tool: &'static str,
         /// One line for each program that was tried, with the reason that it is unusable.
-        found: Vec<String>,
+        attempts: Vec<String>,
         /// The shell command that installs the tool.
-        install: String,
+        install_command: String,
     },
 }
 
@@ -166,10 +166,10 @@ pub enum SysrootError {
         output: String,
     },
     /// A file or process operation failed.
-    #[error("could not build the standard library for WebAssembly: could not {what} {}: {source}", path.display())]
+    #[error("could not build the standard library for WebAssembly: could not {operation} {}: {source}", path.display())]
     Io {
         /// The operation, as a verb phrase that completes "could not".
-        what: &'static str,
+        operation: &'static str,
         path: PathBuf,
         source: io::Error,
     },
@@ -200,7 +200,7 @@ pub enum ComponentError {
          usually with `{package} = {{ version = \"...\", default-features = false }}` plus the features \
          that the plugin uses"
     )]
-    WantsBrowser {
+    BrowserImport {
         /// The browser imports, as a comma-separated list.
         imports: String,
         /// The direct dependency in the plugin's Cargo.toml that pulls in wasm-bindgen.
@@ -208,7 +208,7 @@ pub enum ComponentError {
     },
     /// The plugin defines a function that it does not export, or lists an export that it does not define.
     #[error("{problem}")]
-    Unexported {
+    ExportMismatch {
         /// A description of the mismatch, with a remedy.
         problem: String,
     },

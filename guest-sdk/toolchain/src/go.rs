@@ -2,14 +2,14 @@
 //! component.
 
 use crate::cache::Cache;
-use crate::command::clean;
-use crate::component::{Part, componentize_wasi, defined};
-use crate::description::Description;
+use crate::command::clean_command;
+use crate::component::{OptionalExport, componentize_wasi, find_definitions};
+use crate::plugin_manifest::PluginManifest;
 use crate::error::{BuildError, ToolchainError};
-use crate::language::{Built, compile, read_component};
-use crate::programs::{answer, path_folders};
+use crate::language::{BuildOutput, compile, read_component};
+use crate::programs::{capture_stdout, path_directories};
 use crate::progress::Progress;
-use crate::staged::Staged;
+use crate::staging::StagingDirectory;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -17,22 +17,22 @@ use std::path::{Path, PathBuf};
 pub const DEBIAN_PACKAGES: [&str; 1] = ["golang-go"];
 
 /// The oldest minor version of Go 1 that can export typed functions to WebAssembly.
-const MINOR_MIN: u32 = 24;
+const GO_MINOR_MIN: u32 = 24;
 /// The directories to search for Go after the `PATH`.
-const FOLDERS: [&str; 2] = ["/usr/local/go/bin", "/usr/lib/go/bin"];
+const FALLBACK_DIRECTORIES: [&str; 2] = ["/usr/local/go/bin", "/usr/lib/go/bin"];
 /// The directory in the cache where `cargo xtask setup --go` installs Go.
-const IN_CACHE: &str = "toolchains/go/bin";
+const CACHE_BIN_DIRECTORY: &str = "toolchains/go/bin";
 /// The optional functions, by their names in the plugin guide. They are never called unless the plugin
 /// exports them.
-pub(crate) const PARTS: [Part; 2] = [
-    Part {
+pub(crate) const OPTIONAL_EXPORTS: [OptionalExport; 2] = [
+    OptionalExport {
         interface: "timers",
         function: "fired",
         parameters: &["Context", "uint64"],
         result: "error",
         remedy: "call `timers.Export(fired)` in an init function",
     },
-    Part {
+    OptionalExport {
         interface: "upgrade",
         function: "migrate",
         parameters: &["uint32"],
@@ -40,7 +40,7 @@ pub(crate) const PARTS: [Part; 2] = [
         remedy: "call `upgrade.Export(VERSION, migrate)` in an init function",
     },
 ];
-const REMEDY: &str = "call `store.Export(...)` or `memory.Export(...)` in an init function of package main";
+const NO_MACHINE_REMEDY: &str = "call `store.Export(...)` or `memory.Export(...)` in an init function of package main";
 
 struct Go {
     path: PathBuf,
@@ -50,74 +50,74 @@ struct Go {
 
 impl Go {
     fn find() -> Result<Self, ToolchainError> {
-        let mut found = Vec::new();
-        let mut folders = path_folders();
-        folders.extend(FOLDERS.map(PathBuf::from));
-        folders.extend(Cache::open().map(|cache| cache.folder(IN_CACHE)));
-        for path in folders.into_iter().map(|folder| folder.join("go")).filter(|path| path.is_file()) {
-            match Self::examine(&path) {
+        let mut attempts = Vec::new();
+        let mut directories = path_directories();
+        directories.extend(FALLBACK_DIRECTORIES.map(PathBuf::from));
+        directories.extend(Cache::open().map(|cache| cache.directory(CACHE_BIN_DIRECTORY)));
+        for path in directories.into_iter().map(|directory| directory.join("go")).filter(|path| path.is_file()) {
+            match Self::probe(&path) {
                 Ok(go) => return Ok(go),
-                Err(why_not) => found.push(why_not),
+                Err(reason) => attempts.push(reason),
             }
         }
-        if found.is_empty() {
-            found.push("go was not found on the PATH.".into());
+        if attempts.is_empty() {
+            attempts.push("go was not found on the PATH.".into());
         }
         Err(ToolchainError::Missing {
-            what: "supported version of Go",
-            found,
-            install: format!(
-                "apt-get install --no-install-recommends {} (1.{MINOR_MIN} or newer, available since \
+            tool: "supported version of Go",
+            attempts,
+            install_command: format!(
+                "apt-get install --no-install-recommends {} (1.{GO_MINOR_MIN} or newer, available since \
                  Debian 13; otherwise see https://go.dev/dl)",
                 DEBIAN_PACKAGES.join(" ")
             ),
         })
     }
 
-    fn examine(path: &Path) -> Result<Self, String> {
-        let version = answer(local(path).args(["env", "GOVERSION"]))?;
-        match minor(&version) {
-            Some(minor) if minor >= MINOR_MIN => Ok(Self { path: path.to_path_buf(), version }),
-            _ => Err(format!("{} is {version}, but go1.{MINOR_MIN} or newer is required.", path.display())),
+    fn probe(path: &Path) -> Result<Self, String> {
+        let version = capture_stdout(go_command(path).args(["env", "GOVERSION"]))?;
+        match parse_minor_version(&version) {
+            Some(minor) if minor >= GO_MINOR_MIN => Ok(Self { path: path.to_path_buf(), version }),
+            _ => Err(format!("{} is {version}, but go1.{GO_MINOR_MIN} or newer is required.", path.display())),
         }
     }
 }
 
 /// Creates a `go` command that uses the installed toolchain, and never downloads the version that a go.mod
 /// requests.
-fn local(path: &Path) -> std::process::Command {
-    let mut command = clean(path);
+fn go_command(path: &Path) -> std::process::Command {
+    let mut command = clean_command(path);
     command.env("GOTOOLCHAIN", "local").env("GOWORK", "off").env("GO111MODULE", "on").env_remove("GOFLAGS");
     command
 }
 
 /// Parses the minor version: 24 for `go1.24.1`.
-fn minor(version: &str) -> Option<u32> {
+fn parse_minor_version(version: &str) -> Option<u32> {
     let digits = version.strip_prefix("go1.")?;
-    digits.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()
+    digits.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
 }
 
 /// Checks that this machine can build Go plugins.
 ///
 /// # Errors
 /// Fails if there is no supported version of Go. The error explains what to install.
-pub fn ready() -> Result<(), ToolchainError> {
+pub fn check_toolchain() -> Result<(), ToolchainError> {
     Go::find().map(|_| ())
 }
 
 pub(crate) fn build(
-    plugin: &Description,
+    plugin: &PluginManifest,
     cache: &Cache,
     progress: &mut dyn FnMut(Progress<'_>),
-) -> Result<Built, BuildError> {
-    if !plugin.folder.join("go.mod").is_file() {
-        return Err(BuildError::NoSources { folder: plugin.folder.clone(), what: "a go.mod" });
+) -> Result<BuildOutput, BuildError> {
+    if !plugin.directory.join("go.mod").is_file() {
+        return Err(BuildError::NoSources { directory: plugin.directory.clone(), expected: "a go.mod" });
     }
     let go = Go::find()?;
-    let staged = Staged::of(plugin)?;
+    let staged = StagingDirectory::from_plugin(plugin)?;
     progress(Progress::Compiling);
     let out = staged.path().join(".module.wasm");
-    let mut command = local(&go.path);
+    let mut command = go_command(&go.path);
     command
         .current_dir(staged.path())
         .args(["build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o"])
@@ -126,7 +126,7 @@ pub(crate) fn build(
         .env("GOOS", "wasip1")
         .env("GOARCH", "wasm")
         .env("CGO_ENABLED", "0")
-        .env("GOCACHE", cache.folder("go-build"));
+        .env("GOCACHE", cache.directory("go-build"));
     compile(&mut command, plugin, &go.version, str::to_owned)?;
     progress(Progress::Componentizing);
     let module = read_component(&out)?;
@@ -135,10 +135,10 @@ pub(crate) fn build(
         let name = file.to_string_lossy();
         name.ends_with(".go") && !name.ends_with("_test.go")
     });
-    let defined = sources.flat_map(|source| defined(&source, &PARTS));
-    let component = componentize_wasi(module, REMEDY, defined)
+    let definitions = sources.flat_map(|source| find_definitions(&source, &OPTIONAL_EXPORTS));
+    let component = componentize_wasi(module, NO_MACHINE_REMEDY, definitions)
         .map_err(|source| BuildError::Component { package: plugin.name.clone(), source })?;
-    Ok(Built { package: plugin.name.clone(), component, compiler: go.version })
+    Ok(BuildOutput { package: plugin.name.clone(), component, compiler: go.version })
 }
 
 #[cfg(test)]
@@ -146,8 +146,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_versions_of_go_are_told_apart() {
-        assert_eq!((minor("go1.24.1"), minor("go1.19"), minor("go1.25rc1")), (Some(24), Some(19), Some(25)));
-        assert_eq!(minor("devel"), None);
+    fn go_minor_version_is_parsed() {
+        assert_eq!((parse_minor_version("go1.24.1"), parse_minor_version("go1.19"), parse_minor_version("go1.25rc1")), (Some(24), Some(19), Some(25)));
+        assert_eq!(parse_minor_version("devel"), None);
     }
 }

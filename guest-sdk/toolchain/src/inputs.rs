@@ -1,6 +1,6 @@
 //! Finds the paths that a build reads, for programs that rebuild on changes.
 
-use crate::{description, error::BuildError, rust::MANIFEST, text};
+use crate::{plugin_manifest, error::BuildError, rust::MANIFEST, text};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,14 +12,14 @@ use toml::{Table, Value};
 ///
 /// # Errors
 /// Fails if `directory` does not exist, or has no plugin manifest.
-pub fn source_paths(folder: &Path) -> Result<BTreeSet<PathBuf>, BuildError> {
-    if !folder.is_dir() {
-        return Err(BuildError::NoFolder { folder: folder.to_path_buf() });
+pub fn source_paths(directory: &Path) -> Result<BTreeSet<PathBuf>, BuildError> {
+    if !directory.is_dir() {
+        return Err(BuildError::NoDirectory { directory: directory.to_path_buf() });
     }
-    if ![MANIFEST, description::FILE].iter().any(|name| folder.join(name).is_file()) {
-        return Err(BuildError::NoManifest { folder: folder.to_path_buf() });
+    if ![MANIFEST, plugin_manifest::FILE_NAME].iter().any(|name| directory.join(name).is_file()) {
+        return Err(BuildError::NoManifest { directory: directory.to_path_buf() });
     }
-    let (mut found, mut pending) = (BTreeSet::new(), vec![folder.to_path_buf()]);
+    let (mut found, mut pending) = (BTreeSet::new(), vec![directory.to_path_buf()]);
     while let Some(path) = pending.pop() {
         if let Ok(path) = path.canonicalize()
             && found.insert(path.clone())
@@ -39,12 +39,12 @@ pub fn is_data_directory(path: &Path) -> bool {
 
 /// Returns the paths of the workspace manifest, direct path dependencies and patches of the package in
 /// `directory`.
-fn cargo_paths(folder: &Path) -> Vec<PathBuf> {
-    let Some(package) = manifest(folder) else { return Vec::new() };
-    let (root, workspace) = folder
+fn cargo_paths(directory: &Path) -> Vec<PathBuf> {
+    let Some(package) = manifest(directory) else { return Vec::new() };
+    let (root, workspace) = directory
         .ancestors()
         .find_map(|root| Some((root, manifest(root).filter(|found| found.get("workspace").is_some())?)))
-        .unwrap_or_else(|| (folder, package.clone()));
+        .unwrap_or_else(|| (directory, package.clone()));
     let path = |base: &Path, dependency: &Value| Some(base.join(dependency.get("path")?.as_str()?));
     let targets = entries(package.get("target")).map(|(_, target)| target).chain([&package]);
     let dependencies = targets
@@ -52,15 +52,15 @@ fn cargo_paths(folder: &Path) -> Vec<PathBuf> {
         .flat_map(entries)
         .filter_map(|(name, dependency)| match dependency.get("workspace") {
             Some(_) => path(root, workspace.get("workspace")?.get("dependencies")?.get(name)?),
-            None => path(folder, dependency),
+            None => path(directory, dependency),
         });
     let patches = entries(workspace.get("patch")).flat_map(|(_, registry)| entries(Some(registry)));
     let patches = patches.filter_map(|(_, patch)| path(root, patch));
-    dependencies.chain(patches).chain((root != folder).then(|| root.join(MANIFEST))).collect()
+    dependencies.chain(patches).chain((root != directory).then(|| root.join(MANIFEST))).collect()
 }
 
-fn manifest(folder: &Path) -> Option<Value> {
-    text::read(&folder.join(MANIFEST)).ok()?.parse::<Table>().ok().map(Value::Table)
+fn manifest(directory: &Path) -> Option<Value> {
+    text::read(&directory.join(MANIFEST)).ok()?.parse::<Table>().ok().map(Value::Table)
 }
 
 fn entries(table: Option<&Value>) -> impl Iterator<Item = (&String, &Value)> {

@@ -1,9 +1,9 @@
 //! Detects a plugin's language and dispatches its build. Also holds the helpers that the languages share.
 
 use crate::cache::Cache;
-use crate::description::{self, Description, Language};
+use crate::plugin_manifest::{self, PluginManifest, Language};
 use crate::error::{BuildError, ComponentError};
-use crate::programs::said;
+use crate::programs::run_with_input;
 use crate::progress::Progress;
 use crate::{c, go, javascript, python, rust, timer_retries};
 use std::fs;
@@ -11,11 +11,11 @@ use std::path::Path;
 use std::process::Command;
 
 /// The prefix of the errors that the JavaScript and Python entry modules raise for an invalid plugin.
-const REFUSED: &str = "Error: quorate: ";
+const SDK_ERROR_PREFIX: &str = "Error: quorate: ";
 
 /// A built component, with its package and compiler.
 #[derive(Clone, Debug)]
-pub(crate) struct Built {
+pub(crate) struct BuildOutput {
     /// The name of the plugin's package.
     pub(crate) package: String,
     pub(crate) component: Vec<u8>,
@@ -25,20 +25,20 @@ pub(crate) struct Built {
 
 /// Builds the plugin in `directory` with the toolchain of its language.
 pub(crate) fn build(
-    folder: &Path,
+    directory: &Path,
     cache: &Cache,
     progress: &mut dyn FnMut(Progress<'_>),
-) -> Result<Built, BuildError> {
-    if !folder.is_dir() {
-        return Err(BuildError::NoFolder { folder: folder.to_path_buf() });
+) -> Result<BuildOutput, BuildError> {
+    if !directory.is_dir() {
+        return Err(BuildError::NoDirectory { directory: directory.to_path_buf() });
     }
-    if folder.join(rust::MANIFEST).is_file() {
-        return rust::build(folder, cache, progress);
+    if directory.join(rust::MANIFEST).is_file() {
+        return rust::build(directory, cache, progress);
     }
-    if !folder.join(description::FILE).is_file() {
-        return Err(BuildError::NoManifest { folder: folder.to_path_buf() });
+    if !directory.join(plugin_manifest::FILE_NAME).is_file() {
+        return Err(BuildError::NoManifest { directory: directory.to_path_buf() });
     }
-    let plugin = description::read(folder)?;
+    let plugin = plugin_manifest::read(directory)?;
     let mut built = match plugin.language {
         Language::C => c::build(&plugin, progress),
         Language::Go => go::build(&plugin, cache, progress),
@@ -46,7 +46,7 @@ pub(crate) fn build(
         Language::Python => python::build(&plugin, cache, progress),
     }?;
     if plugin.retry_timers {
-        timer_retries::request(&mut built.component);
+        timer_retries::append_section(&mut built.component);
     }
     Ok(built)
 }
@@ -55,35 +55,35 @@ pub(crate) fn build(
 /// relevant to the plugin's author.
 pub(crate) fn compile(
     command: &mut Command,
-    plugin: &Description,
+    plugin: &PluginManifest,
     compiler: &str,
-    concern: fn(&str) -> String,
+    filter_output: fn(&str) -> String,
 ) -> Result<(), BuildError> {
     // A backtrace of the build tool is of no use to the plugin's author.
-    said(command.env("RUST_BACKTRACE", "0"), "").map_err(|output| failure(&output, plugin, compiler, concern))
+    run_with_input(command.env("RUST_BACKTRACE", "0"), "").map_err(|output| compile_error(&output, plugin, compiler, filter_output))
 }
 
 /// Converts the output of a failed compiler to an error. `filter_output` is as for [`compile`].
-pub(crate) fn failure(
+pub(crate) fn compile_error(
     output: &str,
-    plugin: &Description,
+    plugin: &PluginManifest,
     compiler: &str,
-    concern: fn(&str) -> String,
+    filter_output: fn(&str) -> String,
 ) -> BuildError {
     let package = plugin.name.clone();
-    match output.lines().find_map(|line| line.split_once(REFUSED)) {
+    match output.lines().find_map(|line| line.split_once(SDK_ERROR_PREFIX)) {
         Some((_, problem)) => {
-            let source = ComponentError::Unexported { problem: problem.to_owned() };
+            let source = ComponentError::ExportMismatch { problem: problem.to_owned() };
             BuildError::Component { package, source }
         }
-        None => BuildError::Compile { package, compiler: compiler.to_owned(), output: concern(output) },
+        None => BuildError::Compile { package, compiler: compiler.to_owned(), output: filter_output(output) },
     }
 }
 
 /// Reads the WebAssembly file that a build tool wrote.
 pub(crate) fn read_component(path: &Path) -> Result<Vec<u8>, BuildError> {
     fs::read(path).map_err(|source| BuildError::Io {
-        what: "read the component",
+        operation: "read the component",
         path: path.to_path_buf(),
         source,
     })

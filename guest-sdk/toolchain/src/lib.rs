@@ -24,24 +24,24 @@ pub mod c;
 mod cache;
 mod command;
 mod component;
-mod description;
+mod plugin_manifest;
 mod error;
 pub mod go;
 mod inputs;
-mod installed;
+mod package_cache;
 pub mod javascript;
-mod kept;
+mod component_cache;
 mod language;
 mod programs;
 mod progress;
 pub mod python;
 pub mod rust;
-mod staged;
+mod staging;
 mod text;
 mod timer_retries;
 mod world;
 
-pub use cache::cache_folder;
+pub use cache::cache_directory;
 pub use component::componentize;
 pub use error::{BuildError, ComponentError, SysrootError, ToolchainError};
 pub use inputs::{is_data_directory, source_paths};
@@ -78,7 +78,7 @@ pub struct BuiltPlugin {
 /// Fails if the directory contains no plugin, no compiler is found, or the build fails. Each error suggests a
 /// remedy.
 pub fn build_plugin(
-    folder: &Path,
+    directory: &Path,
     out: &Path,
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<BuiltPlugin, BuildError> {
@@ -86,11 +86,11 @@ pub fn build_plugin(
     if let Some(parent) = parent
         && !parent.is_dir()
     {
-        return Err(BuildError::NoOutputFolder { folder: parent.to_path_buf() });
+        return Err(BuildError::NoOutputDirectory { directory: parent.to_path_buf() });
     }
     let cache = cache::Cache::open()?;
-    let language::Built { package, component, compiler } = language::build(folder, &cache, progress)?;
-    cache::write_whole(out, &component)?;
+    let language::BuildOutput { package, component, compiler } = language::build(directory, &cache, progress)?;
+    cache::write_atomically(out, &component)?;
     let built = BuiltPlugin {
         package,
         component: out.to_path_buf(),

@@ -8,7 +8,7 @@ use std::thread;
 
 /// Runs a program, and returns its trimmed standard output. If it fails, returns its standard error as one
 /// line.
-pub(crate) fn answer(command: &mut Command) -> Result<String, String> {
+pub(crate) fn capture_stdout(command: &mut Command) -> Result<String, String> {
     let output = command
         .stdin(Stdio::null())
         .output()
@@ -21,7 +21,7 @@ pub(crate) fn answer(command: &mut Command) -> Result<String, String> {
 
 /// Runs a program to completion with `input` on its standard input. If it fails, returns all its output and
 /// its exit status.
-pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
+pub(crate) fn run_with_input(command: &mut Command, input: &str) -> Result<(), String> {
     // The program's temporary files go next to ours, so that the caller can remove both after an interrupt.
     command.env("TMPDIR", tempfile::env::temp_dir());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -38,20 +38,20 @@ pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    let mut said = String::from_utf8_lossy(&output.stderr).into_owned();
-    said.push_str(&String::from_utf8_lossy(&output.stdout));
-    said.push_str(&format!("{} failed with {}", command.get_program().display(), output.status));
-    Err(said)
+    let mut message = String::from_utf8_lossy(&output.stderr).into_owned();
+    message.push_str(&String::from_utf8_lossy(&output.stdout));
+    message.push_str(&format!("{} failed with {}", command.get_program().display(), output.status));
+    Err(message)
 }
 
 /// Returns the directories of the `PATH`.
-pub(crate) fn path_folders() -> Vec<PathBuf> {
+pub(crate) fn path_directories() -> Vec<PathBuf> {
     env::var_os("PATH").map(|path| env::split_paths(&path).collect()).unwrap_or_default()
 }
 
 /// Finds a program on the `PATH`.
-pub(crate) fn find(name: &str) -> Option<PathBuf> {
-    path_folders().into_iter().map(|folder| folder.join(name)).find(|path| path.is_file())
+pub(crate) fn find_program(name: &str) -> Option<PathBuf> {
+    path_directories().into_iter().map(|directory| directory.join(name)).find(|path| path.is_file())
 }
 
 #[cfg(test)]
@@ -59,11 +59,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_program_says_before_it_fails_is_kept() {
+    fn failed_program_reports_output_and_exit_status() {
         let mut shell = Command::new("sh");
-        let error = said(shell.args(["-c", "cat; echo because >&2; exit 3"]), "input ").unwrap_err();
+        let error = run_with_input(shell.args(["-c", "cat; echo because >&2; exit 3"]), "input ").unwrap_err();
         assert_eq!(error, "because\ninput sh failed with exit status: 3");
-        assert!(said(Command::new("sh").args(["-c", "true"]), "unread").is_ok());
-        assert!(said(&mut Command::new("/nonexistent/program"), "").unwrap_err().contains("failed to run"));
+        assert!(run_with_input(Command::new("sh").args(["-c", "true"]), "unread").is_ok());
+        assert!(run_with_input(&mut Command::new("/nonexistent/program"), "").unwrap_err().contains("failed to run"));
     }
 }

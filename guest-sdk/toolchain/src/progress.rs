@@ -33,7 +33,7 @@ impl fmt::Display for Progress<'_> {
                 formatter.write_str("building Rust's standard library for WebAssembly (once, about a minute)")
             }
             Self::SysrootCrate(name) => write!(formatter, "built standard library crate {name}"),
-            Self::Installing(what) => write!(formatter, "installing {what} (once)"),
+            Self::Installing(package) => write!(formatter, "installing {package} (once)"),
             Self::Compiling => formatter.write_str("compiling"),
             Self::Compiled(name) => write!(formatter, "compiled {name}"),
             Self::Componentizing => formatter.write_str("converting the module to a component"),

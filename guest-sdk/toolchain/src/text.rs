@@ -18,7 +18,7 @@ pub(crate) fn read(path: &Path) -> Result<String, BuildError> {
             }
             _ => error,
         };
-        BuildError::Io { what: "read", path: path.to_path_buf(), source }
+        BuildError::Io { operation: "read", path: path.to_path_buf(), source }
     })
 }
 
@@ -27,13 +27,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_saved_a_file_as_utf_16_is_told_what_to_do() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("quorate.toml");
-        let wide: Vec<u8> = "\u{feff}[plugin]\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        fs::write(&path, &wide[2..]).unwrap();
+    fn utf16_file_is_refused_with_a_remedy() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("quorate.toml");
+        let utf16: Vec<u8> = "\u{feff}[plugin]\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(&path, &utf16[2..]).unwrap();
         assert!(read(&path).unwrap_err().to_string().contains("not valid UTF-8"));
-        fs::write(&path, wide).unwrap();
+        fs::write(&path, utf16).unwrap();
         let error = read(&path).unwrap_err().to_string();
         assert!(error.ends_with("quorate.toml: the file is not valid UTF-8; save it as UTF-8"), "{error}");
         fs::write(&path, "[plugin]\n").unwrap();

@@ -4,6 +4,6 @@
 const SECTION: &[u8] = b"\x00\x15\x14quorate:retry-timers";
 
 /// Appends the custom section that asks the host to retry trapped timers.
-pub(crate) fn request(component: &mut Vec<u8>) {
+pub(crate) fn append_section(component: &mut Vec<u8>) {
     component.extend_from_slice(SECTION);
 }

@@ -9,7 +9,7 @@ use serde_json::{Error, Value};
 /// # Errors
 /// Fails for a plain integer beyond ±(2⁵³ − 1), a float that is not finite, or a map whose keys are not scalars.
 pub fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, Error> {
-    value.serialize(CheckNumbers)?;
+    value.serialize(NumberChecker)?;
     let mut json = serde_json::to_value(value)?;
     // This has an effect only if another crate enables serde_json's `preserve_order`.
     json.sort_all_objects();
@@ -18,14 +18,14 @@ pub fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, Error> {
 
 /// A serializer that only validates numbers. It is a separate pass, because serde_json silently writes NaN
 /// and infinity as `null`.
-struct CheckNumbers;
+struct NumberChecker;
 
-type Checked<T = ()> = Result<T, Error>;
+type CheckResult<T = ()> = Result<T, Error>;
 type Name = &'static str;
 
 macro_rules! accept {
     ($output:ty = $value:expr; $($method:ident($($parameter:ty),*))*) => {$(
-        fn $method(self $(, _: $parameter)*) -> Checked<$output> {
+        fn $method(self $(, _: $parameter)*) -> CheckResult<$output> {
             Ok($value)
         }
     )*};
@@ -33,7 +33,7 @@ macro_rules! accept {
 
 macro_rules! check_integers {
     ($($method:ident($integer:ty))*) => {$(
-        fn $method(self, value: $integer) -> Checked {
+        fn $method(self, value: $integer) -> CheckResult {
             match i64::try_from(value) {
                 Ok(value) if (-SAFE_INTEGER_MAX..=SAFE_INTEGER_MAX).contains(&value) => Ok(()),
                 _ => Err(Error::custom(format!("{value} is beyond ±(2^53 - 1); use the type Int64 or Uint64"))),
@@ -44,13 +44,13 @@ macro_rules! check_integers {
 
 macro_rules! check_inner {
     ($($method:ident($($parameter:ty),*))*) => {$(
-        fn $method<T: Serialize + ?Sized>(self, $(_: $parameter,)* value: &T) -> Checked {
+        fn $method<T: Serialize + ?Sized>(self, $(_: $parameter,)* value: &T) -> CheckResult {
             value.serialize(self)
         }
     )*};
 }
 
-impl ser::Serializer for CheckNumbers {
+impl ser::Serializer for NumberChecker {
     type Ok = ();
     type Error = Error;
     type SerializeSeq = Self;
@@ -74,30 +74,30 @@ impl ser::Serializer for CheckNumbers {
     check_integers! { serialize_i64(i64) serialize_u64(u64) serialize_i128(i128) serialize_u128(u128) }
     check_inner! { serialize_some() serialize_newtype_struct(Name) serialize_newtype_variant(Name, u32, Name) }
 
-    fn serialize_f32(self, value: f32) -> Checked {
+    fn serialize_f32(self, value: f32) -> CheckResult {
         self.serialize_f64(value.into())
     }
 
-    fn serialize_f64(self, value: f64) -> Checked {
+    fn serialize_f64(self, value: f64) -> CheckResult {
         if value.is_finite() { Ok(()) } else { Err(Error::custom("the number is not finite")) }
     }
 
-    fn collect_str<T: ?Sized>(self, _: &T) -> Checked {
+    fn collect_str<T: ?Sized>(self, _: &T) -> CheckResult {
         Ok(())
     }
 }
 
 macro_rules! check_members {
     ($compound:ident: $($method:ident($($field:ident)?))*) => {
-        impl ser::$compound for CheckNumbers {
+        impl ser::$compound for NumberChecker {
             type Ok = ();
             type Error = Error;
 
-            $(fn $method<T: Serialize + ?Sized>(&mut self, $($field: Name,)? value: &T) -> Checked {
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($field: Name,)? value: &T) -> CheckResult {
                 value.serialize(Self)$(.map_err(|error| in_field($field, &error)))?
             })*
 
-            fn end(self) -> Checked {
+            fn end(self) -> CheckResult {
                 Ok(())
             }
         }

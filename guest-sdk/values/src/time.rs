@@ -61,7 +61,7 @@ fn number(text: &str, digits: usize, valid: Range<i64>) -> Option<i64> {
 }
 
 /// Parses `HH:MM` as a number of minutes.
-fn minutes(text: &str) -> Option<i64> {
+fn parse_minutes(text: &str) -> Option<i64> {
     let (hour, minute) = text.split_once(':')?;
     Some(number(hour, 2, 0..24)? * 60 + number(minute, 2, 0..60)?)
 }
@@ -77,13 +77,13 @@ fn parse(text: &str) -> Option<Time> {
     let (clock, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-'])?);
     let offset = match zone.split_at(1) {
         ("Z" | "z", "") => 0,
-        ("+", offset) => minutes(offset)?,
-        ("-", offset) => -minutes(offset)?,
+        ("+", offset) => parse_minutes(offset)?,
+        ("-", offset) => -parse_minutes(offset)?,
         _ => return None,
     };
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
     let (clock, second) = clock.rsplit_once(':')?;
-    let seconds = (minutes(clock)? - offset) * 60 + number(second, 2, 0..60)?;
+    let seconds = (parse_minutes(clock)? - offset) * 60 + number(second, 2, 0..60)?;
     let digits = is_digits(fraction).then_some(fraction)?.bytes().map(|digit| i64::from(digit - b'0'));
     let ms: i64 = digits.zip([100, 10, 1]).map(|(digit, weight)| digit * weight).sum();
     Time::from_unix_ms(days * DAY_MS + seconds * 1000 + ms)

@@ -9,7 +9,7 @@ fn module(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn an_import_that_no_host_offers_is_refused_by_name() {
+fn unsupported_import_is_refused_by_name() {
     let clock = module(r#"(module (import "wasi_snapshot_preview1" "clock_time_get" (func)))"#);
     let error = componentize(&clock).unwrap_err();
     assert!(
@@ -19,7 +19,7 @@ fn an_import_that_no_host_offers_is_refused_by_name() {
 }
 
 #[test]
-fn a_module_without_a_machine_is_told_which_macro_to_write() {
+fn missing_machine_error_names_the_export_macro() {
     let other = module(r#"(module (import "quorate:machine/host@0.1.0" "random" (func (result i64))))"#);
     let error = componentize(&other).unwrap_err();
     assert!(matches!(error, ComponentError::NoMachine { .. }));
@@ -27,7 +27,7 @@ fn a_module_without_a_machine_is_told_which_macro_to_write() {
 }
 
 #[test]
-fn a_machine_that_does_not_describe_its_types_cannot_be_encoded() {
+fn module_without_type_section_is_refused() {
     let bare = module(r#"(module (func (export "quorate:machine/machine@0.1.0#apply")))"#);
     let error = componentize(&bare).unwrap_err();
     assert!(error.to_string().contains("component-type section is missing"), "{error}");
@@ -35,21 +35,21 @@ fn a_machine_that_does_not_describe_its_types_cannot_be_encoded() {
 
 /// Uses the timer and migration functions of the example plugins.
 #[test]
-fn a_function_in_c_or_go_that_is_not_exported_is_named_with_what_exports_it() {
+fn unexported_c_or_go_function_is_reported_with_remedy() {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/plugins");
     let machine = module(r#"(module (func (export "quorate:machine/machine@0.1.0#apply")))"#);
-    for (file, parts) in [
-        ("c/balance/balance.c", &c::PARTS[..]),
-        ("c/dictionary/dictionary.c", &c::PARTS[..]),
-        ("go/balance/machine.go", &go::PARTS[..]),
-        ("go/dictionary/machine.go", &go::PARTS[..]),
+    for (file, exports) in [
+        ("c/balance/balance.c", &c::OPTIONAL_EXPORTS[..]),
+        ("c/dictionary/dictionary.c", &c::OPTIONAL_EXPORTS[..]),
+        ("go/balance/machine.go", &go::OPTIONAL_EXPORTS[..]),
+        ("go/dictionary/machine.go", &go::OPTIONAL_EXPORTS[..]),
     ] {
-        let functions = defined(&examples.join(file), parts);
+        let functions = find_definitions(&examples.join(file), exports);
         assert_eq!(functions.len(), 2, "{file}");
         for (function, name) in functions.into_iter().zip(["fired", "migrate"]) {
-            let remedy = function.part.remedy;
+            let remedy = function.export.remedy;
             let error = componentize_wasi(machine.clone(), "", [function].into_iter()).unwrap_err();
-            let ComponentError::Unexported { problem } = error else { panic!("{file}: {error}") };
+            let ComponentError::ExportMismatch { problem } = error else { panic!("{file}: {error}") };
             let is_named = problem.contains(&format!(" has `{name}`")) && problem.ends_with(remedy);
             assert!(is_named, "{file}: {problem}");
         }
@@ -57,12 +57,12 @@ fn a_function_in_c_or_go_that_is_not_exported_is_named_with_what_exports_it() {
 }
 
 /// Returns the names of the optional functions that `source` defines.
-fn found(parts: &[Part], source: &str) -> Vec<&'static str> {
-    parts.iter().filter(|part| part.is_defined_in(source)).map(|part| part.function).collect()
+fn defined_functions(exports: &[OptionalExport], source: &str) -> Vec<&'static str> {
+    exports.iter().filter(|export| export.is_defined_in(source)).map(|export| export.function).collect()
 }
 
 #[test]
-fn a_function_is_found_however_it_is_written() {
+fn definition_is_detected_in_any_formatting() {
     for source in [
         "quorate_answer migrate(uint32_t from) { return quorate_reply(none); }",
         "static quorate_answer\nmigrate(uint32_t from_version)\n{\n}",
@@ -74,11 +74,11 @@ fn a_function_is_found_however_it_is_written() {
         "#if 0\nno, it isn't\n#else\nquorate_answer migrate(uint32_t from) {\n#endif",
         "\u{feff}quorate_answer migrate(uint32_t from);\nquorate_answer migrate(uint32_t from) {",
     ] {
-        assert_eq!(found(&c::PARTS, source), ["migrate"], "{source}");
+        assert_eq!(defined_functions(&c::OPTIONAL_EXPORTS, source), ["migrate"], "{source}");
     }
     let timer =
         "static quorate_answer fired(quorate_position at,\n                            uint64_t timer) {";
-    assert_eq!(found(&c::PARTS, timer), ["fired"]);
+    assert_eq!(defined_functions(&c::OPTIONAL_EXPORTS, timer), ["fired"]);
 
     for source in [
         "func fired(context *quorate.Context, id uint64) error {",
@@ -86,13 +86,13 @@ fn a_function_is_found_however_it_is_written() {
         "func fired(\n\tcontext *quorate.Context, // when\n\tid uint64,\n) error {",
         "var help = `it's \"fired`\nfunc (m *machine) fired(c *q.Context, id uint64) error { return nil }",
     ] {
-        assert_eq!(found(&go::PARTS, source), ["fired"], "{source}");
+        assert_eq!(defined_functions(&go::OPTIONAL_EXPORTS, source), ["fired"], "{source}");
     }
-    assert_eq!(found(&go::PARTS, "func migrate(uint32) error {"), ["migrate"]);
+    assert_eq!(defined_functions(&go::OPTIONAL_EXPORTS, "func migrate(uint32) error {"), ["migrate"]);
 }
 
 #[test]
-fn what_only_looks_like_a_function_to_export_is_passed_over() {
+fn declarations_calls_and_other_signatures_are_ignored() {
     for source in [
         "quorate_answer migrate(uint32_t from);\nquorate_answer other(void) {",
         "// quorate_answer migrate(uint32_t from) {\n/* quorate_answer migrate(uint32_t from) { */",
@@ -107,7 +107,7 @@ fn what_only_looks_like_a_function_to_export_is_passed_over() {
         "QUORATE_UPGRADE(1, migrate)",
         "quorate_answer migrate(uint32_t",
     ] {
-        assert_eq!(found(&c::PARTS, source), [""; 0], "{source}");
+        assert_eq!(defined_functions(&c::OPTIONAL_EXPORTS, source), [""; 0], "{source}");
     }
     for source in [
         "type upgrader interface {\n\tmigrate(from uint32) error\n}\nfunc other() {",
@@ -118,12 +118,12 @@ fn what_only_looks_like_a_function_to_export_is_passed_over() {
         "func init() { upgrade.Export(1, migrate) }",
         "func other() error { if err := migrate(2); err != nil { return err } }",
     ] {
-        assert_eq!(found(&go::PARTS, source), [""; 0], "{source}");
+        assert_eq!(defined_functions(&go::OPTIONAL_EXPORTS, source), [""; 0], "{source}");
     }
 }
 
 #[test]
-fn bytes_that_are_no_module_are_refused() {
+fn invalid_module_bytes_are_refused() {
     for bytes in [&b""[..], b"#!/bin/sh", b"\0asm\x01\0\0\0\x7f"] {
         let error = componentize(bytes).unwrap_err();
         assert!(matches!(error, ComponentError::Encode { .. }), "{bytes:?}: {error}");

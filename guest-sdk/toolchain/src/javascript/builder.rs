@@ -22,20 +22,20 @@ pub(super) struct Builder {
     child: Child,
     requests: BufReader<ChildStdout>,
     /// The process's standard error. It goes to a file, because a full pipe would block the process.
-    errors: File,
+    stderr: File,
 }
 
 impl Builder {
     pub(super) fn start(command: &mut Command) -> io::Result<Self> {
-        let errors = tempfile::tempfile()?;
+        let stderr = tempfile::tempfile()?;
         let mut child =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr.try_clone()?).spawn()?;
         let requests = BufReader::new(child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
-        Ok(Self { child, requests, errors })
+        Ok(Self { child, requests, stderr })
     }
 
     /// Waits for the next request. Returns the process's error message if it ends instead.
-    pub(super) fn request(&mut self) -> Result<Request, String> {
+    pub(super) fn next_request(&mut self) -> Result<Request, String> {
         // A module that NODE_OPTIONS preloads may print other lines.
         let mut lines = (&mut self.requests).lines().map_while(Result::ok);
         match lines.find_map(|line| serde_json::from_str(&line).ok()) {
@@ -44,10 +44,10 @@ impl Builder {
         }
     }
 
-    pub(super) fn answer(&mut self, answer: &str) {
+    pub(super) fn respond(&mut self, response: &str) {
         if let Some(input) = &mut self.child.stdin {
             // If the process has ended, the next call reports why.
-            writeln!(input, "{}", serde_json::Value::from(answer)).ok();
+            writeln!(input, "{}", serde_json::Value::from(response)).ok();
         }
     }
 
@@ -57,7 +57,7 @@ impl Builder {
         if status.success() {
             return Ok(());
         }
-        match self.errors.rewind().and_then(|()| io::read_to_string(&self.errors)) {
+        match self.stderr.rewind().and_then(|()| io::read_to_string(&self.stderr)) {
             Ok(message) if !message.is_empty() => Err(message.trim_end().to_owned()),
             _ => Err(format!("Node.js failed with {status}")),
         }

@@ -1,11 +1,11 @@
 //! Finds Node.js, and installs npm packages into the cache.
 
 use super::DEBIAN_PACKAGES;
-use crate::cache::{Cache, create_folder, write_whole};
-use crate::command::clean;
+use crate::cache::{Cache, create_directory, write_atomically};
+use crate::command::clean_command;
 use crate::error::{BuildError, ToolchainError};
-use crate::installed::installed;
-use crate::programs::{answer, find, said};
+use crate::package_cache::ensure_installed;
+use crate::programs::{capture_stdout, find_program, run_with_input};
 use crate::progress::Progress;
 use std::collections::BTreeMap;
 use std::env::consts::ARCH;
@@ -24,7 +24,7 @@ macro_rules! embedded {
 }
 
 /// The name and contents of each file of the JavaScript build tools.
-pub(super) const TOOLCHAIN: &[(&str, &str)] = embedded![
+pub(super) const TOOLCHAIN_FILES: &[(&str, &str)] = embedded![
     "build.js",
     "bundle.js",
     "globals/clone.js",
@@ -56,18 +56,18 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn find() -> Result<Self, ToolchainError> {
-        Self::look().map_err(|why_not| ToolchainError::Missing {
-            what: "Node.js installation that can build JavaScript plugins",
-            found: vec![why_not],
-            install: format!("apt-get install --no-install-recommends {}", DEBIAN_PACKAGES.join(" ")),
+        Self::probe().map_err(|reason| ToolchainError::Missing {
+            tool: "Node.js installation that can build JavaScript plugins",
+            attempts: vec![reason],
+            install_command: format!("apt-get install --no-install-recommends {}", DEBIAN_PACKAGES.join(" ")),
         })
     }
 
-    fn look() -> Result<Self, String> {
-        let node = find("node").ok_or("node was not found on the PATH.")?;
-        let npm = find("npm").ok_or("npm was not found on the PATH.")?;
-        let version = answer(clean(&node).arg("--version"))?;
-        match major(&version) {
+    fn probe() -> Result<Self, String> {
+        let node = find_program("node").ok_or("node was not found on the PATH.")?;
+        let npm = find_program("npm").ok_or("npm was not found on the PATH.")?;
+        let version = capture_stdout(clean_command(&node).arg("--version"))?;
+        match parse_major_version(&version) {
             Some(major) if major >= NODE_MAJOR_MIN => Ok(Self { node, npm, version }),
             _ => Err(format!(
                 "{} is version {version}, but {NODE_MAJOR_MIN} or newer is required.",
@@ -77,27 +77,27 @@ impl Node {
     }
 
     pub(super) fn command(&self) -> Command {
-        clean(&self.node)
+        clean_command(&self.node)
     }
 
     /// Returns the directory with [`TOOLCHAIN_FILES`] and their packages, which the first call installs.
-    pub(super) fn toolchain(
+    pub(super) fn ensure_toolchain(
         &self,
         cache: &Cache,
         progress: &mut dyn FnMut(Progress<'_>),
     ) -> Result<PathBuf, BuildError> {
-        let what = "componentize-qjs";
-        let texts: String = TOOLCHAIN.iter().map(|(_, text)| *text).collect();
-        installed(cache, what, &texts, ARCH, progress, |folder| {
-            TOOLCHAIN.iter().try_for_each(|(name, text)| write(&folder.join(name), text))?;
-            self.install(folder)
-                .and_then(|()| said(self.command().current_dir(folder).arg("prepare.js"), ""))
-                .map_err(|output| BuildError::Install { what, from: "npm", output })
+        let package = "componentize-qjs";
+        let texts: String = TOOLCHAIN_FILES.iter().map(|(_, text)| *text).collect();
+        ensure_installed(cache, package, &texts, ARCH, progress, |directory| {
+            TOOLCHAIN_FILES.iter().try_for_each(|(name, text)| write(&directory.join(name), text))?;
+            self.install(directory)
+                .and_then(|()| run_with_input(self.command().current_dir(directory).arg("prepare.js"), ""))
+                .map_err(|output| BuildError::Install { package, registry: "npm", output })
         })
     }
 
     /// Returns the directory with the packages that `files` list, which the first call installs.
-    pub(super) fn dependencies(
+    pub(super) fn ensure_dependencies(
         &self,
         project: &Path,
         files: &BTreeMap<String, String>,
@@ -107,32 +107,32 @@ impl Node {
         let texts: String = files.values().map(String::as_str).collect();
         let settings = project.join(NPM_SETTINGS);
         let registries = fs::read_to_string(&settings).unwrap_or_default();
-        installed(cache, "dependencies", &texts, &registries, progress, |folder| {
-            files.iter().try_for_each(|(name, text)| write(&folder.join(name), text))?;
+        ensure_installed(cache, "dependencies", &texts, &registries, progress, |directory| {
+            files.iter().try_for_each(|(name, text)| write(&directory.join(name), text))?;
             // Use a symlink, because a copy would leave the project's registry tokens in the cache.
-            let path = folder.join(NPM_SETTINGS);
-            symlink(&settings, &path).map_err(|source| BuildError::Io { what: "create", path, source })?;
-            let what = "the dependencies in package.json";
-            self.install(folder).map_err(|output| BuildError::Install { what, from: "npm", output })
+            let path = directory.join(NPM_SETTINGS);
+            symlink(&settings, &path).map_err(|source| BuildError::Io { operation: "create", path, source })?;
+            let package = "the dependencies in package.json";
+            self.install(directory).map_err(|output| BuildError::Install { package, registry: "npm", output })
         })
     }
 
-    fn install(&self, folder: &Path) -> Result<(), String> {
+    fn install(&self, directory: &Path) -> Result<(), String> {
         // `npm ci` would require a version of every optional package, and those for some platforms were never
         // published.
         let arguments = ["install", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
-        said(clean(&self.npm).current_dir(folder).args(arguments), "")
+        run_with_input(clean_command(&self.npm).current_dir(directory).args(arguments), "")
     }
 }
 
 /// Writes a file, and creates its directory if necessary.
 fn write(path: &Path, text: &str) -> Result<(), BuildError> {
-    path.parent().map_or(Ok(()), create_folder)?;
-    write_whole(path, text.as_bytes())
+    path.parent().map_or(Ok(()), create_directory)?;
+    write_atomically(path, text.as_bytes())
 }
 
 /// Parses the major version: 20 for `v20.1.2`.
-fn major(version: &str) -> Option<u32> {
+fn parse_major_version(version: &str) -> Option<u32> {
     version.strip_prefix('v')?.split('.').next()?.parse().ok()
 }
 
@@ -144,13 +144,13 @@ mod tests {
     const LOCK: &str = include_str!("../../../js/toolchain/package-lock.json");
 
     #[test]
-    fn old_versions_of_node_are_told_apart() {
-        assert_eq!((major("v20.20.2"), major("v8.0.0")), (Some(20), Some(8)));
-        assert_eq!(major("20.1"), None);
+    fn node_major_version_is_parsed() {
+        assert_eq!((parse_major_version("v20.20.2"), parse_major_version("v8.0.0")), (Some(20), Some(8)));
+        assert_eq!(parse_major_version("20.1"), None);
     }
 
     #[test]
-    fn the_packages_are_of_exact_versions() {
+    fn toolchain_packages_are_pinned_with_checksums() {
         let package: serde_json::Value = serde_json::from_str(PACKAGE).unwrap();
         let versions = package["dependencies"].as_object().unwrap();
         assert!(

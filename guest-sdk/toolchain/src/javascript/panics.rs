@@ -10,18 +10,18 @@ const STREAM_METHOD: &str = "[method]output-stream.";
 const UNREACHABLE: u8 = 0x00;
 
 /// Overwrites every call of an output stream's method with `unreachable`. No size or index changes.
-pub(super) fn silence(component: &mut [u8]) -> Result<(), BinaryReaderError> {
+pub(super) fn strip_output_calls(component: &mut [u8]) -> Result<(), BinaryReaderError> {
     let mut calls = Vec::new();
     // For each imported function of the current core module, by index, whether it is an output stream method.
-    let mut prints = Vec::new();
+    let mut is_stream_method = Vec::new();
     for payload in Parser::new(0).parse_all(component) {
         match payload? {
-            Payload::Version { .. } => prints.clear(),
+            Payload::Version { .. } => is_stream_method.clear(),
             Payload::ImportSection(imports) => {
                 for import in imports.into_imports() {
                     let import = import?;
                     if matches!(import.ty, TypeRef::Func(_)) {
-                        prints.push(import.name.starts_with(STREAM_METHOD));
+                        is_stream_method.push(import.name.starts_with(STREAM_METHOD));
                     }
                 }
             }
@@ -29,7 +29,7 @@ pub(super) fn silence(component: &mut [u8]) -> Result<(), BinaryReaderError> {
                 let mut operators = body.get_operators_reader()?;
                 while !operators.eof() {
                     if let (Operator::Call { function_index }, start) = operators.read_with_offset()?
-                        && prints.get(function_index as usize) == Some(&true)
+                        && is_stream_method.get(function_index as usize) == Some(&true)
                     {
                         calls.push(start..operators.original_position());
                     }

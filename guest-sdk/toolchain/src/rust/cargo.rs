@@ -1,13 +1,13 @@
 //! Runs cargo, tracks the artifacts that it builds, and captures its output.
 
-use super::configuration::own_flags;
+use super::configuration::plugin_flags;
 use super::dependencies::direct_dependency;
 use super::manifest::Manifest;
 use super::sources::Sources;
 use super::toolchain::ReadyToolchain;
 use crate::TARGET;
 use crate::cache::Cache;
-use crate::command::clean;
+use crate::command::clean_command;
 use crate::error::BuildError;
 use crate::progress::Progress;
 use serde_json::Value;
@@ -31,7 +31,7 @@ pub(crate) struct Artifact {
 
 /// The result of running cargo.
 #[derive(Clone, Debug)]
-pub(crate) struct Outcome {
+pub(crate) struct CargoOutput {
     pub(crate) success: bool,
     /// The human-readable output.
     pub(crate) output: String,
@@ -43,41 +43,41 @@ pub(crate) fn build(
     toolchain: &ReadyToolchain,
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<PathBuf, BuildError> {
-    let target = target(manifest, toolchain);
+    let target = target_directory(manifest, toolchain);
     let lock = target.with_added_extension("lock");
     let _lock = Cache::lock(&lock, progress)?;
     progress(Progress::Compiling);
-    let cargo = |arguments: &[&str]| cargo(manifest, toolchain, arguments);
-    let broken = |source| BuildError::Io { what: "run", path: toolchain.cargo.clone(), source };
-    let failed = |output| BuildError::Compile {
+    let cargo = |arguments: &[&str]| cargo_command(manifest, toolchain, arguments);
+    let run_error = |source| BuildError::Io { operation: "run", path: toolchain.cargo.clone(), source };
+    let to_compile_error = |output| BuildError::Compile {
         package: manifest.package.clone(),
         compiler: toolchain.compiler.clone(),
         output,
     };
-    let metadata = cargo(&["metadata", "--format-version=1"]).output().map_err(broken)?;
+    let metadata = cargo(&["metadata", "--format-version=1"]).output().map_err(run_error)?;
     if !metadata.status.success() {
-        return Err(failed(String::from_utf8_lossy(&metadata.stderr).into_owned()));
+        return Err(to_compile_error(String::from_utf8_lossy(&metadata.stderr).into_owned()));
     }
-    let metadata: Value = serde_json::from_slice(&metadata.stdout).map_err(|error| BuildError::Manifest {
+    let metadata: Value = serde_json::from_slice(&metadata.stdout).map_err(|error| BuildError::CargoManifest {
         path: manifest.path.clone(),
         problem: format!("failed to parse cargo's metadata ({error})"),
     })?;
-    let sources = Sources::of(&metadata, &manifest.path, &target)?;
+    let sources = Sources::scan(&metadata, &manifest.path, &target)?;
     let stale = sources.take_stale();
     if !stale.is_empty() {
         let mut command = cargo(&["clean", "--release", "--target", TARGET]);
         for package in stale {
             command.args(["--package", package]);
         }
-        let cleaned = command.output().map_err(broken)?;
+        let cleaned = command.output().map_err(run_error)?;
         if !cleaned.status.success() {
-            return Err(failed(String::from_utf8_lossy(&cleaned.stderr).into_owned()));
+            return Err(to_compile_error(String::from_utf8_lossy(&cleaned.stderr).into_owned()));
         }
     }
     let mut command =
         cargo(&["build", "--release", "--lib", "--target", TARGET, "--quiet", "--message-format=json"]);
-    let mut flags = flags(toolchain, &metadata, &target);
-    flags.extend(own_flags(&manifest.folder, cargo_home().as_deref()));
+    let mut flags = base_flags(toolchain, &metadata, &target);
+    flags.extend(plugin_flags(&manifest.directory, cargo_home().as_deref()));
     command
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
         // Function names make up a third of a module, and are not used in a cluster.
@@ -89,50 +89,50 @@ pub(crate) fn build(
     let outcome = run(&mut command, &mut |artifact| {
         if artifact.manifest == manifest.path {
             let found =
-                artifact.files.iter().find(|file| file.extension().is_some_and(|kind| kind == "wasm"));
+                artifact.files.iter().find(|file| file.extension().is_some_and(|extension| extension == "wasm"));
             module = found.cloned().or_else(|| module.take());
         }
         if !artifact.fresh {
             progress(Progress::Compiled(&artifact.name));
         }
     })
-    .map_err(broken)?;
+    .map_err(run_error)?;
     let recorded = sources.record();
     if !outcome.success {
-        return Err(failed(outcome.output));
+        return Err(to_compile_error(outcome.output));
     }
     recorded?;
     module.ok_or(BuildError::NoModule { package: manifest.package.clone(), output: outcome.output })
 }
 
 /// Returns cargo's target directory for this plugin.
-fn target(manifest: &Manifest, toolchain: &ReadyToolchain) -> PathBuf {
-    toolchain.builds.join(folder_key(&manifest.package, &manifest.folder))
+fn target_directory(manifest: &Manifest, toolchain: &ReadyToolchain) -> PathBuf {
+    toolchain.builds_directory.join(target_directory_name(&manifest.package, &manifest.directory))
 }
 
-fn cargo(manifest: &Manifest, toolchain: &ReadyToolchain, arguments: &[&str]) -> Command {
-    let mut command = clean(&toolchain.cargo);
+fn cargo_command(manifest: &Manifest, toolchain: &ReadyToolchain, arguments: &[&str]) -> Command {
+    let mut command = clean_command(&toolchain.cargo);
     command
         .args(arguments)
         .arg("--manifest-path")
         .arg(&manifest.path)
         .env("RUSTC", &toolchain.rustc)
-        .env("CARGO_TARGET_DIR", target(manifest, toolchain))
-        .current_dir(&manifest.folder);
+        .env("CARGO_TARGET_DIR", target_directory(manifest, toolchain))
+        .current_dir(&manifest.directory);
     command
 }
 
 /// Returns the plugin's direct dependency that is, or transitively depends on, `package`.
-pub(crate) fn brought_by(manifest: &Manifest, toolchain: &ReadyToolchain, package: &str) -> Option<String> {
+pub(crate) fn find_direct_dependency(manifest: &Manifest, toolchain: &ReadyToolchain, package: &str) -> Option<String> {
     let filter = format!("--filter-platform={TARGET}");
-    let output = cargo(manifest, toolchain, &["metadata", "--format-version=1", &filter]).output().ok()?;
+    let output = cargo_command(manifest, toolchain, &["metadata", "--format-version=1", &filter]).output().ok()?;
     let metadata = serde_json::from_slice(&output.stdout).ok()?;
     direct_dependency(&metadata, &manifest.path, package)
 }
 
 /// Returns the compiler flags other than the plugin's own. They replace any flags from this machine's cargo
 /// configuration.
-fn flags(toolchain: &ReadyToolchain, metadata: &Value, target: &Path) -> Vec<String> {
+fn base_flags(toolchain: &ReadyToolchain, metadata: &Value, target: &Path) -> Vec<String> {
     let mut flags = Vec::new();
     if let Some(sysroot) = &toolchain.sysroot {
         flags.push(format!("--sysroot={}", sysroot.display()));
@@ -147,9 +147,9 @@ fn flags(toolchain: &ReadyToolchain, metadata: &Value, target: &Path) -> Vec<Str
         // Packages without a source are local directories.
         if let (true, Some(path), Some(name)) =
             (package["source"].is_null(), package["manifest_path"].as_str(), package["name"].as_str())
-            && let Some(folder) = Path::new(path).parent()
+            && let Some(directory) = Path::new(path).parent()
         {
-            remap(&folder.display().to_string(), &format!("/{name}"));
+            remap(&directory.display().to_string(), &format!("/{name}"));
         }
     }
     flags
@@ -164,15 +164,15 @@ pub(crate) fn cargo_home() -> Option<PathBuf> {
 
 /// Returns the name of the package's target directory. It includes a hash of the path, so that packages with
 /// the same name do not collide.
-fn folder_key(package: &str, folder: &Path) -> String {
-    let digest = Sha256::digest(folder.as_os_str().as_encoded_bytes());
+fn target_directory_name(package: &str, directory: &Path) -> String {
+    let digest = Sha256::digest(directory.as_os_str().as_encoded_bytes());
     let short: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
     format!("{package}-{short}")
 }
 
 /// Runs cargo to completion. `command` must request JSON messages. Only the compiler's errors are retained,
 /// because warnings about other packages would bury them.
-pub(crate) fn run(command: &mut Command, done: &mut dyn FnMut(&Artifact)) -> io::Result<Outcome> {
+pub(crate) fn run(command: &mut Command, on_artifact: &mut dyn FnMut(&Artifact)) -> io::Result<CargoOutput> {
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let mut stderr =
         child.stderr.take().ok_or_else(|| io::Error::other("failed to capture cargo's standard error"))?;
@@ -188,8 +188,8 @@ pub(crate) fn run(command: &mut Command, done: &mut dyn FnMut(&Artifact)) -> io:
         let line = line?;
         match serde_json::from_str::<Value>(&line) {
             Ok(message) => {
-                if let Some(artifact) = artifact(&message) {
-                    done(&artifact);
+                if let Some(artifact) = parse_artifact(&message) {
+                    on_artifact(&artifact);
                 }
                 diagnostics.push_str(compiler_error(&message).unwrap_or_default());
             }
@@ -207,10 +207,10 @@ pub(crate) fn run(command: &mut Command, done: &mut dyn FnMut(&Artifact)) -> io:
         // A compiler that was killed prints nothing itself.
         output.push_str(&format!("cargo failed with {status}"));
     }
-    Ok(Outcome { success: status.success(), output })
+    Ok(CargoOutput { success: status.success(), output })
 }
 
-fn artifact(message: &Value) -> Option<Artifact> {
+fn parse_artifact(message: &Value) -> Option<Artifact> {
     if message["reason"] != "compiler-artifact" {
         return None;
     }
@@ -224,10 +224,10 @@ fn artifact(message: &Value) -> Option<Artifact> {
 
 /// Returns the rendered text of a compiler message if it is an error.
 fn compiler_error(message: &Value) -> Option<&str> {
-    let said = &message["message"];
-    let rendered = said["rendered"].as_str()?;
+    let diagnostic = &message["message"];
+    let rendered = diagnostic["rendered"].as_str()?;
     // Skip the error count, which cargo also prints.
-    (said["level"] == "error" && !rendered.starts_with("error: aborting due to")).then_some(rendered)
+    (diagnostic["level"] == "error" && !rendered.starts_with("error: aborting due to")).then_some(rendered)
 }
 
 #[cfg(test)]
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn artifacts_are_told_as_they_come_and_other_words_are_kept() {
+    fn artifacts_are_reported_and_other_output_is_captured() {
         let mut names = Vec::new();
         let mut command = shell(
             r#"echo '{"reason":"compiler-artifact","manifest_path":"/p/Cargo.toml","target":{"name":"p"},"filenames":["/t/p.wasm"],"fresh":true}'
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_come_first_and_warnings_not_at_all() {
+    fn compiler_errors_come_first_and_warnings_are_dropped() {
         let mut command = shell(
             r#"echo "error: could not compile" >&2
                printf '%s\n' '{"reason":"compiler-message","message":{"level":"warning","rendered":"warning: of the SDK\n"}}'
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_run_keeps_everything_it_printed_and_how_it_ended() {
+    fn failed_run_reports_output_and_exit_status() {
         let outcome = run(&mut shell("echo because >&2; exit 101"), &mut |_| {}).unwrap();
         assert!(!outcome.success);
         assert_eq!(outcome.output, "because\ncargo failed with exit status: 101");
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn more_output_than_a_pipe_holds_does_not_stop_the_build() {
+    fn large_output_does_not_block_the_build() {
         let outcome =
             run(&mut shell("yes error | head -c 300000 >&2; yes | head -c 300000"), &mut |_| {}).unwrap();
         assert!(outcome.success);
@@ -289,10 +289,10 @@ mod tests {
     }
 
     #[test]
-    fn folders_of_one_name_have_build_folders_of_their_own() {
-        let one = folder_key("counter", Path::new("/a/counter"));
-        assert_ne!(one, folder_key("counter", Path::new("/b/counter")));
-        assert_eq!(one, folder_key("counter", Path::new("/a/counter")));
-        assert!(one.starts_with("counter-"));
+    fn packages_with_the_same_name_get_separate_target_directories() {
+        let key = target_directory_name("counter", Path::new("/a/counter"));
+        assert_ne!(key, target_directory_name("counter", Path::new("/b/counter")));
+        assert_eq!(key, target_directory_name("counter", Path::new("/a/counter")));
+        assert!(key.starts_with("counter-"));
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The `[target.'cfg(...)']` conditions that hold for every plugin, with spaces removed.
-const CONDITIONS: [&str; 4] = [
+const WASM_CONDITIONS: [&str; 4] = [
     "cfg(target_arch=\"wasm32\")",
     "cfg(target_family=\"wasm\")",
     "cfg(target_os=\"unknown\")",
@@ -16,41 +16,41 @@ const CONDITIONS: [&str; 4] = [
 /// Returns the WebAssembly-specific `rustflags` of the plugin's directory and its ancestors, outermost first.
 /// If there are none, returns the `[build]` flags of the plugin's directory. The configuration in cargo's
 /// home directory is ignored, because it would make the build machine-specific.
-pub(super) fn own_flags(folder: &Path, cargo_home: Option<&Path>) -> Vec<String> {
-    let configurations: Vec<Table> = folder
+pub(super) fn plugin_flags(directory: &Path, cargo_home: Option<&Path>) -> Vec<String> {
+    let configurations: Vec<Table> = directory
         .ancestors()
-        .map(|folder| folder.join(".cargo"))
-        .filter(|folder| Some(folder.as_path()) != cargo_home)
-        .filter_map(|folder| read(&folder))
+        .map(|directory| directory.join(".cargo"))
+        .filter(|directory| Some(directory.as_path()) != cargo_home)
+        .filter_map(|directory| read(&directory))
         .collect();
-    let of_target: Vec<String> = configurations.iter().rev().flat_map(of_target).collect();
-    if !of_target.is_empty() {
-        return of_target;
+    let wasm_flags: Vec<String> = configurations.iter().rev().flat_map(target_flags).collect();
+    if !wasm_flags.is_empty() {
+        return wasm_flags;
     }
-    read(&folder.join(".cargo"))
-        .and_then(|configuration| Some(flags(configuration.get("build")?)))
+    read(&directory.join(".cargo"))
+        .and_then(|configuration| Some(rustflags(configuration.get("build")?)))
         .unwrap_or_default()
 }
 
 /// Reads the cargo configuration in `directory`. An invalid file is ignored, because cargo has already
 /// reported it.
-fn read(folder: &Path) -> Option<Table> {
+fn read(directory: &Path) -> Option<Table> {
     let text =
-        ["config", "config.toml"].into_iter().find_map(|name| fs::read_to_string(folder.join(name)).ok())?;
+        ["config", "config.toml"].into_iter().find_map(|name| fs::read_to_string(directory.join(name)).ok())?;
     text.parse().ok()
 }
 
-fn of_target(configuration: &Table) -> Vec<String> {
+fn target_flags(configuration: &Table) -> Vec<String> {
     let targets = configuration.get("target").and_then(Value::as_table);
-    let meant = targets.into_iter().flatten().filter(|(target, _)| {
+    let matching = targets.into_iter().flatten().filter(|(target, _)| {
         let condition = target.replace(' ', "");
-        target.as_str() == TARGET || CONDITIONS.contains(&condition.as_str())
+        target.as_str() == TARGET || WASM_CONDITIONS.contains(&condition.as_str())
     });
-    meant.flat_map(|(_, settings)| flags(settings)).collect()
+    matching.flat_map(|(_, settings)| rustflags(settings)).collect()
 }
 
 /// Reads `rustflags`, which is either a list or a space-separated string.
-fn flags(settings: &Value) -> Vec<String> {
+fn rustflags(settings: &Value) -> Vec<String> {
     match settings.get("rustflags") {
         Some(Value::String(text)) => text.split_whitespace().map(str::to_owned).collect(),
         Some(Value::Array(list)) => list.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
@@ -63,15 +63,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_plugins_flags_are_taken_and_the_machines_are_not() {
+    fn plugin_flags_are_used_and_home_flags_are_ignored() {
         let home = tempfile::tempdir().unwrap();
         let plugin = home.path().join("work/plugin");
-        let write = |folder: &str, text: &str| {
-            let folder = home.path().join(folder).join(".cargo");
-            fs::create_dir_all(&folder).unwrap();
-            fs::write(folder.join("config.toml"), text).unwrap();
+        let write = |directory: &str, text: &str| {
+            let directory = home.path().join(directory).join(".cargo");
+            fs::create_dir_all(&directory).unwrap();
+            fs::write(directory.join("config.toml"), text).unwrap();
         };
-        let flags = || own_flags(&plugin, Some(&home.path().join(".cargo")));
+        let flags = || plugin_flags(&plugin, Some(&home.path().join(".cargo")));
         fs::create_dir_all(&plugin).unwrap();
         assert!(flags().is_empty());
         write("", "[target.wasm32-unknown-unknown]\nrustflags = ['--of-the-machine']");

@@ -13,7 +13,7 @@ pub use toolchain::{DEBIAN_PACKAGES, Toolchain, missing_packages};
 use crate::cache::Cache;
 use crate::component::componentize;
 use crate::error::{BuildError, ComponentError};
-use crate::language::Built;
+use crate::language::BuildOutput;
 use crate::progress::Progress;
 use crate::timer_retries;
 use std::fs;
@@ -24,44 +24,44 @@ pub(crate) const MANIFEST: &str = "Cargo.toml";
 
 /// Builds the package in `directory`.
 pub(crate) fn build(
-    folder: &Path,
+    directory: &Path,
     cache: &Cache,
     progress: &mut dyn FnMut(Progress<'_>),
-) -> Result<Built, BuildError> {
-    let manifest = manifest::read(folder)?;
-    let toolchain = Toolchain::find(folder)?;
+) -> Result<BuildOutput, BuildError> {
+    let manifest = manifest::read(directory)?;
+    let toolchain = Toolchain::find(directory)?;
     let ready = toolchain.prepare(cache, progress)?;
     let module_path = cargo::build(&manifest, &ready, progress)?;
     progress(Progress::Componentizing);
     let module = fs::read(&module_path).map_err(|source| BuildError::Io {
-        what: "read the built module",
+        operation: "read the built module",
         path: module_path,
         source,
     })?;
     let mut component = componentize(&module).map_err(|source| BuildError::Component {
         package: manifest.package.clone(),
-        source: name_dependency(source, &manifest, &ready),
+        source: explain_browser_imports(source, &manifest, &ready),
     })?;
     if manifest.retry_timers {
-        timer_retries::request(&mut component);
+        timer_retries::append_section(&mut component);
     }
-    Ok(Built { package: manifest.package, component, compiler: ready.compiler })
+    Ok(BuildOutput { package: manifest.package, component, compiler: ready.compiler })
 }
 
 /// If the unsupported imports are browser APIs, adds the responsible direct dependency to the error. chrono
 /// with its default features is a common cause.
-fn name_dependency(
+fn explain_browser_imports(
     error: ComponentError,
     manifest: &manifest::Manifest,
     toolchain: &toolchain::ReadyToolchain,
 ) -> ComponentError {
-    const OF_BROWSERS: &str = "__wbindgen_";
+    const WASM_BINDGEN_PREFIX: &str = "__wbindgen_";
     let ComponentError::ForeignImport { imports } = error else { return error };
     let package = Some(&imports)
-        .filter(|imports| imports.starts_with(OF_BROWSERS))
-        .and_then(|_| cargo::brought_by(manifest, toolchain, "wasm-bindgen"));
+        .filter(|imports| imports.starts_with(WASM_BINDGEN_PREFIX))
+        .and_then(|_| cargo::find_direct_dependency(manifest, toolchain, "wasm-bindgen"));
     match package {
-        Some(package) => ComponentError::WantsBrowser { imports, package },
+        Some(package) => ComponentError::BrowserImport { imports, package },
         None => ComponentError::ForeignImport { imports },
     }
 }

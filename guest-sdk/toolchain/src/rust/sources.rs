@@ -4,7 +4,7 @@
 //! after a copy or extracting an archive. Only packages with such a file are cleaned, which keeps the build
 //! after an ordinary edit short.
 
-use super::dependencies::needed;
+use super::dependencies::required_packages;
 use crate::error::BuildError;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 /// The file in cargo's target directory that lists the digests of the last build's sources, one per line.
-const RECORD: &str = "sources.sha256";
+const RECORD_FILE: &str = "sources.sha256";
 /// The maximum depth of source directories. Deeper ones are ignored.
 const DEPTH_MAX: usize = 32;
 
@@ -34,41 +34,41 @@ struct SourceFile {
 
 impl Sources {
     /// Reads the sources of the package with this manifest and of its path dependencies.
-    pub(super) fn of(metadata: &Value, manifest: &Path, target: &Path) -> Result<Self, BuildError> {
-        let needed = needed(metadata, manifest);
+    pub(super) fn scan(metadata: &Value, manifest: &Path, target: &Path) -> Result<Self, BuildError> {
+        let required = required_packages(metadata, manifest);
         let mut packages = Vec::new();
         for package in metadata["packages"].as_array().into_iter().flatten() {
             let (Some(id), Some(manifest)) = (package["id"].as_str(), package["manifest_path"].as_str())
             else {
                 continue;
             };
-            if !package["source"].is_null() || !needed.contains(id) {
+            if !package["source"].is_null() || !required.contains(id) {
                 continue;
             }
             let manifest = Path::new(manifest);
-            let folder = manifest.parent().unwrap_or(manifest);
+            let directory = manifest.parent().unwrap_or(manifest);
             let mut files = Vec::new();
-            for path in [manifest.to_path_buf(), folder.join("build.rs"), folder.join("src")] {
+            for path in [manifest.to_path_buf(), directory.join("build.rs"), directory.join("src")] {
                 collect(&mut files, &path, 0).map_err(|source| BuildError::Io {
-                    what: "read",
+                    operation: "read",
                     path,
                     source,
                 })?;
             }
             packages.push((id.to_owned(), files));
         }
-        Ok(Self { record: target.join(RECORD), packages })
+        Ok(Self { record: target.join(RECORD_FILE), packages })
     }
 
     /// Returns the packages to clean before the build. Removes the record, so that all are cleaned after an
     /// interrupted build.
     pub(super) fn take_stale(&self) -> Vec<&str> {
-        let built = fs::metadata(&self.record).and_then(|record| record.modified()).ok();
+        let built_at = fs::metadata(&self.record).and_then(|record| record.modified()).ok();
         let record = fs::read_to_string(&self.record).unwrap_or_default();
         fs::remove_file(&self.record).ok();
         let known: BTreeSet<&str> = record.lines().collect();
         let is_missed = |file: &SourceFile| {
-            !known.contains(file.digest.as_str()) && built.is_none_or(|built| file.modified <= built)
+            !known.contains(file.digest.as_str()) && built_at.is_none_or(|built_at| file.modified <= built_at)
         };
         let stale = self.packages.iter().filter(|(_, files)| files.iter().any(is_missed));
         stale.map(|(id, _)| id.as_str()).collect()
@@ -78,7 +78,7 @@ impl Sources {
     pub(super) fn record(&self) -> Result<(), BuildError> {
         let files = self.packages.iter().flat_map(|(_, files)| files);
         let lines: Vec<&str> = files.map(|file| file.digest.as_str()).collect();
-        crate::cache::write_whole(&self.record, lines.join("\n").as_bytes())
+        crate::cache::write_atomically(&self.record, lines.join("\n").as_bytes())
     }
 }
 
@@ -108,10 +108,10 @@ mod tests {
 
     #[test]
     fn only_packages_with_backdated_changes_are_stale() {
-        let (folder, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let source = folder.path().join("src/deep/lib.rs");
+        let (directory, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let source = directory.path().join("src/deep/lib.rs");
         fs::create_dir_all(source.parent().unwrap()).unwrap();
-        let manifest = folder.path().join("Cargo.toml");
+        let manifest = directory.path().join("Cargo.toml");
         fs::write(&manifest, "[package]").unwrap();
         fs::write(&source, "1").unwrap();
         let other = target.path().join("Cargo.toml");
@@ -128,10 +128,10 @@ mod tests {
                 { "id": "theirs", "dependencies": ["sdk"] },
             ] },
         });
-        let now = || Sources::of(&metadata, &manifest, target.path()).unwrap();
+        let scan = || Sources::scan(&metadata, &manifest, target.path()).unwrap();
         let build = || {
-            let stale = now().take_stale().join(" ");
-            now().record().unwrap();
+            let stale = scan().take_stale().join(" ");
+            scan().record().unwrap();
             stale
         };
         let edit = |text, time| {
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(build(), "mine");
         edit("3", SystemTime::now() + Duration::from_secs(1));
         assert_eq!(build(), "", "cargo detects this edit");
-        now().take_stale();
+        scan().take_stale();
         assert_eq!(build(), "mine sdk", "the last build was interrupted");
     }
 }

@@ -4,9 +4,9 @@ use super::cargo::cargo_home;
 use super::sysroot;
 use crate::TARGET;
 use crate::cache::Cache;
-use crate::command::clean;
+use crate::command::clean_command;
 use crate::error::{BuildError, ToolchainError};
-use crate::programs::{answer, path_folders};
+use crate::programs::{capture_stdout, path_directories};
 use crate::progress::Progress;
 use std::ffi::OsString;
 use std::fs;
@@ -47,7 +47,7 @@ pub(crate) struct ReadyToolchain {
     pub(crate) compiler: String,
     /// The parent of the plugins' target directories. With a private sysroot it is inside that sysroot, so
     /// that no artifact outlives it: the compiler refuses to mix two sysroots.
-    pub(crate) builds: PathBuf,
+    pub(crate) builds_directory: PathBuf,
 }
 
 impl Toolchain {
@@ -56,55 +56,55 @@ impl Toolchain {
     ///
     /// # Errors
     /// Fails if there is none. The error lists the compilers that were tried, and what to install.
-    pub fn find(folder: &Path) -> Result<Self, ToolchainError> {
-        let mut found = Vec::new();
+    pub fn find(directory: &Path) -> Result<Self, ToolchainError> {
+        let mut attempts = Vec::new();
         let mut from_source = None;
-        for rustc in compilers() {
-            match Self::examine(&rustc, folder) {
+        for rustc in candidate_compilers() {
+            match Self::probe(&rustc, directory) {
                 Ok(toolchain) if toolchain.standard_library == StandardLibrary::Installed => {
                     return Ok(toolchain);
                 }
                 Ok(toolchain) => {
                     from_source.get_or_insert(toolchain);
                 }
-                Err(why_not) => found.push(format!("{}: {why_not}", rustc.display())),
+                Err(reason) => attempts.push(format!("{}: {reason}", rustc.display())),
             }
         }
-        if found.is_empty() {
-            found.push("rustc was not found on the PATH.".into());
+        if attempts.is_empty() {
+            attempts.push("rustc was not found on the PATH.".into());
         }
-        from_source.ok_or(ToolchainError::NotFound { found })
+        from_source.ok_or(ToolchainError::NotFound { attempts })
     }
 
     /// Inspects a compiler. Returns its toolchain, or the reason that it cannot build plugins.
-    fn examine(rustc: &Path, folder: &Path) -> Result<Self, String> {
-        let ask = |arguments: &[&str]| {
-            let mut command = clean(rustc);
+    fn probe(rustc: &Path, directory: &Path) -> Result<Self, String> {
+        let run_rustc = |arguments: &[&str]| {
+            let mut command = clean_command(rustc);
             command.args(arguments);
-            if folder.is_dir() {
+            if directory.is_dir() {
                 // A rust-toolchain.toml in that directory selects the compiler that rustup's proxy runs.
-                command.current_dir(folder);
+                command.current_dir(directory);
             }
-            answer(&mut command)
+            capture_stdout(&mut command)
         };
-        let sysroot = PathBuf::from(ask(&["--print", "sysroot"])?);
+        let sysroot = PathBuf::from(run_rustc(&["--print", "sysroot"])?);
         // Prefer the real binaries to rustup's proxies, so that the environment cannot redirect them.
-        let real = |name: &str, fallback: PathBuf| {
+        let real_binary = |name: &str, fallback: PathBuf| {
             let path = sysroot.join("bin").join(name);
             if path.is_file() { path } else { fallback }
         };
-        let rustc = real("rustc", rustc.to_path_buf());
-        let cargo = real("cargo", rustc.with_file_name("cargo"));
+        let rustc = real_binary("rustc", rustc.to_path_buf());
+        let cargo = real_binary("cargo", rustc.with_file_name("cargo"));
         if !cargo.is_file() {
             return Err("cargo was not found in the same directory".into());
         }
-        let version = answer(clean(&rustc).arg("-vV"))?;
+        let version = capture_stdout(clean_command(&rustc).arg("-vV"))?;
         let host = version
             .lines()
             .find_map(|line| line.strip_prefix("host: "))
             .ok_or("it does not report its host target")?;
         let libraries = sysroot.join("lib/rustlib");
-        let linker = if libraries.join(host).join("bin/rust-lld").is_file() { None } else { Some(linker()) };
+        let linker = if libraries.join(host).join("bin/rust-lld").is_file() { None } else { Some(find_linker()) };
         let standard_library = if has_standard_library(&libraries.join(TARGET)) {
             StandardLibrary::Installed
         } else {
@@ -128,11 +128,11 @@ impl Toolchain {
         cache: &Cache,
         progress: &mut dyn FnMut(Progress<'_>),
     ) -> Result<ReadyToolchain, BuildError> {
-        let (sysroot, builds) = match &self.standard_library {
-            StandardLibrary::Installed => (None, cache.folder("plugin-builds")),
+        let (sysroot, builds_directory) = match &self.standard_library {
+            StandardLibrary::Installed => (None, cache.directory("plugin-builds")),
             StandardLibrary::Source { library, sysroot } => {
-                let private = sysroot::prepare(
-                    &sysroot::Source {
+                let private_sysroot = sysroot::prepare(
+                    &sysroot::SysrootInputs {
                         rustc: &self.rustc,
                         cargo: &self.cargo,
                         version: &self.version,
@@ -142,8 +142,8 @@ impl Toolchain {
                     cache,
                     progress,
                 )?;
-                let builds = private.join("plugin-builds");
-                (Some(private), builds)
+                let builds_directory = private_sysroot.join("plugin-builds");
+                (Some(private_sysroot), builds_directory)
             }
         };
         Ok(ReadyToolchain {
@@ -152,7 +152,7 @@ impl Toolchain {
             linker: self.linker.clone(),
             sysroot,
             compiler: self.version.lines().next().unwrap_or_default().to_owned(),
-            builds,
+            builds_directory,
         })
     }
 
@@ -176,28 +176,28 @@ pub fn missing_packages() -> Vec<&'static str> {
     if Toolchain::find(Path::new(".")).is_ok() {
         return Vec::new();
     }
-    let installed = |package: &&str| {
+    let is_installed = |package: &&str| {
         let mut query = Command::new("dpkg-query");
         query.args(["--show", "--showformat=${db:Status-Abbrev}", package]);
-        answer(&mut query).is_ok_and(|status| status.starts_with("ii"))
+        capture_stdout(&mut query).is_ok_and(|status| status.starts_with("ii"))
     };
-    let missing: Vec<_> = DEBIAN_PACKAGES.into_iter().filter(|package| !installed(package)).collect();
+    let missing: Vec<_> = DEBIAN_PACKAGES.into_iter().filter(|package| !is_installed(package)).collect();
     // If all are installed but no toolchain works, one of them is broken, so list them all.
     if missing.is_empty() { DEBIAN_PACKAGES.to_vec() } else { missing }
 }
 
 /// Returns the compilers to try, in order of preference.
-fn compilers() -> Vec<PathBuf> {
-    let mut folders = path_folders();
+fn candidate_compilers() -> Vec<PathBuf> {
+    let mut directories = path_directories();
     if let Some(home) = cargo_home() {
-        folders.push(home.join("bin"));
+        directories.push(home.join("bin"));
     }
-    folders.push("/usr/bin".into());
+    directories.push("/usr/bin".into());
     let mut compilers: Vec<PathBuf> = Vec::new();
-    for rustc in folders.into_iter().map(|folder| folder.join("rustc")).filter(|rustc| rustc.is_file()) {
+    for rustc in directories.into_iter().map(|directory| directory.join("rustc")).filter(|rustc| rustc.is_file()) {
         // On many systems /bin is /usr/bin.
-        let same = |other: &PathBuf| other.canonicalize().ok() == rustc.canonicalize().ok();
-        if !compilers.iter().any(same) {
+        let is_same_file = |other: &PathBuf| other.canonicalize().ok() == rustc.canonicalize().ok();
+        if !compilers.iter().any(is_same_file) {
             compilers.push(rustc);
         }
     }
@@ -205,12 +205,12 @@ fn compilers() -> Vec<PathBuf> {
 }
 
 /// Finds the newest `wasm-ld`, LLVM's linker for WebAssembly. Debian appends the LLVM version to its name.
-fn linker() -> Option<PathBuf> {
-    let mut folders = path_folders();
-    folders.push("/usr/bin".into());
+fn find_linker() -> Option<PathBuf> {
+    let mut directories = path_directories();
+    directories.push("/usr/bin".into());
     let mut newest: Option<(u32, PathBuf)> = None;
-    for folder in folders {
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+    for directory in directories {
+        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
             let Some(version) = linker_version(&entry.file_name()) else { continue };
             if newest.as_ref().is_none_or(|(best, _)| version > *best) {
                 newest = Some((version, entry.path()));
@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_linker_is_taken_and_an_unversioned_one_before_it() {
+    fn linker_version_is_parsed_and_unversioned_ranks_highest() {
         let version = |name: &str| linker_version(&OsString::from(name));
         assert_eq!(version("wasm-ld-22"), Some(22));
         assert_eq!(version("wasm-ld"), Some(u32::MAX));
@@ -250,27 +250,27 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_no_compiler_is_told_apart_from_one_without_the_target() {
+    fn missing_or_failing_compiler_fails_the_probe() {
         let here = Path::new(".");
-        let error = Toolchain::examine(Path::new("/nonexistent/rustc"), here).unwrap_err();
+        let error = Toolchain::probe(Path::new("/nonexistent/rustc"), here).unwrap_err();
         assert!(error.contains("failed to run"), "{error}");
-        let error = Toolchain::examine(Path::new("/bin/false"), here).unwrap_err();
+        let error = Toolchain::probe(Path::new("/bin/false"), here).unwrap_err();
         assert_eq!(error, "");
     }
 
     #[test]
-    fn a_target_folder_without_a_core_library_is_no_standard_library() {
-        let folder = tempfile::tempdir().unwrap();
-        assert!(!has_standard_library(folder.path()));
-        fs::create_dir(folder.path().join("lib")).unwrap();
-        assert!(!has_standard_library(folder.path()), "rustup can leave an empty directory behind");
-        fs::write(folder.path().join("lib/libcore-0.rlib"), b"").unwrap();
-        assert!(has_standard_library(folder.path()));
+    fn target_without_libcore_has_no_standard_library() {
+        let directory = tempfile::tempdir().unwrap();
+        assert!(!has_standard_library(directory.path()));
+        fs::create_dir(directory.path().join("lib")).unwrap();
+        assert!(!has_standard_library(directory.path()), "rustup can leave an empty directory behind");
+        fs::write(directory.path().join("lib/libcore-0.rlib"), b"").unwrap();
+        assert!(has_standard_library(directory.path()));
     }
 
     #[test]
-    fn the_error_without_a_toolchain_says_what_to_run() {
-        let error = ToolchainError::NotFound { found: vec!["/usr/bin/rustc: too plain".into()] }.to_string();
+    fn missing_toolchain_error_shows_install_commands() {
+        let error = ToolchainError::NotFound { attempts: vec!["/usr/bin/rustc: too plain".into()] }.to_string();
         assert!(error.contains("/usr/bin/rustc: too plain"), "{error}");
         assert!(error.contains("rustup target add wasm32-unknown-unknown"), "{error}");
         assert!(

@@ -1,12 +1,12 @@
 //! Tests of error messages and dependency resolution in TypeScript builds.
 
-use crate::exports::built;
+use crate::exports::try_build;
 use quorate_toolchain::javascript;
 
 /// Asserts that the build of a typed plugin fails with a message that has all of `words`.
 #[track_caller]
 fn assert_fails(files: &[(&str, &str)], words: &[&str]) {
-    let Some(outcome) = built("typescript", javascript::ready, "", files) else { return };
+    let Some(outcome) = try_build("typescript", javascript::check_toolchain, "", files) else { return };
     let message = outcome.map(|_| ()).unwrap_err().to_string();
     assert!(words.iter().all(|word| message.contains(word)), "{message}");
 }

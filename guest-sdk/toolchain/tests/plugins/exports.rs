@@ -1,6 +1,6 @@
 //! Tests that, in every language, a build fails if a plugin's functions and its exports do not match.
 
-use crate::failures::built_with;
+use crate::failures::build_with_source;
 use crate::repository;
 use quorate_skip::say_skipped;
 use quorate_toolchain::{
@@ -11,58 +11,58 @@ use std::os::unix::fs::symlink;
 
 /// Builds a plugin from `files`, with `extra_settings` appended to its quorate.toml. Returns `None`, and
 /// reports a skipped test, if the language's toolchain is missing.
-pub(crate) fn built(
+pub(crate) fn try_build(
     language: &str,
-    ready: fn() -> Result<(), ToolchainError>,
-    more: &str,
+    check_toolchain: fn() -> Result<(), ToolchainError>,
+    extra_settings: &str,
     files: &[(&str, &str)],
 ) -> Option<Result<Vec<u8>, BuildError>> {
-    if let Err(why) = ready() {
-        say_skipped(&format!("plugins in {language}"), &why.to_string());
+    if let Err(error) = check_toolchain() {
+        say_skipped(&format!("plugins in {language}"), &error.to_string());
         return None;
     }
-    let folder = tempfile::tempdir().unwrap();
-    let plugin = folder.path().join("plugin");
+    let directory = tempfile::tempdir().unwrap();
+    let plugin = directory.path().join("plugin");
     fs::create_dir(&plugin).unwrap();
     let sdk = if matches!(language, "javascript" | "typescript") { "js" } else { language };
     let sdk = repository().join("guest-sdk").join(sdk).join("quorate").canonicalize().unwrap();
     symlink(sdk, plugin.join("quorate")).unwrap();
-    let description = format!("[plugin]\nname = 'tried'\nlanguage = '{language}'\n{more}");
-    for (name, text) in files.iter().chain(&[("quorate.toml", description.as_str())]) {
+    let manifest = format!("[plugin]\nname = 'tried'\nlanguage = '{language}'\n{extra_settings}");
+    for (name, text) in files.iter().chain(&[("quorate.toml", manifest.as_str())]) {
         fs::create_dir_all(plugin.join(name).parent().unwrap()).unwrap();
         fs::write(plugin.join(name), text).unwrap();
     }
-    let out = folder.path().join("tried.wasm");
+    let out = directory.path().join("tried.wasm");
     Some(build_plugin(&plugin, &out, &mut |_| {}).map(|_| fs::read(&out).unwrap()))
 }
 
 /// Returns the message of the export mismatch that fails a plugin's build, or `None` if the toolchain is
 /// missing.
-fn refused(
+fn export_error(
     language: &str,
-    ready: fn() -> Result<(), ToolchainError>,
-    more: &str,
+    check_toolchain: fn() -> Result<(), ToolchainError>,
+    extra_settings: &str,
     files: &[(&str, &str)],
 ) -> Option<String> {
-    let error = built(language, ready, more, files)?.unwrap_err();
-    let BuildError::Component { source: ComponentError::Unexported { problem }, .. } = error else {
+    let error = try_build(language, check_toolchain, extra_settings, files)?.unwrap_err();
+    let BuildError::Component { source: ComponentError::ExportMismatch { problem }, .. } = error else {
         panic!("{error}")
     };
     Some(problem)
 }
 
-pub(crate) fn template(path: &str) -> String {
+pub(crate) fn read_template(path: &str) -> String {
     fs::read_to_string(repository().join("guest-sdk").join(path)).unwrap()
 }
 
-fn assert_says(problem: Option<String>, words: &[&str]) {
+fn assert_contains_all(problem: Option<String>, words: &[&str]) {
     if let Some(problem) = problem {
         assert!(words.iter().all(|word| problem.contains(word)), "{problem}");
     }
 }
 
 #[test]
-fn a_migration_and_a_timer_in_rust_that_are_not_exported_are_found() {
+fn unexported_rust_migration_and_timer_are_reported() {
     let source = fs::read_to_string(repository().join("examples/plugins/greeter/src/lib.rs")).unwrap()
         + "impl quorate_guest::StoreUpgrade for Greeter {
                const STATE_VERSION: u32 = 1;
@@ -71,55 +71,55 @@ fn a_migration_and_a_timer_in_rust_that_are_not_exported_are_found() {
            impl quorate_guest::StoreTimers for Greeter {
                fn fired(&self, _: &Context, _: &mut Store, _: u64) -> Result<(), Rejection> { Ok(()) }
            }";
-    let error = built_with(&source).unwrap_err().to_string();
-    for (part, listed) in [("StoreUpgrade", "upgrade"), ("StoreTimers", "timers")] {
+    let error = build_with_source(&source).unwrap_err().to_string();
+    for (trait_name, export) in [("StoreUpgrade", "upgrade"), ("StoreTimers", "timers")] {
         let is_found =
-            error.contains(&format!("implements {part}")) && error.contains(&format!("write `{listed}`"));
-        assert!(is_found, "{part}: {error}");
+            error.contains(&format!("implements {trait_name}")) && error.contains(&format!("write `{export}`"));
+        assert!(is_found, "{trait_name}: {error}");
     }
 }
 
 #[test]
-fn a_migration_in_c_that_is_not_exported_is_found() {
-    let source = template("c/template/store/machine.c")
+fn unexported_c_migration_is_reported() {
+    let source = read_template("c/template/store/machine.c")
         + "\nquorate_answer migrate(uint32_t from_version);\n\
            quorate_answer migrate(uint32_t from_version) {\n    return quorate_replyf(\"%u\", from_version);\n}\n";
-    let problem = refused("c", c::ready, "", &[("machine.c", &source)]);
-    assert_says(problem, &["machine.c has `migrate`", "QUORATE_UPGRADE(VERSION, migrate)"]);
+    let problem = export_error("c", c::check_toolchain, "", &[("machine.c", &source)]);
+    assert_contains_all(problem, &["machine.c has `migrate`", "QUORATE_UPGRADE(VERSION, migrate)"]);
 }
 
 #[test]
-fn a_timer_in_go_that_is_not_exported_is_found() {
-    let source = template("go/template/store/machine.go")
+fn unexported_go_timer_is_reported() {
+    let source = read_template("go/template/store/machine.go")
         + "\nfunc fired(context *quorate.Context, id uint64) error {\n\treturn nil\n}\n";
-    let module = template("go/template/go.mod").replace("NAME", "tried");
-    let problem = refused("go", go::ready, "", &[("machine.go", &source), ("go.mod", &module)]);
-    assert_says(problem, &["machine.go has `fired`", "timers.Export(fired)"]);
+    let module = read_template("go/template/go.mod").replace("NAME", "tried");
+    let problem = export_error("go", go::check_toolchain, "", &[("machine.go", &source), ("go.mod", &module)]);
+    assert_contains_all(problem, &["machine.go has `fired`", "timers.Export(fired)"]);
 }
 
 // JavaScript and Python components are slow to build. `src/javascript.rs` and `src/python.rs` test the cases
 // that need no component.
 
 #[test]
-fn a_migration_and_a_waiting_timer_in_javascript_are_found() {
-    let said = |more: &str, exported: &str, defined: &str| {
+fn unlisted_migration_and_async_timer_in_javascript_are_reported() {
+    let error_for = |extra_settings: &str, exported: &str, defined: &str| {
         let source = format!(
             "import {{ storeMachine }} from './quorate/store.js';\n\
              export const {{ {exported} }} = storeMachine({{ apply() {{}}, query() {{}}, {defined} }});"
         );
-        let description = format!("kind = 'store'\n{more}");
-        refused("javascript", javascript::ready, &description, &[("machine.js", &source)])
+        let manifest = format!("kind = 'store'\n{extra_settings}");
+        export_error("javascript", javascript::check_toolchain, &manifest, &[("machine.js", &source)])
     };
-    let problem = said("", "machine", "stateVersion: 1, migrate() {}");
-    assert_says(problem, &["machine.js has `migrate`", "exports = [\"upgrade\"]"]);
-    let problem = said("exports = ['timers']", "machine, timers", "async fired() {}");
-    assert_says(problem, &["`fired` is async"]);
+    let problem = error_for("", "machine", "stateVersion: 1, migrate() {}");
+    assert_contains_all(problem, &["machine.js has `migrate`", "exports = [\"upgrade\"]"]);
+    let problem = error_for("exports = ['timers']", "machine, timers", "async fired() {}");
+    assert_contains_all(problem, &["`fired` is async"]);
 }
 
 #[test]
-fn a_migration_in_python_that_is_not_listed_is_found() {
+fn unlisted_python_migration_is_reported() {
     let source = "from quorate.memory import MemoryMachine\n\n\nclass Sum(MemoryMachine):\n    state_version = 1\n\n    \
                   def migrate(self, saved, from_version):\n        pass\n";
-    let problem = refused("python", python::ready, "kind = 'memory'", &[("machine.py", source)]);
-    assert_says(problem, &["machine.py has `migrate`", "exports = [\"upgrade\"]"]);
+    let problem = export_error("python", python::check_toolchain, "kind = 'memory'", &[("machine.py", source)]);
+    assert_contains_all(problem, &["machine.py has `migrate`", "exports = [\"upgrade\"]"]);
 }

@@ -1,25 +1,25 @@
 //! Tests of the errors for Rust plugins that cannot be built.
 
-use crate::determinism::copy;
+use crate::determinism::copy_plugin;
 use crate::repository;
 use quorate_toolchain::{BuildError, ComponentError, build_plugin};
 use std::fs;
 
 /// Builds a copy of the greeter whose `lib.rs` is replaced with `source`.
-pub(crate) fn built_with(source: &str) -> Result<(), BuildError> {
-    let folder = tempfile::tempdir().unwrap();
-    let package = folder.path().join("broken");
-    copy(&repository().join("examples/plugins/greeter"), &package);
+pub(crate) fn build_with_source(source: &str) -> Result<(), BuildError> {
+    let directory = tempfile::tempdir().unwrap();
+    let package = directory.path().join("broken");
+    copy_plugin(&repository().join("examples/plugins/greeter"), &package);
     fs::write(package.join("src/lib.rs"), source).unwrap();
-    let out = folder.path().join("broken.wasm");
+    let out = directory.path().join("broken.wasm");
     let outcome = build_plugin(&package, &out, &mut |_| {}).map(|_| ());
     assert!(outcome.is_ok() || !out.exists(), "a failed build leaves no output file");
     outcome
 }
 
 #[test]
-fn the_compilers_words_are_kept() {
-    let error = built_with("fn broken() -> u32 { \"text\" }").unwrap_err();
+fn compile_error_includes_compiler_output() {
+    let error = build_with_source("fn broken() -> u32 { \"text\" }").unwrap_err();
     assert!(matches!(error, BuildError::Compile { .. }));
     let text = error.to_string();
     assert!(text.contains("mismatched types") && text.contains("src/lib.rs:1:22"), "{text}");
@@ -27,8 +27,8 @@ fn the_compilers_words_are_kept() {
 }
 
 #[test]
-fn a_library_that_exports_no_machine_is_told_which_macro_is_missing() {
-    let error = built_with("//! Nothing.\n").unwrap_err();
+fn library_without_a_machine_is_refused() {
+    let error = build_with_source("//! Nothing.\n").unwrap_err();
     assert!(
         matches!(error, BuildError::Component { source: ComponentError::NoMachine { .. }, .. }),
         "{error}"
@@ -36,10 +36,10 @@ fn a_library_that_exports_no_machine_is_told_which_macro_is_missing() {
 }
 
 #[test]
-fn an_import_that_no_host_offers_is_named() {
+fn unsupported_import_is_named() {
     let source = "#[link(wasm_import_module = \"env\")] unsafe extern \"C\" { fn now() -> u64; }\n\
                   #[unsafe(no_mangle)] pub extern \"C\" fn run() -> u64 { unsafe { now() } }\n";
-    let error = built_with(source).unwrap_err();
+    let error = build_with_source(source).unwrap_err();
     let BuildError::Component { source: ComponentError::ForeignImport { imports }, .. } = error else {
         panic!("{error}")
     };
@@ -47,37 +47,37 @@ fn an_import_that_no_host_offers_is_named() {
 }
 
 #[test]
-fn a_package_that_wants_a_browser_is_named_with_the_one_that_brings_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let package = folder.path().join("plugin");
-    copy(&repository().join("examples/plugins/greeter"), &package);
+fn browser_import_error_names_the_direct_dependency() {
+    let directory = tempfile::tempdir().unwrap();
+    let package = directory.path().join("plugin");
+    copy_plugin(&repository().join("examples/plugins/greeter"), &package);
     // The compiler refuses older versions of a crate named wasm-bindgen.
     let version = "0.2.100";
     let browser = "#[link(wasm_import_module = \"__wbindgen_placeholder__\")] unsafe extern \"C\" { fn __wbg_now() -> f64; }\n\
                    pub fn now() -> f64 { unsafe { __wbg_now() } }\n";
-    for (name, needs, source) in [
+    for (name, dependencies, source) in [
         ("wasm-bindgen", "", browser),
         ("dates", "wasm-bindgen = { path = \"../wasm-bindgen\" }", "pub use wasm_bindgen::now;\n"),
     ] {
         fs::create_dir_all(package.join(name).join("src")).unwrap();
         let manifest = format!(
-            "[package]\nname = \"{name}\"\nversion = \"{version}\"\nedition = \"2024\"\n[dependencies]\n{needs}\n"
+            "[package]\nname = \"{name}\"\nversion = \"{version}\"\nedition = \"2024\"\n[dependencies]\n{dependencies}\n"
         );
         fs::write(package.join(name).join("Cargo.toml"), manifest).unwrap();
         fs::write(package.join(name).join("src/lib.rs"), source).unwrap();
     }
     let manifest = fs::read_to_string(package.join("Cargo.toml")).unwrap();
-    let needing = manifest.replace("[dependencies]", "[dependencies]\ndates = { path = \"dates\" }");
-    fs::write(package.join("Cargo.toml"), needing).unwrap();
+    let patched = manifest.replace("[dependencies]", "[dependencies]\ndates = { path = \"dates\" }");
+    fs::write(package.join("Cargo.toml"), patched).unwrap();
     let source = "#[unsafe(no_mangle)] pub extern \"C\" fn run() -> f64 { dates::now() }\n";
     fs::write(package.join("src/lib.rs"), source).unwrap();
-    let error = build_plugin(&package, &folder.path().join("out.wasm"), &mut |_| {}).unwrap_err();
+    let error = build_plugin(&package, &directory.path().join("out.wasm"), &mut |_| {}).unwrap_err();
     assert!(error.to_string().contains("through dates; disable"), "{error}");
 }
 
 #[test]
-fn the_folder_of_the_component_must_be_there() {
+fn output_directory_must_exist() {
     let greeter = repository().join("examples/plugins/greeter");
     let error = build_plugin(&greeter, &greeter.join("no/such/folder.wasm"), &mut |_| {}).unwrap_err();
-    assert!(matches!(error, BuildError::NoOutputFolder { .. }), "{error}");
+    assert!(matches!(error, BuildError::NoOutputDirectory { .. }), "{error}");
 }

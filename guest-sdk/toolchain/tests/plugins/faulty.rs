@@ -1,14 +1,14 @@
 //! Tests of misbehaving plugins, and of the diagnostics that authors and operators see.
 
-use crate::replica::{Running, rejection, reply, trap};
+use crate::replica::{TestReplica, rejection, reply, trap};
 use quorate_replica::CheckpointResult;
 use quorate_replica::ports::{GroupLimits, LifecycleEvent, LogLevel, TrapKind};
 
 const FAULTY: &str = "tests/plugins/faulty";
 
 #[test]
-fn the_words_of_a_panic_are_in_the_log() {
-    let mut faulty = Running::start(FAULTY);
+fn panic_message_is_logged() {
+    let mut faulty = TestReplica::start(FAULTY);
     let call = faulty.apply("panic all is lost");
     trap(&call);
     assert_eq!(call.logs.len(), 1);
@@ -19,9 +19,9 @@ fn the_words_of_a_panic_are_in_the_log() {
 }
 
 #[test]
-fn each_fault_traps_as_its_kind_and_leaves_the_state_as_it_was() {
+fn each_fault_traps_with_its_kind_and_leaves_state_unchanged() {
     let limits = GroupLimits { fuel_per_command: 20_000_000, ..GroupLimits::default() };
-    let mut faulty = Running::start_with(FAULTY, limits);
+    let mut faulty = TestReplica::start_with(FAULTY, limits);
     assert_eq!(reply(&faulty.apply("set before")), "ok");
     for (command, kind) in [
         ("set-and after trap", TrapKind::Instruction),
@@ -39,8 +39,8 @@ fn each_fault_traps_as_its_kind_and_leaves_the_state_as_it_was() {
 }
 
 #[test]
-fn a_query_that_misbehaves_leaves_the_replica_at_work() {
-    let mut faulty = Running::start(FAULTY);
+fn replica_keeps_working_after_query_traps() {
+    let mut faulty = TestReplica::start(FAULTY);
     faulty.apply("set text");
     for request in ["trap", "spin", "recurse", "panic oh", "allocate 2000000000"] {
         trap(&faulty.query(request));
@@ -49,10 +49,10 @@ fn a_query_that_misbehaves_leaves_the_replica_at_work() {
 }
 
 #[test]
-fn it_tells_what_the_host_tells_it() {
-    let mut faulty = Running::start(FAULTY);
+fn host_functions_work_through_the_sdk() {
+    let mut faulty = TestReplica::start(FAULTY);
     assert_eq!(reply(&faulty.apply("group")), "7 acme/seven");
-    let calls = faulty.entry(["position", "time", "position", "random", "random"]);
+    let calls = faulty.apply_entry(["position", "time", "position", "random", "random"]);
     assert_eq!(reply(&calls[0]), "3 0");
     assert_eq!(reply(&calls[1]), "1002");
     assert_eq!(reply(&calls[2]), "3 2");
@@ -62,29 +62,29 @@ fn it_tells_what_the_host_tells_it() {
 }
 
 #[test]
-fn the_observer_remembers_its_callbacks_and_the_state_does_not() {
-    let mut faulty = Running::start(FAULTY);
-    faulty.tell(&LifecycleEvent::LeaderStart { term: 2 });
-    faulty.tell(&LifecycleEvent::LeaderStop { term: 2 });
-    faulty.tell(&LifecycleEvent::Shutdown);
+fn callbacks_change_the_observer_but_not_the_state() {
+    let mut faulty = TestReplica::start(FAULTY);
+    faulty.run_callback(&LifecycleEvent::LeaderStart { term: 2 });
+    faulty.run_callback(&LifecycleEvent::LeaderStop { term: 2 });
+    faulty.run_callback(&LifecycleEvent::Shutdown);
     assert_eq!(reply(&faulty.query("lifecycle")), "leader-start 2\nleader-stop 2\nshutdown");
     assert_eq!(reply(&faulty.query("noted")), "");
 }
 
 #[test]
-fn a_callback_that_traps_spoils_nothing() {
-    let mut faulty = Running::start(FAULTY);
+fn trapping_callback_does_not_affect_the_replica() {
+    let mut faulty = TestReplica::start(FAULTY);
     faulty.apply("on-leader-start trap");
     faulty.apply("set text");
-    let callback = faulty.tell(&LifecycleEvent::LeaderStart { term: 2 });
+    let callback = faulty.run_callback(&LifecycleEvent::LeaderStart { term: 2 });
     assert_eq!(callback.failure.unwrap().kind, TrapKind::Instruction);
     assert_eq!(reply(&faulty.query("get")), "text");
     assert_eq!(reply(&faulty.apply("set more")), "ok");
 }
 
 #[test]
-fn a_checkpoint_that_fails_says_why_and_the_group_goes_on() {
-    let mut faulty = Running::start(FAULTY);
+fn failed_checkpoint_reports_reason_and_group_continues() {
+    let mut faulty = TestReplica::start(FAULTY);
     faulty.apply("set text");
     faulty.apply("on-save reject no room");
     let CheckpointResult::Failed(failure) = faulty.checkpoint() else { panic!("the checkpoint should fail") };

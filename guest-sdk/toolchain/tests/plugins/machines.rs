@@ -1,13 +1,13 @@
 //! Tests of the commands, queries, snapshots and callbacks of well-behaved plugins.
 
-use crate::replica::{Running, rejection, reply};
+use crate::replica::{TestReplica, rejection, reply};
 use quorate_replica::CheckpointResult;
 use quorate_replica::ports::LifecycleEvent;
 
 #[test]
-fn the_counter_counts_and_its_events_and_rejections_come_through() {
-    let mut counter = Running::start("plugins/counter");
-    let calls = counter.entry(["add 5", "subtract 9", "add 2"]);
+fn counter_returns_replies_events_and_rejections() {
+    let mut counter = TestReplica::start("plugins/counter");
+    let calls = counter.apply_entry(["add 5", "subtract 9", "add 2"]);
     assert_eq!(reply(&calls[0]), "5");
     assert!(rejection(&calls[1]).starts_with("cannot subtract 9"));
     assert_eq!(reply(&calls[2]), "7");
@@ -18,11 +18,11 @@ fn the_counter_counts_and_its_events_and_rejections_come_through() {
 }
 
 #[test]
-fn the_counter_is_the_same_after_a_checkpoint_and_a_restart() {
-    let mut counter = Running::start("plugins/counter");
+fn counter_state_survives_checkpoint_and_restart() {
+    let mut counter = TestReplica::start("plugins/counter");
     counter.apply("add 40");
     assert!(matches!(counter.checkpoint(), CheckpointResult::Taken(_)));
-    let saved = counter.saved();
+    let saved = counter.saved_state();
     assert!(saved.windows(4).any(|window| window == b"QCNT"), "the plugin's own bytes are in the snapshot");
     counter.apply("add 2");
     let mut counter = counter.restart();
@@ -31,9 +31,9 @@ fn the_counter_is_the_same_after_a_checkpoint_and_a_restart() {
 }
 
 #[test]
-fn a_leader_of_the_counter_proposes_to_note_itself() {
-    let mut counter = Running::start("plugins/counter");
-    let callback = counter.tell(&LifecycleEvent::LeaderStart { term: 6 });
+fn counter_proposes_note_leader_on_leader_start() {
+    let mut counter = TestReplica::start("plugins/counter");
+    let callback = counter.run_callback(&LifecycleEvent::LeaderStart { term: 6 });
     assert_eq!(callback.failure, None);
     assert_eq!(callback.proposals, ["note-leader 6"]);
     assert_eq!(callback.logs[0].message, "leads in term 6");
@@ -42,9 +42,9 @@ fn a_leader_of_the_counter_proposes_to_note_itself() {
 }
 
 #[test]
-fn kv_keeps_values_in_the_host_and_drops_those_of_rejected_commands() {
-    let mut kv = Running::start("plugins/kv");
-    let calls = kv.entry(["put a 1", "create a 2", "cas a 1 \"two words\"", "put b 3"]);
+fn kv_stores_values_and_discards_rejected_writes() {
+    let mut kv = TestReplica::start("plugins/kv");
+    let calls = kv.apply_entry(["put a 1", "create a 2", "cas a 1 \"two words\"", "put b 3"]);
     assert_eq!(rejection(&calls[1]), "a has a value");
     assert_eq!(reply(&calls[2]), "ok");
     assert_eq!(reply(&kv.query("get a")), "two words");
@@ -58,8 +58,8 @@ fn kv_keeps_values_in_the_host_and_drops_those_of_rejected_commands() {
 }
 
 #[test]
-fn kv_scans_more_than_the_host_gives_at_once() {
-    let mut kv = Running::start("plugins/kv");
+fn kv_scan_paginates_large_values() {
+    let mut kv = TestReplica::start("plugins/kv");
     let value = "v".repeat(600 << 10);
     for key in ["a", "b", "c"] {
         assert_eq!(reply(&kv.apply(format!("put {key} {value}"))), "ok");
@@ -70,9 +70,9 @@ fn kv_scans_more_than_the_host_gives_at_once() {
 }
 
 #[test]
-fn kv_does_all_of_a_batch_or_nothing() {
-    let mut kv = Running::start("plugins/kv");
-    let calls = kv.entry([
+fn kv_batch_is_atomic() {
+    let mut kv = TestReplica::start("plugins/kv");
+    let calls = kv.apply_entry([
         "batch put a 1 ; swap a 2 ; allocate ids 5 ; merge a 3 ,",
         "batch put a 9 ; delete-range \"\" \"\" ; create b 1 ; cas b 2 3",
     ]);
@@ -84,17 +84,17 @@ fn kv_does_all_of_a_batch_or_nothing() {
 }
 
 #[test]
-fn a_leader_of_kv_proposes_to_note_itself() {
-    let mut kv = Running::start("plugins/kv");
-    let callback = kv.tell(&LifecycleEvent::LeaderStart { term: 6 });
+fn kv_proposes_note_leader_on_leader_start() {
+    let mut kv = TestReplica::start("plugins/kv");
+    let callback = kv.run_callback(&LifecycleEvent::LeaderStart { term: 6 });
     assert_eq!((callback.failure, callback.proposals.len()), (None, 1));
     kv.apply(callback.proposals[0].clone());
     assert_eq!(reply(&kv.query("leaders")), "term 6 at index 2");
 }
 
 #[test]
-fn the_greeter_greets() {
-    let mut greeter = Running::start("examples/plugins/greeter");
+fn greeter_counts_greetings() {
+    let mut greeter = TestReplica::start("examples/plugins/greeter");
     assert_eq!(reply(&greeter.apply("Ada")), "Hello, Ada! Greeted 1 times.");
     assert_eq!(reply(&greeter.apply("Ada")), "Hello, Ada! Greeted 2 times.");
     assert_eq!(reply(&greeter.query("Ada")), "2");

@@ -24,7 +24,7 @@ use tempfile::TempDir;
 
 /// A plugin that is built and compiled once, and shared by all tests in the process.
 #[derive(Clone)]
-struct Plugin {
+struct TestPlugin {
     bytes: Vec<u8>,
     checked: CheckedPlugin,
     compiled: Arc<CompiledPlugin>,
@@ -46,27 +46,27 @@ fn engine() -> &'static Engine {
 }
 
 /// Builds and compiles the plugin in this directory of the repository, or returns the cached result.
-fn plugin(folder: &str) -> Plugin {
-    static BUILT: Mutex<BTreeMap<String, Plugin>> = Mutex::new(BTreeMap::new());
+fn plugin(directory: &str) -> TestPlugin {
+    static BUILT: Mutex<BTreeMap<String, TestPlugin>> = Mutex::new(BTreeMap::new());
     static OUT: OnceLock<TempDir> = OnceLock::new();
-    let mut all = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(plugin) = all.get(folder) {
+    let mut plugins = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(plugin) = plugins.get(directory) {
         return plugin.clone();
     }
-    let out = OUT.get_or_init(|| tempfile::tempdir().unwrap()).path().join(folder.replace('/', "-"));
+    let out = OUT.get_or_init(|| tempfile::tempdir().unwrap()).path().join(directory.replace('/', "-"));
     let built =
-        build_plugin(&repository().join(folder), &out, &mut |_| {}).unwrap_or_else(|error| panic!("{error}"));
+        build_plugin(&repository().join(directory), &out, &mut |_| {}).unwrap_or_else(|error| panic!("{error}"));
     let bytes = fs::read(&out).unwrap();
     let checked = engine().check(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
     let compiled = engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
-    let plugin = Plugin { bytes, checked, compiled, built };
-    all.insert(folder.to_owned(), plugin.clone());
+    let plugin = TestPlugin { bytes, checked, compiled, built };
+    plugins.insert(directory.to_owned(), plugin.clone());
     plugin
 }
 
 #[test]
-fn each_plugin_comes_out_as_the_kind_that_its_macro_says() {
-    for (folder, kind, has_lifecycle, has_timers) in [
+fn kind_and_interfaces_match_the_export_macro() {
+    for (directory, kind, has_lifecycle, has_timers) in [
         ("plugins/counter", MachineKind::Memory, true, false),
         ("tests/plugins/faulty", MachineKind::Memory, true, true),
         ("plugins/kv", MachineKind::Store, true, true),
@@ -74,20 +74,20 @@ fn each_plugin_comes_out_as_the_kind_that_its_macro_says() {
         ("plugins/queue", MachineKind::Store, false, true),
         ("examples/plugins/greeter", MachineKind::Store, false, false),
     ] {
-        let plugin = plugin(folder);
+        let plugin = plugin(directory);
         let checked = &plugin.checked;
-        let found = (checked.kind, checked.has_lifecycle, checked.has_timers);
-        assert_eq!(found, (kind, has_lifecycle, has_timers), "{folder}");
-        assert_eq!(plugin.checked.digest.to_string(), plugin.built.digest, "{folder}");
-        assert_eq!(plugin.built.package, folder.rsplit('/').next().unwrap());
+        let actual = (checked.kind, checked.has_lifecycle, checked.has_timers);
+        assert_eq!(actual, (kind, has_lifecycle, has_timers), "{directory}");
+        assert_eq!(plugin.checked.digest.to_string(), plugin.built.digest, "{directory}");
+        assert_eq!(plugin.built.package, directory.rsplit('/').next().unwrap());
     }
 }
 
 #[test]
-fn plugins_are_small_and_name_no_folder_of_this_machine() {
+fn plugins_are_small_and_contain_no_local_paths() {
     let home = env::var("HOME").unwrap();
     let repository = repository().canonicalize().unwrap();
-    for (folder, bytes_max) in [
+    for (directory, bytes_max) in [
         ("plugins/counter", 100_000),
         ("tests/plugins/faulty", 100_000),
         ("examples/plugins/greeter", 100_000),
@@ -96,11 +96,11 @@ fn plugins_are_small_and_name_no_folder_of_this_machine() {
         ("plugins/lock", 175_000),
         ("plugins/queue", 175_000),
     ] {
-        let bytes = plugin(folder).bytes;
-        assert!(bytes.len() < bytes_max, "{folder} has {} bytes", bytes.len());
+        let bytes = plugin(directory).bytes;
+        assert!(bytes.len() < bytes_max, "{directory} has {} bytes", bytes.len());
         let text = String::from_utf8_lossy(&bytes);
         for path in [home.as_str(), repository.to_str().unwrap()] {
-            assert!(!text.contains(path), "{folder} contains the local path {path}");
+            assert!(!text.contains(path), "{directory} contains the local path {path}");
         }
     }
 }

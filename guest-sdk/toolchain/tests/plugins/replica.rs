@@ -1,26 +1,26 @@
 //! Provides a concise test interface to a single-replica group.
 
-use super::{Plugin, plugin};
+use super::{TestPlugin, plugin};
 use bytes::Bytes;
 use quorate_replica::CheckpointResult;
 use quorate_replica::ports::{AppliedPoint, Call, Callback, GroupLimits, LifecycleEvent, Outcome, Trap};
 use quorate_script::ScriptReplica;
 
 /// A [`ScriptReplica`] that panics on host faults.
-pub(crate) struct Running(ScriptReplica);
+pub(crate) struct TestReplica(ScriptReplica);
 
-impl Running {
-    pub(crate) fn start(folder: &str) -> Self {
-        Self::start_with(folder, GroupLimits::default())
+impl TestReplica {
+    pub(crate) fn start(directory: &str) -> Self {
+        Self::start_with(directory, GroupLimits::default())
     }
 
-    pub(crate) fn start_with(folder: &str, limits: GroupLimits) -> Self {
-        let Plugin { compiled, checked, .. } = plugin(folder);
+    pub(crate) fn start_with(directory: &str, limits: GroupLimits) -> Self {
+        let TestPlugin { compiled, checked, .. } = plugin(directory);
         Self(ScriptReplica::new(compiled, checked.digest, limits).unwrap())
     }
 
     /// Applies the commands as one entry.
-    pub(crate) fn entry<Command: Into<Bytes>>(
+    pub(crate) fn apply_entry<Command: Into<Bytes>>(
         &mut self,
         commands: impl IntoIterator<Item = Command>,
     ) -> Vec<Call> {
@@ -28,11 +28,11 @@ impl Running {
     }
 
     pub(crate) fn apply(&mut self, command: impl Into<Bytes>) -> Call {
-        self.entry([command.into()]).remove(0)
+        self.apply_entry([command.into()]).remove(0)
     }
 
     /// Advances log time, and fires the timers that are then due.
-    pub(crate) fn pass(&mut self, milliseconds: u64) -> Vec<Call> {
+    pub(crate) fn advance_time(&mut self, milliseconds: u64) -> Vec<Call> {
         self.0.advance_time(milliseconds).unwrap()
     }
 
@@ -40,7 +40,7 @@ impl Running {
         self.0.query(&request.into()).unwrap()
     }
 
-    pub(crate) fn tell(&mut self, event: &LifecycleEvent) -> Callback {
+    pub(crate) fn run_callback(&mut self, event: &LifecycleEvent) -> Callback {
         self.0.run_callback(event).unwrap()
     }
 
@@ -53,7 +53,7 @@ impl Running {
     }
 
     /// Returns the snapshot that the latest checkpoint wrote.
-    pub(crate) fn saved(&self) -> Bytes {
+    pub(crate) fn saved_state(&self) -> Bytes {
         self.0.saved_state().expect("a checkpoint was taken")
     }
 

@@ -2,7 +2,7 @@
 //! in C and Go also test resharding.
 
 use crate::engine;
-use crate::exports::{built, template};
+use crate::exports::{try_build, read_template};
 use quorate_replica::ports::GroupLimits;
 use quorate_script::{Script, PluginUnderTest};
 use quorate_toolchain::{BuildError, c, go, javascript};
@@ -10,7 +10,7 @@ use quorate_types::Partitioning::{Hashed, Ordered};
 
 /// Runs `script` on the component, and panics if the build or a case failed. Returns `None` if the build was
 /// skipped.
-fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Option<PluginUnderTest> {
+fn run_script(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Option<PluginUnderTest> {
     let bytes = component?.unwrap_or_else(|error| panic!("{error}"));
     let plugin = engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
     let digest = plugin.checked().digest;
@@ -24,29 +24,29 @@ fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Opti
 
 /// A script that covers both resharding and invalid UTF-8, because each additional component takes seconds to
 /// compile.
-const REGISTERS: &str = include_str!("registers/tests.toml");
+const REGISTERS_SCRIPT: &str = include_str!("registers/tests.toml");
 
 #[test]
 fn a_memory_machine_reshards_and_logs_invalid_utf8_in_c() {
     let files = [("machine.c", include_str!("registers/machine.c"))];
-    assert_reshards(built("c", c::ready, "", &files));
+    assert_reshards(try_build("c", c::check_toolchain, "", &files));
 }
 
 #[test]
 fn a_memory_machine_reshards_and_logs_invalid_utf8_in_go() {
-    let module = template("go/template/go.mod").replace("NAME", "tried");
+    let module = read_template("go/template/go.mod").replace("NAME", "tried");
     let files = [("machine.go", include_str!("registers/machine.go")), ("go.mod", module.as_str())];
-    assert_reshards(built("go", go::ready, "", &files));
+    assert_reshards(try_build("go", go::check_toolchain, "", &files));
 }
 
 fn assert_reshards(component: Option<Result<Vec<u8>, BuildError>>) {
-    let Some(subject) = follows(component, REGISTERS) else { return };
-    let script = Script::parse(REGISTERS).unwrap();
+    let Some(subject) = run_script(component, REGISTERS_SCRIPT) else { return };
+    let script = Script::parse(REGISTERS_SCRIPT).unwrap();
     assert!(quorate_script::run_resharding(&subject, &script, &[Ordered, Hashed]).unwrap() > 0);
 }
 
 #[test]
-fn what_javascript_lets_pass_traps_and_says_why() {
+fn javascript_misuse_traps_with_an_explanation() {
     let source = r#"
 import { ordered, storeMachine } from "./quorate/store.js";
 import legacy from "legacy";
@@ -134,8 +134,8 @@ steps = [
     { apply = "early", reply = '{"first":1,"second":2}' },
 ]
 "#;
-    let more = "kind = 'store'\nexports = ['upgrade']";
+    let extra_settings = "kind = 'store'\nexports = ['upgrade']";
     let legacy = "try { require('fs'); } catch {}\nexports.host = (url) => new URL(url).host;";
     let files = [("machine.js", source), ("node_modules/legacy/index.js", legacy)];
-    follows(built("javascript", javascript::ready, more, &files), script);
+    run_script(try_build("javascript", javascript::check_toolchain, extra_settings, &files), script);
 }

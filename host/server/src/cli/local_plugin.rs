@@ -188,7 +188,7 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
 
 /// Returns the directory in which the user's Quorate commands share compiled plugin code.
 pub(super) fn compiled_directory() -> Option<PathBuf> {
-    quorate_toolchain::cache_folder().map(|directory| directory.join("compiled"))
+    quorate_toolchain::cache_directory().map(|directory| directory.join("compiled"))
 }
 
 /// Creates an engine with a small instance pool, for running one plugin in a few replicas.
@@ -210,7 +210,7 @@ pub(super) fn trial_engine() -> Result<Engine, Failure> {
 impl From<BuildError> for Failure {
     fn from(error: BuildError) -> Self {
         let reason = match &error {
-            BuildError::Io { .. } | BuildError::NoFolder { .. } | BuildError::NoOutputFolder { .. } => {
+            BuildError::Io { .. } | BuildError::NoDirectory { .. } | BuildError::NoOutputDirectory { .. } => {
                 reason::FILE_FAILED
             }
             _ => reason::PLUGIN_DOES_NOT_BUILD,

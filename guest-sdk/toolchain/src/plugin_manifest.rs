@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The manifest's file name.
-pub(crate) const FILE: &str = "quorate.toml";
+pub(crate) const FILE_NAME: &str = "quorate.toml";
 
 /// The languages that `quorate.toml` can specify.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -74,7 +74,7 @@ impl Export {
 
 /// The validated `quorate.toml` of a plugin in a language other than Rust.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Description {
+pub(crate) struct PluginManifest {
     pub(crate) name: String,
     pub(crate) language: Language,
     /// `None` for C and Go, where the source code determines the kind.
@@ -86,7 +86,7 @@ pub(crate) struct Description {
     /// Whether the plugin requests retries of trapped timers.
     pub(crate) retry_timers: bool,
     /// The canonical path of the plugin's directory.
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
 }
 
 #[derive(Deserialize)]
@@ -107,23 +107,23 @@ struct PluginTable {
     retry_timers: bool,
 }
 
-pub(crate) fn read(folder: &Path) -> Result<Description, BuildError> {
-    let resolved = folder.canonicalize().map_err(|source| BuildError::Io {
-        what: "resolve",
-        path: folder.to_path_buf(),
+pub(crate) fn read(directory: &Path) -> Result<PluginManifest, BuildError> {
+    let resolved = directory.canonicalize().map_err(|source| BuildError::Io {
+        operation: "resolve",
+        path: directory.to_path_buf(),
         source,
     })?;
-    let path = resolved.join(FILE);
+    let path = resolved.join(FILE_NAME);
     let text = text::read(&path)?;
-    parse(&text, resolved).map_err(|problem| BuildError::Description { path, problem })
+    parse(&text, resolved).map_err(|problem| BuildError::PluginManifest { path, problem })
 }
 
-fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
+fn parse(text: &str, directory: PathBuf) -> Result<PluginManifest, String> {
     let File { plugin } = toml::from_str(text).map_err(|error| error.to_string())?;
     let PluginTable { name, language, kind, imports, exports, retry_timers } = plugin;
-    let formed =
+    let is_valid_name =
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    if !formed {
+    if !is_valid_name {
         return Err(format!("invalid name {name:?}: use only letters, digits, - and _"));
     }
     let kind = match language {
@@ -155,7 +155,7 @@ fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
     if exports.contains(&Export::Resharding) {
         imports.insert(Import::Range);
     }
-    Ok(Description { name, language, kind, imports, exports, retry_timers, folder })
+    Ok(PluginManifest { name, language, kind, imports, exports, retry_timers, directory })
 }
 
 #[cfg(test)]
@@ -163,23 +163,23 @@ mod tests {
     use super::*;
     use crate::world::World;
 
-    fn parsed(text: &str) -> Result<Description, String> {
+    fn parse_table(text: &str) -> Result<PluginManifest, String> {
         parse(&format!("[plugin]\n{text}"), "/p".into())
     }
 
     #[test]
-    fn a_plugin_is_described_in_a_few_words() {
-        let c = parsed("name = 'ballot'\nlanguage = 'c'").unwrap();
+    fn minimal_manifests_are_parsed() {
+        let c = parse_table("name = 'ballot'\nlanguage = 'c'").unwrap();
         assert_eq!((c.name.as_str(), c.language, c.kind), ("ballot", Language::C, None));
         let js =
-            parsed("name = 'b'\nlanguage = 'javascript'\nkind = 'memory'\nexports = ['timers']").unwrap();
+            parse_table("name = 'b'\nlanguage = 'javascript'\nkind = 'memory'\nexports = ['timers']").unwrap();
         assert_eq!((js.kind, js.exports), (Some(Kind::Memory), BTreeSet::from([Export::Timers])));
     }
 
     #[test]
     fn only_typed_plugins_have_optional_imports_by_default() {
         let world = |text: &str| {
-            let world = World::of(&parsed(&format!("name = 'b'\n{text}")).unwrap());
+            let world = World::from_manifest(&parse_table(&format!("name = 'b'\n{text}")).unwrap());
             [world.imports, world.exports].map(|names| Vec::from_iter(names).join(" "))
         };
         let typed =
@@ -194,8 +194,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
-        for (text, said) in [
+    fn invalid_manifest_error_names_the_problem() {
+        for (text, expected) in [
             ("name = 'b'", "missing field `language`"),
             ("name = 'b'\nlanguage = 'cobol'", "unknown variant `cobol`"),
             ("name = 'b'\nlanguage = 'c'\nkind = 'store'", "remove these keys"),
@@ -206,8 +206,8 @@ mod tests {
             ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),
         ] {
-            let error = parsed(text).unwrap_err();
-            assert!(error.contains(said), "{error}");
+            let error = parse_table(text).unwrap_err();
+            assert!(error.contains(expected), "{error}");
         }
     }
 }
