@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The coverage counters that few seeds reach, and that may therefore stay at zero.
-const RARE: [&str; 18] = [
+const RARE_COUNTERS: [&str; 18] = [
     "snapshot transfers displaced",
     "snapshots unused",
     "histories undecided",
@@ -46,20 +46,20 @@ impl Campaign {
     /// Returns the scenario's coverage counters that no seed reached, except for rare ones. The campaign
     /// proves nothing about those situations.
     #[must_use]
-    pub fn missed(&self, scenario: Scenario) -> Vec<&'static str> {
+    pub fn unreached_counters(&self, scenario: Scenario) -> Vec<&'static str> {
         let counters =
             self.coverage.counters().into_iter().filter(|(name, _)| Scenario::of_counter(name) == scenario);
-        counters.filter(|(name, count)| *count == 0 && !RARE.contains(name)).map(|(name, _)| name).collect()
+        counters.filter(|(name, count)| *count == 0 && !RARE_COUNTERS.contains(name)).map(|(name, _)| name).collect()
     }
 }
 
 /// Runs `seeds` seeds, starting at `first`, on `threads` threads. Calls `on_progress` after each seed.
 pub fn run_seeds(
-    like: &Settings,
+    template: &Settings,
     first: u64,
     seeds: u64,
     threads: usize,
-    tell: &(dyn Fn(&Campaign) + Sync),
+    on_progress: &(dyn Fn(&Campaign) + Sync),
 ) -> Campaign {
     let next = AtomicU64::new(first);
     let campaign = Mutex::new(Campaign::default());
@@ -69,7 +69,7 @@ pub fn run_seeds(
             if seed >= first + seeds {
                 return;
             }
-            let settings = Settings { seed, ..like.clone() };
+            let settings = Settings { seed, ..template.clone() };
             let outcome = run(&settings);
             let mut campaign = campaign.lock().unwrap_or_else(PoisonError::into_inner);
             campaign.seeds += 1;
@@ -77,7 +77,7 @@ pub fn run_seeds(
             if outcome.violation.is_some() {
                 campaign.failures.push((settings, outcome));
             }
-            tell(&campaign);
+            on_progress(&campaign);
         }
     };
     thread::scope(|scope| {
@@ -92,35 +92,35 @@ pub fn run_seeds(
 
 /// The result of searching for a seed that catches a planted bug.
 #[derive(Clone, Debug)]
-pub struct Caught {
+pub struct BugSearch {
     /// The bug that was planted.
     pub bug: Bug,
     /// The number of seeds tried, and the run that caught the bug. `None` if no seed caught it.
-    pub by: Option<(u64, Settings, Outcome)>,
+    pub caught_by: Option<(u64, Settings, Outcome)>,
 }
 
-impl Caught {
+impl BugSearch {
     /// Returns the invariant whose violation exposed the bug.
     #[must_use]
     pub fn invariant(&self) -> Option<Invariant> {
-        let (_, _, outcome) = self.by.as_ref()?;
+        let (_, _, outcome) = self.caught_by.as_ref()?;
         outcome.violation.as_ref().map(|violation| violation.invariant)
     }
 }
 
 /// Plants a bug, and runs seeds starting at `first` until a seed catches it.
 #[must_use]
-pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> Caught {
+pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> BugSearch {
     let seeds = first..first + seeds_max;
     let known = known_seed(bug).filter(|seed| seeds.contains(seed));
     for (tried, seed) in (1..).zip(known.into_iter().chain(seeds)) {
         let settings = Settings { bug: Some(bug), scenario: bug.scenario(), ..Settings::new(seed, steps) };
         let outcome = run(&settings);
         if outcome.violation.is_some() {
-            return Caught { bug, by: Some((tried, settings, outcome)) };
+            return BugSearch { bug, caught_by: Some((tried, settings, outcome)) };
         }
     }
-    Caught { bug, by: None }
+    BugSearch { bug, caught_by: None }
 }
 
 /// Returns a seed that has caught this rare bug before. Trying it first saves minutes. If it is outdated, the

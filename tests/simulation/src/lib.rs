@@ -37,7 +37,7 @@ mod scenario;
 mod shrink;
 mod trace;
 
-pub use campaign::{Campaign, Caught, catch, run_seeds};
+pub use campaign::{Campaign, BugSearch, catch, run_seeds};
 pub use checks::{Invariant, Violation};
 pub use faults::FaultKind;
 pub use planted::Bug;
@@ -51,12 +51,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 #[must_use]
 pub fn run(settings: &Settings) -> Outcome {
     quorate_node::planted::plant(settings.bug.and_then(Bug::in_node));
-    let ran = catch_unwind(AssertUnwindSafe(|| cluster::Simulation::new(settings.clone()).run()));
-    ran.unwrap_or_else(|panic| {
+    let result = catch_unwind(AssertUnwindSafe(|| cluster::Simulation::new(settings.clone()).run()));
+    result.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        let what = text.unwrap_or_else(|| "it does not say why".to_owned());
-        let violation = Violation { invariant: Invariant::Panic, what, step: settings.steps };
+        let description = text.unwrap_or_else(|| "it does not say why".to_owned());
+        let violation = Violation { invariant: Invariant::Panic, what: description, step: settings.steps };
         let coverage = Coverage::default();
         Outcome { violation: Some(violation), trace_hash: 0, trace: Vec::new(), coverage }
     })

@@ -3,7 +3,7 @@
 
 use clap::Parser;
 use quorate_simulation::{
-    Bug, Campaign, Caught, FaultKind, Outcome, Scenario, Settings, catch, run, run_seeds, shrink,
+    Bug, Campaign, BugSearch, FaultKind, Outcome, Scenario, Settings, catch, run, run_seeds, shrink,
 };
 use std::{
     io::{IsTerminal, Write},
@@ -80,15 +80,15 @@ fn main() -> ExitCode {
     // Silence the hook: a panic is reported with its seed, and Raft's panics are caught where they happen.
     std::panic::set_hook(Box::new(|_| {}));
     let arguments = Arguments::parse();
-    let good = match (arguments.planted, arguments.seed) {
+    let passed = match (arguments.planted, arguments.seed) {
         (true, _) => planted(&arguments),
-        (false, Some(_)) => one(&arguments),
-        (false, None) => many(&arguments),
+        (false, Some(_)) => run_single_seed(&arguments),
+        (false, None) => run_campaign(&arguments),
     };
-    if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn one(arguments: &Arguments) -> bool {
+fn run_single_seed(arguments: &Arguments) -> bool {
     let settings = Settings { keeps_trace: true, ..arguments.settings() };
     let outcome = run(&settings);
     let skipped = if arguments.trace { 0 } else { outcome.trace.len().saturating_sub(TRACE_LINES) };
@@ -97,29 +97,29 @@ fn one(arguments: &Arguments) -> bool {
     }
     println!("\n{}trace hash {:016x}", outcome.coverage, outcome.trace_hash);
     if outcome.violation.is_some() {
-        report(&settings, &outcome, !arguments.no_shrink);
+        report_violation(&settings, &outcome, !arguments.no_shrink);
     }
     outcome.violation.is_none()
 }
 
-fn many(arguments: &Arguments) -> bool {
-    let began = Instant::now();
+fn run_campaign(arguments: &Arguments) -> bool {
+    let started = Instant::now();
     let seeds = arguments.seeds;
     let progress = |campaign: &Campaign| {
         let (done, failures) = (campaign.seeds, campaign.failures.len());
-        show(&format!("{done} of {seeds} seeds, {failures} failed, {} s", began.elapsed().as_secs()));
+        show_progress(&format!("{done} of {seeds} seeds, {failures} failed, {} s", started.elapsed().as_secs()));
     };
     let campaign = run_seeds(&arguments.settings(), arguments.first, seeds, arguments.threads(), &progress);
-    show("");
+    show_progress("");
     println!("{}", campaign.coverage);
-    for (place, (settings, outcome)) in campaign.failures.iter().enumerate() {
+    for (index, (settings, outcome)) in campaign.failures.iter().enumerate() {
         // Shrink only the first failure, which is enough to start debugging.
-        report(settings, outcome, place == 0 && !arguments.no_shrink);
+        report_violation(settings, outcome, index == 0 && !arguments.no_shrink);
     }
-    let (failed, took) = (campaign.failures.len(), began.elapsed().as_secs_f64());
-    println!("{} seeds of {} steps, {failed} failed, {took:.1} s", campaign.seeds, arguments.steps);
+    let (failed, elapsed) = (campaign.failures.len(), started.elapsed().as_secs_f64());
+    println!("{} seeds of {} steps, {failed} failed, {elapsed:.1} s", campaign.seeds, arguments.steps);
     let missed =
-        if arguments.everywhere { campaign.missed(arguments.settings().scenario) } else { Vec::new() };
+        if arguments.everywhere { campaign.unreached_counters(arguments.settings().scenario) } else { Vec::new() };
     for name in &missed {
         println!("no seed had any of: {name}");
     }
@@ -127,16 +127,16 @@ fn many(arguments: &Arguments) -> bool {
 }
 
 fn planted(arguments: &Arguments) -> bool {
-    let began = Instant::now();
+    let started = Instant::now();
     let bugs: Vec<Bug> = arguments.bug.map_or_else(|| Bug::ALL.to_vec(), |bug| vec![bug]);
     // Start with the last bugs, which are the rarest, so that no thread begins a long search when the others
     // have finished.
-    let waiting = Mutex::new(bugs);
+    let queue = Mutex::new(bugs);
     let caught = Mutex::new(Vec::new());
-    let next = || waiting.lock().ok().and_then(|mut waiting| waiting.pop());
+    let next = || queue.lock().ok().and_then(|mut queue| queue.pop());
     let work = || {
         while let Some(bug) = next() {
-            show(&format!("planting {bug}"));
+            show_progress(&format!("planting {bug}"));
             let result = catch(bug, arguments.first, arguments.seeds.max(PLANTED_SEEDS_MIN), arguments.steps);
             if let Ok(mut caught) = caught.lock() {
                 caught.push(result);
@@ -148,32 +148,32 @@ fn planted(arguments: &Arguments) -> bool {
             scope.spawn(work);
         }
     });
-    show("");
+    show_progress("");
     let mut caught = caught.into_inner().unwrap_or_default();
-    caught.sort_by_key(|result: &Caught| result.bug);
+    caught.sort_by_key(|result: &BugSearch| result.bug);
     println!("{:<28} {:>5}  {:<34} reproduce with", "bug", "seeds", "caught by");
     for result in &caught {
-        let Caught { bug, by } = result;
-        match by {
+        let BugSearch { bug, caught_by } = result;
+        match caught_by {
             Some((seeds, settings, outcome)) => {
                 let step = outcome.violation.as_ref().map_or(settings.steps, |violation| violation.step);
-                let again = Settings { steps: step.min(settings.steps), ..settings.clone() }.command();
+                let reproduction = Settings { steps: step.min(settings.steps), ..settings.clone() }.command();
                 let invariant = result.invariant().map(|invariant| invariant.to_string()).unwrap_or_default();
-                println!("{:<28} {seeds:>5}  {invariant:<34} {again}", bug.word());
+                println!("{:<28} {seeds:>5}  {invariant:<34} {reproduction}", bug.word());
             }
             None => println!("{:<28}     -  NOT CAUGHT", bug.word()),
         }
     }
-    let missed = caught.iter().filter(|result| result.by.is_none()).count();
-    println!("{} bugs, {missed} not caught, {:.1} s", caught.len(), began.elapsed().as_secs_f64());
+    let missed = caught.iter().filter(|result| result.caught_by.is_none()).count();
+    println!("{} bugs, {missed} not caught, {:.1} s", caught.len(), started.elapsed().as_secs_f64());
     missed == 0
 }
 
-fn report(settings: &Settings, outcome: &Outcome, shrinks: bool) {
+fn report_violation(settings: &Settings, outcome: &Outcome, shrinks: bool) {
     let Some(violation) = &outcome.violation else { return };
     println!("seed {}, step {}: {}: {}", settings.seed, violation.step, violation.invariant, violation.what);
-    let again = Settings { steps: violation.step.min(settings.steps), ..settings.clone() };
-    println!("  reproduce with: {}", again.command());
+    let reproduction = Settings { steps: violation.step.min(settings.steps), ..settings.clone() };
+    println!("  reproduce with: {}", reproduction.command());
     if shrinks {
         let (smaller, violation) = shrink(settings, violation);
         println!("  smaller: {}\n  {}: {}", smaller.command(), violation.invariant, violation.what);
@@ -181,7 +181,7 @@ fn report(settings: &Settings, outcome: &Outcome, shrinks: bool) {
 }
 
 /// Shows a progress line that replaces the previous line. Prints nothing if stderr is not a terminal.
-fn show(line: &str) {
+fn show_progress(line: &str) {
     let mut output = std::io::stderr();
     if output.is_terminal() {
         eprint!("\r\x1b[2K{line}");

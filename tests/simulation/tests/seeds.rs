@@ -17,7 +17,7 @@ fn threads() -> usize {
 }
 
 #[test]
-fn seeds_violate_nothing() {
+fn seeds_violate_no_invariant() {
     let campaign = run_seeds(&Settings::new(0, STEPS), 1, SEEDS, threads(), &|_| {});
     let failures: Vec<String> = campaign
         .failures
@@ -28,7 +28,7 @@ fn seeds_violate_nothing() {
 }
 
 #[test]
-fn the_same_seed_runs_the_same_way() {
+fn same_seed_gives_same_trace() {
     for seed in 1..=2 {
         let hash = |seed| run(&Settings::new(seed, STEPS)).trace_hash;
         let first = hash(seed);
@@ -38,16 +38,16 @@ fn the_same_seed_runs_the_same_way() {
 }
 
 #[test]
-fn a_trace_in_words_changes_nothing() {
+fn recording_trace_does_not_change_run() {
     let settings = Settings::new(3, STEPS);
-    let told = run(&Settings { keeps_trace: true, ..settings.clone() });
-    assert!(!told.trace.is_empty());
-    assert_eq!(told.trace_hash, run(&settings).trace_hash);
+    let traced = run(&Settings { keeps_trace: true, ..settings.clone() });
+    assert!(!traced.trace.is_empty());
+    assert_eq!(traced.trace_hash, run(&settings).trace_hash);
 }
 
 #[test]
-fn a_failing_run_shrinks_to_a_smaller_one_that_fails_the_same_way() {
-    let (_, settings, outcome) = catch(Bug::OwnClock, 1, SEEDS_PER_BUG, STEPS).by.expect("the bug is caught");
+fn shrunk_run_violates_same_invariant() {
+    let (_, settings, outcome) = catch(Bug::OwnClock, 1, SEEDS_PER_BUG, STEPS).caught_by.expect("the bug is caught");
     let violation = outcome.violation.expect("the failing run has a violation");
     let (smaller, smaller_violation) = shrink(&settings, &violation);
     assert_eq!(smaller_violation.invariant, violation.invariant);
@@ -74,7 +74,7 @@ fn a_run_with_ranges_is_deterministic() {
 }
 
 #[test]
-fn a_node_that_joins_the_large_model_gets_its_share_in_few_moves() {
+fn joining_node_gets_fair_share_in_few_moves() {
     let Measurements { timings, join } = measure(31, 1_500).expect("the model converges");
     let has_work: Vec<bool> = timings.iter().map(|timing| timing.decisions > 0).collect();
     assert_eq!(has_work, [false, true, true, true], "{timings:?}");

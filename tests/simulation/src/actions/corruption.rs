@@ -1,7 +1,7 @@
 //! Injects silent corruption of a replica's state and the loss of its log, and checks that the group repairs
 //! itself.
 
-use super::Disaster;
+use super::QuorumLoss;
 use crate::{
     checks::Invariant, cluster::Simulation, disk::lock, events::Event, faults::FaultKind, node::ApplyInput,
 };
@@ -16,66 +16,66 @@ use std::{collections::BTreeSet, time::Duration};
 /// corruption.
 pub(crate) const PROBE: &str = "probe";
 /// The amount that corruption adds to the `PROBE` counter.
-const WRONG_BY: i64 = 1_000_003;
+const CORRUPTION_DELTA: i64 = 1_000_003;
 /// The minimum number of data voters in a group whose replica is corrupted, so that the healthy voters form a
 /// majority.
-pub(crate) const VOTERS_MIN: usize = 3;
+pub(crate) const DATA_VOTERS_MIN: usize = 3;
 
 /// Returns whether the group stays available and loses no data without `replica`. Data would be lost if
 /// `replica` and the witnesses alone can form a quorum.
-pub(super) fn can_spare(members: &[Member], replica: ReplicaId) -> bool {
+pub(super) fn tolerates_loss_of(members: &[Member], replica: ReplicaId) -> bool {
     let voters = members.iter().filter(|member| member.role.is_voting()).count();
     let witnesses = members.iter().filter(|member| member.role == MemberRole::Witness).count();
     let Some(member) = members.iter().find(|member| member.replica == replica) else { return false };
     let others = voters - usize::from(member.role.is_voting());
-    let is_alone = voters / 2 < witnesses + usize::from(member.role == MemberRole::Voter);
-    others * 2 > voters && !is_alone
+    let may_hold_only_copy = voters / 2 < witnesses + usize::from(member.role == MemberRole::Voter);
+    others * 2 > voters && !may_hold_only_copy
 }
 
 impl Simulation {
     /// Returns whether the group has a corrupted or damaged replica that has not been replaced yet.
-    pub(crate) fn is_hurt(&self, group: GroupId) -> bool {
+    pub(crate) fn has_broken_replica(&self, group: GroupId) -> bool {
         // A removed node receives no more updates, so it never cleans up its disk.
-        let mut holders = self
+        let mut damaged_nodes = self
             .nodes
             .values()
             .filter(|node| node.disk.damaged().contains_key(&group) || node.disk.has_lost_state(group));
-        let is_damaged = holders.any(|node| !self.catalog().was_removed(node.id));
+        let is_damaged = damaged_nodes.any(|node| !self.catalog().was_removed(node.id));
         is_damaged || self.checks.is_any_corrupted(group)
     }
 
     /// Returns the group's configuration, unless a membership change or a recovery is in progress, a replica
     /// is broken, or the catalog does not manage members in this run.
-    pub(super) fn well_members(&self, group: GroupId) -> Option<Configuration> {
+    pub(super) fn healthy_configuration(&self, group: GroupId) -> Option<Configuration> {
         let catalog = self.catalog();
         let is_settled = catalog.group(group).is_some_and(|group| group.pending_change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint())?;
-        let is_free = is_settled && self.disaster.is_none() && !self.is_hurt(group);
-        (is_free && self.plan.members_by_catalog).then_some(current)
+        let is_eligible = is_settled && self.disaster.is_none() && !self.has_broken_replica(group);
+        (is_eligible && self.plan.members_by_catalog).then_some(current)
     }
 
     /// Silently corrupts the state of a random voter.
-    pub(super) fn corrupt(&mut self, group: GroupId) {
-        let Some(current) = self.well_members(group) else { return };
+    pub(super) fn corrupt_random_voter(&mut self, group: GroupId) {
+        let Some(current) = self.healthy_configuration(group) else { return };
         let voters: Vec<Member> =
             current.members.iter().filter(|member| member.role == MemberRole::Voter).copied().collect();
-        let Some(member) = self.random.upsets.pick(&voters).filter(|_| voters.len() >= VOTERS_MIN) else {
+        let Some(member) = self.random.upsets.pick(&voters).filter(|_| voters.len() >= DATA_VOTERS_MIN) else {
             return;
         };
         let Some(local) = self.local(member.node, group) else { return };
-        if local.replica_id != member.replica || !change_state(local) {
+        if local.replica_id != member.replica || !corrupt_state(local) {
             return;
         }
         self.coverage.corruptions += 1;
-        self.checks.corrupt(group, member.replica);
+        self.checks.record_corruption(group, member.replica);
     }
 
     /// Makes the on-disk data of a random member unreadable.
-    pub(super) fn damage(&mut self, group: GroupId) {
-        let Some(current) = self.well_members(group) else { return };
+    pub(super) fn damage_random_member(&mut self, group: GroupId) {
+        let Some(current) = self.healthy_configuration(group) else { return };
         let Some(member) = self.random.upsets.pick(&current.members) else { return };
         // Losing any other replica would require a manual recovery.
-        if can_spare(&current.members, member.replica) {
+        if tolerates_loss_of(&current.members, member.replica) {
             self.damage_member(group, member);
         }
     }
@@ -88,48 +88,48 @@ impl Simulation {
         self.coverage.damages += 1;
         self.crash(node);
         self.node(node).disk.damage(group, member.replica);
-        let (life, down) = (self.node(node).life, self.random.upsets.below(1_000));
-        self.push(Duration::from_millis(down), Event::Start { node, life });
+        let (incarnation, downtime_ms) = (self.node(node).life, self.random.upsets.below(1_000));
+        self.push(Duration::from_millis(downtime_ms), Event::Start { node, life: incarnation });
     }
 
     /// Breaks a replica during a membership change: either a member that stays, or a new member that does not
     /// vote yet.
-    pub(crate) fn hurt_amid_change(&mut self, group: GroupId) {
+    pub(crate) fn break_replica_during_change(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
-        let is_free = self.plan.members_by_catalog && self.disaster.is_none() && !self.is_hurt(group);
+        let is_eligible = self.plan.members_by_catalog && self.disaster.is_none() && !self.has_broken_replica(group);
         let catalog = self.catalog();
-        let Some(wanted) = catalog.group(group).filter(|group| is_free && group.pending_change.is_some()) else {
+        let Some(record) = catalog.group(group).filter(|group| is_eligible && group.pending_change.is_some()) else {
             return;
         };
         if self.random.upsets.chance(500) {
-            return self.if_has(FaultKind::Damage, |simulation| simulation.damage_staying(wanted, &current));
+            return self.if_enabled(FaultKind::Damage, |simulation| simulation.damage_remaining_member(record, &current));
         }
-        let is_member = |member: &Member| wanted.members.iter().any(|known| known.replica == member.replica);
+        let is_member = |member: &Member| record.members.iter().any(|existing| existing.replica == member.replica);
         let votes =
             |member: &Member| current.member(member.replica).is_some_and(|member| member.role.is_voting());
-        let newcomers = wanted.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
+        let newcomers = record.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
         let newcomers: Vec<Member> =
-            newcomers.filter(|member| can_spare(wanted.desired_members(), member.replica)).copied().collect();
+            newcomers.filter(|member| tolerates_loss_of(record.desired_members(), member.replica)).copied().collect();
         let Some(newcomer) = self.random.upsets.pick(&newcomers) else { return };
         if self.faults.has(FaultKind::Damage) && self.random.upsets.chance(600) {
             self.damage_member(group, newcomer);
         } else if self.faults.has(FaultKind::Corrupt)
-            && current.members.iter().filter(|member| member.role == MemberRole::Voter).count() >= VOTERS_MIN
+            && current.members.iter().filter(|member| member.role == MemberRole::Voter).count() >= DATA_VOTERS_MIN
             && let Some(local) = self.local(newcomer.node, group)
             && local.replica_id == newcomer.replica
-            && change_state(local)
+            && corrupt_state(local)
         {
             self.coverage.corruptions += 1;
-            self.checks.corrupt(group, newcomer.replica);
+            self.checks.record_corruption(group, newcomer.replica);
         }
     }
 
     /// Makes the on-disk data of a member that stays in the group unreadable. The member is replaced after
     /// the membership change.
-    fn damage_staying(&mut self, group: &Group, current: &Configuration) {
+    fn damage_remaining_member(&mut self, group: &Group, current: &Configuration) {
         let all = [&current.members[..], &group.members, group.desired_members()];
-        let may_go = |member: &&Member| all.iter().all(|members| can_spare(members, member.replica));
-        let staying: Vec<Member> = current.members.iter().filter(may_go).copied().collect();
+        let is_expendable = |member: &&Member| all.iter().all(|members| tolerates_loss_of(members, member.replica));
+        let staying: Vec<Member> = current.members.iter().filter(is_expendable).copied().collect();
         if let Some(member) = self.random.upsets.pick(&staying) {
             self.damage_member(group.id, member);
         }
@@ -137,7 +137,7 @@ impl Simulation {
 
     /// Handles a replica fault. A deliberately corrupted replica is discarded. For any other replica, the
     /// fault is a violation.
-    pub(crate) fn replica_fault(&mut self, id: NodeId, group: GroupId, fault: &ReplicaFault) {
+    pub(crate) fn on_replica_fault(&mut self, id: NodeId, group: GroupId, fault: &ReplicaFault) {
         let replica = self.local(id, group).map(|local| local.replica_id);
         if replica.is_some_and(|replica| self.checks.is_corrupted(group, replica)) {
             if matches!(fault, ReplicaFault::Outvoted { .. }) {
@@ -155,7 +155,7 @@ impl Simulation {
 
     /// Returns whether this replica is fenced or corrupted, so that its state must not be compared with that
     /// of other replicas.
-    pub(crate) fn is_excused(&mut self, id: NodeId, group: GroupId) -> bool {
+    pub(crate) fn is_exempt_from_checks(&mut self, id: NodeId, group: GroupId) -> bool {
         let replica = self.local(id, group).map(|local| local.replica_id);
         replica.is_some_and(|replica| {
             self.checks.is_fenced(group, replica) || self.checks.is_corrupted(group, replica)
@@ -169,7 +169,7 @@ impl Simulation {
 
     /// Transfers the leadership away from a corrupted leader that is about to send a snapshot. The snapshot
     /// would spread the corruption to other replicas, which would make it undetectable.
-    pub(crate) fn keep_corruption(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn contain_corruption(&mut self, id: NodeId, group: GroupId) {
         let Some(local) = self.local(id, group) else { return };
         let members = local.applied().configuration.members.clone();
         let applied = |member: &Member| {
@@ -185,39 +185,39 @@ impl Simulation {
 
     /// Describes why a corrupted or damaged group is not repaired yet. Periodically submits a command that
     /// exposes undetected corruption.
-    pub(crate) fn hurt(&mut self, group: GroupId, leader: NodeId, looks: u64) -> Option<String> {
+    pub(crate) fn pending_repair(&mut self, group: GroupId, leader: NodeId, polls: u64) -> Option<String> {
         for id in self.plan.node_ids() {
             if self.is_corrupted(id, group)
                 && let Some(local) = self.local(id, group)
             {
                 let (replica, point) = (local.replica_id, local.applied().clone());
-                self.checks.forgive_if_sound(group, replica, &point);
+                self.checks.clear_if_healthy(group, replica, &point);
             }
         }
-        if !self.is_hurt(group) {
+        if !self.has_broken_replica(group) {
             return None;
         }
-        if looks.is_multiple_of(16) {
+        if polls.is_multiple_of(16) {
             let request = self.request(leader);
             let command = Bytes::from(format!("add {PROBE} 1"));
             self.tell(leader, [Input::command(group, request, Command::new(command))]);
         }
-        if looks.is_multiple_of(4) {
+        if polls.is_multiple_of(4) {
             for id in self.plan.node_ids() {
                 self.work(id, group, ApplyInput::ComparisonDue);
             }
         }
-        if looks.is_multiple_of(4) && self.checks.is_undecided(group) {
-            self.decide(group);
+        if polls.is_multiple_of(4) && self.checks.is_undecided(group) {
+            self.remove_corrupted_replica(group);
         }
         Some("a corrupted or damaged replica has not been replaced".into())
     }
 
     /// Starts a recovery if a membership change has removed so many members that the group has no quorum
     /// without its corrupted or damaged replica.
-    pub(crate) fn recover_without_hurt(&mut self, group: GroupId) {
+    pub(crate) fn recover_without_broken_replica(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
-        if self.disaster.is_some() || !self.is_hurt(group) {
+        if self.disaster.is_some() || !self.has_broken_replica(group) {
             return;
         }
         let members = current.members.iter().copied();
@@ -230,34 +230,34 @@ impl Simulation {
         }
         self.coverage.majorities_hurt += 1;
         let lost = lost.iter().map(|member| member.replica).collect();
-        self.begin_disaster(Disaster::new((group, current.epoch), survivors, lost, BTreeSet::new()));
+        self.begin_quorum_loss(QuorumLoss::new((group, current.epoch), survivors, lost, BTreeSet::new()));
     }
 
     /// Removes the corrupted replica, as an operator would who knows which replica it is. This is needed when
     /// a membership change has left too few voters to outvote it, so that the leader can only report the
     /// divergence.
-    fn decide(&mut self, group: GroupId) {
+    fn remove_corrupted_replica(&mut self, group: GroupId) {
         let catalog = self.catalog();
         let Some(group) = catalog.group(group).filter(|group| group.pending_change.is_none()) else { return };
-        let is_sound = |member: &&Member| {
+        let is_healthy = |member: &&Member| {
             member.role == MemberRole::Voter && !self.checks.is_corrupted(group.id, member.replica)
         };
-        let sound: Vec<_> =
-            group.members.iter().filter(is_sound).map(|member| (member.node, member.role)).collect();
+        let healthy: Vec<_> =
+            group.members.iter().filter(is_healthy).map(|member| (member.node, member.role)).collect();
         self.coverage.decided += 1;
         let name = group.name.clone();
-        self.change_catalog(Change::ChangeMembers { name, edit: MembersEdit::Full(sound) });
+        self.change_catalog(Change::ChangeMembers { name, edit: MembersEdit::Full(healthy) });
     }
 }
 
-fn change_state(local: &mut crate::node::Local) -> bool {
+fn corrupt_state(local: &mut crate::node::Local) -> bool {
     let point = local.applied().clone();
     if local.kind == MachineKind::Store {
-        return local.state.corrupt(PROBE, WRONG_BY, &point);
+        return local.state.corrupt(PROBE, CORRUPTION_DELTA, &point);
     }
     let Some(instance) = local.plugin.as_ref().and_then(crate::machine::HeldPlugin::applying) else {
         return false;
     };
-    let command = Bytes::from(format!("add {PROBE} {WRONG_BY}"));
+    let command = Bytes::from(format!("add {PROBE} {CORRUPTION_DELTA}"));
     lock(&instance).apply(point.position(), &command, Overlay::empty()).is_ok()
 }

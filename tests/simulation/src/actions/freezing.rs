@@ -9,7 +9,7 @@ const TRAPS_MAX: u64 = 3;
 
 impl Simulation {
     /// Draws the number of consecutive traps after which a new group freezes. 0 means never.
-    pub(super) fn freeze_after_traps(&mut self) -> u32 {
+    pub(super) fn draw_freeze_threshold(&mut self) -> u32 {
         if !self.faults.has(FaultKind::Trap) || !self.random.actions.chance(400) {
             return 0;
         }

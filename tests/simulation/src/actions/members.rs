@@ -15,19 +15,19 @@ impl Simulation {
     }
 
     /// Requests a random membership directly from Raft. New members may be on nodes that have no replica yet.
-    pub(super) fn change_members(&mut self, group: GroupId) {
+    pub(super) fn change_members_via_raft(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group).filter(|_| !group.is_catalog()) else { return };
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
         let mut members = Vec::new();
         let promote_when_caught_up = self.random.upsets.chance(600);
         for node in self.plan.node_ids() {
-            let wanted = self.random.upsets.chance(650);
+            let is_chosen = self.random.upsets.chance(650);
             let votes = self.random.upsets.chance(800);
-            if !wanted {
+            if !is_chosen {
                 continue;
             }
             let as_witness = self.random.upsets.chance(250);
-            if let Some((replica, is_witness)) = self.replica_for(node, group, &current, as_witness) {
+            if let Some((replica, is_witness)) = self.find_or_create_replica(node, group, &current, as_witness) {
                 // A new voter with an empty log could keep its group from committing the entries that the
                 // voter needs to catch up.
                 let may_vote = promote_when_caught_up || current.member(replica).is_some();
@@ -52,14 +52,14 @@ impl Simulation {
 
     /// Returns the node's replica of the group and whether it is a witness. Creates a joining replica if the
     /// node has none.
-    fn replica_for(
+    fn find_or_create_replica(
         &mut self,
         id: NodeId,
         group: GroupId,
         current: &Configuration,
         as_witness: bool,
     ) -> Option<(ReplicaId, bool)> {
-        let number = self.replicas + 1;
+        let next_replica_id = self.replicas + 1;
         let node = self.node(id);
         let running = node.running.as_ref()?;
         // A node cannot open a replica of a group that is not in its copy of the catalog.
@@ -78,22 +78,22 @@ impl Simulation {
         if current.members.iter().any(|member| member.node == id) {
             return None;
         }
-        let replica = ReplicaId(number);
+        let replica = ReplicaId(next_replica_id);
         let joining = RaftState::joining(group, replica);
         if !node.disk.create(&RaftState { is_witness: as_witness, ..joining }) {
             return None;
         }
-        self.replicas = number;
+        self.replicas = next_replica_id;
         let catalog = self.known_catalog(id);
-        if let Some(known) = catalog.group(group) {
-            self.host(id, known.clone(), replica, HostWork::Open(None));
+        if let Some(record) = catalog.group(group) {
+            self.host(id, record.clone(), replica, HostWork::Open(None));
         }
         Some((replica, as_witness))
     }
 
     /// Requests random members for a group, or random voters for the catalog, through the catalog. The
     /// controller on the leader's node carries out the change.
-    pub(super) fn want_members(&mut self, group: GroupId) {
+    pub(super) fn change_members_via_catalog(&mut self, group: GroupId) {
         let catalog = self.catalog();
         if group.is_catalog() {
             if self.disaster.is_some() {
@@ -105,19 +105,19 @@ impl Simulation {
             self.coverage.own_changes += 1;
             return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
         }
-        let Some(group) = catalog.group(group).filter(|_| !self.is_hurt(group)) else { return };
+        let Some(group) = catalog.group(group).filter(|_| !self.has_broken_replica(group)) else { return };
         let mut all = Vec::new();
         for node in self.plan.node_ids() {
-            let (wanted, votes) = (self.random.upsets.chance(700), self.random.upsets.chance(800));
+            let (is_chosen, votes) = (self.random.upsets.chance(700), self.random.upsets.chance(800));
             let as_witness = self.random.upsets.chance(200);
-            let held = group.placed_members().find(|member| member.node == node);
-            let is_witness = held.map_or(as_witness, |member| member.role.is_witness());
+            let existing = group.placed_members().find(|member| member.node == node);
+            let is_witness = existing.map_or(as_witness, |member| member.role.is_witness());
             let role = match (is_witness, votes) {
                 (true, _) => MemberRole::Witness,
                 (false, true) => MemberRole::Voter,
                 (false, false) => MemberRole::Learner,
             };
-            if wanted && !catalog.was_removed(node) {
+            if is_chosen && !catalog.was_removed(node) {
                 all.push((node, role));
             }
         }
@@ -140,11 +140,11 @@ impl Simulation {
 
     /// Resets every priority of 0 to the default. A membership change cannot finish if none of the new voters
     /// is allowed to lead.
-    pub(crate) fn let_all_lead(&mut self, group: GroupId, leader: NodeId) {
+    pub(crate) fn reset_zero_priorities(&mut self, group: GroupId, leader: NodeId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
-        let never = current.priorities.iter().filter(|(_, priority)| **priority == 0);
+        let ineligible = current.priorities.iter().filter(|(_, priority)| **priority == 0);
         let priorities: BTreeMap<ReplicaId, u32> =
-            never.map(|(replica, _)| (*replica, Configuration::DEFAULT_PRIORITY)).collect();
+            ineligible.map(|(replica, _)| (*replica, Configuration::DEFAULT_PRIORITY)).collect();
         if !priorities.is_empty() {
             let request = self.request(leader);
             self.tell(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
@@ -171,20 +171,20 @@ impl Simulation {
 
     /// Returns whether a majority of the voters has durably committed the configuration `current`. Until
     /// then, the vote of a removed replica may still be needed.
-    fn is_known_to_most(&self, group: GroupId, current: &Configuration) -> bool {
+    fn is_committed_on_majority(&self, group: GroupId, current: &Configuration) -> bool {
         let voters: Vec<_> = current.members.iter().filter(|member| member.role.is_voting()).collect();
-        let knows = |member: &&&Member| self.knows(member, group, current);
-        voters.iter().filter(knows).count() > voters.len() / 2
+        let has_committed = |member: &&&Member| self.has_committed_configuration(member, group, current);
+        voters.iter().filter(has_committed).count() > voters.len() / 2
     }
 
     /// Destroys replicas that are no longer members of their groups.
-    pub(crate) fn destroy_removed(&mut self) {
+    pub(crate) fn destroy_removed_replicas(&mut self) {
         let groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         for group in groups {
             let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else {
                 continue;
             };
-            if !self.is_known_to_most(group, &current) {
+            if !self.is_committed_on_majority(group, &current) {
                 continue;
             }
             for id in self.plan.node_ids() {

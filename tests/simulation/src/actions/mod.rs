@@ -21,9 +21,9 @@ mod versions;
 mod watches;
 
 pub(crate) use backups::Backups;
-pub(crate) use corruption::VOTERS_MIN;
+pub(crate) use corruption::DATA_VOTERS_MIN;
 pub(crate) use reads::Reads;
-pub(crate) use recovery::Disaster;
+pub(crate) use recovery::QuorumLoss;
 pub(crate) use recreation::Recreation;
 pub(crate) use retained_watches::RetainedWatchers;
 pub(crate) use sessions::Sessions;
@@ -50,14 +50,14 @@ use std::{collections::BTreeSet, time::Duration};
 /// The share of fault injections that also suspend a machine.
 const SUSPENSIONS_PER_MILLE: u64 = 60;
 /// The share of fault injections that also start or stop throttling on a node.
-const GIVING_WAY_PER_MILLE: u64 = 100;
+const THROTTLING_PER_MILLE: u64 = 100;
 
 /// The share of fault injections that also stall a disk.
 const STALLS_PER_MILLE: u64 = 60;
 /// The share of fault injections that also exhaust a node's capacity for plugin instances.
-const FILLED_PER_MILLE: u64 = 60;
+const CAPACITY_FAULTS_PER_MILLE: u64 = 60;
 /// The share of network partitions that isolate every node.
-const ALONE_PER_MILLE: u64 = 250;
+const TOTAL_PARTITIONS_PER_MILLE: u64 = 250;
 /// The share of actions that also advance the removal of a node, in runs that remove nodes.
 const REMOVALS_PER_MILLE: u64 = 60;
 /// The share of actions that also exercise watches.
@@ -81,95 +81,95 @@ pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
 
 impl Simulation {
     /// Performs a random client or operator action, and schedules the next.
-    pub(crate) fn act(&mut self) {
+    pub(crate) fn run_action(&mut self) {
         if self.healing {
             return;
         }
-        let pause = 1 + self.random.actions.below(self.plan.pause_us_max);
-        self.push(Duration::from_micros(pause), Event::Act);
+        let delay_us = 1 + self.random.actions.below(self.plan.pause_us_max);
+        self.push(Duration::from_micros(delay_us), Event::Act);
         if self.random.operators.chance(REMOVALS_PER_MILLE) {
-            self.if_has(FaultKind::Members, Self::remove_nodes);
+            self.if_enabled(FaultKind::Members, Self::advance_node_removal);
         }
-        let (what, node, group) = (self.random.actions.below(1_000), self.some_node(), self.some_group());
-        self.look_at_quotas(group);
+        let (roll, node, group) = (self.random.actions.below(1_000), self.random_node(), self.random_group());
+        self.maybe_check_quota(group);
         self.maybe_finalize();
-        self.if_has(FaultKind::Snapshots, |simulation| simulation.maintain_states(node));
+        self.if_enabled(FaultKind::Snapshots, |simulation| simulation.maintain_states(node));
         if self.random.watches.chance(WATCHES_PER_MILLE) {
             self.use_watch(group);
         }
         self.use_retention(group);
         self.use_old_session(group);
-        self.if_has(FaultKind::Groups, Self::change_tenant);
-        match what {
+        self.if_enabled(FaultKind::Groups, Self::change_tenant);
+        match roll {
             0..550 => {
-                self.submit_somewhere(group);
+                self.submit_random_batch(group);
                 if self.random.sessions.chance(400) {
                     self.use_session(group);
                 }
             }
-            550..780 => self.ask_somewhere(group),
-            780..830 => self.query_for_nobody(node, group),
-            830..860 => self.if_has(FaultKind::Snapshots, |simulation| {
+            550..780 => self.read_at_random_node(group),
+            780..830 => self.run_untracked_query(node, group),
+            830..860 => self.if_enabled(FaultKind::Snapshots, |simulation| {
                 simulation.work(node, group, ApplyInput::SnapshotRequested(Caller::Operator));
             }),
             860..890 => {
-                self.if_has(FaultKind::Observers, |simulation| simulation.fail_observer(node, group));
+                self.if_enabled(FaultKind::Observers, |simulation| simulation.fail_observer(node, group));
             }
-            890..920 if !self.plan.members_by_catalog => self.destroy_removed(),
-            920..930 => self.if_has(FaultKind::Versions, |simulation| simulation.want_version(group)),
+            890..920 if !self.plan.members_by_catalog => self.destroy_removed_replicas(),
+            920..930 => self.if_enabled(FaultKind::Versions, |simulation| simulation.request_version_change(group)),
             930..950 => self.unfreeze(group),
-            950..956 => self.if_has(FaultKind::Versions, |simulation| simulation.want_settings(group)),
+            950..956 => self.if_enabled(FaultKind::Versions, |simulation| simulation.request_settings_change(group)),
             _ => self.change_groups(),
         }
     }
 
     /// Injects a random fault, and schedules the next.
-    pub(crate) fn upset(&mut self) {
+    pub(crate) fn inject_fault(&mut self) {
         if self.healing || self.ends_alone {
             return;
         }
         // Sometimes the next fault follows quickly, because faults do the most harm to operations that are
         // half done.
         let divisor = if self.random.upsets.chance(300) { 20 } else { 1 };
-        let pause = 1 + self.random.upsets.below(self.plan.calm_us_max) / divisor;
-        self.push(Duration::from_micros(pause), Event::Upset);
-        if self.random.operators.chance(FILLED_PER_MILLE) {
-            self.if_has(FaultKind::Room, Self::fill_some);
+        let delay_us = 1 + self.random.upsets.below(self.plan.calm_us_max) / divisor;
+        self.push(Duration::from_micros(delay_us), Event::Upset);
+        if self.random.operators.chance(CAPACITY_FAULTS_PER_MILLE) {
+            self.if_enabled(FaultKind::Room, Self::exhaust_random_node);
         }
         if self.random.stalls.chance(STALLS_PER_MILLE) {
-            self.if_has(FaultKind::Stall, Self::stall_some);
+            self.if_enabled(FaultKind::Stall, Self::stall_random_disk);
         }
         if self.random.suspensions.chance(SUSPENSIONS_PER_MILLE) {
-            self.if_has(FaultKind::Suspend, Self::suspend);
+            self.if_enabled(FaultKind::Suspend, Self::suspend);
         }
-        if self.random.giving_way.chance(GIVING_WAY_PER_MILLE) {
-            self.give_way();
+        if self.random.giving_way.chance(THROTTLING_PER_MILLE) {
+            self.toggle_throttling();
         }
-        self.if_has(FaultKind::Damage, Self::maybe_damage_states);
-        let (what, node) = (self.random.upsets.below(100), self.random.upsets.between(1, self.plan.nodes));
-        let (node, group) = (NodeId(node), self.some_group());
-        match what {
-            0..26 => self.if_has(FaultKind::Crash, |simulation| {
+        self.if_enabled(FaultKind::Damage, Self::maybe_damage_states);
+        let (roll, node) = (self.random.upsets.below(100), self.random.upsets.between(1, self.plan.nodes));
+        let (node, group) = (NodeId(node), self.random_group());
+        match roll {
+            0..26 => self.if_enabled(FaultKind::Crash, |simulation| {
                 if simulation.random.operators.chance(300) {
-                    simulation.stop(node);
+                    simulation.stop_gracefully(node);
                 } else {
-                    simulation.crash_and_start(node);
+                    simulation.crash_and_restart(node);
                 }
             }),
-            26..28 => self.if_has(FaultKind::Crash, |simulation| {
+            26..28 => self.if_enabled(FaultKind::Crash, |simulation| {
                 for node in simulation.plan.node_ids() {
-                    simulation.crash_and_start(node);
+                    simulation.crash_and_restart(node);
                 }
             }),
-            28..36 => self.if_has(FaultKind::Partition, Self::divide),
-            36..44 => self.if_has(FaultKind::OneWay, Self::divide_one_way),
+            28..36 => self.if_enabled(FaultKind::Partition, Self::partition_network),
+            36..44 => self.if_enabled(FaultKind::OneWay, Self::partition_one_way),
             44..64 => {
                 self.disturbed = self.now;
                 self.network.heal();
-                self.slow_leaders(false);
+                self.slow_leader_clocks(false);
             }
-            64..69 => self.if_has(FaultKind::Jump, |simulation| simulation.jump(node)),
-            69..72 => self.if_has(FaultKind::Majority, |simulation| {
+            64..69 => self.if_enabled(FaultKind::Jump, |simulation| simulation.jump_wall_clock(node)),
+            69..72 => self.if_enabled(FaultKind::Majority, |simulation| {
                 let groups: Vec<GroupId> = simulation.catalog().groups().map(|group| group.id).collect();
                 for group in groups {
                     if simulation.plan.members_by_catalog {
@@ -178,48 +178,48 @@ impl Simulation {
                 }
             }),
             72..74 => self.recover_needlessly(group),
-            74..79 => self.if_has(FaultKind::Transfer, |simulation| simulation.transfer(group)),
-            79..82 => self.if_has(FaultKind::Priorities, |simulation| simulation.change_priorities(group)),
+            74..79 => self.if_enabled(FaultKind::Transfer, |simulation| simulation.transfer_to_random_voter(group)),
+            79..82 => self.if_enabled(FaultKind::Priorities, |simulation| simulation.change_priorities(group)),
             82..84 => {
-                let other = self.some_node();
+                let other = self.random_node();
                 self.tell(node, [Input::Unreachable { node: other }]);
             }
-            84..87 => self.if_has(FaultKind::Corrupt, |simulation| simulation.corrupt(group)),
-            87..89 => self.if_has(FaultKind::Damage, |simulation| simulation.damage(group)),
-            _ => self.if_has(FaultKind::Members, |simulation| {
+            84..87 => self.if_enabled(FaultKind::Corrupt, |simulation| simulation.corrupt_random_voter(group)),
+            87..89 => self.if_enabled(FaultKind::Damage, |simulation| simulation.damage_random_member(group)),
+            _ => self.if_enabled(FaultKind::Members, |simulation| {
                 if simulation.plan.members_by_catalog {
-                    simulation.want_members(group);
+                    simulation.change_members_via_catalog(group);
                 } else {
-                    simulation.change_members(group);
+                    simulation.change_members_via_raft(group);
                 }
-                simulation.if_has(FaultKind::Crash, Self::crash_amid_change);
+                simulation.if_enabled(FaultKind::Crash, Self::crash_during_change);
             }),
         }
     }
 
     /// Throttles all groups on a random node as if they belonged to one busy tenant, or stops throttling
     /// them.
-    fn give_way(&mut self) {
+    fn toggle_throttling(&mut self) {
         let node = NodeId(self.random.giving_way.between(1, self.plan.nodes));
-        let does = self.random.giving_way.chance(700);
+        let is_throttled = self.random.giving_way.chance(700);
         let groups =
-            self.catalog().groups().filter(|_| does).map(|group| (group.id, "busy".into())).collect();
+            self.catalog().groups().filter(|_| is_throttled).map(|group| (group.id, "busy".into())).collect();
         self.tell(node, [Input::Throttle(groups)]);
     }
 
     /// Suspends a random machine for a while. Its events are deferred until it resumes.
     fn suspend(&mut self) {
         let id = NodeId(self.random.suspensions.between(1, self.plan.nodes));
-        let lasts = Duration::from_millis(self.random.suspensions.between(50, 5_000));
-        let (since, until) = (self.now, self.now + lasts);
+        let duration = Duration::from_millis(self.random.suspensions.between(50, 5_000));
+        let (since, until) = (self.now, self.now + duration);
         let node = self.node(id);
         if node.running.is_none() || node.suspended_until.is_some() {
             return;
         }
         node.suspended_until = Some(until);
-        let life = node.life;
+        let incarnation = node.life;
         (self.disturbed, self.coverage.suspensions) = (since, self.coverage.suspensions + 1);
-        self.push(lasts, Event::Resume { node: id, life, since });
+        self.push(duration, Event::Resume { node: id, life: incarnation, since });
     }
 
     /// Resumes a machine that has been suspended since the time `since`.
@@ -236,12 +236,12 @@ impl Simulation {
         let Some(running) = self.running(id).filter(|_| !is_healing) else { return };
         let led = running.replicas.iter().filter(|(group, local)| !group.is_catalog() && local.leads());
         let led: Vec<GroupId> = led.map(|(group, _)| *group).collect();
-        led.into_iter().for_each(|group| self.ask(id, group));
+        led.into_iter().for_each(|group| self.start_read(id, group));
     }
 
     /// For `Bug::LeaseOutlives`: slows down the clocks of all leaders, or restores all clocks to their normal
     /// speed.
-    fn slow_leaders(&mut self, slow: bool) {
+    fn slow_leader_clocks(&mut self, slow: bool) {
         if self.settings.bug != Some(Bug::LeaseOutlives) {
             return;
         }
@@ -254,7 +254,7 @@ impl Simulation {
         }
     }
 
-    fn jump(&mut self, node: NodeId) {
+    fn jump_wall_clock(&mut self, node: NodeId) {
         self.coverage.clock_jumps += 1;
         let (now, bug) = (self.now, self.settings.bug);
         let mut random = self.random.clocks.clone();
@@ -267,18 +267,18 @@ impl Simulation {
         self.random.clocks = random;
     }
 
-    fn if_has(&mut self, kind: FaultKind, act: impl FnOnce(&mut Self)) {
+    fn if_enabled(&mut self, kind: FaultKind, action: impl FnOnce(&mut Self)) {
         if self.faults.has(kind) {
-            act(self);
+            action(self);
         }
     }
 
-    fn some_node(&mut self) -> NodeId {
+    fn random_node(&mut self) -> NodeId {
         NodeId(1 + self.random.actions.below(self.plan.nodes))
     }
 
     /// Picks a random group from the catalog, or occasionally the catalog itself.
-    fn some_group(&mut self) -> GroupId {
+    fn random_group(&mut self) -> GroupId {
         let groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         let is_catalog = self.random.actions.chance(50);
         let group = self.random.actions.pick(&groups);
@@ -286,54 +286,54 @@ impl Simulation {
     }
 
     /// Sometimes schedules node crashes that interrupt a membership change.
-    fn crash_amid_change(&mut self) {
+    fn crash_during_change(&mut self) {
         let crashes = self.random.upsets.chance(500);
         for node in self.plan.node_ids() {
-            let (drawn, after) = (self.random.upsets.chance(400), self.random.upsets.between(5, 400));
-            let life = self.node(node).life;
-            if crashes && drawn {
-                self.push(Duration::from_millis(after), Event::Crash { node, life });
+            let (is_chosen, after) = (self.random.upsets.chance(400), self.random.upsets.between(5, 400));
+            let incarnation = self.node(node).life;
+            if crashes && is_chosen {
+                self.push(Duration::from_millis(after), Event::Crash { node, life: incarnation });
             }
         }
     }
 
-    pub(crate) fn crash_and_start(&mut self, node: NodeId) {
+    pub(crate) fn crash_and_restart(&mut self, node: NodeId) {
         self.crash(node);
-        let life = self.node(node).life;
-        let down = 1 + self.random.upsets.below(2_000);
-        self.push(Duration::from_millis(down), Event::Start { node, life });
+        let incarnation = self.node(node).life;
+        let downtime_ms = 1 + self.random.upsets.below(2_000);
+        self.push(Duration::from_millis(downtime_ms), Event::Start { node, life: incarnation });
     }
 
-    fn divide(&mut self) {
+    fn partition_network(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
         let side: BTreeSet<NodeId> = all.iter().copied().filter(|_| self.random.upsets.chance(400)).collect();
         self.network.divide(&side, &all);
-        if self.random.upsets.chance(ALONE_PER_MILLE) {
-            self.leave_alone();
+        if self.random.upsets.chance(TOTAL_PARTITIONS_PER_MILLE) {
+            self.isolate_all_nodes();
         }
         self.coverage.partitions += 1;
-        self.slow_leaders(true);
+        self.slow_leader_clocks(true);
     }
 
     /// Isolates every node, so that leaders step down. The same replicas are then likely to be elected again.
-    pub(crate) fn leave_alone(&mut self) {
+    pub(crate) fn isolate_all_nodes(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
         all.iter().for_each(|node| self.network.divide(&[*node].into(), &all));
     }
 
-    fn divide_one_way(&mut self) {
+    fn partition_one_way(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
-        let (node, other) = (self.some_node(), self.some_node());
+        let (node, other) = (self.random_node(), self.random_node());
         match self.random.upsets.below(3) {
             0 => self.network.cut(node, other),
             1 => self.network.divide_one_way(node, &all, true),
             _ => self.network.divide_one_way(node, &all, false),
         }
         self.coverage.one_way += 1;
-        self.slow_leaders(true);
+        self.slow_leader_clocks(true);
     }
 
-    fn transfer(&mut self, group: GroupId) {
+    fn transfer_to_random_voter(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group) else { return };
         let Some(local) = self.local(leader, group) else { return };
         let voters: Vec<_> = local.applied().configuration.voters().collect();
@@ -353,7 +353,7 @@ impl Simulation {
     }
 
     /// Runs a query that no client waits for. The query may burn fuel or trap.
-    fn query_for_nobody(&mut self, node: NodeId, group: GroupId) {
+    fn run_untracked_query(&mut self, node: NodeId, group: GroupId) {
         let request = match self.random.actions.below(4) {
             0 if self.faults.has(FaultKind::Trap) => "trap".to_owned(),
             1 => format!("burn {}", self.random.actions.below(9_900)),
@@ -361,17 +361,17 @@ impl Simulation {
         };
         let Some(local) = self.local(node, group).filter(|local| local.plugin.is_some()) else { return };
         if let Ok(point) = local.replica().read_point() {
-            self.observe(node, group, ObserveWork::Query { point, request: None, query: request.into() });
+            self.enqueue_observe(node, group, ObserveWork::Query { point, request: None, query: request.into() });
         }
     }
 
     /// Publishes missing plugins, creates groups, and occasionally deletes a group.
     pub(crate) fn change_groups(&mut self) {
         let catalog = self.catalog();
-        let unknown: Vec<PluginToPublish> =
+        let unpublished: Vec<PluginToPublish> =
             plugins().filter(|plugin| catalog.plugin(&plugin.reference).is_none()).collect();
-        if !unknown.is_empty() {
-            return unknown.into_iter().for_each(|plugin| self.change_catalog(Change::PublishPlugin(plugin)));
+        if !unpublished.is_empty() {
+            return unpublished.into_iter().for_each(|plugin| self.change_catalog(Change::PublishPlugin(plugin)));
         }
         let deletes = self.random.actions.chance(40);
         let count = catalog.groups().filter(|group| group.phase == Phase::Active).count() as u64;
@@ -411,9 +411,9 @@ impl Simulation {
         };
         self.groups_named += 1;
         let kind = if self.random.actions.chance(500) { MachineKind::Memory } else { MachineKind::Store };
-        let freeze_after_traps = self.freeze_after_traps();
+        let freeze_after_traps = self.draw_freeze_threshold();
         let execution =
-            if catalog.level() >= Level::EXECUTION { self.some_execution() } else { ExecutionVersion::V1 };
+            if catalog.level() >= Level::EXECUTION { self.random_execution_version() } else { ExecutionVersion::V1 };
         self.coverage.groups_created += 1;
         let name = self
             .recreation

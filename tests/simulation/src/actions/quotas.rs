@@ -8,21 +8,21 @@ use quorate_node::quotas::can_be_full;
 use quorate_types::GroupId;
 
 /// The share of actions that also check a group's storage quota.
-const LOOKS_PER_MILLE: u64 = 40;
+const QUOTA_CHECKS_PER_MILLE: u64 = 40;
 /// The share of quota checks that find the quota exceeded.
 const FULL_PER_MILLE: u64 = 600;
 
 impl Simulation {
     /// Occasionally marks the group as full or as not full.
-    pub(super) fn look_at_quotas(&mut self, group: GroupId) {
-        if self.random.quotas.chance(LOOKS_PER_MILLE) {
+    pub(super) fn maybe_check_quota(&mut self, group: GroupId) {
+        if self.random.quotas.chance(QUOTA_CHECKS_PER_MILLE) {
             let is_full = self.random.quotas.chance(FULL_PER_MILLE);
-            self.say_full(group, is_full);
+            self.set_group_full(group, is_full);
         }
     }
 
     /// Notifies the group's leader whether the group is full, if the cluster's level supports that.
-    pub(crate) fn say_full(&mut self, group: GroupId, is_full: bool) {
+    pub(crate) fn set_group_full(&mut self, group: GroupId, is_full: bool) {
         let Some(leader) = self.leader_of(group) else {
             return;
         };

@@ -12,7 +12,7 @@ use quorate_types::{GroupId, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The longest time that a client waits for a read.
-const READ_MS_MAX: u64 = 3_000;
+const READ_TIMEOUT_MS_MAX: u64 = 3_000;
 /// The largest staleness that a client allows in a bounded-staleness read.
 const STALENESS_MS_MAX: u64 = 1_000;
 
@@ -20,23 +20,23 @@ const STALENESS_MS_MAX: u64 = 1_000;
 #[derive(Debug)]
 struct ClientRead {
     node: NodeId,
-    life: u64,
+    incarnation: u64,
     group: GroupId,
     consistency: Consistency,
     /// The client's deadline, on the node's monotonic clock.
-    until: Duration,
+    deadline: Duration,
     /// Increases with every attempt and backoff, so that the timers of earlier ones are ignored.
-    turn: u32,
-    attempt: Attempt,
+    generation: u32,
+    attempt: AttemptState,
 }
 
 /// The state of a read's current attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Attempt {
+enum AttemptState {
     /// The read waits for its retry delay to pass.
-    Paused,
+    BackingOff,
     /// The read waits for Raft's read index. Holds the request ID and the node's time of the request.
-    Asked(RequestId, Duration),
+    Requested(RequestId, Duration),
     /// The read index is known, and the read waits for the replica.
     Confirmed,
 }
@@ -45,51 +45,51 @@ enum Attempt {
 /// oldest state that a bounded-staleness read may return.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
-    waiting: BTreeMap<RequestId, ClientRead>,
-    finished: BTreeMap<GroupId, Vec<(Duration, u64)>>,
+    pending: BTreeMap<RequestId, ClientRead>,
+    observed: BTreeMap<GroupId, Vec<(Duration, u64)>>,
 }
 
 impl Reads {
     /// Records that completed operations have observed all entries up to `index` by the time `now`.
-    pub(super) fn note_finished(&mut self, group: GroupId, now: Duration, index: u64) {
-        self.finished.entry(group).or_default().push((now, index));
+    pub(super) fn record_observed(&mut self, group: GroupId, now: Duration, index: u64) {
+        self.observed.entry(group).or_default().push((now, index));
     }
 
-    fn finished_by(&self, group: GroupId, moment: Duration) -> u64 {
-        let noted = self.finished.get(&group).map_or(&[][..], Vec::as_slice);
-        let before = noted.partition_point(|(noted, _)| *noted <= moment);
-        noted[..before].last().map_or(0, |(_, index)| *index)
+    fn observed_index_at(&self, group: GroupId, time: Duration) -> u64 {
+        let recorded = self.observed.get(&group).map_or(&[][..], Vec::as_slice);
+        let before = recorded.partition_point(|(recorded, _)| *recorded <= time);
+        recorded[..before].last().map_or(0, |(_, index)| *index)
     }
 
     /// Forgets the observed indexes of a group that is being recovered, because the recovery may lose those
     /// entries.
-    pub(crate) fn end_era(&mut self, group: GroupId) {
-        self.finished.remove(&group);
+    pub(crate) fn on_recovery(&mut self, group: GroupId) {
+        self.observed.remove(&group);
     }
 }
 
 impl Simulation {
     /// Starts a client's read of a random counter at `node`.
-    pub(crate) fn ask(&mut self, node: NodeId, group: GroupId) {
-        let (key, read) = (self.key(group), self.number());
+    pub(crate) fn start_read(&mut self, node: NodeId, group: GroupId) {
+        let (key, read) = (self.draw_key(group), self.number());
         let consistency = self.draw_consistency();
-        let (now, finished) = (self.now, self.checks.finished(group));
-        self.reads.note_finished(group, now, finished);
+        let (now, observed_index) = (self.now, self.checks.finished(group));
+        self.reads.record_observed(group, now, observed_index);
         if let Consistency::Bounded { max_staleness } = consistency {
             let oldest = now.saturating_sub(self.node(node).clock.true_time(max_staleness));
-            let floor = self.reads.finished_by(group, oldest);
-            self.history.ask_stale(read, (group, key), node, floor);
+            let floor_index = self.reads.observed_index_at(group, oldest);
+            self.history.ask_stale(read, (group, key), node, floor_index);
         } else {
-            self.history.ask(read, (group, key), node, None, bytes::Bytes::new(), finished);
+            self.history.ask(read, (group, key), node, None, bytes::Bytes::new(), observed_index);
         }
-        if self.reads_early(node, group, read) {
+        if self.read_before_first_commit(node, group, read) {
             return;
         }
-        let waits = Duration::from_millis(self.random.clients.between(READ_MS_MAX / 6, READ_MS_MAX));
-        let (until, life) = (self.clocks(node).monotonic + waits, self.node(node).life);
-        let attempt = Attempt::Paused;
-        let read_of = ClientRead { node, life, group, consistency, until, turn: 0, attempt };
-        self.reads.waiting.insert(read, read_of);
+        let timeout = Duration::from_millis(self.random.clients.between(READ_TIMEOUT_MS_MAX / 6, READ_TIMEOUT_MS_MAX));
+        let (deadline, incarnation) = (self.clocks(node).monotonic + timeout, self.node(node).life);
+        let attempt = AttemptState::BackingOff;
+        let client_read = ClientRead { node, incarnation, group, consistency, deadline, generation: 0, attempt };
+        self.reads.pending.insert(read, client_read);
         self.attempt_read(read);
     }
 
@@ -107,7 +107,7 @@ impl Simulation {
 
     /// For `Bug::ReadBeforeFirstCommit`: a new leader answers from its current state. Returns whether the bug
     /// took effect.
-    fn reads_early(&mut self, node: NodeId, group: GroupId, read: RequestId) -> bool {
+    fn read_before_first_commit(&mut self, node: NodeId, group: GroupId, read: RequestId) -> bool {
         let bug = self.settings.bug == Some(Bug::ReadBeforeFirstCommit);
         let early = bug && self.local(node, group).is_some_and(|local| local.leads() && !local.established);
         if early {
@@ -118,18 +118,18 @@ impl Simulation {
 
     /// Queries the plugin once the replica has applied `index`.
     fn read_state(&mut self, node: NodeId, group: GroupId, read: RequestId, index: u64) {
-        let who = Caller::Client(read);
-        self.work(node, group, ApplyInput::Read { index, waiter: who, runs_query: true });
+        let waiter = Caller::Client(read);
+        self.work(node, group, ApplyInput::Read { index, waiter, runs_query: true });
     }
 
     fn attempt_read(&mut self, read: RequestId) {
-        let Some(&ClientRead { node, group, consistency, until, .. }) = self.reads.waiting.get(&read) else {
+        let Some(&ClientRead { node, group, consistency, deadline, .. }) = self.reads.pending.get(&read) else {
             return;
         };
         let now = self.clocks(node).monotonic;
         let Some(local) = self.local(node, group) else {
             // A node without a replica refuses the read immediately.
-            self.reads.waiting.remove(&read);
+            self.reads.pending.remove(&read);
             return self.history.refused(read);
         };
         let (freshness, applied) = (local.freshness, local.applied().index);
@@ -138,82 +138,82 @@ impl Simulation {
             Some(mode) => {
                 let request = self.request_for(node, Some(read));
                 self.tell(node, [Input::request(group, request, Request::Read(mode))]);
-                Attempt::Asked(request, now)
+                AttemptState::Requested(request, now)
             }
             None => {
                 self.coverage.reads_unconfirmed += 1;
                 self.read_state(node, group, read, 0);
-                Attempt::Confirmed
+                AttemptState::Confirmed
             }
         };
-        let patience = self.plan.reads().attempt_timeout(until.saturating_sub(now));
-        self.turn_read(read, attempt, patience);
+        let timeout = self.plan.reads().attempt_timeout(deadline.saturating_sub(now));
+        self.arm_read_timer(read, attempt, timeout);
     }
 
     /// Sets the state of a read's attempt, and arms its timer to fire `after` this time on the node's clock.
-    fn turn_read(&mut self, read: RequestId, attempt: Attempt, after: Duration) {
-        let Some(waiting) = self.reads.waiting.get_mut(&read) else { return };
-        waiting.turn += 1;
-        waiting.attempt = attempt;
-        let (node, turn) = (waiting.node, waiting.turn);
+    fn arm_read_timer(&mut self, read: RequestId, attempt: AttemptState, after: Duration) {
+        let Some(pending) = self.reads.pending.get_mut(&read) else { return };
+        pending.generation += 1;
+        pending.attempt = attempt;
+        let (node, generation) = (pending.node, pending.generation);
         // The delay is never zero, because the node's clock is rounded and might not advance.
         let after = self.node(node).clock.true_time(after) + Duration::from_micros(1);
-        self.push(after, Event::ReadDue { node, read, turn });
+        self.push(after, Event::ReadDue { node, read, turn: generation });
     }
 
     /// Handles the expiry of a read's attempt timeout or retry delay.
-    pub(crate) fn read_due(&mut self, read: RequestId, turn: u32) {
-        let Some(waiting) = self.reads.waiting.get(&read).filter(|waiting| waiting.turn == turn) else {
+    pub(crate) fn on_read_timer(&mut self, read: RequestId, generation: u32) {
+        let Some(pending) = self.reads.pending.get(&read).filter(|pending| pending.generation == generation) else {
             return;
         };
-        let (node, life, attempt) = (waiting.node, waiting.life, waiting.attempt);
-        if self.history.asked(read).is_none() || self.node(node).life != life {
+        let (node, incarnation, attempt) = (pending.node, pending.incarnation, pending.attempt);
+        if self.history.asked(read).is_none() || self.node(node).life != incarnation {
             // The read has been answered, or its node has crashed.
-            self.reads.waiting.remove(&read);
-        } else if attempt == Attempt::Paused {
+            self.reads.pending.remove(&read);
+        } else if attempt == AttemptState::BackingOff {
             self.attempt_read(read);
         } else {
-            self.read_came(read, ReadAttemptFailure::NoResponse { is_confirmed: attempt == Attempt::Confirmed });
+            self.on_read_attempt_failed(read, ReadAttemptFailure::NoResponse { is_confirmed: attempt == AttemptState::Confirmed });
         }
     }
 
     /// Handles a read index request that Raft did not fulfill.
-    pub(crate) fn read_refused(&mut self, read: RequestId, request: RequestId, unanswered: Unanswered) {
-        let attempt = self.reads.waiting.get(&read).map(|waiting| waiting.attempt);
+    pub(crate) fn on_read_refused(&mut self, read: RequestId, request: RequestId, unanswered: Unanswered) {
+        let attempt = self.reads.pending.get(&read).map(|pending| pending.attempt);
         // Only the latest attempt counts.
-        if matches!(attempt, Some(Attempt::Asked(last, _)) if last == request) {
-            self.read_came(read, ReadAttemptFailure::Unanswered(unanswered));
+        if matches!(attempt, Some(AttemptState::Requested(last, _)) if last == request) {
+            self.on_read_attempt_failed(read, ReadAttemptFailure::Unanswered(unanswered));
         }
     }
 
     /// Waits, retries or fails a read after an unsuccessful attempt, as the retry policy decides.
-    fn read_came(&mut self, read: RequestId, came: ReadAttemptFailure) {
-        let Some(&ClientRead { node, until, attempt, .. }) = self.reads.waiting.get(&read) else { return };
-        let remaining = until.saturating_sub(self.clocks(node).monotonic);
-        match self.plan.reads().next_step(remaining, came) {
-            ReadStep::Wait => self.turn_read(read, attempt, remaining),
-            ReadStep::Retry(pause) => {
+    fn on_read_attempt_failed(&mut self, read: RequestId, failure: ReadAttemptFailure) {
+        let Some(&ClientRead { node, deadline, attempt, .. }) = self.reads.pending.get(&read) else { return };
+        let remaining = deadline.saturating_sub(self.clocks(node).monotonic);
+        match self.plan.reads().next_step(remaining, failure) {
+            ReadStep::Wait => self.arm_read_timer(read, attempt, remaining),
+            ReadStep::Retry(delay) => {
                 self.coverage.reads_again += 1;
-                self.turn_read(read, Attempt::Paused, pause);
+                self.arm_read_timer(read, AttemptState::BackingOff, delay);
             }
             ReadStep::Fail(_) => {
-                self.reads.waiting.remove(&read);
+                self.reads.pending.remove(&read);
                 self.history.refused(read);
             }
         }
     }
 
     /// Handles Raft's read index, which the replica must apply before it answers the read.
-    pub(crate) fn read_confirmed(&mut self, read: RequestId, request: RequestId, index: u64) {
-        let Some(waiting) = self.reads.waiting.get_mut(&read) else { return };
-        let (node, group, consistency) = (waiting.node, waiting.group, waiting.consistency);
-        let Attempt::Asked(last, asked) = waiting.attempt else { return };
+    pub(crate) fn on_read_index(&mut self, read: RequestId, request: RequestId, index: u64) {
+        let Some(pending) = self.reads.pending.get_mut(&read) else { return };
+        let (node, group, consistency) = (pending.node, pending.group, pending.consistency);
+        let AttemptState::Requested(last, requested_at) = pending.attempt else { return };
         if last != request {
             return;
         }
-        waiting.attempt = Attempt::Confirmed;
+        pending.attempt = AttemptState::Confirmed;
         if let Some(local) = self.local(node, group).filter(|_| consistency != Consistency::Lease) {
-            local.freshness.confirm(asked, index);
+            local.freshness.confirm(requested_at, index);
         }
         self.read_state(node, group, read, index);
     }

@@ -8,64 +8,64 @@ use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, time::Duration};
 
 /// The longest interval between the operator's checks of a group that has lost its quorum.
-const LOOK_MS_MAX: u64 = 1_500;
+const POLL_INTERVAL_MS_MAX: u64 = 1_500;
 /// The longest time after a recovery until a stopped node restarts.
-const BACK_MS_MAX: u64 = 3_000;
+const RESTART_DELAY_MS_MAX: u64 = 3_000;
 
 /// The number of refused recoveries after which the operator leaves the witnesses out of the survivors.
 const REFUSALS_MAX: u32 = 6;
 /// How long all nodes must have been connected before a needless recovery is certain to be refused.
-const UNDISTURBED: Duration = Duration::from_secs(2);
+const STABLE_PERIOD: Duration = Duration::from_secs(2);
 
 /// A group that has lost a majority of its voters, and the progress of its recovery.
 #[derive(Debug)]
-pub(crate) struct Disaster {
+pub(crate) struct QuorumLoss {
     group: GroupId,
     /// The group's epoch before the recovery.
     epoch: u64,
     survivors: Vec<Member>,
     lost: Vec<ReplicaId>,
     /// The first node that applied the survivors' configuration, and the index of that entry.
-    recovered: Option<(NodeId, u64)>,
+    recovered_at: Option<(NodeId, u64)>,
     /// The nodes of the lost voters. They stay down until the group is recovered.
     down: BTreeSet<NodeId>,
     /// The number of recovery requests that were refused.
-    refused: u32,
+    refusals: u32,
     /// The recovery request in flight, and the node that received it.
-    asked: Option<(NodeId, RequestId)>,
+    pending_request: Option<(NodeId, RequestId)>,
 }
 
-impl Disaster {
+impl QuorumLoss {
     pub(super) fn new(
         (group, epoch): (GroupId, u64),
         survivors: Vec<Member>,
         lost: Vec<ReplicaId>,
         down: BTreeSet<NodeId>,
     ) -> Self {
-        Self { group, epoch, survivors, lost, recovered: None, down, refused: 0, asked: None }
+        Self { group, epoch, survivors, lost, recovered_at: None, down, refusals: 0, pending_request: None }
     }
 }
 
 impl Simulation {
     /// Returns whether the node must not be restarted for now.
     pub(crate) fn is_kept_down(&self, id: NodeId) -> bool {
-        self.gone.contains(&id) || self.disaster.as_ref().is_some_and(|disaster| disaster.down.contains(&id))
+        self.gone.contains(&id) || self.disaster.as_ref().is_some_and(|loss| loss.down.contains(&id))
     }
 
     /// Returns whether the group is waiting for its recovery.
     pub(super) fn has_lost_majority(&self, group: GroupId) -> bool {
-        self.disaster.as_ref().is_some_and(|disaster| disaster.group == group)
+        self.disaster.as_ref().is_some_and(|loss| loss.group == group)
     }
 
     /// Returns whether the operator's recovery request for the group is in flight at this node.
-    pub(crate) fn recovers(&self, id: NodeId, group: GroupId) -> bool {
-        self.disaster.as_ref().is_some_and(|disaster| {
-            disaster.group == group && disaster.asked.is_some_and(|(node, _)| node == id)
+    pub(crate) fn is_recovering_at(&self, id: NodeId, group: GroupId) -> bool {
+        self.disaster.as_ref().is_some_and(|loss| {
+            loss.group == group && loss.pending_request.is_some_and(|(node, _)| node == id)
         })
     }
 
     /// Returns whether `current` is the newest committed configuration on the member's disk.
-    pub(crate) fn knows(&self, member: &Member, group: GroupId, current: &Configuration) -> bool {
+    pub(crate) fn has_committed_configuration(&self, member: &Member, group: GroupId, current: &Configuration) -> bool {
         let Some(log) = self.nodes[&member.node].disk.log(group) else { return false };
         let log = lock(log);
         let newest =
@@ -83,20 +83,20 @@ impl Simulation {
     pub(crate) fn lose_majority(&mut self, group: GroupId) {
         let is_settled = self.catalog().group(group).is_some_and(|group| group.pending_change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint());
-        let is_free = is_settled && self.disaster.is_none() && !self.is_hurt(group);
-        let Some(current) = current.filter(|_| is_free) else { return };
+        let is_eligible = is_settled && self.disaster.is_none() && !self.has_broken_replica(group);
+        let Some(current) = current.filter(|_| is_eligible) else { return };
         let mut voters: Vec<Member> =
             current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
-        let able = |member: &&Member| member.role == MemberRole::Voter && self.knows(member, group, &current);
-        let able: Vec<Member> = voters.iter().filter(able).copied().collect();
-        let Some(first) = self.random.upsets.pick(&able) else { return };
+        let candidates = |member: &&Member| member.role == MemberRole::Voter && self.has_committed_configuration(member, group, &current);
+        let candidates: Vec<Member> = voters.iter().filter(candidates).copied().collect();
+        let Some(first) = self.random.upsets.pick(&candidates) else { return };
         let half = voters.len() / 2;
         let mut survivors = vec![first];
         voters.retain(|voter| voter.replica != first.replica);
         let mut lost = Vec::new();
         for voter in voters {
             let spared = self.random.upsets.chance(400);
-            if spared && survivors.len() < half && self.knows(&voter, group, &current) {
+            if spared && survivors.len() < half && self.has_committed_configuration(&voter, group, &current) {
                 survivors.push(voter);
             } else {
                 lost.push(voter);
@@ -107,26 +107,26 @@ impl Simulation {
         }
         for learner in current.members.iter().filter(|member| !member.role.is_voting()) {
             let spared = self.random.upsets.chance(500);
-            if spared && self.knows(learner, group, &current) {
+            if spared && self.has_committed_configuration(learner, group, &current) {
                 survivors.push(*learner);
             }
         }
-        let comes_back = self.random.upsets.chance(500).then(|| self.random.upsets.pick(&lost)).flatten();
+        let returning = self.random.upsets.chance(500).then(|| self.random.upsets.pick(&lost)).flatten();
         // A returning replica with an outdated configuration could consider itself a quorum.
-        let comes_back = comes_back.filter(|back| {
-            current.voters().count() > 2 && back.role.is_voting() && self.knows(back, group, &current)
+        let returning = returning.filter(|candidate| {
+            current.voters().count() > 2 && candidate.role.is_voting() && self.has_committed_configuration(candidate, group, &current)
         });
         let down: BTreeSet<NodeId> = lost.iter().map(|member| member.node).collect();
-        if !self.catalog_serves_without(&down) || !self.survivors_have_plugin(group, &survivors, &down) {
+        if !self.catalog_has_quorum_without(&down) || !self.survivors_have_plugin(group, &survivors, &down) {
             return;
         }
         self.coverage.majorities_lost += 1;
         let is_lost = |member: &&Member| !survivors.iter().any(|survivor| survivor.replica == member.replica);
         let lost_replicas = current.members.iter().filter(is_lost).map(|member| member.replica).collect();
-        self.begin_disaster(Disaster::new((group, current.epoch), survivors, lost_replicas, down));
+        self.begin_quorum_loss(QuorumLoss::new((group, current.epoch), survivors, lost_replicas, down));
         for member in lost {
             self.crash(member.node);
-            if comes_back.is_none_or(|back| back.replica != member.replica) {
+            if returning.is_none_or(|candidate| candidate.replica != member.replica) {
                 self.node(member.node).disk.damage(group, member.replica);
             }
         }
@@ -136,18 +136,18 @@ impl Simulation {
     /// recovered group could not run.
     fn survivors_have_plugin(&self, group: GroupId, survivors: &[Member], down: &BTreeSet<NodeId>) -> bool {
         let catalog = self.catalog();
-        let Some(known) = catalog.group(group) else { return false };
-        let has_it =
-            |node: NodeId| !down.contains(&node) && self.nodes[&node].plugins.contains(&known.digest);
+        let Some(record) = catalog.group(group) else { return false };
+        let has_plugin =
+            |node: NodeId| !down.contains(&node) && self.nodes[&node].plugins.contains(&record.digest);
         survivors.iter().filter(|survivor| !survivor.role.is_witness()).all(|survivor| {
-            let holders = plugin_sources(&catalog, survivor.node, Some(known), known.digest);
-            has_it(survivor.node) || holders.into_iter().any(has_it)
+            let holders = plugin_sources(&catalog, survivor.node, Some(record), record.digest);
+            has_plugin(survivor.node) || holders.into_iter().any(has_plugin)
         })
     }
 
     /// Returns whether the catalog keeps its quorum without the nodes in `down`. A restarted node needs the
     /// catalog to learn about its groups.
-    fn catalog_serves_without(&self, down: &BTreeSet<NodeId>) -> bool {
+    fn catalog_has_quorum_without(&self, down: &BTreeSet<NodeId>) -> bool {
         let committed = self.checks.configuration(GroupId::CATALOG).filter(|current| !current.is_joint());
         let voters: Vec<NodeId> = committed.map_or_else(
             || self.plan.founder_ids().collect(),
@@ -162,23 +162,23 @@ impl Simulation {
 
     /// Checks the group that has lost its quorum, and requests a recovery unless a request is already in
     /// flight.
-    pub(crate) fn operate(&mut self) {
-        let Some(disaster) = &self.disaster else { return };
-        let (group, survivors) = (disaster.group, disaster.survivors.clone());
-        let is_waiting = disaster.asked.is_some_and(|(_, request)| self.waits(request));
+    pub(crate) fn poll_recovery(&mut self) {
+        let Some(loss) = &self.disaster else { return };
+        let (group, survivors) = (loss.group, loss.survivors.clone());
+        let is_waiting = loss.pending_request.is_some_and(|(_, request)| self.waits(request));
         if self.catalog().was_deleted(group) {
-            return self.end_disaster();
+            return self.end_quorum_loss();
         }
-        if let Some((node, index)) = disaster.recovered {
+        if let Some((node, index)) = loss.recovered_at {
             // The operator learns of a successful recovery only after it is durable.
             let log = self.nodes[&node].disk.log(group).map(|log| lock(log).hard_state.commit);
             if log.is_some_and(|commit| commit >= index) {
                 self.coverage.recoveries += 1;
-                return self.end_disaster();
+                return self.end_quorum_loss();
             }
         }
-        let pause = self.random.upsets.between(100, LOOK_MS_MAX);
-        self.push(Duration::from_millis(pause), Event::Operate);
+        let delay_ms = self.random.upsets.between(100, POLL_INTERVAL_MS_MAX);
+        self.push(Duration::from_millis(delay_ms), Event::Operate);
         if is_waiting {
             return;
         }
@@ -190,8 +190,8 @@ impl Simulation {
         }
         let Some((_, _, node)) = best else { return };
         let request = self.request(node);
-        if let Some(disaster) = &mut self.disaster {
-            disaster.asked = Some((node, request));
+        if let Some(loss) = &mut self.disaster {
+            loss.pending_request = Some((node, request));
         }
         self.coverage.recoveries_asked += 1;
         let survivors = survivors.iter().map(|member| member.replica).collect();
@@ -207,49 +207,49 @@ impl Simulation {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
         let voters: Vec<Member> =
             current.members.iter().filter(|member| member.role == MemberRole::Voter).copied().collect();
-        let well = |member: &Member| {
+        let healthy = |member: &Member| {
             let node = &self.nodes[&member.node];
             let local = node.running.as_ref()?.replicas.get(&group)?;
             (node.suspended_until.is_none() && local.replica_id == member.replica).then_some(())
         };
-        let calm = self.is_undisturbed() && self.disaster.is_none();
-        if calm && voters.len() > 1 && voters.iter().all(|voter| well(voter).is_some()) {
-            let at = self.random.upsets.pick(&voters).map_or(leader, |voter| voter.node);
-            let Some(own) = voters.iter().find(|voter| voter.node == at).map(|voter| voter.replica) else {
+        let is_stable = self.is_stable() && self.disaster.is_none();
+        if is_stable && voters.len() > 1 && voters.iter().all(|voter| healthy(voter).is_some()) {
+            let target = self.random.upsets.pick(&voters).map_or(leader, |voter| voter.node);
+            let Some(target_replica) = voters.iter().find(|voter| voter.node == target).map(|voter| voter.replica) else {
                 return;
             };
-            let request = self.request(at);
+            let request = self.request(target);
             self.needless.insert(request);
             self.coverage.recoveries_needless += 1;
             self.tell(
-                at,
-                [Input::request(group, request, Request::Recover { survivors: vec![own], is_range: false })],
+                target,
+                [Input::request(group, request, Request::Recover { survivors: vec![target_replica], is_range: false })],
             );
         }
     }
 
     /// Returns whether all nodes have been connected, and no disk has stalled, for at least `STABLE_PERIOD`.
-    pub(crate) fn is_undisturbed(&self) -> bool {
+    pub(crate) fn is_stable(&self) -> bool {
         let stalled = self.nodes.values().map(|node| node.stalled_until).max().unwrap_or_default();
-        self.now > self.disturbed.max(stalled) + UNDISTURBED && self.network.is_whole()
+        self.now > self.disturbed.max(stalled) + STABLE_PERIOD && self.network.is_whole()
     }
 
     /// Handles the refusal of any request, and updates the recovery if it was the recovery request.
-    pub(crate) fn recovery_refused(&mut self, request: RequestId, reason: &Refusal) {
+    pub(crate) fn on_recovery_refused(&mut self, request: RequestId, reason: &Refusal) {
         self.needless.remove(&request);
-        if let Some(disaster) = &mut self.disaster
-            && disaster.asked.is_some_and(|(_, asked)| asked == request)
+        if let Some(loss) = &mut self.disaster
+            && loss.pending_request.is_some_and(|(_, pending)| pending == request)
         {
-            disaster.asked = None;
+            loss.pending_request = None;
             if matches!(reason, Refusal::NotRecovered { .. }) {
                 self.coverage.recoveries_refused += 1;
-                disaster.refused += 1;
-                if disaster.refused >= REFUSALS_MAX && disaster.recovered.is_none() {
+                loss.refusals += 1;
+                if loss.refusals >= REFUSALS_MAX && loss.recovered_at.is_none() {
                     // A witness has a longer log than every survivor that could lead.
                     let (witnesses, others): (Vec<Member>, Vec<Member>) =
-                        disaster.survivors.iter().partition(|survivor| survivor.role.is_witness());
-                    disaster.survivors = others;
-                    disaster.lost.extend(witnesses.iter().map(|witness| witness.replica));
+                        loss.survivors.iter().partition(|survivor| survivor.role.is_witness());
+                    loss.survivors = others;
+                    loss.lost.extend(witnesses.iter().map(|witness| witness.replica));
                 }
             }
         }
@@ -258,22 +258,22 @@ impl Simulation {
     /// Starts a new history if this replica has become the leader through a recovery. The committed entries
     /// that it lacks are lost, and all replicas other than the survivors are fenced.
     pub(crate) fn branch_if_recovering(&mut self, id: NodeId, group: GroupId) {
-        if !self.recovers(id, group) {
+        if !self.is_recovering_at(id, group) {
             return;
         }
         let Some(log_terms) = self.local(id, group).map(|local| local.log_terms.clone()) else { return };
-        let lost = self.checks.recovered(group, |index| log_terms.term_at(index), log_terms.begins());
+        let lost = self.checks.record_recovery(group, |index| log_terms.term_at(index), log_terms.begins());
         self.coverage.entries_lost += lost;
-        self.range_recovered(group, self.disaster.as_ref().map_or(0, |disaster| disaster.epoch), lost > 0);
+        self.range_recovered(group, self.disaster.as_ref().map_or(0, |loss| loss.epoch), lost > 0);
         self.history.end_era(group);
-        self.sessions.end_era(group);
-        self.reads.end_era(group);
+        self.sessions.on_recovery(group);
+        self.reads.on_recovery(group);
         // Switch to new keys, because the earlier operations on the old keys are not part of the new history.
-        *self.operations.entry(group).or_default() += super::clients::OPERATIONS_PER_KEYS;
-        let Some(disaster) = &self.disaster else { return };
-        let survivors: Vec<ReplicaId> = disaster.survivors.iter().map(|member| member.replica).collect();
+        *self.operations.entry(group).or_default() += super::clients::OPERATIONS_PER_KEY_SET;
+        let Some(loss) = &self.disaster else { return };
+        let survivors: Vec<ReplicaId> = loss.survivors.iter().map(|member| member.replica).collect();
         // This includes lost replicas that have not been created yet.
-        for lost in &disaster.lost {
+        for lost in &loss.lost {
             self.checks.fence(group, *lost);
         }
         for node in self.nodes.values() {
@@ -286,25 +286,25 @@ impl Simulation {
     }
 
     /// Records that a configuration was applied. A higher epoch means that the group has been recovered.
-    pub(crate) fn note_epoch(&mut self, id: NodeId, group: GroupId, (index, epoch): (u64, u64)) {
-        if let Some(disaster) = &mut self.disaster
-            && disaster.group == group
-            && epoch > disaster.epoch
+    pub(crate) fn record_epoch(&mut self, id: NodeId, group: GroupId, (index, epoch): (u64, u64)) {
+        if let Some(loss) = &mut self.disaster
+            && loss.group == group
+            && epoch > loss.epoch
         {
-            disaster.recovered.get_or_insert((id, index));
+            loss.recovered_at.get_or_insert((id, index));
         }
     }
 
-    pub(super) fn begin_disaster(&mut self, disaster: Disaster) {
-        self.disaster = Some(disaster);
+    pub(super) fn begin_quorum_loss(&mut self, loss: QuorumLoss) {
+        self.disaster = Some(loss);
         self.push(Duration::from_millis(500), Event::Operate);
     }
 
-    fn end_disaster(&mut self) {
-        let Some(disaster) = self.disaster.take() else { return };
-        for node in disaster.down {
-            let (life, after) = (self.node(node).life, self.random.upsets.below(BACK_MS_MAX));
-            self.push(Duration::from_millis(after), Event::Start { node, life });
+    fn end_quorum_loss(&mut self) {
+        let Some(loss) = self.disaster.take() else { return };
+        for node in loss.down {
+            let (incarnation, after) = (self.node(node).life, self.random.upsets.below(RESTART_DELAY_MS_MAX));
+            self.push(Duration::from_millis(after), Event::Start { node, life: incarnation });
         }
     }
 
@@ -325,17 +325,17 @@ impl Simulation {
     /// Checks that a replica that a recovery has excluded neither leads nor answers linearizable reads.
     pub(crate) fn check_fenced(&mut self, id: NodeId, group: GroupId, role: Role) {
         if role == Role::Leader && self.is_fenced(id, group) {
-            let what =
+            let description =
                 format!("node {id}, group {group}: it leads or answers, and the group went on without it");
-            self.checks.violate(Invariant::Fenced, what);
+            self.checks.violate(Invariant::Fenced, description);
         }
     }
 
     /// Reports a violation if the committed `request` is the recovery of a healthy group.
-    pub(crate) fn check_not_needless(&mut self, group: GroupId, request: RequestId) {
+    pub(crate) fn check_recovery_was_needed(&mut self, group: GroupId, request: RequestId) {
         if self.needless.remove(&request) {
-            let what = format!("group {group}: a replica goes on alone, and all others live");
-            self.checks.violate(Invariant::RecoveryRefused, what);
+            let description = format!("group {group}: a replica goes on alone, and all others live");
+            self.checks.violate(Invariant::RecoveryRefused, description);
         }
     }
 }

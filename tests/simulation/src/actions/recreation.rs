@@ -27,8 +27,8 @@ impl Simulation {
     pub(super) fn remember_session(&mut self, group: GroupId, session: SessionId) {
         let catalog = self.catalog();
         // A successor that is created before finalization cannot tell the sessions apart.
-        if let Some(known) = catalog.group(group).filter(|_| catalog.level() >= Level::SAFEGUARDS) {
-            self.recreation.sessions.entry(known.name.clone()).or_default().push((group, session));
+        if let Some(record) = catalog.group(group).filter(|_| catalog.level() >= Level::SAFEGUARDS) {
+            self.recreation.sessions.entry(record.name.clone()).or_default().push((group, session));
         }
     }
 
@@ -38,15 +38,15 @@ impl Simulation {
             return;
         }
         let sessions =
-            self.catalog().group(group).and_then(|known| self.recreation.sessions.get(&known.name));
+            self.catalog().group(group).and_then(|record| self.recreation.sessions.get(&record.name));
         let picked = sessions.and_then(|sessions| self.random.recreation.pick(sessions));
         let (Some((_, session)), Some(leader)) =
-            (picked.filter(|(of, _)| *of < group), self.leader_of(group))
+            (picked.filter(|(owner, _)| *owner < group), self.leader_of(group))
         else {
             return;
         };
         let ticket = Some(Ticket { session, sequence: 1, answered_below: 0 });
-        let request = self.tell_about(leader, group, Command::ticketed("time", ticket));
+        let request = self.submit_command(leader, group, Command::ticketed("time", ticket));
         self.recreation.old_tickets.insert(request, session);
     }
 
@@ -83,7 +83,7 @@ impl Simulation {
         };
         let requester = Some(Requester { token: None, address: String::new() });
         let command = CatalogCommand { actor: actor.into(), change: Change::Access(change), requester };
-        self.tell_about(leader, GroupId::CATALOG, Command::new(command.encode()));
+        self.submit_command(leader, GroupId::CATALOG, Command::new(command.encode()));
     }
 
     pub(crate) fn check_old_ticket(&mut self, group: GroupId, request: RequestId, answer: &Answer) {
@@ -92,9 +92,9 @@ impl Simulation {
             Answer::SessionRefused(SessionRefusal::Unknown { .. }) => self.coverage.old_tickets_refused += 1,
             Answer::OutcomeUnknown => {}
             _ => {
-                let what =
+                let description =
                     format!("group {group} answers session {session} of a deleted group with {answer:?}");
-                self.checks.violate(Invariant::NothingInherited, what);
+                self.checks.violate(Invariant::NothingInherited, description);
             }
         }
     }

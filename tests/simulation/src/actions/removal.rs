@@ -11,32 +11,32 @@ const NODES_MIN: usize = 3;
 
 impl Simulation {
     /// Takes the next step in the removal of a node. Picks a node first if no removal is in progress.
-    pub(super) fn remove_nodes(&mut self) {
+    pub(super) fn advance_node_removal(&mut self) {
         if !self.plan.removes_nodes || self.disaster.is_some() {
             return;
         }
         let catalog = self.catalog();
         let leaving = self.leaving.filter(|id| catalog.node(*id).is_some());
-        let Some(id) = leaving.or_else(|| self.some_spare_node(&catalog)) else { return };
+        let Some(id) = leaving.or_else(|| self.pick_removable_node(&catalog)) else { return };
         self.leaving = Some(id);
         if let Some(group) = catalog.any_group_on(id) {
-            return self.move_away(&catalog, group, id);
+            return self.move_replica_off(&catalog, group, id);
         }
-        let now = self.configuration(GroupId::CATALOG);
-        let founder = |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
-        let now = now.map_or_else(
-            || self.plan.founder_ids().map(founder).collect(),
-            |now| now.members.into_iter().chain(now.outgoing).collect::<Vec<Member>>(),
+        let current = self.configuration(GroupId::CATALOG);
+        let initial_member = |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
+        let current = current.map_or_else(
+            || self.plan.founder_ids().map(initial_member).collect(),
+            |current| current.members.into_iter().chain(current.outgoing).collect::<Vec<Member>>(),
         );
         let votes = |member: &&Member| member.role.is_voting();
-        let wanted = catalog.desired_catalog_members(&now);
+        let wanted = catalog.desired_catalog_members(&current);
         let voters: BTreeSet<NodeId> = wanted.iter().filter(votes).map(|member| member.node).collect();
         if voters.contains(&id) {
             let voters = voters.into_iter().filter(|voter| *voter != id).collect();
             let changes = catalog.catalog_members().changes;
             return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
         }
-        if now.iter().filter(votes).any(|member| member.node == id) {
+        if current.iter().filter(votes).any(|member| member.node == id) {
             return;
         }
         self.change_catalog(if catalog.level() < Level::CLUSTER_ID {
@@ -47,13 +47,13 @@ impl Simulation {
     }
 
     /// Picks a node to remove. Node 1 is never picked, because it holds the uploaded plugins.
-    fn some_spare_node(&mut self, catalog: &CatalogState) -> Option<NodeId> {
+    fn pick_removable_node(&mut self, catalog: &CatalogState) -> Option<NodeId> {
         let nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).filter(|id| id.0 > 1).collect();
         (nodes.len() >= NODES_MIN).then(|| self.random.operators.pick(&nodes)).flatten()
     }
 
-    fn move_away(&mut self, catalog: &CatalogState, group: &Group, id: NodeId) {
-        if group.pending_change.is_some() || self.is_hurt(group.id) {
+    fn move_replica_off(&mut self, catalog: &CatalogState, group: &Group, id: NodeId) {
+        if group.pending_change.is_some() || self.has_broken_replica(group.id) {
             return;
         }
         let is_free = |node: &NodeId| *node != id && group.placed_members().all(|member| member.node != *node);
@@ -65,17 +65,17 @@ impl Simulation {
     }
 
     /// Permanently stops a node that has learned of its removal.
-    pub(crate) fn leave_for_good(&mut self, id: NodeId) {
+    pub(crate) fn shut_down_removed_node(&mut self, id: NodeId) {
         if self.gone.insert(id) {
             self.crash(id);
         }
     }
 
     /// Checks that a node accepts no message from a peer that it knows to be removed.
-    pub(crate) fn check_gone(&mut self, from: NodeId, to: NodeId) {
+    pub(crate) fn check_sender_not_removed(&mut self, from: NodeId, to: NodeId) {
         if self.known_catalog(to).was_removed(from) {
-            let what = format!("node {to} hears node {from}, which was removed");
-            self.checks.violate(Invariant::Removed, what);
+            let description = format!("node {to} hears node {from}, which was removed");
+            self.checks.violate(Invariant::Removed, description);
         }
     }
 }

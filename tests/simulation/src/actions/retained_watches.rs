@@ -66,8 +66,8 @@ impl Simulation {
         let connection = watcher.connection.take().filter(|connection| connection.group == group && !breaks);
         if let Some(connection) = connection.or_else(|| self.request_watch(group, consumer, &mut watcher)) {
             let node = connection.node;
-            if let Err(what) = self.serve_watch(&mut watcher, connection) {
-                self.checks.violate(Invariant::WatchedOnce, format!("node {node}, group {group}: {what}"));
+            if let Err(description) = self.serve_watch(&mut watcher, connection) {
+                self.checks.violate(Invariant::WatchedOnce, format!("node {node}, group {group}: {description}"));
             }
         }
         self.retained_watchers.entry(key).or_insert(watcher).position.map(|(cursor, _)| cursor)
@@ -79,7 +79,7 @@ impl Simulation {
         consumer: &ConsumerName,
         watcher: &mut RetainedWatcher,
     ) -> Option<Connection> {
-        let holders: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let nodes: Vec<NodeId> = self.holders(group).into_iter().collect();
         let (barrier, random) = (self.checks.applied_up_to(group), &mut self.random.retention);
         if random.chance(FOREIGN_CURSORS_PER_MILLE) {
             let others: Vec<_> = self.retained_watchers.values().filter_map(|other| other.position).collect();
@@ -95,7 +95,7 @@ impl Simulation {
         let topics: Topics = random.chance(300).then(|| TOPIC.to_owned()).into_iter().collect();
         let spec = WatchSpec { start, topics, key: None, progress: true, is_strict: true };
         Some(Connection {
-            node: random.pick(&holders)?,
+            node: random.pick(&nodes)?,
             group,
             spec,
             barrier,
@@ -112,7 +112,7 @@ impl Simulation {
     ) -> Result<(), String> {
         let Connection { node, group, barrier, applied, .. } = connection;
         let point = self.local(node, group).map(|local| local.applied().clone());
-        let Some(point) = point.filter(|point| point.index >= applied && !self.is_excused(node, group))
+        let Some(point) = point.filter(|point| point.index >= applied && !self.is_exempt_from_checks(node, group))
         else {
             return Ok(());
         };
@@ -151,11 +151,11 @@ impl Simulation {
         // A lagging replica may serve a position that it has, but its lag justifies no error and no earlier start.
         let may_lag = opened.is_ok() && !matches!(start, WatchStart::Now | WatchStart::Consumer(_));
         let index = if may_lag { point.index } else { point.index.max(connection.barrier) };
-        let place = watcher.position.take().map(|(_, place)| place);
-        match (opened, self.expected_start(connection.group, index, start, place)) {
-            (Ok(reader), Ok(place)) => {
+        let model_cursor = watcher.position.take().map(|(_, model_cursor)| model_cursor);
+        match (opened, self.expected_start(connection.group, index, start, model_cursor)) {
+            (Ok(reader), Ok(model_cursor)) => {
                 self.coverage.cursors_resumed += u64::from(matches!(start, WatchStart::After(_)));
-                watcher.position = Some((reader.cursor(), place));
+                watcher.position = Some((reader.cursor(), model_cursor));
                 connection.stage = Stage::Reading(reader);
                 Ok(true)
             }
@@ -177,14 +177,14 @@ impl Simulation {
         group: GroupId,
         applied: u64,
         start: &WatchStart,
-        place: Option<Place>,
+        model_cursor: Option<Place>,
     ) -> Result<Place, RetentionRefusal> {
-        match (self.checks.stream_at(group, applied), start, place) {
+        match (self.checks.stream_at(group, applied), start, model_cursor) {
             (Some(stream), WatchStart::Now, _) => Ok(stream.newest()),
             (Some(stream), WatchStart::Oldest, _) => Ok(stream.oldest()),
             (Some(stream), WatchStart::Consumer(name), _) => stream.consumer(name),
             (Some(stream), WatchStart::AfterIndex(index), _) if *index <= applied => stream.at_index(*index),
-            (Some(stream), WatchStart::After(_), Some(place)) => stream.resume(place),
+            (Some(stream), WatchStart::After(_), Some(model_cursor)) => stream.resume(model_cursor),
             (Some(_), ..) | (None, WatchStart::After(_), _) => Err(RetentionRefusal::CursorUnknown),
             (None, ..) => Err(RetentionRefusal::NotRetained),
         }
@@ -199,20 +199,20 @@ impl Simulation {
         topics: &Topics,
         point: &AppliedPoint,
     ) -> Result<bool, String> {
-        let (_, mut place) = watcher.position.take().expect("a watch that has started has a position");
-        let stream = self.checks.stream_at(group, point.index).filter(|stream| stream.resume(place).is_ok());
+        let (_, mut model_cursor) = watcher.position.take().expect("a watch that has started has a position");
+        let stream = self.checks.stream_at(group, point.index).filter(|stream| stream.resume(model_cursor).is_ok());
         let (page, stream) = match (reader.read(point), stream) {
             (Ok(page), Some(stream)) => (page, stream),
             (Err(RetentionRefusal::EventsGone), None) => {
                 self.coverage.events_gone += 1;
                 return Ok(false);
             }
-            (page, _) => return Err(format!("reading after {place:?} must not give {page:?}")),
+            (page, _) => return Err(format!("reading after {model_cursor:?} must not give {page:?}")),
         };
         let scanned = if page.next == NextPage::OnChange { usize::MAX } else { page.scanned as usize };
         let mut messages = page.messages.into_iter();
-        for (expected, next) in stream.after(place).take(scanned) {
-            place = next;
+        for (expected, next) in stream.after(model_cursor).take(scanned) {
+            model_cursor = next;
             if !topics.matches(&expected.topic) {
                 continue;
             }
@@ -229,11 +229,11 @@ impl Simulation {
             self.coverage.retained_events_read += 1;
             if self.random.retention.chance(BREAKS_PER_MILLE / 4) {
                 watcher.position =
-                    Some((cursor.parse().map_err(|_| format!("{cursor} is not a valid cursor"))?, place));
+                    Some((cursor.parse().map_err(|_| format!("{cursor} is not a valid cursor"))?, model_cursor));
                 return Ok(false);
             }
         }
-        watcher.position = Some((reader.cursor(), place));
+        watcher.position = Some((reader.cursor(), model_cursor));
         messages.next().map_or(Ok(true), |message| Err(format!("the watcher gets an extra {message:?}")))
     }
 }

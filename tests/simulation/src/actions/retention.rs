@@ -62,7 +62,7 @@ impl Simulation {
             _ => return,
         };
         if let Some(leader) = self.leader_of(group) {
-            self.tell_about(leader, group, command);
+            self.submit_command(leader, group, command);
         }
     }
 
@@ -98,7 +98,7 @@ impl Simulation {
             ConsumerChange::Acknowledge(events.newest()),
         );
         for consumer in events.consumers().filter(|consumer| consumer.pending_bytes >= max) {
-            self.tell_about(
+            self.submit_command(
                 leader,
                 group,
                 Command::Consumer(ConsumerCommand { name: consumer.name, change }),

@@ -1,7 +1,7 @@
 //! Simulates clients with sessions, which retry their commands immediately, later, and at other nodes.
 
 use crate::{
-    checks::{Invariant, number},
+    checks::{Invariant, parse_number},
     cluster::Simulation,
     history::OperationId,
 };
@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 /// The maximum number of open sessions per group.
 const SESSIONS_MAX: usize = 3;
 /// The number of answered commands that a client remembers, and may still repeat.
-const DONE_MAX: usize = 4;
+const ANSWERED_MAX: usize = 4;
 /// How far a session's sequence number may run ahead of its oldest unanswered command.
-const AHEAD_MAX: u64 = 12;
+const SEQUENCE_WINDOW: u64 = 12;
 /// The session timeouts to choose from. The short ones expire while the session is in use.
 const TIMEOUTS_MS: [u64; 3] = [1_500, 6_000, 600_000];
 
@@ -41,17 +41,17 @@ struct Attempt {
 #[derive(Debug)]
 struct ClientSession {
     id: SessionId,
-    next: u64,
-    commands: BTreeMap<u64, OnceAsked>,
+    next_sequence: u64,
+    commands: BTreeMap<u64, SessionCommand>,
 }
 
 /// A command of a session, and its reply once that is known.
 #[derive(Debug)]
-struct OnceAsked {
+struct SessionCommand {
     command: Bytes,
-    place: OperationId,
+    operation: OperationId,
     /// The highest index that completed operations had observed when the command was first sent.
-    floor: u64,
+    floor_index: u64,
     value: Option<i64>,
     /// The index and ordinal at which the command was applied, according to its first reply.
     position: Option<(u64, u32)>,
@@ -59,15 +59,15 @@ struct OnceAsked {
 
 impl ClientSession {
     fn answered_below(&self) -> u64 {
-        let pending = self.commands.iter().find(|(_, asked)| asked.value.is_none());
-        pending.map_or(self.next, |(sequence, _)| *sequence)
+        let pending = self.commands.iter().find(|(_, sent)| sent.value.is_none());
+        pending.map_or(self.next_sequence, |(sequence, _)| *sequence)
     }
 
     /// Drops the oldest answered commands beyond `ANSWERED_MAX`, so that they are not repeated.
-    fn forget(&mut self) {
-        let done = self.commands.iter().filter(|(_, asked)| asked.value.is_some());
-        let done: Vec<u64> = done.map(|(sequence, _)| *sequence).collect();
-        for sequence in &done[..done.len().saturating_sub(DONE_MAX)] {
+    fn drop_old_commands(&mut self) {
+        let answered = self.commands.iter().filter(|(_, sent)| sent.value.is_some());
+        let answered: Vec<u64> = answered.map(|(sequence, _)| *sequence).collect();
+        for sequence in &answered[..answered.len().saturating_sub(ANSWERED_MAX)] {
             self.commands.remove(sequence);
         }
     }
@@ -78,20 +78,20 @@ impl Sessions {
         self.open.get_mut(&group)?.iter_mut().find(|session| session.id == id)
     }
 
-    fn end(&mut self, group: GroupId, id: SessionId) {
+    fn remove(&mut self, group: GroupId, id: SessionId) {
         if let Some(open) = self.open.get_mut(&group) {
             open.retain(|session| session.id != id);
         }
     }
 
     /// Forgets a request that will never be answered.
-    pub(crate) fn lost(&mut self, request: RequestId) {
+    pub(crate) fn forget_request(&mut self, request: RequestId) {
         self.opening.remove(&request);
         self.attempts.remove(&request);
     }
 
     /// Forgets the sessions of a group that is being recovered, so that its clients open new sessions.
-    pub(crate) fn end_era(&mut self, group: GroupId) {
+    pub(crate) fn on_recovery(&mut self, group: GroupId) {
         self.open.remove(&group);
     }
 
@@ -99,7 +99,7 @@ impl Sessions {
     fn unresolved(&self, group: GroupId) -> Vec<(SessionId, u64)> {
         let open = self.open.get(&group).into_iter().flatten();
         let pending = open.flat_map(|session| {
-            let pending = session.commands.iter().filter(|(_, asked)| asked.value.is_none());
+            let pending = session.commands.iter().filter(|(_, sent)| sent.value.is_none());
             pending.map(|(sequence, _)| (session.id, *sequence))
         });
         pending.collect()
@@ -110,33 +110,33 @@ impl Simulation {
     /// Performs a random session action: sends a new command, retries a command, or opens, renews or closes a
     /// session.
     pub(super) fn use_session(&mut self, group: GroupId) {
-        let Some(node) = self.session_target(group) else { return };
+        let Some(node) = self.pick_session_target(group) else { return };
         if group.is_catalog() {
             return;
         }
         let sessions = self.sessions.open.get(&group).map_or(0, Vec::len);
-        let what = self.random.sessions.below(100);
-        if sessions == 0 || (what < 10 && sessions < SESSIONS_MAX) {
+        let roll = self.random.sessions.below(100);
+        if sessions == 0 || (roll < 10 && sessions < SESSIONS_MAX) {
             return self.open_session(node, group);
         }
-        let place = usize::try_from(self.random.sessions.below(sessions as u64)).unwrap_or(0);
-        let Some(id) = self.sessions.open.get(&group).and_then(|open| Some(open.get(place)?.id)) else {
+        let index = usize::try_from(self.random.sessions.below(sessions as u64)).unwrap_or(0);
+        let Some(id) = self.sessions.open.get(&group).and_then(|open| Some(open.get(index)?.id)) else {
             return;
         };
-        match what {
-            0..55 => self.submit_once(node, group, id),
-            55..94 => self.submit_again(node, group, id),
+        match roll {
+            0..55 => self.submit_session_command(node, group, id),
+            55..94 => self.retry_random_command(node, group, id),
             94..97 => {
-                self.tell_about(node, group, Command::KeepSession { session: id, answered_below: 0 });
+                self.submit_command(node, group, Command::KeepSession { session: id, answered_below: 0 });
             }
             97 => {
-                self.sessions.end(group, id);
-                self.tell_about(node, group, Command::CloseSession { session: id });
+                self.sessions.remove(group, id);
+                self.submit_command(node, group, Command::CloseSession { session: id });
             }
             // Send a command in a session that was never opened.
             _ => {
                 let session = SessionId { term: id.term + 1, ..id };
-                self.attempt(
+                self.send_attempt(
                     node,
                     group,
                     Ticket { session, sequence: 1, answered_below: 0 },
@@ -146,9 +146,9 @@ impl Simulation {
         }
     }
 
-    fn session_target(&mut self, group: GroupId) -> Option<NodeId> {
-        let holders: Vec<NodeId> = self.holders(group).into_iter().collect();
-        let other = self.random.sessions.pick(&holders);
+    fn pick_session_target(&mut self, group: GroupId) -> Option<NodeId> {
+        let nodes: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let other = self.random.sessions.pick(&nodes);
         let leader = self.leader_of(group).filter(|_| self.random.sessions.chance(850));
         leader.or(other)
     }
@@ -156,67 +156,67 @@ impl Simulation {
     fn open_session(&mut self, node: NodeId, group: GroupId) {
         let timeout_ms = self.random.sessions.pick(&TIMEOUTS_MS).unwrap_or(TIMEOUTS_MS[0]);
         let command = open_session(&self.known_catalog(node), group, timeout_ms);
-        let request = self.tell_about(node, group, command);
+        let request = self.submit_command(node, group, command);
         self.sessions.opening.insert(request, group);
     }
 
-    pub(super) fn tell_about(&mut self, node: NodeId, group: GroupId, command: Command) -> RequestId {
+    pub(super) fn submit_command(&mut self, node: NodeId, group: GroupId, command: Command) -> RequestId {
         let request = self.request(node);
         self.tell(node, [Input::command(group, request, command)]);
         request
     }
 
-    fn submit_once(&mut self, node: NodeId, group: GroupId, id: SessionId) {
-        let key = self.key(group);
-        let floor = self.checks.finished(group);
+    fn submit_session_command(&mut self, node: NodeId, group: GroupId, id: SessionId) {
+        let key = self.draw_key(group);
+        let floor_index = self.checks.finished(group);
         self.amounts += 1;
         // The amount makes every command unique.
-        let amount = i64::try_from(SESSION_AMOUNTS + self.amounts).unwrap_or(i64::MAX);
+        let amount = i64::try_from(SESSION_AMOUNT_BASE + self.amounts).unwrap_or(i64::MAX);
         let Some(session) = self.sessions.get(group, id) else { return };
-        if session.next - session.answered_below() >= AHEAD_MAX {
-            return self.submit_again(node, group, id);
+        if session.next_sequence - session.answered_below() >= SEQUENCE_WINDOW {
+            return self.retry_random_command(node, group, id);
         }
-        let sequence = session.next;
-        session.next += 1;
+        let sequence = session.next_sequence;
+        session.next_sequence += 1;
         let command = Bytes::from(format!("add k{key} {amount}"));
-        let place = self.history.begin((group, key), amount);
+        let operation = self.history.begin((group, key), amount);
         session.commands.insert(
             sequence,
-            OnceAsked { command: command.clone(), place, floor, value: None, position: None },
+            SessionCommand { command: command.clone(), operation, floor_index, value: None, position: None },
         );
         let answered_below = session.answered_below();
-        session.forget();
-        self.attempt(node, group, Ticket { session: id, sequence, answered_below }, command);
+        session.drop_old_commands();
+        self.send_attempt(node, group, Ticket { session: id, sequence, answered_below }, command);
     }
 
-    fn submit_again(&mut self, node: NodeId, group: GroupId, id: SessionId) {
+    fn retry_random_command(&mut self, node: NodeId, group: GroupId, id: SessionId) {
         let Some(session) = self.sessions.get(group, id) else { return };
         let sequences: Vec<u64> = session.commands.keys().copied().collect();
         let Some(sequence) = self.random.sessions.pick(&sequences) else { return };
-        let is_late = self.random.sessions.chance(300);
-        self.repeat(node, group, id, sequence, is_late);
+        let is_delayed = self.random.sessions.chance(300);
+        self.retry_command(node, group, id, sequence, is_delayed);
     }
 
     /// Resends a command. With `is_delayed`, it carries an outdated `answered_below`, like a message that was
     /// in flight for a long time.
-    fn repeat(&mut self, node: NodeId, group: GroupId, id: SessionId, sequence: u64, is_late: bool) {
+    fn retry_command(&mut self, node: NodeId, group: GroupId, id: SessionId, sequence: u64, is_delayed: bool) {
         let Some(session) = self.sessions.get(group, id) else { return };
-        let Some(command) = session.commands.get(&sequence).map(|asked| asked.command.clone()) else {
+        let Some(command) = session.commands.get(&sequence).map(|sent| sent.command.clone()) else {
             return;
         };
-        let answered_below = if is_late { 0 } else { session.answered_below().min(sequence) };
+        let answered_below = if is_delayed { 0 } else { session.answered_below().min(sequence) };
         self.coverage.commands_repeated += 1;
-        self.attempt(node, group, Ticket { session: id, sequence, answered_below }, command);
+        self.send_attempt(node, group, Ticket { session: id, sequence, answered_below }, command);
     }
 
-    fn attempt(&mut self, node: NodeId, group: GroupId, ticket: Ticket, command: Bytes) {
-        let request = self.tell_about(node, group, Command::ticketed(command, Some(ticket)));
+    fn send_attempt(&mut self, node: NodeId, group: GroupId, ticket: Ticket, command: Bytes) {
+        let request = self.submit_command(node, group, Command::ticketed(command, Some(ticket)));
         let Ticket { session, sequence, .. } = ticket;
         self.sessions.attempts.insert(request, Attempt { session, sequence });
     }
 
     /// Handles the answer to a session request. Returns `false` if `request` is not a session request.
-    pub(crate) fn answer_in_session(&mut self, group: GroupId, request: RequestId, answer: &Answer) -> bool {
+    pub(crate) fn on_session_answer(&mut self, group: GroupId, request: RequestId, answer: &Answer) -> bool {
         if let Some(group) = self.sessions.opening.remove(&request) {
             if let Answer::Applied(AppliedCommand {
                 outcome: Outcome::Session(SessionAnswer::Opened(opened)),
@@ -225,7 +225,7 @@ impl Simulation {
             {
                 self.coverage.sessions_opened += 1;
                 self.remember_session(group, opened.session);
-                let session = ClientSession { id: opened.session, next: 1, commands: BTreeMap::new() };
+                let session = ClientSession { id: opened.session, next_sequence: 1, commands: BTreeMap::new() };
                 self.sessions.open.entry(group).or_default().push(session);
             }
             return true;
@@ -235,60 +235,60 @@ impl Simulation {
         };
         match answer {
             Answer::Applied(AppliedCommand { position, outcome: Outcome::Reply(reply), .. }) => {
-                let place = (position.index, position.ordinal);
-                self.resolve((group, session, sequence), place, number(reply));
+                let applied_at = (position.index, position.ordinal);
+                self.record_session_reply((group, session, sequence), applied_at, parse_number(reply));
             }
             Answer::SessionRefused(SessionRefusal::Unknown { .. }) => {
                 // The outcomes of the session's unanswered commands will never be known.
                 if self.sessions.get(group, session).is_some() {
                     self.coverage.sessions_expired += 1;
                 }
-                self.sessions.end(group, session);
+                self.sessions.remove(group, session);
             }
             _ => {}
         }
         true
     }
 
-    fn resolve(
+    fn record_session_reply(
         &mut self,
         (group, session, sequence): (GroupId, SessionId, u64),
-        place: (u64, u32),
+        applied_at: (u64, u32),
         value: Option<i64>,
     ) {
         let known = self.sessions.get(group, session).and_then(|session| session.commands.get_mut(&sequence));
         // The client may have dropped the command or its session.
-        let (Some(asked), Some(value)) = (known, value) else { return };
-        if let Some(told) = asked.value {
-            if asked.position != Some(place) {
-                let what = format!(
-                    "group {group}: command {sequence} of session {session} is said to be at {place:?}, and was at {:?}",
-                    asked.position
+        let (Some(sent), Some(value)) = (known, value) else { return };
+        if let Some(first_value) = sent.value {
+            if sent.position != Some(applied_at) {
+                let description = format!(
+                    "group {group}: command {sequence} of session {session} is said to be at {applied_at:?}, and was at {:?}",
+                    sent.position
                 );
-                self.checks.violate(Invariant::ExactlyOnce, what);
-            } else if told != value {
-                let what = format!(
-                    "group {group}: command {sequence} of session {session} was answered with {told}, and then with {value}"
+                self.checks.violate(Invariant::ExactlyOnce, description);
+            } else if first_value != value {
+                let description = format!(
+                    "group {group}: command {sequence} of session {session} was answered with {first_value}, and then with {value}"
                 );
-                self.checks.violate(Invariant::ExactlyOnce, what);
+                self.checks.violate(Invariant::ExactlyOnce, description);
             }
             return;
         }
-        (asked.value, asked.position) = (Some(value), Some(place));
-        let (known_place, floor, command) = (asked.place, asked.floor, asked.command.clone());
-        self.history.resolve(known_place, value);
+        (sent.value, sent.position) = (Some(value), Some(applied_at));
+        let (operation, floor_index, command) = (sent.operation, sent.floor_index, sent.command.clone());
+        self.history.resolve(operation, value);
         self.coverage.commands_once += 1;
-        self.checks.acknowledged(group, place, &command);
-        self.checks.finish(group, floor, place.0, false);
+        self.checks.check_acknowledged(group, applied_at, &command);
+        self.checks.finish(group, floor_index, applied_at.0, false);
     }
 
     /// Returns the number of unanswered session commands of the group. With `should_retry`, resends them to
     /// the leader. Called after the faults have ended.
-    pub(crate) fn ask_for_unresolved(&mut self, group: GroupId, asks: bool) -> usize {
+    pub(crate) fn retry_unresolved(&mut self, group: GroupId, should_retry: bool) -> usize {
         let unresolved = self.sessions.unresolved(group);
-        if let Some(leader) = self.leader_of(group).filter(|_| asks) {
+        if let Some(leader) = self.leader_of(group).filter(|_| should_retry) {
             for (session, sequence) in &unresolved {
-                self.repeat(leader, group, *session, *sequence, false);
+                self.retry_command(leader, group, *session, *sequence, false);
             }
         }
         unresolved.len()
@@ -296,4 +296,4 @@ impl Simulation {
 }
 
 /// The lowest amount that a session command adds. It is higher than the amount of any other command.
-const SESSION_AMOUNTS: u64 = 1 << 32;
+const SESSION_AMOUNT_BASE: u64 = 1 << 32;

@@ -7,41 +7,41 @@ use std::time::Duration;
 /// The longest disk stall during the fault phase.
 const STALL_MS_MAX: u64 = 4_000;
 /// The share of runs that end with a disk stall in an otherwise healthy cluster.
-const ENDS_STALLED_PER_MILLE: u64 = 300;
+const FINAL_STALLS_PER_MILLE: u64 = 300;
 /// The time allowed for a leadership transfer, in election timeouts. It includes one failed attempt.
-const HAND_OVER_ELECTIONS: u32 = 8;
+const TRANSFER_ELECTION_TIMEOUTS: u32 = 8;
 
 impl Simulation {
     /// Stalls the disk of a random node.
-    pub(super) fn stall_some(&mut self) {
+    pub(super) fn stall_random_disk(&mut self) {
         let id = NodeId(self.random.stalls.between(1, self.plan.nodes));
-        let lasts = Duration::from_millis(self.random.stalls.between(50, STALL_MS_MAX));
-        self.stall(id, lasts);
+        let duration = Duration::from_millis(self.random.stalls.between(50, STALL_MS_MAX));
+        self.stall_disk(id, duration);
     }
 
-    fn stall(&mut self, id: NodeId, lasts: Duration) {
+    fn stall_disk(&mut self, id: NodeId, duration: Duration) {
         let now = self.now;
         let node = self.node(id);
-        node.stalled_until = node.stalled_until.max(now + lasts);
+        node.stalled_until = node.stalled_until.max(now + duration);
         self.coverage.disks_stalled += 1;
     }
 
     /// In some runs, stalls a leader's disk after the cluster has healed, and checks that other nodes take
     /// over its groups. Returns whether a disk was stalled.
-    pub(crate) fn end_stalled(&mut self) -> bool {
+    pub(crate) fn run_final_disk_stall(&mut self) -> bool {
         if self.settings.without.contains(&FaultKind::Stall)
-            || !self.random.stalls.chance(ENDS_STALLED_PER_MILLE)
+            || !self.random.stalls.chance(FINAL_STALLS_PER_MILLE)
         {
             return false;
         }
         let mut groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         let Some(group) = self.random.stalls.pick(&groups) else { return false };
         let Some(leader) = self.leader_of(group) else { return false };
-        let lasts = self.plan.disk_patience() + self.plan.election_timeout() * HAND_OVER_ELECTIONS;
-        self.stall(leader, lasts);
+        let duration = self.plan.disk_patience() + self.plan.election_timeout() * TRANSFER_ELECTION_TIMEOUTS;
+        self.stall_disk(leader, duration);
         // A node notices the stall only when it writes.
-        self.submit(leader, group);
-        let until = self.now + lasts;
+        self.submit_add(leader, group);
+        let until = self.now + duration;
         groups.push(GroupId::CATALOG);
         while self.now < until && self.checks.violation().is_none() && self.next_event() {
             // A successor whose clock is trusted only near the end has had no time to take over.
@@ -49,8 +49,8 @@ impl Simulation {
         }
         for group in groups {
             if self.leader_of(group) == Some(leader) {
-                let what = format!("the disk of node {leader} has stalled, and it still leads group {group}");
-                self.checks.violate(Invariant::Available, what);
+                let description = format!("the disk of node {leader} has stalled, and it still leads group {group}");
+                self.checks.violate(Invariant::Available, description);
             }
         }
         true

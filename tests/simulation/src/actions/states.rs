@@ -1,6 +1,6 @@
 //! Operator actions and faults that concern the state databases.
 
-use super::corruption::can_spare;
+use super::corruption::tolerates_loss_of;
 use crate::{
     cluster::Simulation,
     events::Event,
@@ -40,9 +40,9 @@ impl Simulation {
 
     /// Called when a node compacts a log without a snapshot. May inject a fault right away, because randomly
     /// timed faults would rarely hit that moment.
-    pub(crate) fn compacted_behind_state(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn on_compaction_without_snapshot(&mut self, id: NodeId, group: GroupId) {
         self.coverage.logs_cut_behind_state += 1;
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         let after = Duration::from_micros(self.random.states.below(self.faults.disk_delay_us_max * 4));
         if self.faults.has(FaultKind::Damage)
             && self.is_replaceable(id, group)
@@ -50,7 +50,7 @@ impl Simulation {
         {
             self.push(after, Event::DamageStates { node: id });
         } else if self.faults.has(FaultKind::Crash) && self.random.states.chance(200) {
-            self.push(after, Event::Crash { node: id, life });
+            self.push(after, Event::Crash { node: id, life: incarnation });
         }
     }
 
@@ -75,14 +75,14 @@ impl Simulation {
                 self.coverage.states_rebuilt += u64::from(rebuilds);
             }
         }
-        let (life, downtime_ms) = (self.node(id).life, self.random.states.below(DOWNTIME_MS_MAX));
-        self.push(Duration::from_millis(downtime_ms), Event::Start { node: id, life });
+        let (incarnation, downtime_ms) = (self.node(id).life, self.random.states.below(DOWNTIME_MS_MAX));
+        self.push(Duration::from_millis(downtime_ms), Event::Start { node: id, life: incarnation });
     }
 
     fn is_replaceable(&mut self, id: NodeId, group: GroupId) -> bool {
         let replica = self.local(id, group).map(|local| local.replica_id);
         replica
-            .zip(self.well_members(group))
-            .is_some_and(|(replica, current)| can_spare(&current.members, replica))
+            .zip(self.healthy_configuration(group))
+            .is_some_and(|(replica, current)| tolerates_loss_of(&current.members, replica))
     }
 }

@@ -8,28 +8,28 @@ use quorate_types::{GroupId, NodeId};
 use std::{sync::atomic::Ordering, time::Duration};
 
 /// The longest time that a graceful shutdown takes.
-const STOP_MS_MAX: u64 = 500;
+const SHUTDOWN_MS_MAX: u64 = 500;
 /// The longest time for which a node has no capacity for more plugin instances.
-const FULL_MS_MAX: u64 = 1_500;
+const AT_CAPACITY_MS_MAX: u64 = 1_500;
 
 impl Simulation {
     /// Temporarily exhausts a random node's capacity for plugin instances.
-    pub(super) fn fill_some(&mut self) {
+    pub(super) fn exhaust_random_node(&mut self) {
         let id = NodeId(self.random.operators.between(1, self.plan.nodes));
-        let (life, after) = (self.node(id).life, self.random.operators.between(10, FULL_MS_MAX));
+        let (incarnation, after) = (self.node(id).life, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
         self.coverage.filled += 1;
-        self.fill(id, true);
-        self.push(Duration::from_millis(after), Event::RoomAgain { node: id, life });
+        self.set_at_capacity(id, true);
+        self.push(Duration::from_millis(after), Event::RoomAgain { node: id, life: incarnation });
     }
 
-    pub(crate) fn fill(&mut self, id: NodeId, is_full: bool) {
+    pub(crate) fn set_at_capacity(&mut self, id: NodeId, is_at_capacity: bool) {
         if let Some(running) = self.running(id) {
-            running.is_full.store(is_full, Ordering::Relaxed);
+            running.is_full.store(is_at_capacity, Ordering::Relaxed);
         }
     }
 
     /// Shuts a node down gracefully. The node restarts later.
-    pub(crate) fn stop(&mut self, id: NodeId) {
+    pub(crate) fn stop_gracefully(&mut self, id: NodeId) {
         let reachable = self.reachable(id);
         let Some(running) = self.running(id) else { return };
         let clocks = running.clocks.clone();
@@ -41,14 +41,14 @@ impl Simulation {
             let successor = successor_on_shutdown(&configuration, id, &clocks, |node| reachable.contains(&node));
             let Some(successor) = successor else { continue };
             if configuration.priority(successor.replica) == 0 {
-                let what = format!("node {id} hands group {group} to {successor:?}, which may never lead");
-                self.checks.violate(Invariant::Successor, what);
+                let description = format!("node {id} hands group {group} to {successor:?}, which may never lead");
+                self.checks.violate(Invariant::Successor, description);
             }
             let request = self.request(id);
             let transfer = Request::TransferLeader { to: Some(successor.replica) };
             self.tell(id, [Input::request(group, request, transfer)]);
         }
-        let (life, after) = (self.node(id).life, self.random.operators.between(1, STOP_MS_MAX));
-        self.push(Duration::from_millis(after), Event::Crash { node: id, life });
+        let (incarnation, after) = (self.node(id).life, self.random.operators.between(1, SHUTDOWN_MS_MAX));
+        self.push(Duration::from_millis(after), Event::Crash { node: id, life: incarnation });
     }
 }

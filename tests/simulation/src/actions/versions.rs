@@ -11,15 +11,15 @@ use quorate_types::{ExecutionVersion, GroupId, Level, SettingsEdit};
 impl Simulation {
     /// Requests an upgrade of the group to a random version, a rollback to its previous version, or the
     /// cancellation of its upgrade.
-    pub(super) fn want_version(&mut self, group: GroupId) {
+    pub(super) fn request_version_change(&mut self, group: GroupId) {
         let catalog = self.catalog();
         let Some(group) = catalog.group(group) else { return };
         let name = group.name.clone();
-        let (what, version) =
+        let (roll, version) =
             (self.random.versions.below(100), self.random.versions.between(1, VERSIONS.into()));
         let version = u32::try_from(version).unwrap_or(1);
         self.coverage.versions_wanted += 1;
-        self.change_catalog(match what {
+        self.change_catalog(match roll {
             0..70 => Change::UpgradeGroup { name, plugin: Some(reference(group.kind, version)) },
             70..90 => Change::UpgradeGroup { name, plugin: None },
             _ => Change::CancelUpgrade { name },
@@ -27,12 +27,12 @@ impl Simulation {
     }
 
     /// Requests another execution version, another fuel limit, or both.
-    pub(super) fn want_settings(&mut self, group: GroupId) {
+    pub(super) fn request_settings_change(&mut self, group: GroupId) {
         let catalog = self.catalog();
         let Some(group) = catalog.group(group).filter(|_| catalog.level() >= Level::EXECUTION) else {
             return;
         };
-        let execution = self.random.settings.chance(700).then(|| self.some_execution());
+        let execution = self.random.settings.chance(700).then(|| self.random_execution_version());
         let fuel = self
             .random
             .settings
@@ -42,7 +42,7 @@ impl Simulation {
         self.change_catalog(Change::ReconfigureGroup { name: group.name.clone(), edit });
     }
 
-    pub(super) fn some_execution(&mut self) -> ExecutionVersion {
+    pub(super) fn random_execution_version(&mut self) -> ExecutionVersion {
         self.random.settings.pick(&ExecutionVersion::ALL).unwrap_or_default()
     }
 }

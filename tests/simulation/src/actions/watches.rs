@@ -22,13 +22,13 @@ pub(crate) struct Feed {
     watchers: Vec<Watcher>,
     is_stalled: bool,
     /// How long the node has been cut off from all other voters of the group.
-    isolated: Duration,
+    isolated_for: Duration,
 }
 
 #[derive(Debug)]
 pub(crate) struct Watcher {
     name: GroupName,
-    last: EventId,
+    last_event: EventId,
     /// The group, index and ordinal after which the watcher expects every event. `None` after a reported gap.
     expects_after: Option<(GroupId, (u64, u32))>,
 }
@@ -37,11 +37,11 @@ impl Simulation {
     /// Submits a command that emits an event, or connects or disconnects watchers.
     pub(super) fn use_watch(&mut self, group: GroupId) {
         let Some(name) = self.catalog().group(group).map(|group| group.name.clone()) else { return };
-        let holders: Vec<NodeId> = self.holders(group).into_iter().collect();
-        let Some(node) = self.random.watches.pick(&holders) else { return };
+        let nodes: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let Some(node) = self.random.watches.pick(&nodes) else { return };
         match self.random.watches.below(10) {
             0..5 => {
-                _ = self.tell_about(
+                _ = self.submit_command(
                     self.leader_of(group).unwrap_or(node),
                     group,
                     Command::new("emit news 1"),
@@ -53,18 +53,18 @@ impl Simulation {
     }
 
     fn connect_watcher(&mut self, node: NodeId, group: GroupId, name: GroupName) {
-        let is_excused = self.is_excused(node, group);
-        let Some(local) = self.local(node, group).filter(|_| !is_excused) else { return };
+        let is_exempt = self.is_exempt_from_checks(node, group);
+        let Some(local) = self.local(node, group).filter(|_| !is_exempt) else { return };
         if local.feed.is_stalled || local.feed.watchers.len() >= WATCHERS_PER_REPLICA_MAX {
             return;
         }
         let expects_after = Some((group, (local.applied().index, u32::MAX)));
         let watcher = match self.disconnected.iter().position(|watcher| watcher.name == name) {
-            Some(place) => {
-                let watcher = self.disconnected.remove(place);
+            Some(index) => {
+                let watcher = self.disconnected.remove(index);
                 self.resume_watch(node, group, watcher)
             }
-            None => Watcher { name, last: EventId::default(), expects_after },
+            None => Watcher { name, last_event: EventId::default(), expects_after },
         };
         if let Some(local) = self.local(node, group) {
             local.feed.watchers.push(watcher);
@@ -73,7 +73,7 @@ impl Simulation {
 
     fn resume_watch(&mut self, node: NodeId, group: GroupId, mut watcher: Watcher) -> Watcher {
         let missed =
-            self.local(node, group).and_then(|local| local.feed.recent.after(watcher.last, |_| true));
+            self.local(node, group).and_then(|local| local.feed.recent.after(watcher.last_event, |_| true));
         let Some(missed) = missed else { return Watcher { expects_after: None, ..watcher } };
         self.coverage.watches_resumed += 1;
         missed.iter().for_each(|event| self.deliver_event(group, &mut watcher, event));
@@ -81,21 +81,21 @@ impl Simulation {
     }
 
     fn deliver_event(&mut self, group: GroupId, watcher: &mut Watcher, event: &GroupEvent) {
-        let place = (event.position.index, event.position.ordinal);
-        if let Some((watched, after)) = watcher.expects_after.replace((group, place)) {
+        let position = (event.position.index, event.position.ordinal);
+        if let Some((watched, after)) = watcher.expects_after.replace((group, position)) {
             let next = self.checks.next_event(watched, after);
-            if (watched, next) != (group, Some(place)) {
-                let what = format!(
-                    "a watcher expects {next:?} of group {watched}, and gets {place:?} of group {group}"
+            if (watched, next) != (group, Some(position)) {
+                let description = format!(
+                    "a watcher expects {next:?} of group {watched}, and gets {position:?} of group {group}"
                 );
-                self.checks.violate(Invariant::GapsReported, what);
+                self.checks.violate(Invariant::GapsReported, description);
             }
         }
-        watcher.last = EventId::next(None, event.position);
+        watcher.last_event = EventId::next(None, event.position);
     }
 
     pub(crate) fn publish_events(&mut self, node: NodeId, group: GroupId, output: &PluginOutput) {
-        if self.is_excused(node, group) {
+        if self.is_exempt_from_checks(node, group) {
             return self.skip_events(node, group);
         }
         let Some(local) = self.local(node, group) else { return };
@@ -143,12 +143,12 @@ impl Simulation {
         for (group, local) in &mut running.replicas {
             let is_cut_off =
                 is_isolated && local.applied().configuration.voters().any(|voter| voter != local.replica_id);
-            local.feed.isolated = if is_cut_off { local.feed.isolated + tick } else { Duration::ZERO };
-            if local.feed.isolated > max && !local.feed.watchers.is_empty() {
-                let what = format!(
+            local.feed.isolated_for = if is_cut_off { local.feed.isolated_for + tick } else { Duration::ZERO };
+            if local.feed.isolated_for > max && !local.feed.watchers.is_empty() {
+                let description = format!(
                     "node {node} has been isolated for {max:?}, and still serves a watch of group {group}"
                 );
-                self.checks.violate(Invariant::IsolatedWatchesEnd, what);
+                self.checks.violate(Invariant::IsolatedWatchesEnd, description);
             }
         }
     }

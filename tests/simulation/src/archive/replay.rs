@@ -2,7 +2,7 @@
 
 use super::{Archive, Object};
 use crate::{
-    checks::{Checks, Numbers, exported_numbers},
+    checks::{Checks, Counters, exported_counters},
     machine::Versions,
 };
 use bytes::Bytes;
@@ -24,7 +24,7 @@ pub(crate) struct State {
     pub(crate) summary: StateSummary,
     pub(crate) bytes: Bytes,
     /// The counters in `bytes`, which equal those of the model.
-    pub(crate) numbers: Numbers,
+    pub(crate) counters: Counters,
     /// Whether the new group inherits the consumers.
     pub(crate) with_consumers: bool,
 }
@@ -76,12 +76,12 @@ impl Archive {
             state => state?,
         };
         let mut bytes = Vec::new();
-        while let Some(piece) = reader.next_chunk()? {
-            bytes.extend_from_slice(&piece);
+        while let Some(chunk) = reader.next_chunk()? {
+            bytes.extend_from_slice(&chunk);
         }
-        let numbers = exported_numbers(summary.kind, &bytes).ok_or("the state is malformed")?;
-        checks.compare_replayed(group, &point, Some(&numbers))?;
-        Ok(Some(State { summary, bytes: bytes.into(), numbers, with_consumers: true }))
+        let counters = exported_counters(summary.kind, &bytes).ok_or("the state is malformed")?;
+        checks.compare_replayed(group, &point, Some(&counters))?;
+        Ok(Some(State { summary, bytes: bytes.into(), counters, with_consumers: true }))
     }
 
     fn open(&self, history: &History, base: BaseName, disk: &MemoryDisk) -> Result<Replayer> {

@@ -12,34 +12,34 @@ use quorate_replica::ports::{AppliedPoint, Call, GroupLimits, Outcome};
 use quorate_types::{GroupId, MachineKind};
 use std::collections::BTreeMap;
 
-const FIRST: u64 = 2;
+const FIRST_INDEX: u64 = 2;
 
 /// The result of an entry on the first replica that applied it. All other replicas must get the same result.
 #[derive(Debug)]
-pub(super) struct Applied {
+pub(super) struct ExpectedResult {
     pub(super) point: AppliedPoint,
     calls: Vec<Call>,
-    pub(super) state: u64,
+    pub(super) state_fingerprint: u64,
     pub(super) retention: RetentionModel,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Reference {
+pub(super) struct ReferenceHistory {
     /// The starting point of an imported group.
-    start: Option<Applied>,
+    start: Option<ExpectedResult>,
     initial_model: Model,
-    applied: Vec<Applied>,
+    applied: Vec<ExpectedResult>,
     /// Entries that a recovery discarded. An archive may still have them.
-    abandoned: Vec<Applied>,
+    abandoned: Vec<ExpectedResult>,
     model: Model,
     snapshots: BTreeMap<u64, u64>,
     /// The index of the last entry that adds to the `PROBE` counter, which corruption changes.
-    pub(super) probed: Option<u64>,
+    pub(super) last_probe_index: Option<u64>,
 }
 
-impl Reference {
+impl ReferenceHistory {
     pub(super) fn begin_at(&mut self, model: Model, retention: RetentionModel, point: AppliedPoint) {
-        self.start = Some(Applied { point, calls: Vec::new(), state: model.fingerprint(), retention });
+        self.start = Some(ExpectedResult { point, calls: Vec::new(), state_fingerprint: model.fingerprint(), retention });
         (self.initial_model, self.model) = (model.clone(), model);
     }
 
@@ -49,13 +49,13 @@ impl Reference {
     }
 
     /// Returns the index of the first entry.
-    fn first(&self) -> u64 {
-        self.start().map_or(FIRST, |start| start.index + 1)
+    fn first_index(&self) -> u64 {
+        self.start().map_or(FIRST_INDEX, |start| start.index + 1)
     }
 
     /// Returns the index of the first entry that no replica has applied.
     pub(super) fn next_index(&self) -> u64 {
-        self.first() + self.applied.len() as u64
+        self.first_index() + self.applied.len() as u64
     }
 
     /// Returns every point that a client may have seen.
@@ -64,54 +64,54 @@ impl Reference {
     }
 
     /// Finds an applied entry, even if a recovery has discarded it.
-    pub(super) fn in_any_epoch(&self, LogPoint { index, term }: LogPoint) -> Option<&Applied> {
+    pub(super) fn in_any_epoch(&self, LogPoint { index, term }: LogPoint) -> Option<&ExpectedResult> {
         let mut candidates = self.at(index).into_iter().chain(&self.abandoned);
         candidates.find(|applied| (applied.point.index, applied.point.term) == (index, term))
     }
 
     /// Returns whether an entry after `index` added to the `PROBE` counter.
-    pub(super) fn probed_behind(&self, index: u64) -> bool {
-        self.probed.is_some_and(|probed| probed > index)
+    pub(super) fn is_probed_after(&self, index: u64) -> bool {
+        self.last_probe_index.is_some_and(|probed| probed > index)
     }
 
-    pub(super) fn at(&self, index: u64) -> Option<&Applied> {
-        match index.checked_sub(self.first()) {
-            Some(place) => self.applied.get(usize::try_from(place).ok()?),
+    pub(super) fn at(&self, index: u64) -> Option<&ExpectedResult> {
+        match index.checked_sub(self.first_index()) {
+            Some(offset) => self.applied.get(usize::try_from(offset).ok()?),
             None => self.start.as_ref().filter(|start| start.point.index == index),
         }
     }
 
     /// Discards the entries from index `end` on, and rebuilds the model from the remaining entries.
-    pub(super) fn cut<'a>(
+    pub(super) fn truncate<'a>(
         &mut self,
         end: u64,
         bodies: impl Iterator<Item = &'a EntryBody>,
     ) -> Result<(), (Invariant, String)> {
-        let kept = usize::try_from(end.saturating_sub(self.first())).unwrap_or(usize::MAX);
-        if kept < self.applied.len() {
-            self.abandoned.extend(self.applied.drain(kept..));
+        let retained = usize::try_from(end.saturating_sub(self.first_index())).unwrap_or(usize::MAX);
+        if retained < self.applied.len() {
+            self.abandoned.extend(self.applied.drain(retained..));
             self.snapshots.split_off(&end);
             self.model = self.initial_model.clone();
             for (body, applied) in bodies.zip(&self.applied) {
                 self.model
                     .apply(body, &applied.calls, &applied.point)
-                    .map_err(|what| (Invariant::AppliedOnce, what))?;
+                    .map_err(|description| (Invariant::AppliedOnce, description))?;
             }
         }
         Ok(())
     }
 }
 
-fn differs(who: &str, expected: &AppliedPoint, found: &AppliedPoint) -> (Invariant, String) {
-    (Invariant::ReplicasEqual, format!("{who}: {found:?} where others are {expected:?}"))
+fn divergence(label: &str, expected: &AppliedPoint, found: &AppliedPoint) -> (Invariant, String) {
+    (Invariant::ReplicasEqual, format!("{label}: {found:?} where others are {expected:?}"))
 }
 
 impl Checks {
     /// Checks an entry that a replica has applied. The first replica to apply it sets the reference.
-    pub(crate) fn applied(
+    pub(crate) fn check_applied(
         &mut self,
         group: GroupId,
-        who: &str,
+        label: &str,
         body: &EntryBody,
         calls: Vec<Call>,
         point: &AppliedPoint,
@@ -121,35 +121,35 @@ impl Checks {
         self.check(group, |checks| {
             let reference = &mut checks.reference;
             let index = point.index;
-            if let Some(known) = reference.at(index) {
-                if known.calls != calls {
-                    let what = format!("{who}: entry {index} gave {calls:?}, but {:?} on other replicas", known.calls);
-                    return Err((Invariant::ReplicasEqual, what));
+            if let Some(expected) = reference.at(index) {
+                if expected.calls != calls {
+                    let description = format!("{label}: entry {index} gave {calls:?}, but {:?} on other replicas", expected.calls);
+                    return Err((Invariant::ReplicasEqual, description));
                 }
-                return if known.point == *point { Ok(()) } else { Err(differs(who, &known.point, point)) };
+                return if expected.point == *point { Ok(()) } else { Err(divergence(label, &expected.point, point)) };
             }
             let next = reference.next_index();
             if index != next {
-                let what = format!("{who}: entry {index} is applied, and nobody has applied entry {next}");
-                return Err((Invariant::AppliedOnce, what));
+                let description = format!("{label}: entry {index} is applied, and nobody has applied entry {next}");
+                return Err((Invariant::AppliedOnce, description));
             }
             if is_sharded {
-                reference.applied.push(Applied {
+                reference.applied.push(ExpectedResult {
                     point: point.clone(),
                     calls,
-                    state: 0,
+                    state_fingerprint: 0,
                     retention: RetentionModel::default(),
                 });
                 return Ok(());
             }
             if !group.is_catalog() {
                 let applied = reference.model.apply(body, &calls, point);
-                applied.map_err(|what| (Invariant::AppliedOnce, format!("{who}: entry {index}: {what}")))?;
+                applied.map_err(|description| (Invariant::AppliedOnce, format!("{label}: entry {index}: {description}")))?;
             }
             if let EntryBody::Commands { commands, .. } = body
                 && commands.iter().zip(&calls).any(|(command, call)| is_probe(command, call))
             {
-                reference.probed = Some(index);
+                reference.last_probe_index = Some(index);
             }
             let mut retention =
                 reference.at(index - 1).map(|previous| previous.retention.clone()).unwrap_or_default();
@@ -157,58 +157,58 @@ impl Checks {
             let committed = checks.committed.body(index).unwrap_or(body);
             retention
                 .apply(group, committed, &calls, point, limits)
-                .map_err(|(invariant, what)| (invariant, format!("{who}: entry {index}: {what}")))?;
-            let state = reference.model.fingerprint();
-            reference.applied.push(Applied { point: point.clone(), calls, state, retention });
+                .map_err(|(invariant, description)| (invariant, format!("{label}: entry {index}: {description}")))?;
+            let state_fingerprint = reference.model.fingerprint();
+            reference.applied.push(ExpectedResult { point: point.clone(), calls, state_fingerprint, retention });
             Ok(())
         });
     }
 
     /// Checks a replica that reached `point` by opening its state or loading a snapshot, rather than by
     /// applying entries. `state` is the fingerprint of its counters, if they can be read.
-    pub(crate) fn stands_at(&mut self, group: GroupId, who: &str, point: &AppliedPoint, state: Option<u64>) {
+    pub(crate) fn check_loaded_state(&mut self, group: GroupId, label: &str, point: &AppliedPoint, state: Option<u64>) {
         let state = state.filter(|_| !self.is_sharded);
         self.check(group, |checks| {
             // A joining replica is at index 0 until it receives a snapshot.
             if checks.reference.start().is_some_and(|start| (1..start.index).contains(&point.index)) {
-                return Err((Invariant::WholeGroup, format!("{who}: it starts without the imported state")));
+                return Err((Invariant::WholeGroup, format!("{label}: it starts without the imported state")));
             }
-            if point.index < FIRST {
+            if point.index < FIRST_INDEX {
                 return Ok(());
             }
-            let Some(known) = checks.reference.at(point.index) else {
-                let what = format!("{who}: it stands at entry {}, which nobody has applied", point.index);
-                return Err((Invariant::AppliedOnce, what));
+            let Some(expected) = checks.reference.at(point.index) else {
+                let description = format!("{label}: it stands at entry {}, which nobody has applied", point.index);
+                return Err((Invariant::AppliedOnce, description));
             };
-            if known.point != *point {
-                return Err(differs(who, &known.point, point));
+            if expected.point != *point {
+                return Err(divergence(label, &expected.point, point));
             }
-            if !group.is_catalog() && state.is_some_and(|state| state != known.state) {
-                let what = format!("{who}: its numbers at entry {} are not those of others", point.index);
-                return Err((Invariant::ReplicasEqual, what));
+            if !group.is_catalog() && state.is_some_and(|state| state != expected.state_fingerprint) {
+                let description = format!("{label}: its numbers at entry {} are not those of others", point.index);
+                return Err((Invariant::ReplicasEqual, description));
             }
             Ok(())
         });
     }
 
     /// Checks a replica's new snapshot against those of other replicas, and against the model.
-    pub(crate) fn snapshot(
+    pub(crate) fn check_snapshot(
         &mut self,
         group: GroupId,
-        who: &str,
+        label: &str,
         kind: MachineKind,
         snapshot: &WrittenSnapshot,
     ) {
         let point = &snapshot.info.header.point;
         let index = point.index;
-        self.stands_at(group, who, point, None);
+        self.check_loaded_state(group, label, point, None);
         let has_model = !group.is_catalog() && !self.is_sharded;
         self.check(group, |checks| {
             let content = fingerprint(&snapshot.content);
-            let known = *checks.reference.snapshots.entry(index).or_insert(content);
-            if known != content {
-                let what = format!("{who}: the snapshot at entry {index} is another than that of others");
-                return Err((Invariant::SnapshotsEqual, what));
+            let expected = *checks.reference.snapshots.entry(index).or_insert(content);
+            if expected != content {
+                let description = format!("{label}: the snapshot at entry {index} is another than that of others");
+                return Err((Invariant::SnapshotsEqual, description));
             }
             // The plugin's saved state may be older than the snapshot. The entries since then follow it as
             // the tail.
@@ -219,10 +219,10 @@ impl Checks {
             let Some(applied) = checks.reference.at(saved_at) else { return Ok(()) };
             if kind == MachineKind::Memory
                 && has_model
-                && text_fingerprint(&snapshot.content.slice(..saved)) != Some(applied.state)
+                && text_fingerprint(&snapshot.content.slice(..saved)) != Some(applied.state_fingerprint)
             {
-                let what = format!("{who}: the snapshot at entry {index} is not the state there");
-                return Err((Invariant::SnapshotsEqual, what));
+                let description = format!("{label}: the snapshot at entry {index} is not the state there");
+                return Err((Invariant::SnapshotsEqual, description));
             }
             Ok(())
         });
@@ -231,10 +231,10 @@ impl Checks {
     /// Returns the index and ordinal of the first command after `after` that emitted an event.
     pub(crate) fn next_event(&self, group: GroupId, after: (u64, u32)) -> Option<(u64, u32)> {
         let reference = &self.groups.get(&group)?.reference;
-        let entries = (after.0.max(reference.first())..).map_while(|index| reference.at(index));
+        let entries = (after.0.max(reference.first_index())..).map_while(|index| reference.at(index));
         let mut calls =
             entries.flat_map(|entry| (0..).map(|ordinal| (entry.point.index, ordinal)).zip(&entry.calls));
-        calls.find(|(place, call)| *place > after && !call.events.is_empty()).map(|(place, _)| place)
+        calls.find(|(position, call)| *position > after && !call.events.is_empty()).map(|(position, _)| position)
     }
 
     /// Returns the points of a group's current history, in order.
@@ -253,7 +253,7 @@ impl Checks {
     }
 
     /// Returns the number of calls that trapped in all groups, for the coverage report.
-    pub(crate) fn traps(&self) -> u64 {
+    pub(crate) fn trap_count(&self) -> u64 {
         let references = self.groups.values().flat_map(|checks| &checks.reference.applied);
         let calls = references.flat_map(|applied| &applied.calls);
         let trapped = calls.filter(|call| matches!(call.outcome, Outcome::Trapped(_))).count();
@@ -262,13 +262,13 @@ impl Checks {
 }
 
 /// Parses a reply as an integer.
-pub(crate) fn number(reply: &Bytes) -> Option<i64> {
+pub(crate) fn parse_number(reply: &Bytes) -> Option<i64> {
     std::str::from_utf8(reply).ok()?.parse().ok()
 }
 
 /// Returns whether the command added to the `PROBE` counter. A refused command, as in a frozen group, does
 /// not count.
 fn is_probe(command: &Command, call: &Call) -> bool {
-    let is_asked = command.bytes().is_some_and(|bytes| bytes.starts_with(b"add probe "));
-    is_asked && matches!(call.outcome, Outcome::Reply(_))
+    let adds_to_probe = command.bytes().is_some_and(|bytes| bytes.starts_with(b"add probe "));
+    adds_to_probe && matches!(call.outcome, Outcome::Reply(_))
 }

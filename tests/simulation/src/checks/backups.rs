@@ -1,8 +1,8 @@
 //! Compares archived entries, replayed states and imported groups with the history that the cluster committed.
 
 use super::{
-    Checks, Invariant, Numbers,
-    model::{Model, numbers_fingerprint},
+    Checks, Invariant, Counters,
+    model::{Model, counters_fingerprint},
 };
 use crate::{archive::State, machine::with_digest};
 use quorate_backup_plan::HistoryId;
@@ -12,7 +12,7 @@ use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupId, MachineKind};
 
 /// Parses a state in the format of an export, without the product's code.
-pub(crate) fn exported_numbers(kind: MachineKind, mut bytes: &[u8]) -> Option<Numbers> {
+pub(crate) fn exported_counters(kind: MachineKind, mut bytes: &[u8]) -> Option<Counters> {
     let mut fields = Vec::new();
     match kind {
         MachineKind::Memory => fields.extend(str::from_utf8(bytes).ok()?.split_whitespace()),
@@ -30,7 +30,7 @@ pub(crate) fn exported_numbers(kind: MachineKind, mut bytes: &[u8]) -> Option<Nu
 
 impl Checks {
     /// Checks that these entries are committed, and belong to this history.
-    pub(crate) fn archived(&mut self, history: &HistoryId, entries: &[LogEntry]) {
+    pub(crate) fn check_archived(&mut self, history: &HistoryId, entries: &[LogEntry]) {
         self.check(history.group, |checks| {
             for entry in entries {
                 let term = *checks.archived_terms.entry((history.epoch, entry.index)).or_insert(entry.term);
@@ -43,9 +43,9 @@ impl Checks {
                     Some(_) if term != entry.term => "conflicts with another archived entry",
                     Some(_) => continue,
                 };
-                let what =
+                let description =
                     format!("{:?} is archived in epoch {}, but {problem}", entry.point(), history.epoch);
-                return Err((Invariant::OneHistory, what));
+                return Err((Invariant::OneHistory, description));
             }
             Ok(())
         });
@@ -56,7 +56,7 @@ impl Checks {
         &self,
         group: GroupId,
         point: &AppliedPoint,
-        numbers: Option<&Numbers>,
+        counters: Option<&Counters>,
     ) -> Result<(), String> {
         let (index, term) = (point.index, point.term);
         let known = self
@@ -64,26 +64,26 @@ impl Checks {
             .get(&group)
             .and_then(|checks| checks.reference.in_any_epoch(LogPoint { index, term }));
         let expected = match known {
-            Some(known) if known.point == *point => known.state,
+            Some(known) if known.point == *point => known.state_fingerprint,
             Some(known) => {
                 return Err(format!("the replay reaches {point:?}, but the cluster had {:?}", known.point));
             }
             None if index == AppliedPoint::FIRST => Model::default().fingerprint(),
             None => return Err(format!("no replica applied entry {index} of term {term}")),
         };
-        match numbers {
-            Some(numbers)
-                if numbers_fingerprint(numbers.iter().map(|(name, number)| (name.as_str(), *number)))
+        match counters {
+            Some(counters)
+                if counters_fingerprint(counters.iter().map(|(name, number)| (name.as_str(), *number)))
                     != expected =>
             {
-                Err(format!("the state at index {index} differs from the model: {numbers:?}"))
+                Err(format!("the state at index {index} differs from the model: {counters:?}"))
             }
             _ => Ok(()),
         }
     }
 
     /// Starts the model of an imported group, so that all other checks apply to it.
-    pub(crate) fn imported(&mut self, group: &Group, point: AppliedPoint, state: &State, voters: usize) {
+    pub(crate) fn record_import(&mut self, group: &Group, point: AppliedPoint, state: &State, voters: usize) {
         let source = group.origin.as_ref().and_then(|origin| {
             let ImportSource { group, index, term, .. } = origin.source;
             self.groups.get(&group)?.reference.in_any_epoch(LogPoint { index, term })
@@ -96,6 +96,6 @@ impl Checks {
         let checks = self.groups.entry(group.id).or_default();
         checks.requested_voters = voters;
         checks.committed.begin_after(&point);
-        checks.reference.begin_at(Model::imported(&state.numbers, version, point.time_ms), retention, point);
+        checks.reference.begin_at(Model::imported(&state.counters, version, point.time_ms), retention, point);
     }
 }

@@ -9,76 +9,76 @@ use quorate_types::GroupId;
 use std::collections::BTreeMap;
 
 /// The index of the first entry of a group that was not imported.
-pub(super) const FIRST: u64 = 2;
+pub(super) const FIRST_INDEX: u64 = 2;
 
 #[derive(Debug, Default)]
-pub(super) struct Committed {
+pub(super) struct CommittedLog {
     /// The index after which the log of an imported group begins.
     imported_at: Option<u64>,
     /// For every entry that was ever on a disk: the fingerprint of its content, and the term of the preceding
     /// entry.
-    logs: BTreeMap<LogPoint, (u64, u64)>,
+    persisted: BTreeMap<LogPoint, (u64, u64)>,
     /// The term, fingerprint and body of each committed entry, starting with the first.
     entries: Vec<(u64, u64, EntryBody)>,
     /// For each term, the highest commit index that a replica in that term has seen.
-    known: BTreeMap<u64, u64>,
+    commit_by_term: BTreeMap<u64, u64>,
     time_ms: u64,
     /// Commands that were acknowledged before any replica saw their entry committed, by index and ordinal.
-    promised: BTreeMap<(u64, usize), Bytes>,
+    early_acks: BTreeMap<(u64, usize), Bytes>,
 }
 
-impl Committed {
+impl CommittedLog {
     pub(super) fn begin_after(&mut self, point: &AppliedPoint) {
         (self.imported_at, self.time_ms) = (Some(point.index), point.time_ms);
     }
 
-    fn first(&self) -> u64 {
-        self.imported_at.map_or(FIRST, |index| index + 1)
+    fn first_index(&self) -> u64 {
+        self.imported_at.map_or(FIRST_INDEX, |index| index + 1)
     }
 
-    fn place(&self, index: u64) -> Option<usize> {
-        usize::try_from(index.checked_sub(self.first())?).ok()
+    fn offset(&self, index: u64) -> Option<usize> {
+        usize::try_from(index.checked_sub(self.first_index())?).ok()
     }
 
     pub(super) fn contains(&self, point: LogPoint) -> bool {
-        self.place(point.index)
-            .and_then(|place| self.entries.get(place))
+        self.offset(point.index)
+            .and_then(|offset| self.entries.get(offset))
             .is_some_and(|(term, ..)| *term == point.term)
     }
 
     /// Returns the index and term of the last entry that a replica saw committed in a term before `term`.
-    pub(super) fn known_before(&self, term: u64) -> Option<(u64, u64)> {
-        let index = self.known.range(..term).map(|(_, index)| *index).max()?;
-        self.entries.get(self.place(index)?).map(|(term, ..)| (index, *term))
+    pub(super) fn last_committed_before(&self, term: u64) -> Option<(u64, u64)> {
+        let index = self.commit_by_term.range(..term).map(|(_, index)| *index).max()?;
+        self.entries.get(self.offset(index)?).map(|(term, ..)| (index, *term))
     }
 
     /// Returns the index of the first committed entry that is missing from the log that `term_at` describes.
-    pub(super) fn first_missing(&self, term_at: impl Fn(u64) -> Option<u64>, begins: u64) -> u64 {
-        let known = (self.first()..).zip(&self.entries);
+    pub(super) fn first_missing(&self, term_at: impl Fn(u64) -> Option<u64>, compacted_index: u64) -> u64 {
+        let known = (self.first_index()..).zip(&self.entries);
         let mut missing =
-            known.filter(|(index, (term, ..))| *index >= begins && term_at(*index) != Some(*term));
-        missing.next().map_or_else(|| self.end(), |(index, _)| index)
+            known.filter(|(index, (term, ..))| *index >= compacted_index && term_at(*index) != Some(*term));
+        missing.next().map_or_else(|| self.end_index(), |(index, _)| index)
     }
 
     /// Returns the index after the last committed entry.
-    fn end(&self) -> u64 {
-        self.first() + u64::try_from(self.entries.len()).unwrap_or(u64::MAX)
+    fn end_index(&self) -> u64 {
+        self.first_index() + u64::try_from(self.entries.len()).unwrap_or(u64::MAX)
     }
 
     /// Discards the entries from index `end` on, and returns how many were discarded.
-    pub(super) fn cut(&mut self, end: u64) -> u64 {
-        let lost = self.end().saturating_sub(end);
-        self.entries.truncate(self.place(end).unwrap_or(0));
-        for index in self.known.values_mut() {
+    pub(super) fn truncate(&mut self, end: u64) -> u64 {
+        let lost = self.end_index().saturating_sub(end);
+        self.entries.truncate(self.offset(end).unwrap_or(0));
+        for index in self.commit_by_term.values_mut() {
             *index = (*index).min(end - 1);
         }
-        self.promised.split_off(&(end, 0));
+        self.early_acks.split_off(&(end, 0));
         self.time_ms = self.entries.iter().filter_map(|(_, _, body)| body.time_ms()).max().unwrap_or(0);
         lost
     }
 
     pub(super) fn body(&self, index: u64) -> Option<&EntryBody> {
-        self.entries.get(self.place(index)?).map(|(_, _, body)| body)
+        self.entries.get(self.offset(index)?).map(|(_, _, body)| body)
     }
 
     pub(super) fn bodies(&self) -> impl Iterator<Item = &EntryBody> {
@@ -88,32 +88,32 @@ impl Committed {
     fn commit(&mut self, entry: &CommittedEntry) -> Result<(), (Invariant, String)> {
         let CommittedEntry { index, term, body } = entry;
         let content = fingerprint(&body.encode());
-        let place = self.place(*index).filter(|place| *place <= self.entries.len());
-        let Some(place) = place else {
-            let what = format!("entry {index} is handed to apply, and the ones before it never were");
-            return Err((Invariant::AppliedOnce, what));
+        let offset = self.offset(*index).filter(|offset| *offset <= self.entries.len());
+        let Some(offset) = offset else {
+            let description = format!("entry {index} is handed to apply, and the ones before it never were");
+            return Err((Invariant::AppliedOnce, description));
         };
-        if let Some((known_term, known, known_body)) = self.entries.get(place) {
+        if let Some((known_term, known, known_body)) = self.entries.get(offset) {
             if (known_term, *known) == (term, content) {
                 return Ok(());
             }
-            let what = format!(
+            let description = format!(
                 "entry {index} is committed as {body:?} in term {term}, but was committed as \
                      {known_body:?} in term {known_term}"
             );
-            return Err((Invariant::Committed, what));
+            return Err((Invariant::Committed, description));
         }
         self.entries.push((*term, content, body.clone()));
         if let Some(time_ms) = body.time_ms() {
             if time_ms < self.time_ms {
-                let what = format!("entry {index} is stamped {time_ms}, an earlier one {}", self.time_ms);
-                return Err((Invariant::Stamps, what));
+                let description = format!("entry {index} is stamped {time_ms}, an earlier one {}", self.time_ms);
+                return Err((Invariant::Stamps, description));
             }
             self.time_ms = time_ms;
         }
         for ordinal in 0..=commands(body).len() {
-            if let Some(promised) = self.promised.remove(&(*index, ordinal)) {
-                check_kept(*index, body, ordinal, &promised)?;
+            if let Some(acknowledged) = self.early_acks.remove(&(*index, ordinal)) {
+                check_command_at(*index, body, ordinal, &acknowledged)?;
             }
         }
         Ok(())
@@ -127,7 +127,7 @@ fn commands(body: &EntryBody) -> Vec<Option<&Bytes>> {
     }
 }
 
-fn check_kept(
+fn check_command_at(
     index: u64,
     body: &EntryBody,
     ordinal: usize,
@@ -136,33 +136,33 @@ fn check_kept(
     if commands(body).get(ordinal) == Some(&Some(command)) {
         return Ok(());
     }
-    let what =
+    let description =
         format!("{command:?} was acknowledged as command {ordinal} of entry {index}, which is {body:?}");
-    Err((Invariant::Acknowledged, what))
+    Err((Invariant::Acknowledged, description))
 }
 
 impl Checks {
     /// Checks the log matching property for entries that were written to a disk after the entry `before`.
-    pub(crate) fn appended(&mut self, group: GroupId, before: LogPoint, entries: &[LogEntry]) {
+    pub(crate) fn check_appended(&mut self, group: GroupId, before: LogPoint, entries: &[LogEntry]) {
         self.check(group, |checks| {
             let mut before = before.term;
             for entry in entries {
                 if EntryBody::is_withheld(&entry.data) {
                     // A witness's entry has no content, so only the preceding term can be compared.
-                    if let Some((_, known)) = checks.committed.logs.get(&entry.point())
+                    if let Some((_, known)) = checks.committed.persisted.get(&entry.point())
                         && *known != before
                     {
-                        let what = format!("before {:?} a witness has term {before}", entry.point());
-                        return Err((Invariant::LogMatching, what));
+                        let description = format!("before {:?} a witness has term {before}", entry.point());
+                        return Err((Invariant::LogMatching, description));
                     }
                     before = entry.term;
                     continue;
                 }
                 let found = (fingerprint(&entry.data), before);
-                let known = *checks.committed.logs.entry(entry.point()).or_insert(found);
+                let known = *checks.committed.persisted.entry(entry.point()).or_insert(found);
                 if known != found {
-                    let what = format!("{:?} differs between two logs", entry.point());
-                    return Err((Invariant::LogMatching, what));
+                    let description = format!("{:?} differs between two logs", entry.point());
+                    return Err((Invariant::LogMatching, description));
                 }
                 before = entry.term;
             }
@@ -171,7 +171,7 @@ impl Checks {
     }
 
     /// Records and checks the entries that a replica in `term` passes to its applier.
-    pub(crate) fn committed(
+    pub(crate) fn check_committed(
         &mut self,
         group: GroupId,
         term: u64,
@@ -182,7 +182,7 @@ impl Checks {
                 checks.committed.commit(entry)?;
             }
             if let Some((last, _)) = entries.last() {
-                let known = checks.committed.known.entry(term).or_default();
+                let known = checks.committed.commit_by_term.entry(term).or_default();
                 *known = last.index.max(*known);
             }
             Ok(())
@@ -190,14 +190,14 @@ impl Checks {
     }
 
     /// Checks that a command that was acknowledged to a client is committed at this position, now or later.
-    pub(crate) fn acknowledged(&mut self, group: GroupId, (index, ordinal): (u64, u32), command: &Bytes) {
+    pub(crate) fn check_acknowledged(&mut self, group: GroupId, (index, ordinal): (u64, u32), command: &Bytes) {
         let ordinal = usize::try_from(ordinal).unwrap_or(usize::MAX);
         self.check(group, |checks| {
             let committed = &mut checks.committed;
-            match committed.place(index).and_then(|place| committed.entries.get(place)) {
-                Some((_, _, body)) => check_kept(index, body, ordinal, command),
+            match committed.offset(index).and_then(|offset| committed.entries.get(offset)) {
+                Some((_, _, body)) => check_command_at(index, body, ordinal, command),
                 None => {
-                    committed.promised.insert((index, ordinal), command.clone());
+                    committed.early_acks.insert((index, ordinal), command.clone());
                     Ok(())
                 }
             }
@@ -205,22 +205,22 @@ impl Checks {
     }
 
     /// Checks, at the end of a run, that every acknowledged command has been committed.
-    pub(crate) fn check_promises(&mut self) {
+    pub(crate) fn check_early_acks(&mut self) {
         let groups: Vec<GroupId> = self.groups.keys().copied().collect();
         for group in groups {
-            self.check(group, |checks| match checks.committed.promised.first_key_value() {
+            self.check(group, |checks| match checks.committed.early_acks.first_key_value() {
                 None => Ok(()),
                 Some(((index, _), command)) => {
-                    let what = format!("{command:?} was acknowledged at entry {index}, but is lost");
-                    Err((Invariant::Acknowledged, what))
+                    let description = format!("{command:?} was acknowledged at entry {index}, but is lost");
+                    Err((Invariant::Acknowledged, description))
                 }
             });
         }
     }
 
     /// Returns the highest commit index that any replica of the group has seen.
-    pub(crate) fn committed_up_to(&self, group: GroupId) -> u64 {
-        self.groups.get(&group).map_or(FIRST, |checks| checks.committed.end()) - 1
+    pub(crate) fn commit_index(&self, group: GroupId) -> u64 {
+        self.groups.get(&group).map_or(FIRST_INDEX, |checks| checks.committed.end_index()) - 1
     }
 
     /// Returns the group's newest committed configuration.

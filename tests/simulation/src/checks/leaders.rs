@@ -14,7 +14,7 @@ pub(super) struct Leaders {
 
 impl Checks {
     /// Checks a newly elected leader. `term_at` returns the term of an entry in its log.
-    pub(crate) fn leads(
+    pub(crate) fn check_new_leader(
         &mut self,
         group: GroupId,
         replica: ReplicaId,
@@ -24,24 +24,24 @@ impl Checks {
         self.check(group, |checks| {
             let leader = *checks.leaders.by_term.entry(term).or_insert(replica);
             if leader != replica {
-                let what = format!("replicas {leader} and {replica} both lead in term {term}");
-                return Err((Invariant::OneLeader, what));
+                let description = format!("replicas {leader} and {replica} both lead in term {term}");
+                return Err((Invariant::OneLeader, description));
             }
-            let Some((index, committed)) = checks.committed.known_before(term) else { return Ok(()) };
+            let Some((index, committed)) = checks.committed.last_committed_before(term) else { return Ok(()) };
             match term_at(index) {
                 Some(found) if found == committed => Ok(()),
                 found => {
-                    let what = format!(
+                    let description = format!(
                         "replica {replica} leads in term {term}; entry {index} of term {committed} was committed before, and its log has there {found:?}"
                     );
-                    Err((Invariant::LeaderComplete, what))
+                    Err((Invariant::LeaderComplete, description))
                 }
             }
         });
     }
 
     /// Checks, for each message that a node sends, that no replica votes for two candidates in one term.
-    pub(crate) fn sent(&mut self, message: &RaftMessage) {
+    pub(crate) fn check_vote(&mut self, message: &RaftMessage) {
         if message.r#type() != RaftMessageType::RequestVoteResponse || message.reject {
             return;
         }
@@ -51,8 +51,8 @@ impl Checks {
             if first == candidate {
                 return Ok(());
             }
-            let what = format!("replica {voter} votes for {first} and for {candidate} in term {term}");
-            Err((Invariant::OneVote, what))
+            let description = format!("replica {voter} votes for {first} and for {candidate} in term {term}");
+            Err((Invariant::OneVote, description))
         });
     }
 }

@@ -90,19 +90,19 @@ impl Simulation {
             (Some(Phase::Deleted { .. }), Phase::Active) => {
                 self.coverage.groups_undeleted += 1;
                 if lifecycles.holders.get(&group.name).and_then(|holders| holders.last()) != Some(&group.id) {
-                    let what =
+                    let description =
                         format!("group {} is undeleted, but {} has been used since", group.id, group.name);
-                    self.checks.violate(Invariant::IndexesRise, what);
+                    self.checks.violate(Invariant::IndexesRise, description);
                 }
             }
             (None | Some(Phase::Importing(_)), Phase::Active) => {
                 if let Some(origin) = &group.origin {
                     self.coverage.imports_finished += 1;
                     self.coverage.groups_replaced += u64::from(origin.replaces.is_some());
-                    if let Err((invariant, what)) = self.check_import(group) {
+                    if let Err((invariant, description)) = self.check_import(group) {
                         self.checks.violate(
                             invariant,
-                            format!("group {} becomes {}, but {what}", group.id, group.name),
+                            format!("group {} becomes {}, but {description}", group.id, group.name),
                         );
                     }
                 }
@@ -142,11 +142,11 @@ impl Simulation {
             if let Some(point) =
                 reference.points().find(|point| point.index >= start.index || terms.contains(&point.term))
             {
-                let what = format!(
+                let description = format!(
                     "it starts at index {} in term {}, and group {earlier} reached index {} in term {}",
                     start.index, start.term, point.index, point.term
                 );
-                return Err((Invariant::IndexesRise, what));
+                return Err((Invariant::IndexesRise, description));
             }
         }
         Ok(())

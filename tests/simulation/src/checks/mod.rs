@@ -15,14 +15,14 @@ mod stream_model;
 mod time;
 mod version_model;
 
-use applied::Reference;
-pub(crate) use applied::number;
-pub(crate) use backups::exported_numbers;
-use committed::Committed;
+use applied::ReferenceHistory;
+pub(crate) use applied::parse_number;
+pub(crate) use backups::exported_counters;
+use committed::CommittedLog;
 use corruption::Corruption;
 use leaders::Leaders;
 use lifecycle::Lifecycles;
-pub(crate) use model::{Numbers, pairs_fingerprint};
+pub(crate) use model::{Counters, pairs_fingerprint};
 use quorate_types::{GroupId, ReplicaId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -184,8 +184,8 @@ pub struct Violation {
 #[derive(Debug, Default)]
 struct GroupChecks {
     leaders: Leaders,
-    committed: Committed,
-    reference: Reference,
+    committed: CommittedLog,
+    reference: ReferenceHistory,
     /// The last timestamp that a leader assigned while all replicas knew the log time.
     stamp: Option<Stamp>,
     /// The highest index that any completed client operation has observed.

@@ -8,51 +8,51 @@ use quorate_replica::ports::{AppliedPoint, Call, Outcome};
 use std::collections::BTreeMap;
 
 /// The state of the simulated state machine: counters by name.
-pub(crate) type Numbers = BTreeMap<String, i64>;
+pub(crate) type Counters = BTreeMap<String, i64>;
 
 /// The expected state of one group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
-    numbers: Numbers,
+    counters: Counters,
     fingerprint: u64,
     time_ms: u64,
     sessions: SessionModel,
     version: VersionModel,
 }
 
-fn pair_fingerprint(name: &str, number: i64) -> u64 {
-    mix(&[fingerprint(name.as_bytes()), number.cast_unsigned()])
+fn pair_fingerprint(name: &str, value: i64) -> u64 {
+    mix(&[fingerprint(name.as_bytes()), value.cast_unsigned()])
 }
 
 /// Returns a fingerprint of the counters that does not depend on their order.
-pub(super) fn numbers_fingerprint<'a>(numbers: impl IntoIterator<Item = (&'a str, i64)>) -> u64 {
-    numbers.into_iter().fold(0, |sum, (name, number)| sum.wrapping_add(pair_fingerprint(name, number)))
+pub(super) fn counters_fingerprint<'a>(counters: impl IntoIterator<Item = (&'a str, i64)>) -> u64 {
+    counters.into_iter().fold(0, |sum, (name, value)| sum.wrapping_add(pair_fingerprint(name, value)))
 }
 
 /// Returns the fingerprint of the counters in a store machine's key-value pairs.
 pub(crate) fn pairs_fingerprint(pairs: &BTreeMap<Bytes, Bytes>) -> Option<u64> {
-    let pairs = pairs.iter().map(|(name, number)| {
-        let number = std::str::from_utf8(number).ok()?.parse().ok()?;
-        Some((std::str::from_utf8(name).ok()?, number))
+    let pairs = pairs.iter().map(|(name, value)| {
+        let value = std::str::from_utf8(value).ok()?.parse().ok()?;
+        Some((std::str::from_utf8(name).ok()?, value))
     });
-    Some(numbers_fingerprint(pairs.collect::<Option<Vec<_>>>()?))
+    Some(counters_fingerprint(pairs.collect::<Option<Vec<_>>>()?))
 }
 
 /// Returns the fingerprint of the counters in a memory machine's saved state.
 pub(super) fn text_fingerprint(content: &Bytes) -> Option<u64> {
     let lines = std::str::from_utf8(content).ok()?.lines().map(|line| {
-        let (name, number) = line.split_once(' ')?;
-        Some((name, number.parse().ok()?))
+        let (name, value) = line.split_once(' ')?;
+        Some((name, value.parse().ok()?))
     });
-    Some(numbers_fingerprint(lines.collect::<Option<Vec<_>>>()?))
+    Some(counters_fingerprint(lines.collect::<Option<Vec<_>>>()?))
 }
 
 impl Model {
     /// Creates the model of an imported group, which starts without sessions.
-    pub(super) fn imported(numbers: &Numbers, version: u32, time_ms: u64) -> Self {
+    pub(super) fn imported(counters: &Counters, version: u32, time_ms: u64) -> Self {
         let mut model = Self { time_ms, ..Self::default() };
         model.version.running = version;
-        numbers.iter().for_each(|(name, number)| model.set(name, Some(*number)));
+        counters.iter().for_each(|(name, value)| model.set(name, Some(*value)));
         model
     }
 
@@ -60,13 +60,13 @@ impl Model {
         self.fingerprint
     }
 
-    fn set(&mut self, name: &str, number: Option<i64>) {
-        let before = match number {
-            Some(number) => {
-                self.fingerprint = self.fingerprint.wrapping_add(pair_fingerprint(name, number));
-                self.numbers.insert(name.to_owned(), number)
+    fn set(&mut self, name: &str, value: Option<i64>) {
+        let before = match value {
+            Some(value) => {
+                self.fingerprint = self.fingerprint.wrapping_add(pair_fingerprint(name, value));
+                self.counters.insert(name.to_owned(), value)
             }
-            None => self.numbers.remove(name),
+            None => self.counters.remove(name),
         };
         if let Some(before) = before {
             self.fingerprint = self.fingerprint.wrapping_sub(pair_fingerprint(name, before));
@@ -85,12 +85,12 @@ impl Model {
         let (time_ms, commands) = match body {
             EntryBody::Commands { commands, time_ms } => (*time_ms, commands),
             EntryBody::Timers { .. } => {
-                self.timers_fired(calls);
+                self.apply_timers(calls);
                 return Ok(());
             }
             EntryBody::Order { order: Order::Reconfigure { number, edit }, .. } => {
-                let numbers = &self.numbers;
-                return self.version.reconfigure(*number, edit, point, |name| numbers.contains_key(name));
+                let counters = &self.counters;
+                return self.version.reconfigure(*number, edit, point, |name| counters.contains_key(name));
             }
             EntryBody::Order { order, .. } => {
                 return order.activation().map_or(Ok(()), |activation| self.activate(activation, point));
@@ -101,7 +101,7 @@ impl Model {
             return Err(format!("{} commands gave {} outcomes", commands.len(), calls.len()));
         }
         for (command, call) in commands.iter().zip(calls) {
-            let is_spared = self.sessions.is_spared(command, self.time_ms, call)?;
+            let skips_plugin = self.sessions.apply(command, self.time_ms, call)?;
             if call.outcome == Outcome::Frozen {
                 // Unfreezing takes a separate control entry, so the group must still be frozen after this
                 // entry.
@@ -116,12 +116,12 @@ impl Model {
                 }
                 continue;
             }
-            if let Some(command) = command.bytes().filter(|_| !is_spared) {
-                let held = self.numbers.len();
-                self.command(command, time_ms, call)?;
+            if let Some(command) = command.bytes().filter(|_| !skips_plugin) {
+                let count_before = self.counters.len();
+                self.apply_command(command, time_ms, call)?;
                 // A memory machine may reuse the memory that it had when it became full.
-                let memory_bytes = quorate_replica_testing::NativePlugin::memory_bytes(self.numbers.len());
-                if point.full.is_some_and(|full| memory_bytes > full.bytes) && self.numbers.len() > held {
+                let memory_bytes = quorate_replica_testing::NativePlugin::memory_bytes(self.counters.len());
+                if point.full.is_some_and(|full| memory_bytes > full.bytes) && self.counters.len() > count_before {
                     return Err(format!("{command:?} has filled a group that is full"));
                 }
             }
@@ -130,27 +130,27 @@ impl Model {
     }
 
     /// Increments the `fired-*` counter of each timer whose call succeeded.
-    fn timers_fired(&mut self, calls: &[Call]) {
+    fn apply_timers(&mut self, calls: &[Call]) {
         let replied = calls.iter().filter(|call| matches!(call.outcome, Outcome::Reply(_)));
         for event in replied.flat_map(|call| &call.events) {
             let name = format!("fired-{}", String::from_utf8_lossy(&event.payload));
-            let times = self.numbers.get(&name).copied().unwrap_or(0) + 1;
+            let times = self.counters.get(&name).copied().unwrap_or(0) + 1;
             self.set(&name, Some(times));
         }
     }
 
     fn activate(&mut self, activation: Activation, point: &AppliedPoint) -> Result<(), String> {
-        let numbers = &self.numbers;
-        let migrated = self.version.activate(activation, point, |name| numbers.contains_key(name))?;
+        let counters = &self.counters;
+        let migrated = self.version.activate(activation, point, |name| counters.contains_key(name))?;
         if let Some(from) = migrated {
-            let sum = self.numbers.get("migrated").copied().unwrap_or(0) + i64::from(from);
+            let sum = self.counters.get("migrated").copied().unwrap_or(0) + i64::from(from);
             self.set("migrated", Some(sum));
         }
         Ok(())
     }
 
     /// Applies a command that reached the plugin, and checks its reply.
-    fn command(&mut self, command: &Bytes, time_ms: u64, call: &Call) -> Result<(), String> {
+    fn apply_command(&mut self, command: &Bytes, time_ms: u64, call: &Call) -> Result<(), String> {
         let text = String::from_utf8_lossy(command);
         let words: Vec<&str> = text.split(' ').collect();
         let Outcome::Reply(reply) = &call.outcome else {
@@ -162,13 +162,13 @@ impl Model {
         let expected = match words[..] {
             ["add", name, amount] => {
                 let amount: i64 = amount.parse().map_err(|_| format!("{text:?} has no amount"))?;
-                let sum = self.numbers.get(name).copied().unwrap_or(0) + amount;
+                let sum = self.counters.get(name).copied().unwrap_or(0) + amount;
                 self.set(name, Some(sum));
                 Some(sum.to_string())
             }
             ["draw"] => {
-                let drawn = super::number(reply).ok_or("the drawn number is malformed")?;
-                self.set("drawn", Some(self.numbers.get("drawn").unwrap_or(&0) + drawn));
+                let drawn = super::parse_number(reply).ok_or("the drawn number is malformed")?;
+                self.set("drawn", Some(self.counters.get("drawn").unwrap_or(&0) + drawn));
                 None
             }
             ["time"] => Some(time_ms.to_string()),

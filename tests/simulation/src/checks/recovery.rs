@@ -1,28 +1,28 @@
 //! Adjusts the checks to a recovery, after which a group's history consists only of the entries that the
 //! survivors have.
 
-use super::{Checks, committed::FIRST};
+use super::{Checks, committed::FIRST_INDEX};
 use quorate_types::{GroupId, ReplicaId};
 
 impl Checks {
     /// Records that the group was recovered from the log that `term_at` describes, which starts after
     /// `compacted_index`. Committed entries that are missing from that log are lost, which is not a
     /// violation. Returns their number.
-    pub(crate) fn recovered(
+    pub(crate) fn record_recovery(
         &mut self,
         group: GroupId,
         term_at: impl Fn(u64) -> Option<u64>,
-        begins: u64,
+        compacted_index: u64,
     ) -> u64 {
         let (mut lost, has_model) = (0, !self.is_sharded);
         self.check(group, |checks| {
-            let end = checks.committed.first_missing(&term_at, begins);
-            lost = checks.committed.cut(end);
-            checks.reference.cut(end, checks.committed.bodies().filter(|_| has_model))?;
+            let end = checks.committed.first_missing(&term_at, compacted_index);
+            lost = checks.committed.truncate(end);
+            checks.reference.truncate(end, checks.committed.bodies().filter(|_| has_model))?;
             checks.finished = checks.finished.min(end - 1);
             Ok(())
         });
-        debug_assert!(begins == 0 || begins >= FIRST - 1);
+        debug_assert!(compacted_index == 0 || compacted_index >= FIRST_INDEX - 1);
         lost
     }
 

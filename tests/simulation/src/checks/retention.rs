@@ -79,23 +79,23 @@ impl RetentionModel {
         call: &Call,
         limits: &GroupLimits,
     ) -> Result<(), (Invariant, String)> {
-        let wrong = |invariant| Err((invariant, format!("{command:?} must not give {:?}", call.outcome)));
+        let mismatch = |invariant| Err((invariant, format!("{command:?} must not give {:?}", call.outcome)));
         if matches!(
             call.outcome,
             Outcome::Retention(RetentionAnswer::Refused(RetentionRefusal::StreamFull { .. }))
         ) && !self.stream.as_ref().is_some_and(|stream| stream.may_be_full(limits))
         {
-            return wrong(Invariant::EventsRetained);
+            return mismatch(Invariant::EventsRetained);
         }
         match (command, &mut self.stream) {
             (Command::ApplyKeyed(keyed), _) => {
-                self.keys.apply(keyed, position, call, limits).map_err(|what| (Invariant::KeyedOnce, what))
+                self.keys.apply(keyed, position, call, limits).map_err(|description| (Invariant::KeyedOnce, description))
             }
             (Command::Consumer(change), Some(stream)) => {
                 if stream.change_consumer(change, &call.outcome) {
                     Ok(())
                 } else {
-                    wrong(Invariant::Unacknowledged)
+                    mismatch(Invariant::Unacknowledged)
                 }
             }
             _ => Ok(()),

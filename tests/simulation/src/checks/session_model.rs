@@ -9,21 +9,21 @@ use std::collections::BTreeMap;
 /// The sessions of one group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SessionModel {
-    open: BTreeMap<SessionId, Open>,
-    given: Vec<SessionId>,
+    open: BTreeMap<SessionId, OpenSession>,
+    issued_ids: Vec<SessionId>,
 }
 
 #[derive(Clone, Debug)]
-struct Open {
+struct OpenSession {
     timeout_ms: u64,
-    used_ms: u64,
+    last_used_ms: u64,
     answered_below: u64,
     /// The outcomes of the applied commands by sequence number, including those whose replies the replica has
     /// dropped.
     applied: BTreeMap<u64, Outcome>,
 }
 
-fn refused(call: &Call) -> Option<SessionRefusal> {
+fn session_refusal(call: &Call) -> Option<SessionRefusal> {
     match call.outcome {
         Outcome::Session(SessionAnswer::Refused(refusal)) => Some(refusal),
         _ => None,
@@ -33,85 +33,85 @@ fn refused(call: &Call) -> Option<SessionRefusal> {
 impl SessionModel {
     /// Applies a command of an entry with the timestamp `time_ms`. Returns whether the command must have
     /// bypassed the plugin, or an error if its outcome contradicts the model.
-    pub(super) fn is_spared(&mut self, command: &Command, time_ms: u64, call: &Call) -> Result<bool, String> {
-        self.open.retain(|_, open| time_ms <= open.used_ms + open.timeout_ms);
+    pub(super) fn apply(&mut self, command: &Command, time_ms: u64, call: &Call) -> Result<bool, String> {
+        self.open.retain(|_, open| time_ms <= open.last_used_ms + open.timeout_ms);
         match command {
             Command::Apply { ticket: None, .. } => Ok(false),
             // The retention model checks these commands.
             Command::ApplyKeyed(_) | Command::Consumer(_) => {
                 Ok(call.duplicate_of.is_some() || matches!(call.outcome, Outcome::Retention(_)))
             }
-            Command::OpenSession { timeout_ms, .. } => self.opened(*timeout_ms, time_ms, call).map(|()| true),
+            Command::OpenSession { timeout_ms, .. } => self.apply_open(*timeout_ms, time_ms, call).map(|()| true),
             Command::CloseSession { session } => {
                 self.open.remove(session);
                 Ok(true)
             }
             Command::KeepSession { session, answered_below } => {
-                self.used(*session, *answered_below, time_ms, call)?;
+                self.renew(*session, *answered_below, time_ms, call)?;
                 Ok(true)
             }
-            Command::Apply { ticket: Some(ticket), .. } => self.once(ticket, time_ms, call),
+            Command::Apply { ticket: Some(ticket), .. } => self.apply_ticketed(ticket, time_ms, call),
         }
     }
 
-    fn opened(&mut self, timeout_ms: u64, time_ms: u64, call: &Call) -> Result<(), String> {
+    fn apply_open(&mut self, timeout_ms: u64, time_ms: u64, call: &Call) -> Result<(), String> {
         let Outcome::Session(SessionAnswer::Opened(opened)) = &call.outcome else {
-            return match refused(call) {
+            return match session_refusal(call) {
                 Some(SessionRefusal::TooMany { max }) if self.open.len() as u64 == max => Ok(()),
                 _ => Err(format!("{} sessions are open, and another: {:?}", self.open.len(), call.outcome)),
             };
         };
-        if self.given.contains(&opened.session) {
+        if self.issued_ids.contains(&opened.session) {
             return Err(format!("session {} is opened again", opened.session));
         }
-        self.given.push(opened.session);
-        let open = Open { timeout_ms, used_ms: time_ms, answered_below: 1, applied: BTreeMap::new() };
+        self.issued_ids.push(opened.session);
+        let open = OpenSession { timeout_ms, last_used_ms: time_ms, answered_below: 1, applied: BTreeMap::new() };
         self.open.insert(opened.session, open);
         Ok(())
     }
 
     /// Renews the session and returns it, or returns `None` if it is not open. Fails if the outcome of `call`
     /// disagrees.
-    fn used(
+    fn renew(
         &mut self,
         session: SessionId,
         answered_below: u64,
         time_ms: u64,
         call: &Call,
-    ) -> Result<Option<&mut Open>, String> {
-        let is_unknown = matches!(refused(call), Some(SessionRefusal::Unknown { .. }));
+    ) -> Result<Option<&mut OpenSession>, String> {
+        let is_unknown = matches!(session_refusal(call), Some(SessionRefusal::Unknown { .. }));
         let Some(open) = self.open.get_mut(&session) else {
-            let is_told = is_unknown.then_some(None);
-            return is_told.ok_or_else(|| format!("session {session} is over, and: {:?}", call.outcome));
+            let result = is_unknown.then_some(None);
+            return result.ok_or_else(|| format!("session {session} is over, and: {:?}", call.outcome));
         };
         if is_unknown {
             return Err(format!("session {session} is open, and was refused as unknown"));
         }
-        open.used_ms = open.used_ms.max(time_ms);
+        open.last_used_ms = open.last_used_ms.max(time_ms);
         open.answered_below = open.answered_below.max(answered_below);
         Ok(Some(open))
     }
 
-    fn once(&mut self, ticket: &Ticket, time_ms: u64, call: &Call) -> Result<bool, String> {
+    fn apply_ticketed(&mut self, ticket: &Ticket, time_ms: u64, call: &Call) -> Result<bool, String> {
         let Ticket { session, sequence, answered_below } = *ticket;
-        let Some(open) = self.used(session, answered_below.min(sequence), time_ms, call)? else {
+        let Some(open) = self.renew(session, answered_below.min(sequence), time_ms, call)? else {
             return Ok(true);
         };
-        let which = || format!("command {sequence} of session {session}");
-        match (refused(call), open.applied.get(&sequence)) {
+        let describe = || format!("command {sequence} of session {session}");
+        match (session_refusal(call), open.applied.get(&sequence)) {
             (Some(SessionRefusal::Answered { .. }), _) if sequence < open.answered_below => Ok(true),
             (Some(SessionRefusal::TooFarAhead { max, .. }), None)
                 if sequence - open.answered_below.min(sequence) >= max =>
             {
                 Ok(true)
             }
-            (Some(refusal), _) => Err(format!("{} was refused: {refusal}", which())),
-            (None, Some(known)) if *known == call.outcome => Ok(true),
-            (None, Some(known)) => {
-                Err(format!("{} came to {known:?}, and again to {:?}", which(), call.outcome))
+            (Some(refusal), _) => Err(format!("{} was refused: {refusal}", describe())),
+            (None, Some(first_outcome)) if *first_outcome == call.outcome => Ok(true),
+            (None, Some(first_outcome)) => {
+                Err(format!("{} came to {first_outcome:?}, and again to {:?}", describe(), call.outcome))
             }
             (None, None) if sequence < open.answered_below => {
-                Err(format!("{} was answered before, and is applied", which()))
+                Err(format!("{} was answered before, and is applied", describe()))
             }
             (None, None) if matches!(call.outcome, Outcome::Frozen | Outcome::Full) => Ok(true),
             (None, None) => {

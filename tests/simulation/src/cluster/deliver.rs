@@ -13,7 +13,7 @@ use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, route_message, rece
 use quorate_types::{Admission, GroupId, NodeId, ReplicaId};
 
 /// The share of snapshot arrivals at which the connection back to the sender is cut.
-const CUT_BEHIND_SNAPSHOT_PER_MILLE: u64 = 200;
+const CUT_AFTER_SNAPSHOT_PER_MILLE: u64 = 200;
 
 impl HeldReplicas for Node {
     fn is_open(&self, group: GroupId, replica: ReplicaId) -> bool {
@@ -40,23 +40,23 @@ impl Simulation {
         let to = NodeId(message.to_node);
         if !self.hears(from, to) {
             self.coverage.messages_cut += 1;
-            let is_answered = self.network.hears(from, to) && self.network.hears(to, from);
-            if is_answered && self.admits(to, from) == Admission::Removed {
-                self.leave_for_good(from);
+            let is_connected = self.network.hears(from, to) && self.network.hears(to, from);
+            if is_connected && self.admits(to, from) == Admission::Removed {
+                self.shut_down_removed_node(from);
             }
             return;
         }
-        self.check_gone(from, to);
-        let asks = matches!(
+        self.check_sender_not_removed(from, to);
+        let needs_reply = matches!(
             message.r#type(),
             RaftMessageType::RequestVote | RaftMessageType::RequestPreVote | RaftMessageType::Wake
         );
         let (group, replica) = (GroupId(message.group), ReplicaId(message.to_replica));
         let delivery = route_message(message, &self.nodes[&to]);
-        if asks && self.has_stopped(to, group, replica) && !matches!(delivery, Delivery::Reply(_)) {
-            let what =
+        if needs_reply && self.has_stopped(to, group, replica) && !matches!(delivery, Delivery::Reply(_)) {
+            let description =
                 format!("node {from} asks for the vote of {replica} of group {group}, and hears nothing");
-            self.checks.violate(Invariant::StoppedTold, what);
+            self.checks.violate(Invariant::StoppedTold, description);
         }
         match delivery {
             Delivery::RaftWorker { message, .. } => self.tell(to, [Input::Message(message)]),
@@ -75,7 +75,7 @@ impl Simulation {
     }
 
     /// Handles a fully transferred snapshot: stores it, and then passes its message to Raft.
-    pub(super) fn snapshot_arrives(
+    pub(super) fn on_snapshot_arrived(
         &mut self,
         transfer: u64,
         snapshot: WrittenSnapshot,
@@ -85,13 +85,13 @@ impl Simulation {
         let (to, group) = (NodeId(message.to_node), GroupId(message.group));
         let replica = ReplicaId(message.to_replica);
         let index = snapshot.info.header.point.index;
-        let receipt = receive_snapshot(group, replica, index, &self.nodes[&to]);
-        let is_needless = receipt == SnapshotDecision::Skip;
+        let decision = receive_snapshot(group, replica, index, &self.nodes[&to]);
+        let is_needless = decision == SnapshotDecision::Skip;
         let refuses = is_needless && self.settings.bug == Some(Bug::RefuseNeedlessSnapshot);
-        let is_refused = refuses || matches!(receipt, SnapshotDecision::Refuse(_));
+        let is_refused = refuses || matches!(decision, SnapshotDecision::Refuse(_));
         // Only the forward direction matters: the last chunk may arrive just as the reverse direction is cut.
-        let is_taken = self.hears(from, to) && !is_refused;
-        if is_taken && let Some(local) = self.local(to, group) {
+        let is_accepted = self.hears(from, to) && !is_refused;
+        if is_accepted && let Some(local) = self.local(to, group) {
             if !is_needless {
                 local.snapshots.receive(snapshot);
             }
@@ -100,17 +100,17 @@ impl Simulation {
         // Occasionally cut the reverse direction now, so that the sender receives neither the acknowledgment
         // nor Raft's response.
         let cuts = self.faults.has(FaultKind::LostSnapshot)
-            && self.random.network.chance(CUT_BEHIND_SNAPSHOT_PER_MILLE);
+            && self.random.network.chance(CUT_AFTER_SNAPSHOT_PER_MILLE);
         if cuts && !is_needless {
             self.network.cut(to, from);
             self.disturbed = self.now;
         }
         // The acknowledgment may be lost even though the snapshot arrived.
-        let heard =
-            is_taken && self.hears(to, from) && !self.random.network.chance(self.faults.drop_per_mille);
-        if !heard {
+        let is_acknowledged =
+            is_accepted && self.hears(to, from) && !self.random.network.chance(self.faults.drop_per_mille);
+        if !is_acknowledged {
             self.coverage.snapshots_lost += 1;
         }
-        self.end_transfer(transfer, heard);
+        self.end_transfer(transfer, is_acknowledged);
     }
 }

@@ -52,7 +52,7 @@ impl Simulation {
         let level = self.catalog().level();
         for id in self.plan.node_ids() {
             if self.nodes[&id].reads < level && self.nodes[&id].running.is_some() {
-                self.crash_and_start(id);
+                self.crash_and_restart(id);
             }
         }
     }

@@ -45,7 +45,7 @@ impl Simulation {
         if !self.faults.has(FaultKind::Partition) || !self.random.upsets.chance(ENDS_ALONE_PER_MILLE) {
             return;
         }
-        self.leave_alone();
+        self.isolate_all_nodes();
         self.ends_alone = true;
         let until = self.now + ALONE;
         while self.now < until && self.checks.violation().is_none() && self.next_event() {}
@@ -59,7 +59,7 @@ impl Simulation {
         self.network.heal();
         for id in self.plan.node_ids() {
             self.start(id);
-            self.fill(id, false);
+            self.set_at_capacity(id, false);
             self.node(id).stalled_until = self.now;
         }
     }
@@ -79,7 +79,7 @@ impl Simulation {
                 }
             }
             if !self.plan.members_by_catalog {
-                self.destroy_removed();
+                self.destroy_removed_replicas();
             }
             self.upgrade_those_behind();
             match self.sickness(&mut groups) {
@@ -116,19 +116,19 @@ impl Simulation {
 
     fn sickness_of(&mut self, group: GroupId, recovery: &mut Recovery) -> Option<String> {
         let Some(leader) = self.leader_of(group) else {
-            self.recover_without_hurt(group);
+            self.recover_without_broken_replica(group);
             return Some("it has no leader".into());
         };
         if !self.local(leader, group).is_some_and(|local| local.established) {
             return Some("its leader is not established".into());
         }
         self.unfreeze(group);
-        self.say_full(group, false);
+        self.set_group_full(group, false);
         self.unblock_stream(leader, group);
         // This comes first, because a node with a wrong clock stays the leader if no other voter is allowed
         // to lead.
         if recovery.looks.is_multiple_of(16) {
-            self.let_all_lead(group, leader);
+            self.reset_zero_priorities(group, leader);
         }
         if let Some(why) = self.late_timer(leader, group).or_else(|| self.wrong_clock(leader, group)) {
             return Some(why);
@@ -140,11 +140,11 @@ impl Simulation {
             self.tell(leader, [Input::command(group, request, Command::new("mend"))]);
         }
         recovery.looks += 1;
-        if let Some(why) = self.hurt(group, leader, recovery.looks) {
+        if let Some(why) = self.pending_repair(group, leader, recovery.looks) {
             return Some(why);
         }
         let members = self.members_of(group);
-        let committed = self.checks.committed_up_to(group);
+        let committed = self.checks.commit_index(group);
         for node in &members {
             if self.witness(*node, group).is_some() {
                 let shard = self.running(*node).map(|running| &running.shards);
@@ -178,7 +178,7 @@ impl Simulation {
         if let Some(why) = self.missing_local_snapshot(group) {
             return Some(why);
         }
-        let unresolved = self.ask_for_unresolved(group, recovery.looks % 4 == 1);
+        let unresolved = self.retry_unresolved(group, recovery.looks % 4 == 1);
         if unresolved > 0 {
             return Some(format!("of {unresolved} commands of sessions nobody knows what became of them"));
         }
@@ -192,9 +192,9 @@ impl Simulation {
         }
         recovery.asked += 1;
         if recovery.asked % 4 == 1 {
-            self.submit(leader, group);
+            self.submit_add(leader, group);
             for node in members {
-                self.ask(node, group);
+                self.start_read(node, group);
             }
         }
         Some(format!("{done} of {wanted} requests were answered"))

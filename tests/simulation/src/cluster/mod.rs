@@ -7,7 +7,7 @@ mod life;
 
 use crate::{
     Scenario,
-    actions::{Backups, Disaster, Reads, Recreation, RetainedWatchers, Sessions, Watcher},
+    actions::{Backups, QuorumLoss, Reads, Recreation, RetainedWatchers, Sessions, Watcher},
     checks::{Checks, Invariant},
     control::Asked,
     events::{Event, Queue},
@@ -90,7 +90,7 @@ pub(crate) struct Simulation {
     pub(crate) operations: BTreeMap<GroupId, u64>,
     pub(crate) groups_named: u64,
     /// The group that has lost a majority of its voters. There is at most one at a time.
-    pub(crate) disaster: Option<Disaster>,
+    pub(crate) disaster: Option<QuorumLoss>,
     /// The pending requests to recover a healthy group, all of which must be refused.
     pub(crate) needless: BTreeSet<RequestId>,
     /// The last time at which a fault disrupted the communication between nodes.
@@ -194,13 +194,13 @@ impl Simulation {
         }
         if self.checks.violation().is_none()
             && !self.has_ranges()
-            && self.end_stalled()
+            && self.run_final_disk_stall()
             && self.checks.violation().is_none()
         {
             self.heal();
         }
         if self.checks.violation().is_none() {
-            self.checks.check_promises();
+            self.checks.check_early_acks();
             self.verify_archive();
             self.check_range_restores();
             let (histories, undecided) = self.history.check(&mut self.checks);
@@ -208,7 +208,7 @@ impl Simulation {
             self.coverage.histories_undecided += undecided;
         }
         self.coverage.steps = self.checks.step;
-        self.coverage.traps = self.checks.traps();
+        self.coverage.traps = self.checks.trap_count();
         for group in self.operations.keys() {
             self.trace.add(&[self.checks.digest(*group)]);
         }
@@ -239,20 +239,20 @@ impl Simulation {
             Event::Wake { node, life } if self.lives(node, life) => self.step_shard(node),
             Event::Deliver { from, message } => self.deliver(from, *message),
             Event::SnapshotArrives { transfer, snapshot, message } => {
-                self.snapshot_arrives(transfer, *snapshot, *message);
+                self.on_snapshot_arrived(transfer, *snapshot, *message);
             }
             Event::Tell { node, life, input } if self.lives(node, life) => self.tell(node, [*input]),
-            Event::LogWritten { node, life } if self.lives(node, life) => self.log_written(node),
+            Event::LogWritten { node, life } if self.lives(node, life) => self.on_log_written(node),
             Event::Fetch { node, life, group, first, last, bytes_max } if self.lives(node, life) => {
-                self.fetch(node, group, first, last, bytes_max);
+                self.fetch_log_entries(node, group, first, last, bytes_max);
             }
             Event::Apply { node, life, group } if self.lives(node, life) => self.apply_next(node, group),
             Event::Observe { node, life, group } if self.lives(node, life) => self.observe_next(node, group),
             Event::ObserverFailed { node, life, group } if self.lives(node, life) => {
-                self.observer_failed(node, group);
+                self.on_observer_failed(node, group);
             }
             Event::SnapshotWritten { node, life, group } if self.lives(node, life) => {
-                self.snapshot_written(node, group);
+                self.on_snapshot_written(node, group);
             }
             Event::StateSynced { node, life, group } if self.lives(node, life) => {
                 self.state_synced(node, group);
@@ -261,13 +261,13 @@ impl Simulation {
                 self.state_measured(node, group);
             }
             Event::CheckpointPrepared { node, life, group } if self.lives(node, life) => {
-                self.checkpoint_prepared(node, group);
+                self.on_checkpoint_prepared(node, group);
             }
             Event::Compiled { node, life, plugin } if self.lives(node, life) => self.compiled(node, plugin),
             Event::Fetched { node, life, plugin, from } if self.lives(node, life) => {
                 self.fetched(node, plugin, &from);
             }
-            Event::HurtAmidChange { group } if !self.healing => self.hurt_amid_change(group),
+            Event::HurtAmidChange { group } if !self.healing => self.break_replica_during_change(group),
             Event::DamageStates { node } if !self.healing && !self.ends_alone => self.damage_states(node),
             Event::MoveLeader { group, to } if !self.healing => self.move_leader(group, to),
             Event::Look { node, life } if self.lives(node, life) => self.look(node),
@@ -275,25 +275,25 @@ impl Simulation {
                 self.hosted(node, &group, replica, work);
             }
             Event::Crash { node, life } if self.lives(node, life) && !self.healing && !self.ends_alone => {
-                self.crash_and_start(node);
+                self.crash_and_restart(node);
             }
-            Event::Restart { node, life } if self.lives(node, life) => self.crash_and_start(node),
+            Event::Restart { node, life } if self.lives(node, life) => self.crash_and_restart(node),
             Event::Start { node, life } if self.lives(node, life) => self.start(node),
             Event::Resume { node, life, since } if self.lives(node, life) => self.resume(node, since),
-            Event::RoomAgain { node, life } if self.lives(node, life) => self.fill(node, false),
+            Event::RoomAgain { node, life } if self.lives(node, life) => self.set_at_capacity(node, false),
             Event::Attested { from, to, attestation } => self.attested(from, to, attestation),
             Event::Woken { node, life, group, wake, number } if self.lives(node, life) => {
                 self.woken(node, group, wake, number);
             }
             Event::Answer { request, .. } => self.answer_question(request),
-            Event::ReadDue { read, turn, .. } => self.read_due(read, turn),
-            Event::Operate => self.operate(),
+            Event::ReadDue { read, turn, .. } => self.on_read_timer(read, turn),
+            Event::Operate => self.poll_recovery(),
             Event::BackupRound => self.backup_round(),
             Event::Driver { node, event } => self.handle_driver_event(node, *event),
             Event::OperatePlacement => self.operate_placement(),
             Event::Ranges(event) => self.handle_range_event(*event),
-            Event::Act => self.act(),
-            Event::Upset => self.upset(),
+            Event::Act => self.run_action(),
+            Event::Upset => self.inject_fault(),
             // The event belongs to an earlier incarnation of its node, or is a fault that came after the
             // faults ended.
             _ => {}

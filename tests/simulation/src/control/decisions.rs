@@ -9,22 +9,22 @@ impl Simulation {
     /// has compiled the version or is a witness.
     pub(super) fn check_activation(&mut self, id: NodeId, group: GroupId, order: &Order) {
         let catalog = self.known_catalog(id);
-        let Some(known) = catalog.group(group) else { return };
+        let Some(record) = catalog.group(group) else { return };
         let plugin = match (order, order.activation()) {
-            (_, Some(activation)) => CodeId { plugin: activation.plugin, ..known.code() },
+            (_, Some(activation)) => CodeId { plugin: activation.plugin, ..record.code() },
             (Order::Reconfigure { edit, .. }, _) => {
-                CodeId { execution: edit.execution().unwrap_or(known.execution), ..known.code() }
+                CodeId { execution: edit.execution().unwrap_or(record.execution), ..record.code() }
             }
             _ => return,
         };
-        let voters = || known.members.iter().filter(|member| member.role.is_voting());
+        let voters = || record.members.iter().filter(|member| member.role.is_voting());
         let is_ready = |member: &&Member| {
             member.role.is_witness() || self.nodes[&member.node].has_compiled.contains(&plugin)
         };
         let ready = voters().filter(is_ready).count();
         if ready * 2 <= voters().count() {
-            let what = format!("group {group}: {plugin} is activated, and {ready} voters are ready for it");
-            self.checks.violate(Invariant::VersionsReady, what);
+            let description = format!("group {group}: {plugin} is activated, and {ready} voters are ready for it");
+            self.checks.violate(Invariant::VersionsReady, description);
         }
     }
 
@@ -34,19 +34,19 @@ impl Simulation {
         let Some(status) = self.status(id, group) else { return };
         let lag_max = self.plan.control.catch_up_lag_entries_max;
         for member in members.iter().filter(|member| member.role == MemberRole::Voter) {
-            let now = status.configuration.member(member.replica);
+            let current = status.configuration.member(member.replica);
             let disk = &self.nodes[&member.node].disk;
-            if now.is_some_and(|now| now.role.is_voting()) || disk.has_lost(group, member.replica) {
+            if current.is_some_and(|current| current.role.is_voting()) || disk.has_lost(group, member.replica) {
                 continue;
             }
             let log = disk.log(group).map(|log| lock(log)).filter(|log| log.replica == member.replica);
             let last = log.map_or(0, |log| log.last().index);
             if last == 0 || last + lag_max < status.last.index {
-                let what = format!(
+                let description = format!(
                     "group {group}: {member:?} is let vote, and has entries up to {last} of {}",
                     status.last.index
                 );
-                return self.checks.violate(Invariant::MembersReady, what);
+                return self.checks.violate(Invariant::MembersReady, description);
             }
         }
     }
@@ -57,10 +57,10 @@ impl Simulation {
         let Some(current) = self.status(id, group).map(|status| status.configuration) else { return };
         let voters: Vec<Member> =
             current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
-        let knowing = voters.iter().filter(|voter| self.knows(voter, group, &current)).count();
-        if knowing * 2 <= voters.len() {
-            let what = format!("group {group}: {knowing} of {} voters know that they are", voters.len());
-            self.checks.violate(Invariant::MembersKnown, what);
+        let committed_count = voters.iter().filter(|voter| self.has_committed_configuration(voter, group, &current)).count();
+        if committed_count * 2 <= voters.len() {
+            let description = format!("group {group}: {committed_count} of {} voters know that they are", voters.len());
+            self.checks.violate(Invariant::MembersKnown, description);
         }
     }
 }

@@ -93,7 +93,7 @@ impl Simulation {
                 let leader = self.leader_of(GroupId::CATALOG);
                 let heard = leader.map(|leader| self.admits(leader, id));
                 if heard == Some(Admission::Removed) {
-                    return self.leave_for_good(id);
+                    return self.shut_down_removed_node(id);
                 }
                 let is_welcome = heard == Some(Admission::Accepted);
                 let request = if is_welcome { self.propose_to_catalog(asked) } else { None };

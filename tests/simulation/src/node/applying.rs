@@ -2,7 +2,7 @@
 
 use super::{ApplyInput, Caller, ObserveWork};
 use crate::{
-    checks::{Invariant, number, pairs_fingerprint},
+    checks::{Invariant, parse_number, pairs_fingerprint},
     cluster::Simulation,
     events::Event,
     faults::FaultKind,
@@ -132,7 +132,7 @@ impl Simulation {
             ApplyEffect::Query { point, waiter: Caller::Client(request) } => {
                 let Some(asked) = self.history.asked(request) else { return };
                 let query = format!("get k{}", asked.key).into();
-                self.observe(id, group, ObserveWork::Query { point, request: Some(request), query });
+                self.enqueue_observe(id, group, ObserveWork::Query { point, request: Some(request), query });
             }
             ApplyEffect::Query { point, waiter: Caller::Range(request) } => {
                 self.serve_range_read(request, &point);
@@ -150,12 +150,12 @@ impl Simulation {
                 if let Some(local) = self.local(id, group) {
                     local.to_tell.push_back(event.clone());
                 }
-                self.observe(id, group, ObserveWork::Callback { point, event });
+                self.enqueue_observe(id, group, ObserveWork::Callback { point, event });
             }
-            ApplyEffect::CallbackReadPoint(point) => self.observe(id, group, ObserveWork::Moment(point)),
-            ApplyEffect::ReplaceObserver { observer, .. } => self.observe(id, group, ObserveWork::Renew(observer)),
-            ApplyEffect::ReleaseObservers => self.observe(id, group, ObserveWork::Release),
-            ApplyEffect::SaveSnapshot(snapshot) => self.save(id, group, snapshot),
+            ApplyEffect::CallbackReadPoint(point) => self.enqueue_observe(id, group, ObserveWork::RetryCallbacks(point)),
+            ApplyEffect::ReplaceObserver { observer, .. } => self.enqueue_observe(id, group, ObserveWork::Replace(observer)),
+            ApplyEffect::ReleaseObservers => self.enqueue_observe(id, group, ObserveWork::Release),
+            ApplyEffect::SaveSnapshot(snapshot) => self.save_snapshot(id, group, snapshot),
             ApplyEffect::BufferWrites => self.set_buffering(id, group, true),
             ApplyEffect::FlushWrites => self.set_buffering(id, group, false),
             ApplyEffect::Sync(sync) => self.begin_sync(id, group, sync),
@@ -171,7 +171,7 @@ impl Simulation {
             }
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(id, group, wake, after),
             ApplyEffect::SendAttestation { to, attestation } => self.attest(id, to, attestation),
-            ApplyEffect::Discard { fault, .. } => self.replica_fault(id, group, &fault),
+            ApplyEffect::Discard { fault, .. } => self.on_replica_fault(id, group, &fault),
             ApplyEffect::Notice(notice) => self.noticed(id, group, &notice),
             ApplyEffect::Query { .. }
             | ApplyEffect::Refused { .. }
@@ -195,12 +195,12 @@ impl Simulation {
             self.check_lifecycles(id, &applied.entry.body, &point);
             self.check_decisions(&applied.entry.body, point.index);
         }
-        if !self.is_excused(id, group) {
+        if !self.is_exempt_from_checks(id, group) {
             if self.has_ranges() && point.index > self.checks.applied_up_to(group) {
                 self.check_range_entry(id, group, &applied, &point);
             }
             let calls: Vec<Call> = applied.result.commands.clone();
-            self.checks.applied(group, &format!("node {id}"), &applied.entry.body, calls, &point, &limits);
+            self.checks.check_applied(group, &format!("node {id}"), &applied.entry.body, calls, &point, &limits);
         }
         if let Some(record) = &applied.result.activation {
             let coverage = &mut self.coverage;
@@ -213,7 +213,7 @@ impl Simulation {
         }
         if let Some(configuration) = &applied.result.configuration {
             self.coverage.configurations += 1;
-            self.note_epoch(id, group, (point.index, configuration.epoch));
+            self.record_epoch(id, group, (point.index, configuration.epoch));
         }
         match &applied.result.checkpoint {
             Some(CheckpointResult::Taken(_)) => self.coverage.checkpoints += 1,
@@ -264,14 +264,14 @@ impl Simulation {
 
     pub(super) fn answer(&mut self, group: GroupId, request: RequestId, answer: Answer) {
         self.check_old_ticket(group, request, &answer);
-        if self.answer_in_session(group, request, &answer) {
+        if self.on_session_answer(group, request, &answer) {
             return;
         }
         self.count_retention_answer(&answer);
         match answer {
             Answer::Applied(AppliedCommand { position, outcome: Outcome::Reply(reply), .. }) => {
                 let place = (position.index, position.ordinal);
-                self.acknowledge(group, place, request, number(&reply));
+                self.acknowledge(group, place, request, parse_number(&reply));
             }
             Answer::OutcomeUnknown => self.history.lost(request),
             _ => self.history.refused(request),
@@ -281,7 +281,7 @@ impl Simulation {
     fn acknowledge(&mut self, group: GroupId, place: (u64, u32), request: RequestId, value: Option<i64>) {
         let Some(asked) = self.history.done(request, value) else { return };
         self.coverage.commands_done += 1;
-        self.checks.acknowledged(group, place, &asked.command);
+        self.checks.check_acknowledged(group, place, &asked.command);
         self.checks.finish(group, asked.floor, place.0, false);
     }
 
@@ -366,12 +366,12 @@ impl Simulation {
             Notice::DivergedWithoutMajority { index, .. } => {
                 self.coverage.undecided += 1;
                 self.check_alarm(id, group, *index);
-                self.checks.undecided(group);
+                self.checks.record_undecided(group);
                 let voters = self.local(id, group).map_or(0, |local| {
                     let members = &local.applied().configuration.members;
                     members.iter().filter(|member| member.role.is_voting() && !member.role.is_witness()).count()
                 });
-                if voters >= crate::actions::VOTERS_MIN {
+                if voters >= crate::actions::DATA_VOTERS_MIN {
                     // Only one replica is corrupted at a time, so the others must agree.
                     let what =
                         format!("node {id}, group {group}: {voters} voters have no majority at {index}");
@@ -397,8 +397,8 @@ impl Simulation {
         let Some(local) = self.local(id, group) else { return };
         let (applied, kind, state) = (local.applied().clone(), local.kind, local.state.clone());
         let numbers = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
-        if !self.is_excused(id, group) {
-            self.checks.stands_at(group, &format!("node {id}"), &applied, numbers);
+        if !self.is_exempt_from_checks(id, group) {
+            self.checks.check_loaded_state(group, &format!("node {id}"), &applied, numbers);
         }
     }
 

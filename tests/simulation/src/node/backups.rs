@@ -28,7 +28,7 @@ use quorate_types::{GroupId, GroupSettings, MachineKind, NodeId};
 use std::{error::Error, ops::RangeInclusive, sync::Arc};
 
 /// The size of an upload chunk. It is small, so that chunks end within keys, values and length prefixes.
-const UPLOAD_PIECE_BYTES: usize = 7;
+const UPLOAD_CHUNK_BYTES: usize = 7;
 
 /// A state at `start`, and the entries that lead from there to `end`.
 pub(crate) struct Export {
@@ -49,7 +49,7 @@ impl Simulation {
     /// Returns the replica if it may serve backup clients. The model cannot check a corrupted or fenced
     /// replica.
     fn backup_source(&mut self, id: NodeId, group: GroupId) -> Option<&mut Local> {
-        let responds = self.node(id).suspended_until.is_none() && !self.is_excused(id, group);
+        let responds = self.node(id).suspended_until.is_none() && !self.is_exempt_from_checks(id, group);
         self.local(id, group).filter(|local| responds && local.applied().index > 0)
     }
 
@@ -125,9 +125,9 @@ impl Simulation {
         state: &State,
         tail: Option<&SnapshotTail>,
     ) -> Option<AppliedPoint> {
-        let founder = group.initial_members.first()?;
-        let node = self.node(founder.node);
-        if node.running.is_none() || !node.disk.holds(group.id, founder.replica) {
+        let initial_member = group.initial_members.first()?;
+        let node = self.node(initial_member.node);
+        if node.running.is_none() || !node.disk.holds(group.id, initial_member.replica) {
             return None;
         }
         let mut snapshot = match imported_snapshot(&self.with_planted_origin(group), state) {
@@ -146,7 +146,7 @@ impl Simulation {
             tail.saved.index += point.index - state.summary.index;
             Box::new(tail)
         });
-        self.node(founder.node).disk.folder(group.id, founder.replica).snapshots.place(snapshot);
+        self.node(initial_member.node).disk.folder(group.id, initial_member.replica).snapshots.place(snapshot);
         Some(point)
     }
 
@@ -169,8 +169,8 @@ fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes
     if group.kind == MachineKind::Store {
         let mut pairs = PairReader::new(local.replica().current_state().ok()??.into_stream());
         let mut bytes = Vec::new();
-        while let Some(piece) = pairs.next_chunk().ok()? {
-            bytes.extend_from_slice(&piece);
+        while let Some(chunk) = pairs.next_chunk().ok()? {
+            bytes.extend_from_slice(&chunk);
         }
         return Some((pairs.header().clone(), Some(bytes.into())));
     }
@@ -195,12 +195,12 @@ fn imported_snapshot(group: &Group, state: &State) -> Result<WrittenSnapshot, Bo
     header.point.tables = imported_tables(tables, header.point.index, &group.limits)?;
     let mut content = state.bytes.clone();
     if group.kind == MachineKind::Store {
-        let (mut framer, mut pieces) = (PairFramer::with_limits(&group.limits), Vec::new());
-        for piece in content.chunks(UPLOAD_PIECE_BYTES) {
-            pieces.extend(framer.push(piece)?);
+        let (mut framer, mut chunks) = (PairFramer::with_limits(&group.limits), Vec::new());
+        for chunk in content.chunks(UPLOAD_CHUNK_BYTES) {
+            chunks.extend(framer.push(chunk)?);
         }
-        pieces.extend(framer.finish()?);
-        content = pieces.concat().into();
+        chunks.extend(framer.finish()?);
+        content = chunks.concat().into();
     }
     Ok(WrittenSnapshot {
         info: SnapshotInfo { header, bytes: content.len() as u64, table_bytes: 0 },

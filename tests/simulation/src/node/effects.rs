@@ -59,7 +59,7 @@ impl Simulation {
         }
         self.wake_again(id, now, slept);
         for (group, replica) in retiring {
-            self.write(id, LogWork::Remove { group, replica, waiter: () });
+            self.enqueue_log_work(id, LogWork::Remove { group, replica, waiter: () });
         }
     }
 
@@ -95,13 +95,13 @@ impl Simulation {
                     self.checks.violate(Invariant::AppliedOnce, what);
                 }
                 if !self.is_fenced(id, group) {
-                    self.checks.committed(group, term, &entries);
+                    self.checks.check_committed(group, term, &entries);
                 }
                 let requests: Vec<RequestId> =
                     entries.iter().flat_map(|(_, requests)| requests.clone()).collect();
                 for request in requests {
                     self.answered(request);
-                    self.check_not_needless(group, request);
+                    self.check_recovery_was_needed(group, request);
                 }
                 self.work(id, group, ApplyInput::Entries(entries));
             }
@@ -119,9 +119,9 @@ impl Simulation {
                 self.coverage.logs_cut += 1;
                 self.check_cut(id, group, truncated.index);
                 if self.check_durable(id, group, truncated.index) {
-                    self.compacted_behind_state(id, group);
+                    self.on_compaction_without_snapshot(id, group);
                 }
-                self.write(id, LogWork::Compact { group, truncated, configuration });
+                self.enqueue_log_work(id, LogWork::Compact { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.coverage.fetches += 1;
@@ -130,13 +130,13 @@ impl Simulation {
             }
             Effect::Refused { group: _, request, reason } => {
                 self.coverage.refused += 1;
-                self.sessions.lost(request);
+                self.sessions.forget_request(request);
                 self.end_range_call(request, Reply::Failed);
                 self.refresh_refused(id, request);
-                self.recovery_refused(request, &reason);
+                self.on_recovery_refused(request, &reason);
                 match self.unanswered(request, reason) {
                     Some((Asker { read: Some(read), .. }, unanswered)) => {
-                        self.read_refused(read, request, unanswered);
+                        self.on_read_refused(read, request, unanswered);
                     }
                     Some((_, Unanswered::Refused(_))) => self.history.refused(request),
                     Some((_, Unanswered::Unknown { .. })) => self.history.lost(request),
@@ -150,7 +150,7 @@ impl Simulation {
                     let who = Caller::Client(request);
                     self.work(id, group, ApplyInput::Read { index, waiter: who, runs_query: false });
                 } else if let Some(read) = asker.and_then(|asker| asker.read) {
-                    self.read_confirmed(read, request, index);
+                    self.on_read_index(read, request, index);
                 }
             }
             Effect::RoleChanged { group, role, term, leader } => {
@@ -215,13 +215,13 @@ impl Simulation {
             let Some(local) = self.local(id, group) else { return };
             let (replica, log_terms) = (local.replica_id, local.log_terms.clone());
             self.coverage.elections += 1;
-            self.checks.leads(group, replica, term, |index| log_terms.term_at(index));
+            self.checks.check_new_leader(group, replica, term, |index| log_terms.term_at(index));
         }
     }
 
     /// Sends a message over the network, which may drop, delay or duplicate it.
     pub(crate) fn send(&mut self, from: NodeId, message: &RaftMessage) {
-        self.checks.sent(message);
+        self.checks.check_vote(message);
         self.trace.add(&[
             2,
             message.r#type.cast_unsigned().into(),

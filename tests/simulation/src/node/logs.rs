@@ -14,15 +14,15 @@ use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
 /// How often a write to a stalled disk checks whether the stall has ended.
-const STALL_LOOK: Duration = Duration::from_millis(20);
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The time after a leader sets its group's log time by which all connected members know that time.
-const TIME_SAID: Duration = Duration::from_secs(1);
+const TIME_PROPAGATION_DELAY: Duration = Duration::from_secs(1);
 
 impl Simulation {
     pub(super) fn persist(&mut self, id: NodeId, persist: Persist) {
-        let (group, number) = (persist.group, persist.sequence);
-        self.trace.add(&[1, id.0, group.0, number, persist.entries.len() as u64]);
-        self.check_stamps(id, &persist);
+        let (group, sequence) = (persist.group, persist.sequence);
+        self.trace.add(&[1, id.0, group.0, sequence, persist.entries.len() as u64]);
+        self.check_timestamps(id, &persist);
         if let Some(local) = self.local(id, group) {
             if let Some(restored) = &persist.restored {
                 local.log_terms.restore(restored.truncated);
@@ -34,59 +34,59 @@ impl Simulation {
             }
             witness.log_terms.append(&persist.entries);
         }
-        self.write(id, LogWork::Persist(persist));
+        self.enqueue_log_work(id, LogWork::Persist(persist));
         if self.settings.bug == Some(Bug::AcknowledgeBeforeSync) {
-            self.tell(id, [Input::group(group, GroupInput::Persisted { sequence: number })]);
+            self.tell(id, [Input::group(group, GroupInput::Persisted { sequence })]);
         }
     }
 
     /// Checks the timestamps of the entries that a leader is about to write.
-    fn check_stamps(&mut self, id: NodeId, persist: &Persist) {
+    fn check_timestamps(&mut self, id: NodeId, persist: &Persist) {
         let monotonic = self.clocks(id).monotonic;
         let Some(local) = self.local(id, persist.group).filter(|local| local.leads()) else { return };
         // By then, the leader has made any correction to the log time, and has sent the time to its
         // followers.
-        let (_, told) = local.time;
-        let is_known = local.established && monotonic > told + TIME_SAID && self.is_undisturbed();
+        let (_, set_at) = local.time;
+        let is_time_synced = local.established && monotonic > set_at + TIME_PROPAGATION_DELAY && self.is_stable();
         let opened = self.coverage.replicas_opened + self.coverage.witnesses_opened;
-        let lives: u64 = self.nodes.values().map(|node| node.life).sum();
-        let losses = lives + opened + self.coverage.suspensions;
-        let stamps = persist
+        let restarts: u64 = self.nodes.values().map(|node| node.life).sum();
+        let resets = restarts + opened + self.coverage.suspensions;
+        let timestamps = persist
             .entries
             .iter()
             .filter_map(|entry| Some((entry.term, EntryBody::peek_time_ms(&entry.data)?)));
-        for (term, time_ms) in stamps.collect::<Vec<_>>() {
-            let stamp = Stamp { time_ms, term, now: self.now, is_known, losses };
-            self.checks.stamped(persist.group, stamp, self.drift_ppm_max);
+        for (term, time_ms) in timestamps.collect::<Vec<_>>() {
+            let timestamp = Stamp { time_ms, term, now: self.now, is_known: is_time_synced, losses: resets };
+            self.checks.stamped(persist.group, timestamp, self.drift_ppm_max);
         }
     }
 
     /// Queues work for the node's log writer, and begins a write if the writer is idle.
-    pub(crate) fn write(&mut self, id: NodeId, work: LogWork) {
+    pub(crate) fn enqueue_log_work(&mut self, id: NodeId, work: LogWork) {
         if self.running(id).is_some_and(|running| running.log.push(work)) {
             self.begin_write(id);
         }
     }
 
     fn begin_write(&mut self, id: NodeId) {
-        let pieces = usize::try_from(self.random.disk.between(1, 12)).unwrap_or(1);
+        let items = usize::try_from(self.random.disk.between(1, 12)).unwrap_or(1);
         let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
-        let life = self.node(id).life;
-        if self.running(id).is_some_and(|running| running.log.begin(pieces)) {
-            self.push(delay, Event::LogWritten { node: id, life });
+        let incarnation = self.node(id).life;
+        if self.running(id).is_some_and(|running| running.log.begin(items)) {
+            self.push(delay, Event::LogWritten { node: id, life: incarnation });
         }
     }
 
     /// Completes the write in flight, or fails it with an injected disk error.
-    pub(crate) fn log_written(&mut self, id: NodeId) {
-        let (life, stalled_until) = (self.node(id).life, self.node(id).stalled_until);
+    pub(crate) fn on_log_written(&mut self, id: NodeId) {
+        let (incarnation, stalled_until) = (self.node(id).life, self.node(id).stalled_until);
         if self.now < stalled_until {
-            return self.push(STALL_LOOK, Event::LogWritten { node: id, life });
+            return self.push(STALL_POLL_INTERVAL, Event::LogWritten { node: id, life: incarnation });
         }
         let fails =
             self.faults.has(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
         if fails && self.random.disk.chance(500) {
-            return self.write_fails(id);
+            return self.fail_write(id);
         }
         let refused = if fails { self.refuse_write(id) } else { None };
         let node = self.node(id);
@@ -118,17 +118,17 @@ impl Simulation {
     }
 
     /// Fails the whole write, which may or may not have reached the disk, and stops all replicas on the node.
-    fn write_fails(&mut self, id: NodeId) {
+    fn fail_write(&mut self, id: NodeId) {
         self.coverage.disk_errors += 1;
-        let remains = if self.random.disk.chance(500) { Remains::Whole } else { Remains::Nothing };
+        let fate = if self.random.disk.chance(500) { Remains::Whole } else { Remains::Nothing };
         let node = self.node(id);
         let Some(running) = &mut node.running else { return };
-        let written = running.log.crash(&mut node.disk, remains);
-        let held: Vec<GroupId> = running.replicas.keys().chain(running.witnesses.keys()).copied().collect();
-        let inputs = running.log.fail(held.iter().copied());
+        let written = running.log.crash(&mut node.disk, fate);
+        let groups: Vec<GroupId> = running.replicas.keys().chain(running.witnesses.keys()).copied().collect();
+        let inputs = running.log.fail(groups.iter().copied());
         self.check_written(id, written);
         self.tell(id, inputs);
-        for group in held {
+        for group in groups {
             self.stop_replica(id, group);
         }
     }
@@ -138,19 +138,19 @@ impl Simulation {
         match written {
             Ok(written) => {
                 for (group, before, entries) in &written.appended {
-                    self.checks.appended(*group, *before, entries);
+                    self.checks.check_appended(*group, *before, entries);
                 }
                 Some(written)
             }
-            Err(what) => {
-                self.checks.violate(Invariant::DiskOrder, format!("node {id}: {what}"));
+            Err(description) => {
+                self.checks.violate(Invariant::DiskOrder, format!("node {id}: {description}"));
                 None
             }
         }
     }
 
     /// Reads entries from the disk, and passes them to Raft.
-    pub(crate) fn fetch(&mut self, id: NodeId, group: GroupId, first: u64, last: u64, bytes_max: usize) {
+    pub(crate) fn fetch_log_entries(&mut self, id: NodeId, group: GroupId, first: u64, last: u64, bytes_max: usize) {
         let fails =
             self.faults.has(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
         let log = self.node(id).disk.log(group);

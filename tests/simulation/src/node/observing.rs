@@ -2,7 +2,7 @@
 
 use super::{ApplyInput, Caller};
 use crate::{
-    checks::{Invariant, number},
+    checks::{Invariant, parse_number},
     cluster::Simulation,
     disk::lock,
     events::Event,
@@ -21,7 +21,7 @@ use quorate_types::{GroupId, NodeId};
 use std::{sync::Arc, time::Duration};
 
 /// The longest time until a busy applier learns that its observer has failed.
-const BUSY_MS_MAX: u64 = 500;
+const FAILURE_NOTICE_MS_MAX: u64 = 500;
 
 /// A work item for an observer.
 pub(crate) enum ObserveWork {
@@ -35,19 +35,19 @@ pub(crate) enum ObserveWork {
         point: ReadPoint,
         event: LifecycleEvent,
     },
-    Moment(ReadPoint),
-    Renew(Observer),
+    RetryCallbacks(ReadPoint),
+    Replace(Observer),
     Release,
 }
 
 impl Simulation {
     /// Appends a work item to the queue of a replica's observer.
-    pub(crate) fn observe(&mut self, id: NodeId, group: GroupId, work: ObserveWork) {
+    pub(crate) fn enqueue_observe(&mut self, id: NodeId, group: GroupId, work: ObserveWork) {
         let delay = delay(&mut self.random.work, self.faults.work_delay_us_max);
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group).filter(|local| local.plugin.is_some()) {
             local.observing.push_back(work);
-            self.push(delay, Event::Observe { node: id, life, group });
+            self.push(delay, Event::Observe { node: id, life: incarnation, group });
         }
     }
 
@@ -55,17 +55,17 @@ impl Simulation {
     pub(crate) fn observe_next(&mut self, id: NodeId, group: GroupId) {
         let Some(work) = self.local(id, group).and_then(|local| local.observing.pop_front()) else { return };
         match work {
-            ObserveWork::Query { point, request, query } => self.query(id, group, &point, request, &query),
+            ObserveWork::Query { point, request, query } => self.run_query(id, group, &point, request, &query),
             ObserveWork::Callback { point, event } => {
                 self.call_on_apply_instance(id, group, Bug::CallbackOnApplyInstance, |instance| {
                     let _ = instance.lifecycle(point.applied().position(), &event, Arc::new(EmptyView));
                 });
                 self.run_callbacks(id, group, |driver, effects| driver.callback(&point, event, effects));
             }
-            ObserveWork::Moment(point) => {
+            ObserveWork::RetryCallbacks(point) => {
                 self.run_callbacks(id, group, |driver, effects| driver.run_pending_callbacks(&point, effects));
             }
-            ObserveWork::Renew(observer) => {
+            ObserveWork::Replace(observer) => {
                 self.run_callbacks(id, group, |driver, effects| driver.replace_observer(observer, effects));
             }
             ObserveWork::Release => {
@@ -94,7 +94,7 @@ impl Simulation {
         }
     }
 
-    fn query(
+    fn run_query(
         &mut self,
         id: NodeId,
         group: GroupId,
@@ -118,14 +118,14 @@ impl Simulation {
                     if !self.history.asked(request).is_some_and(Asked::is_stale) {
                         self.check_fenced(id, group, Role::Leader);
                     }
-                    self.read_done(group, point.applied().index, request, number(&reply));
+                    self.complete_read(group, point.applied().index, request, parse_number(&reply));
                 }
             }
             QueryOutcome::ReadPointMissed => {
                 self.coverage.observers_behind += 1;
                 if let Some(request) = request {
-                    let who = Caller::Client(request);
-                    self.work(id, group, ApplyInput::Read { index: 0, waiter: who, runs_query: true });
+                    let waiter = Caller::Client(request);
+                    self.work(id, group, ApplyInput::Read { index: 0, waiter, runs_query: true });
                 }
             }
             QueryOutcome::NoCapacity | QueryOutcome::Replacing => {
@@ -145,40 +145,40 @@ impl Simulation {
         let (Some(plugin), Ok(point)) = (local.plugin.clone(), local.replica().read_point()) else { return };
         // Otherwise, the observer would reuse its instance instead of starting a new instance.
         local.observer.release();
-        let asked = plugin.fail(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
-        if matches!(asked, QueryOutcome::Failed(_)) {
+        let outcome = plugin.fail(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
+        if matches!(outcome, QueryOutcome::Failed(_)) {
             self.coverage.observers_renewed += 1;
-            let (life, after) = (self.node(id).life, self.random.work.below(BUSY_MS_MAX));
-            self.push(Duration::from_millis(after), Event::ObserverFailed { node: id, life, group });
+            let (incarnation, after) = (self.node(id).life, self.random.work.below(FAILURE_NOTICE_MS_MAX));
+            self.push(Duration::from_millis(after), Event::ObserverFailed { node: id, life: incarnation, group });
         }
     }
 
-    pub(crate) fn observer_failed(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn on_observer_failed(&mut self, id: NodeId, group: GroupId) {
         let fault = ReplicaFault::Stopped { cause: "the observer was dropped".to_owned() };
         self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
     }
 
-    fn read_done(&mut self, group: GroupId, index: u64, request: RequestId, value: Option<i64>) {
-        let Some(asked) = self.history.done(request, value) else { return };
+    fn complete_read(&mut self, group: GroupId, index: u64, request: RequestId, value: Option<i64>) {
+        let Some(pending) = self.history.done(request, value) else { return };
         self.coverage.reads_done += 1;
-        if asked.is_stale() {
-            self.checks.answered_stale(group, asked.floor, index);
+        if pending.is_stale() {
+            self.checks.answered_stale(group, pending.floor, index);
         } else {
-            self.checks.finish(group, asked.floor, index, true);
+            self.checks.finish(group, pending.floor, index, true);
         }
     }
 
     /// Checks the order of callbacks. A failed callback may be skipped, but none may be delivered after the
     /// callback of a later event.
-    fn check_told(&mut self, id: NodeId, group: GroupId, event: &LifecycleEvent) {
+    fn check_callback_order(&mut self, id: NodeId, group: GroupId, event: &LifecycleEvent) {
         let Some(local) = self.local(id, group) else { return };
         while let Some(next) = local.to_tell.pop_front() {
             if next == *event {
                 return;
             }
         }
-        let what = format!("node {id}, group {group}: {event:?} is told behind what happened later");
-        self.checks.violate(Invariant::CallbacksInOrder, what);
+        let description = format!("node {id}, group {group}: {event:?} is told behind what happened later");
+        self.checks.violate(Invariant::CallbacksInOrder, description);
     }
 
     fn run_callbacks(
@@ -191,13 +191,13 @@ impl Simulation {
         let Some(plugin) = local.plugin.clone() else { return };
         let mut effects = Vec::new();
         plugin.observe(|| run(&mut local.observer, &mut effects));
-        let leads = local.leads();
+        let is_leader = local.leads();
         for effect in effects {
             match effect {
                 ObserveEffect::Called { event, callback, .. } => {
                     self.coverage.callbacks += 1;
-                    self.check_told(id, group, &event);
-                    for command in callback.proposals.into_iter().filter(|_| leads) {
+                    self.check_callback_order(id, group, &event);
+                    for command in callback.proposals.into_iter().filter(|_| is_leader) {
                         let request = self.request(id);
                         let command = Command::new(command);
                         self.tell(id, [Input::command(group, request, command)]);

@@ -34,8 +34,8 @@ impl Simulation {
         let group = GroupId::CATALOG;
         let member = |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
         let members: Vec<Member> = self.plan.founder_ids().map(member).collect();
-        let is_founder = members.iter().any(|member| member.node == id);
-        let start = if is_founder {
+        let is_initial_node = members.iter().any(|member| member.node == id);
+        let start = if is_initial_node {
             RaftState::bootstrap(group, ReplicaId(id.0), members)
         } else {
             RaftState::joining(group, ReplicaId(id.0))
@@ -57,7 +57,7 @@ impl Simulation {
             freeze_after_traps: 0,
             range: None,
         };
-        if let Err(error) = self.open(id, spec, None) {
+        if let Err(error) = self.open_with_spec(id, spec, None) {
             self.checks.violate(Invariant::ReplicasRun, format!("node {id}, the catalog: {error}"));
         }
     }
@@ -65,30 +65,30 @@ impl Simulation {
     /// Opens a replica that is on disk, and whose group is in the catalog.
     pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), ReplicaOpenError> {
         let wanted = with_digest(code.plugin).map(|(_, version)| version);
-        let always = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
-        let always_execution =
+        let forced_version = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
+        let forced_execution =
             (self.settings.bug == Some(Bug::ExecutionOfCatalog)).then_some(group.execution);
         let has_ranges = self.has_ranges();
         let Some(running) = self.running(id) else { return Ok(()) };
         let mut versions =
-            Versions::new(running.compiled.clone(), running.is_full.clone(), always, always_execution);
+            Versions::new(running.compiled.clone(), running.is_full.clone(), forced_version, forced_execution);
         versions.are_counters = has_ranges;
-        let Some(held) = versions.held(code) else { return Ok(()) };
+        let Some(plugin) = versions.held(code) else { return Ok(()) };
         let spec = ReplicaSpec {
             info: group.info(),
             initial_settings: group.initial_settings(),
             checkpoint_mode: group.checkpoints,
-            plugin: Arc::new(held.clone()),
+            plugin: Arc::new(plugin.clone()),
             plugin_digest: code.plugin,
             initial_plugin: group.initial_plugin,
             plugins: Arc::new(versions),
             freeze_after_traps: group.freeze_after_traps,
             range: group.initial_range(),
         };
-        self.open(id, spec, Some(held))
+        self.open_with_spec(id, spec, Some(plugin))
     }
 
-    fn open(&mut self, id: NodeId, spec: ReplicaSpec, held: Option<HeldPlugin>) -> Result<(), ReplicaOpenError> {
+    fn open_with_spec(&mut self, id: NodeId, spec: ReplicaSpec, plugin: Option<HeldPlugin>) -> Result<(), ReplicaOpenError> {
         let (group, kind, checkpoint_mode) = (spec.info.id, spec.plugin.kind(), spec.checkpoint_mode);
         let checkpoints = self.plan.checkpoints;
         spec.check_capacity()?;
@@ -102,21 +102,21 @@ impl Simulation {
                 Ok(opened) => opened,
                 Err(error) => {
                     if let ReplicaOpenError::Transient(fault) | ReplicaOpenError::Permanent(fault) = &error {
-                        self.not_opened(id, group, replica_id, fault);
+                        self.on_open_failed(id, group, replica_id, fault);
                     }
                     return Err(error);
                 }
             };
         let applied = replica.applied().clone();
         let ReplicaStores { state, snapshots, history } = stores;
-        let numbers = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
+        let state_fingerprint = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         let observer = ObserverDriver::new(replica.observer());
-        let place = ReplicaLocation { group, replica: replica_id, node: id };
+        let location = ReplicaLocation { group, replica: replica_id, node: id };
         let local = Local {
             replica_id,
             kind,
-            plugin: held,
-            applier: Applier::new(place, self.plan.applying(), replica),
+            plugin,
+            applier: Applier::new(location, self.plan.applying(), replica),
             observer,
             feed: Default::default(),
             work: VecDeque::from([
@@ -141,16 +141,16 @@ impl Simulation {
             state,
             snapshots,
         };
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         for _ in &local.work {
-            self.push(Duration::ZERO, Event::Apply { node: id, life, group });
+            self.push(Duration::ZERO, Event::Apply { node: id, life: incarnation, group });
         }
         self.coverage.opened_without_snapshot += u64::from(!self.nodes[&id].disk.can_rebuild_state(group));
         if let Some(running) = self.running(id) {
             running.replicas.insert(group, local);
         }
-        if !self.is_excused(id, group) {
-            self.checks.stands_at(group, &format!("node {id}"), &applied, numbers);
+        if !self.is_exempt_from_checks(id, group) {
+            self.checks.check_loaded_state(group, &format!("node {id}"), &applied, state_fingerprint);
         }
         self.tell(id, inputs);
         Ok(())
@@ -158,10 +158,10 @@ impl Simulation {
 
     /// Handles a replica that cannot be opened. This is a violation unless the replica was corrupted or has
     /// lost its state.
-    fn not_opened(&mut self, id: NodeId, group: GroupId, replica: ReplicaId, fault: &ReplicaFault) {
+    fn on_open_failed(&mut self, id: NodeId, group: GroupId, replica: ReplicaId, fault: &ReplicaFault) {
         if !self.checks.is_corrupted(group, replica) && !self.nodes[&id].disk.has_lost_state(group) {
-            let what = format!("node {id}, group {group}, opening: {fault}");
-            return self.checks.violate(Invariant::ReplicasRun, what);
+            let description = format!("node {id}, group {group}, opening: {fault}");
+            return self.checks.violate(Invariant::ReplicasRun, description);
         }
         self.coverage.given_up += 1;
         if let Some(running) = self.running(id) {

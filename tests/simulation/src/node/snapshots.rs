@@ -23,23 +23,23 @@ use std::{
 };
 
 /// The number of bytes of a state that are read at a time.
-const PIECE_BYTES_MAX: usize = 1 << 16;
+const CHUNK_BYTES_MAX: usize = 1 << 16;
 /// The share of transfers that may outlast several elections.
 const SLOW_TRANSFERS_PER_MILLE: u64 = 200;
 const SLOW_TRANSFER_MS_MAX: u64 = 6_000;
 
 impl Simulation {
     /// Starts writing a snapshot of a store machine, which completes after a delay.
-    pub(super) fn save(&mut self, id: NodeId, group: GroupId, snapshot: StoreSnapshot) {
+    pub(super) fn save_snapshot(&mut self, id: NodeId, group: GroupId, snapshot: StoreSnapshot) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 4);
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group) {
             local.writing = Some(snapshot);
-            self.push(after, Event::SnapshotWritten { node: id, life, group });
+            self.push(after, Event::SnapshotWritten { node: id, life: incarnation, group });
         }
     }
 
-    pub(crate) fn snapshot_written(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn on_snapshot_written(&mut self, id: NodeId, group: GroupId) {
         let Some(snapshot) = self.local(id, group).and_then(|local| local.writing.take()) else { return };
         self.coverage.store_snapshots += 1;
         let written = snapshot.write().map(Box::new).map_err(|fault| fault.to_string());
@@ -49,14 +49,14 @@ impl Simulation {
     /// Starts preparing a background checkpoint, as another thread would.
     pub(super) fn prepare_checkpoint(&mut self, id: NodeId, group: GroupId, work: BackgroundCheckpoint) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 8);
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group) {
             local.preparing = Some(work);
-            self.push(after, Event::CheckpointPrepared { node: id, life, group });
+            self.push(after, Event::CheckpointPrepared { node: id, life: incarnation, group });
         }
     }
 
-    pub(crate) fn checkpoint_prepared(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn on_checkpoint_prepared(&mut self, id: NodeId, group: GroupId) {
         let Some(work) = self.local(id, group).and_then(|local| local.preparing.take()) else { return };
         self.coverage.checkpoints_prepared += 1;
         let (index, prepared) = (work.index(), work.run());
@@ -73,8 +73,8 @@ impl Simulation {
             return self.end_transfer(transfer, false);
         };
         if local.kind == MachineKind::Store {
-            let who = Caller::Transfer { transfer, message: Box::new(message) };
-            return self.work(from, group, ApplyInput::StateRequested(who));
+            let waiter = Caller::Transfer { transfer, message: Box::new(message) };
+            return self.work(from, group, ApplyInput::StateRequested(waiter));
         }
         match local.snapshots.get(index) {
             Some(snapshot) => self.transfer_snapshot(from, group, transfer, message, snapshot),
@@ -90,19 +90,19 @@ impl Simulation {
         message: RaftMessage,
         state: StoreSnapshot,
     ) {
-        let Some(shelf) = self.local(from, group).map(|local| local.snapshots.clone()) else { return };
+        let Some(snapshots) = self.local(from, group).map(|local| local.snapshots.clone()) else { return };
         let mut stream = state.into_stream();
         let mut content = Vec::new();
-        while let Ok(piece) = stream.read_at(content.len() as u64, PIECE_BYTES_MAX) {
-            if piece.is_empty() {
+        while let Ok(chunk) = stream.read_at(content.len() as u64, CHUNK_BYTES_MAX) {
+            if chunk.is_empty() {
                 break;
             }
-            content.extend_from_slice(&piece);
+            content.extend_from_slice(&chunk);
         }
-        let header = shelf.written(stream.header());
+        let header = snapshots.written(stream.header());
         let point = &header.point;
-        let place = LogPoint { index: point.index, term: point.term };
-        let message = with_snapshot_point(message, place, &stream.header().point.configuration);
+        let log_point = LogPoint { index: point.index, term: point.term };
+        let message = with_snapshot_point(message, log_point, &stream.header().point.configuration);
         let bytes = u64::try_from(content.len()).unwrap_or(u64::MAX);
         let snapshot =
             WrittenSnapshot { info: SnapshotInfo { header, bytes, table_bytes: 0 }, content: content.into() };
@@ -130,11 +130,11 @@ impl Simulation {
                 self.push(after / 4, Event::MoveLeader { group, to: Some(message.from_replica.into()) });
             }
         }
-        let spreads = self.is_corrupted(from, group);
-        if spreads {
-            self.keep_corruption(from, group);
+        let is_corrupted = self.is_corrupted(from, group);
+        if is_corrupted {
+            self.contain_corruption(from, group);
         }
-        if is_lost || spreads {
+        if is_lost || is_corrupted {
             self.coverage.snapshots_lost += 1;
             return self.end_transfer(transfer, false);
         }
@@ -150,9 +150,9 @@ impl Simulation {
         let Some(local) = self.local(id, group) else { return };
         let (kind, snapshot) = (local.kind, local.snapshots.get(index));
         if let Some(snapshot) = snapshot
-            && !self.is_excused(id, group)
+            && !self.is_exempt_from_checks(id, group)
         {
-            self.checks.snapshot(group, &format!("node {id}"), kind, &snapshot);
+            self.checks.check_snapshot(group, &format!("node {id}"), kind, &snapshot);
         }
     }
 
@@ -172,7 +172,7 @@ impl Simulation {
             state_version: local.replica().plugin().state_version(),
             tail: None,
         };
-        let mut content = Kept::default();
+        let mut content = SharedBuffer::default();
         let saved = lock(&instance).save(position, Box::new(content.clone()));
         if matches!(saved, Ok(Ok(())))
             && let Ok(mut writer) = local.snapshots.begin(&header)
@@ -185,15 +185,15 @@ impl Simulation {
 
 /// An in-memory writer whose bytes can be retrieved afterward.
 #[derive(Clone, Default)]
-struct Kept(Arc<Mutex<Vec<u8>>>);
+struct SharedBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Kept {
+impl SharedBuffer {
     fn take(&mut self) -> Vec<u8> {
         mem::take(&mut lock(&self.0))
     }
 }
 
-impl Write for Kept {
+impl Write for SharedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         lock(&self.0).write(bytes)
     }

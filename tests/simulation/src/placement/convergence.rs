@@ -17,9 +17,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 impl Simulation {
     /// Runs until the cluster has been at rest for [`QUIET_MIN`], or until a violation.
     pub(super) fn converge(&mut self) {
-        let began = self.now;
+        let started = self.now;
         self.placement.foreign_bytes.clear();
-        let mut quiet_since = began;
+        let mut quiet_since = started;
         while self.now < quiet_since + QUIET_MIN && self.checks.violation().is_none() {
             // A node with a wrong clock gets neither leaders nor a vote in the catalog. Nodes may still join.
             self.nodes.values_mut().for_each(|node| node.clock.synchronize(self.now));
@@ -30,13 +30,13 @@ impl Simulation {
                 continue;
             };
             quiet_since = self.now;
-            if self.now > began + CONVERGENCE_MAX {
+            if self.now > started + CONVERGENCE_MAX {
                 let waits = self.inspect_driver().map(|inspection| inspection.overview().waits);
                 let last = &self.placement.decisions.last;
-                let what = format!(
+                let description = format!(
                     "{CONVERGENCE_MAX:?} after the last fault, {work}\n  waits: {waits:?}\n  last decision: {last:?}"
                 );
-                self.checks.violate(Invariant::DecisionsCease, what);
+                self.checks.violate(Invariant::DecisionsCease, description);
             }
         }
     }
@@ -49,7 +49,7 @@ impl Simulation {
             if let Some(group) = self.random.placement.pick(&groups)
                 && let Some(leader) = self.leader_of(group)
             {
-                self.submit(leader, group);
+                self.submit_add(leader, group);
             }
             let next = until.min(self.now + CHECK_INTERVAL);
             while self.now < next && self.checks.violation().is_none() && self.next_event() {}
@@ -63,20 +63,20 @@ impl Simulation {
         }
         self.configure_placement(catalog);
         let is_open = |id: &NodeId| catalog.node(*id).is_none_or(|node| node.drain.is_none());
-        let own = self.checks.configuration(GroupId::CATALOG).map_or(3, |now| now.voters().count());
-        let needed = catalog.groups().map(|group| group.desired_members().len()).fold(own, usize::max);
+        let catalog_voters = self.checks.configuration(GroupId::CATALOG).map_or(3, |current| current.voters().count());
+        let needed = catalog.groups().map(|group| group.desired_members().len()).fold(catalog_voters, usize::max);
         if self.surviving_nodes().into_iter().filter(is_open).count() < needed {
             self.join();
         }
         for node in self.gone.clone() {
-            if catalog.node(node).is_some() && self.duty_of(catalog, node).is_none() {
+            if catalog.node(node).is_some() && self.dependent_group(catalog, node).is_none() {
                 self.change_catalog(Change::RemoveNode { node });
             }
         }
         for group in catalog.groups().map(|group| group.id).chain([GroupId::CATALOG]) {
             match self.leader_of(group) {
-                Some(leader) => self.let_all_lead(group, leader),
-                None => self.recover_without_hurt(group),
+                Some(leader) => self.reset_zero_priorities(group, leader),
+                None => self.recover_without_broken_replica(group),
             }
         }
     }
@@ -85,12 +85,12 @@ impl Simulation {
     fn unfinished_work(&mut self, catalog: &CatalogState) -> Option<String> {
         for group in catalog.groups().map(|group| group.id).chain([GroupId::CATALOG]) {
             let leaderless = self.leader_of(group).is_none().then(|| "it has no leader".to_owned());
-            if let Some(why) = leaderless.or_else(|| self.unsettled(group)) {
-                return Some(format!("group {group} is not at rest: {why}\n{}", self.describe(group)));
+            if let Some(reason) = leaderless.or_else(|| self.unsettled(group)) {
+                return Some(format!("group {group} is not at rest: {reason}\n{}", self.describe(group)));
             }
         }
         for node in catalog.nodes().filter(|node| node.drain.is_some() || self.gone.contains(&node.id)) {
-            if let Some(group) = self.duty_of(catalog, node.id) {
+            if let Some(group) = self.dependent_group(catalog, node.id) {
                 return Some(format!(
                     "group {group} still depends on node {}, which is dead or draining",
                     node.id

@@ -38,31 +38,31 @@ impl Simulation {
         let random = &mut self.random.placement;
         let (Some(node), Some(group)) = (random.pick(&nodes), random.pick(&groups)) else { return };
         let zone: Label = format!("zone=z{}", random.below(ZONES)).parse().expect("a valid label");
-        let has = |kind| self.faults.has(kind);
+        let is_enabled = |kind| self.faults.has(kind);
         match random.below(100) {
-            0..15 if has(FaultKind::Death) => self.kill(&catalog, node),
-            15..27 if has(FaultKind::Join) && nodes.len() < NODES_MAX => self.join(),
-            27..37 if has(FaultKind::Drain) => self.toggle_drain(&catalog, node),
-            37..52 if has(FaultKind::DiskUsage) => {
+            0..15 if is_enabled(FaultKind::Death) => self.kill(&catalog, node),
+            15..27 if is_enabled(FaultKind::Join) && nodes.len() < NODES_MAX => self.join(),
+            27..37 if is_enabled(FaultKind::Drain) => self.toggle_drain(&catalog, node),
+            37..52 if is_enabled(FaultKind::DiskUsage) => {
                 let percent = random.pick(&[0, 77, 78, 79, 85, 91, 95]).unwrap_or(0);
                 let bytes = (DISK_BYTES * percent / 100).saturating_sub(self.state_bytes(node));
                 self.placement.foreign_bytes.insert(node, bytes);
             }
-            52..60 if has(FaultKind::Pause) => {
+            52..60 if is_enabled(FaultKind::Pause) => {
                 let duration_ms = random.between(1_000, PAUSE_MS_MAX);
                 self.coverage.placement_pauses += 1;
                 self.change_placement(PlacementChange::Pause { duration_ms });
             }
             60..63 => self.change_placement(PlacementChange::Resume),
-            63..72 if has(FaultKind::Pause) => {
+            63..72 if is_enabled(FaultKind::Pause) => {
                 let mode = if random.chance(250) { PlacementMode::Advise } else { PlacementMode::Act };
                 self.set_placement(PlacementSettings { mode, ..self.placement.profile.settings });
             }
-            72..79 if has(FaultKind::Labels) => {
+            72..79 if is_enabled(FaultKind::Labels) => {
                 let set = Labels::new([zone]).expect("one label");
                 self.change_placement(PlacementChange::EditLabels { node, set, remove: Vec::new() });
             }
-            79..88 if has(FaultKind::Labels) => {
+            79..88 if is_enabled(FaultKind::Labels) => {
                 let edit = GroupPlacementEdit {
                     spread: None,
                     leader_label: Some(Some(zone)),
@@ -71,8 +71,8 @@ impl Simulation {
                 };
                 self.change_placement(PlacementChange::EditGroup { name: group.name.clone(), edit });
             }
-            88..96 if has(FaultKind::Priorities) => self.change_priorities(group.id),
-            96..100 if has(FaultKind::Suspend) => {
+            88..96 if is_enabled(FaultKind::Priorities) => self.change_priorities(group.id),
+            96..100 if is_enabled(FaultKind::Suspend) => {
                 let duration = Duration::from_millis(random.below(STALL_MS_MAX));
                 self.stall_driver(duration);
             }
@@ -117,8 +117,8 @@ impl Simulation {
         if let Some(draining) = catalog.nodes().find(|node| node.drain.is_some()) {
             self.change_catalog(Change::SetNodeStatus { node: draining.id, status: NodeStatus::Active });
         } else {
-            let at_once = if self.random.placement.chance(500) { 1 } else { 4 };
-            self.change_placement(PlacementChange::Drain { node, concurrent_moves_max: at_once });
+            let concurrency = if self.random.placement.chance(500) { 1 } else { 4 };
+            self.change_placement(PlacementChange::Drain { node, concurrent_moves_max: concurrency });
         }
     }
 
@@ -141,21 +141,21 @@ impl Simulation {
         let is_eligible = node != UPLOAD_NODE && catalog.node(node).is_some() && !self.gone.contains(&node);
         // Every group has at least three data voters, so it survives one death at a time.
         let is_repaired =
-            self.is_catalog_current() && self.gone.iter().all(|dead| self.duty_of(catalog, *dead).is_none());
+            self.is_catalog_current() && self.gone.iter().all(|dead| self.dependent_group(catalog, *dead).is_none());
         if self.expects_deaths() && is_eligible && is_repaired {
             self.trace.say(format_args!("    operator: node {node} dies"));
             self.coverage.nodes_killed += 1;
-            self.leave_for_good(node);
+            self.shut_down_removed_node(node);
         }
     }
 
     /// Returns a group with a replica on the node, or the catalog if the node has a vote in it or is about to
     /// get one.
-    pub(super) fn duty_of(&self, catalog: &CatalogState, node: NodeId) -> Option<GroupId> {
+    pub(super) fn dependent_group(&self, catalog: &CatalogState, node: NodeId) -> Option<GroupId> {
         let is_voter = |member: &Member| member.node == node && member.role == MemberRole::Voter;
         let configuration = self.checks.configuration(GroupId::CATALOG);
         let votes = catalog.catalog_members().voters.contains(&node)
-            || configuration.is_none_or(|now| now.members.iter().chain(&now.outgoing).any(is_voter));
+            || configuration.is_none_or(|current| current.members.iter().chain(&current.outgoing).any(is_voter));
         catalog.any_group_on(node).map(|group| group.id).or(votes.then_some(GroupId::CATALOG))
     }
 }

@@ -52,7 +52,7 @@ impl Simulation {
             Disturbance::RollingRestart => {
                 self.coverage.rolling_restarts += 1;
                 for node in all {
-                    self.stop(node);
+                    self.stop_gracefully(node);
                     self.run_under_load(SHUTDOWN);
                     let downtime = Duration::from_millis(self.random.placement.below(RESTART_MS_MAX));
                     self.restart_after(node, downtime);

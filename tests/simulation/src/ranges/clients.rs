@@ -7,7 +7,7 @@ use super::{
     key, route,
 };
 use crate::{
-    checks::{Invariant, number},
+    checks::{Invariant, parse_number},
     cluster::Simulation,
 };
 use quorate_catalog::ShardedGroup;
@@ -146,7 +146,7 @@ impl Simulation {
                 self.coverage.routed_requests += 1;
                 let command =
                     (!matches!(operation.kind, Kind::Read(_))).then_some(operation.command.as_str());
-                let count = number(&reply).expect("a count");
+                let count = parse_number(&reply).expect("a count");
                 if !self.ranges.model.explains(&operation.key, command, operation.floor, count) {
                     self.checks.violate(Invariant::Linearizable, format!("{operation:?} returns {count}"));
                 }

@@ -4,7 +4,7 @@
 use super::{KEYS, key};
 use crate::{
     Coverage,
-    checks::{Invariant, number},
+    checks::{Invariant, parse_number},
 };
 use bytes::Bytes;
 use quorate_catalog::{CatalogState, ShardedGroup};
@@ -181,7 +181,7 @@ impl Model {
 
     /// Checks an increment made by `command`, or by a deadline if `command` is `None`.
     fn increment(&mut self, range: GroupId, time_ms: u64, command: Option<&Bytes>, event: &Event) -> Checked {
-        let (key, count) = (&*event.topic, number(&event.payload).expect("a count"));
+        let (key, count) = (&*event.topic, parse_number(&event.payload).expect("a count"));
         let counter = self.counters.entry(key.to_owned()).or_default();
         if counter.is_excused {
             return Ok(());

@@ -3,7 +3,7 @@
 
 use super::{KEYS, key, model::Model};
 use crate::{
-    checks::{Invariant, number},
+    checks::{Invariant, parse_number},
     cluster::Simulation,
 };
 use quorate_catalog::ShardedGroup;
@@ -143,7 +143,7 @@ impl Simulation {
                 WatchMessage::Event { event, cursor, .. } => {
                     self.coverage.events_merged += 1;
                     watcher.cursor = Some(cursor);
-                    let (key, count) = (event.topic, number(&event.payload).expect("a count"));
+                    let (key, count) = (event.topic, parse_number(&event.payload).expect("a count"));
                     if watcher.confirmed.as_ref().and_then(|counts| counts.get(&key)) >= Some(&count) {
                         continue;
                     }

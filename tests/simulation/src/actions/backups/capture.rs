@@ -28,7 +28,7 @@ const WRITES_PER_ROUND_MAX: u64 = 4;
 const LOG_OBJECT_BYTES_MAX: usize = 400;
 
 /// The in-memory state of a backup process, which is lost when the process is killed.
-pub(super) struct Process {
+pub(super) struct BackupProcess {
     id: u64,
     is_continuous: bool,
     /// Whether the process delays queued fetches while their group is being recovered, so that they carry a
@@ -40,7 +40,7 @@ pub(super) struct Process {
     jobs: Vec<(HistoryId, Job)>,
 }
 
-impl Process {
+impl BackupProcess {
     /// Whether a fetch of this group is queued, and would wait for a recovery.
     pub(super) fn is_delaying_fetch(&self, group: GroupId) -> bool {
         self.delays_fetches
@@ -53,12 +53,12 @@ impl Process {
 
 enum Job {
     Queued(Action),
-    Writing { writes: VecDeque<Write>, started_ms: u64, goal: Goal },
+    Writing { writes: VecDeque<Write>, started_ms: u64, goal: JobResult },
 }
 
 /// The result of a job whose writes all succeed.
 #[derive(Clone, Copy)]
-enum Goal {
+enum JobResult {
     Exported(Position),
     Fetched(FetchResult),
     Pruned,
@@ -66,13 +66,13 @@ enum Goal {
 
 impl Simulation {
     /// Starts a process, which resumes from the archive.
-    pub(super) fn start_process(&mut self, plan: BackupPlan) -> Process {
+    pub(super) fn start_process(&mut self, plan: BackupPlan) -> BackupProcess {
         let (archive, random) = (&self.backups.archive, &mut self.random.backups);
         let is_continuous = random.chance(700);
         let followers = archive.inventory().histories.into_iter().filter_map(|(id, history)| {
             Some((id, HistoryFollower::resume(is_continuous, &history, archive.tip(&history)?)))
         });
-        Process {
+        BackupProcess {
             id: random.next(),
             is_continuous,
             delays_fetches: random.chance(500),
@@ -86,7 +86,7 @@ impl Simulation {
     /// Advances a process by one round. Returns `false` if it is killed.
     pub(super) fn run_process(
         &mut self,
-        process: &mut Process,
+        process: &mut BackupProcess,
         plan: BackupPlan,
         catalog: &CatalogState,
     ) -> bool {
@@ -118,7 +118,7 @@ impl Simulation {
         true
     }
 
-    fn poll_groups(&mut self, process: &mut Process, catalog: &CatalogState) {
+    fn poll_groups(&mut self, process: &mut BackupProcess, catalog: &CatalogState) {
         let (mut previous, now_ms) = (mem::take(&mut process.followers), self.archive_ms());
         for group in catalog.groups().filter(|group| !matches!(group.phase, Phase::Importing(_))) {
             let Some(id) = history_of(catalog, group) else { continue };
@@ -156,7 +156,7 @@ impl Simulation {
     }
 
     /// Advances a job by one step, and returns the remaining work.
-    fn advance_job(&mut self, process: &mut Process, id: &HistoryId, job: Job) -> Option<Job> {
+    fn advance_job(&mut self, process: &mut BackupProcess, id: &HistoryId, job: Job) -> Option<Job> {
         let now_ms = self.archive_ms();
         let (mut writes, started_ms, goal) = match job {
             Job::Queued(Action::Fetch { .. })
@@ -166,7 +166,7 @@ impl Simulation {
             }
             Job::Queued(Action::Fetch { after, sources }) => {
                 let (write, fetched) = self.fetch_entries(id, after, &sources);
-                (write.into_iter().collect(), now_ms, Goal::Fetched(fetched))
+                (write.into_iter().collect(), now_ms, JobResult::Fetched(fetched))
             }
             Job::Queued(Action::Export { sources, holds_log }) => {
                 return self.start_export(process, id, &sources, holds_log);
@@ -186,19 +186,19 @@ impl Simulation {
         }
         let follower = process.followers.get_mut(id)?;
         match goal {
-            Goal::Fetched(result) => {
+            JobResult::Fetched(result) => {
                 return follower.on_fetch_finished(if is_ok { result } else { FetchResult::Failed }).map(Job::Queued);
             }
-            Goal::Exported(end) if is_ok => follower.on_export_finished(end, started_ms),
-            Goal::Exported(_) => follower.on_export_failed(now_ms),
-            Goal::Pruned => {}
+            JobResult::Exported(end) if is_ok => follower.on_export_finished(end, started_ms),
+            JobResult::Exported(_) => follower.on_export_failed(now_ms),
+            JobResult::Pruned => {}
         }
         None
     }
 
     fn start_export(
         &mut self,
-        process: &mut Process,
+        process: &mut BackupProcess,
         id: &HistoryId,
         sources: &[NodeId],
         holds_log: bool,
@@ -213,7 +213,7 @@ impl Simulation {
         if holds_log {
             self.hold_log(node, id.group, process.id, export.end.index);
         }
-        let goal = Goal::Exported(export.end);
+        let goal = JobResult::Exported(export.end);
         let mut writes = self.backups.archive.base_writes(id, export, started_ms, &mut self.random.backups);
         if self.settings.bug == Some(Bug::ManifestBeforeChunks) {
             writes.sort_by_key(|write| matches!(write, Write::Put(HistoryPart::Chunk(_), _)));
@@ -246,7 +246,7 @@ impl Simulation {
         (None, failure)
     }
 
-    fn prune(&mut self, process: &mut Process, plan: BackupPlan, catalog: &CatalogState) {
+    fn prune(&mut self, process: &mut BackupProcess, plan: BackupPlan, catalog: &CatalogState) {
         let (archive, now_ms) = (&self.backups.archive, self.archive_ms());
         let (inventory, cutoff_ms) = (archive.inventory(), now_ms - plan.keep_ms);
         for (id, history) in &inventory.histories {
@@ -266,7 +266,7 @@ impl Simulation {
             }
             process.jobs.push((
                 id.clone(),
-                Job::Writing { writes: writes.into(), started_ms: now_ms, goal: Goal::Pruned },
+                Job::Writing { writes: writes.into(), started_ms: now_ms, goal: JobResult::Pruned },
             ));
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{history_of, store::replay};
 use crate::{
-    actions::clients::OPERATIONS_PER_KEYS,
+    actions::clients::OPERATIONS_PER_KEY_SET,
     archive::{Archive, State},
     checks::Invariant,
     cluster::Simulation,
@@ -166,10 +166,10 @@ impl Simulation {
         let Phase::Importing(phase) = &group.phase else { return false };
         if let Some(Payload { state, tail }) = &import.payload {
             let Some(point) = self.upload(group, state, tail.as_deref()) else { return has_time };
-            self.checks.imported(group, point, state, import.voters);
+            self.checks.record_import(group, point, state, import.voters);
             // The linearizability check expects keys to start at zero, so clients avoid those of the source.
             let used = self.operations.get(&import.source.group).copied().unwrap_or(0);
-            *self.operations.entry(group.id).or_default() += used + OPERATIONS_PER_KEYS;
+            *self.operations.entry(group.id).or_default() += used + OPERATIONS_PER_KEY_SET;
             import.payload = None;
         }
         import.retry_at = self.now + RETRY_DELAY;

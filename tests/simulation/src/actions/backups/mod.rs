@@ -14,7 +14,7 @@ use crate::{
     node::{ApplyInput, Caller},
     plan::BackupPlan,
 };
-use capture::Process;
+use capture::BackupProcess;
 use imports::Import;
 use quorate_backup_plan::HistoryId;
 use quorate_catalog::{CatalogState, Change, Group, LifecycleChange, Phase};
@@ -43,7 +43,7 @@ pub(crate) struct Backups {
     late_writes: Vec<(HistoryId, Write)>,
     /// Histories that received a base older than all their others, from a stale replica or a slow export.
     backfilled: BTreeSet<HistoryId>,
-    processes: Vec<Process>,
+    processes: Vec<BackupProcess>,
     imports: Vec<Import>,
 }
 
@@ -51,8 +51,8 @@ impl Simulation {
     /// Runs one round, and schedules the next.
     pub(crate) fn backup_round(&mut self) {
         let Some(plan) = self.plan.backups else { return };
-        let pause = self.random.backups.between(1, ROUND_MS_MAX);
-        self.push(Duration::from_millis(pause), Event::BackupRound);
+        let delay = self.random.backups.between(1, ROUND_MS_MAX);
+        self.push(Duration::from_millis(delay), Event::BackupRound);
         for (id, write) in mem::take(&mut self.backups.late_writes) {
             self.apply_write(&id, write);
         }
@@ -69,7 +69,7 @@ impl Simulation {
         self.backups.processes = processes;
         self.exercise_groups(&catalog);
         if catalog.level() >= Level::BACKUPS && self.leader_of(GroupId::CATALOG).is_some() {
-            self.if_has(FaultKind::Groups, |simulation| simulation.change_lifecycles(plan, &catalog));
+            self.if_enabled(FaultKind::Groups, |simulation| simulation.change_lifecycles(plan, &catalog));
         }
     }
 
@@ -87,7 +87,7 @@ impl Simulation {
             if self.backup_fault(FaultKind::Snapshots, SNAPSHOTS_PER_MILLE) {
                 self.work(leader, id, ApplyInput::SnapshotRequested(Caller::Operator));
             }
-            self.tell_about(leader, id, Command::new("draw"));
+            self.submit_command(leader, id, Command::new("draw"));
         }
         if !self.ends_alone
             && self.backups.processes.iter().any(|process| process.is_delaying_fetch(id))

@@ -40,7 +40,7 @@ impl Simulation {
         match &write {
             Write::Put(_, Object::Log(entries)) => {
                 self.coverage.logs_archived += 1;
-                self.checks.archived(id, entries);
+                self.checks.check_archived(id, entries);
             }
             Write::Put(HistoryPart::Base(base), _) => {
                 self.coverage.bases_archived += 1;
@@ -74,15 +74,15 @@ impl Simulation {
         if let Some(span) = after.missing_spans().first().filter(|_| !self.backups.backfilled.contains(&after.id)) {
             return Some(format!("indexes {span:?} are reported as lost"));
         }
-        let (kept, cutoff_ms) = (after.ranges(), self.archive_ms() - self.plan.backups?.keep_ms);
+        let (remaining, cutoff_ms) = (after.ranges(), self.archive_ms() - self.plan.backups?.keep_ms);
         let expired_below =
-            kept.iter().rfind(|range| range.from_ms <= cutoff_ms).map_or(0, |range| range.first);
+            remaining.iter().rfind(|range| range.from_ms <= cutoff_ms).map_or(0, |range| range.first);
         let mut needed = before.ranges().into_iter().map(|range| range.first.max(expired_below)..=range.last);
         let lost = needed.find(|span| {
             !span.is_empty()
-                && !kept.iter().any(|range| range.first <= *span.start() && *span.end() <= range.last)
+                && !remaining.iter().any(|range| range.first <= *span.start() && *span.end() <= range.last)
         })?;
-        Some(format!("indexes {lost:?} are within the retention period, but only {kept:?} remain"))
+        Some(format!("indexes {lost:?} are within the retention period, but only {remaining:?} remain"))
     }
 
     /// Replays every index that the archive lists at the end of a run.
