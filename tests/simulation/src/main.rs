@@ -171,12 +171,12 @@ fn planted(arguments: &Arguments) -> bool {
 
 fn report_violation(settings: &Settings, outcome: &Outcome, shrinks: bool) {
     let Some(violation) = &outcome.violation else { return };
-    println!("seed {}, step {}: {}: {}", settings.seed, violation.step, violation.invariant, violation.what);
+    println!("seed {}, step {}: {}: {}", settings.seed, violation.step, violation.invariant, violation.description);
     let reproduction = Settings { steps: violation.step.min(settings.steps), ..settings.clone() };
     println!("  reproduce with: {}", reproduction.command());
     if shrinks {
         let (smaller, violation) = shrink(settings, violation);
-        println!("  smaller: {}\n  {}: {}", smaller.command(), violation.invariant, violation.what);
+        println!("  smaller: {}\n  {}: {}", smaller.command(), violation.invariant, violation.description);
     }
 }
 

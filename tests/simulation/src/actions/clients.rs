@@ -76,10 +76,10 @@ impl Simulation {
         let (key, request) = (self.draw_key(group), self.request(node));
         // Using the request ID as the amount makes every command unique.
         let command = Bytes::from(format!("add k{key} {}", request.0));
-        let (now, floor_index) = (self.now, self.checks.finished(group));
+        let (now, floor_index) = (self.now, self.checks.observed_index(group));
         self.reads.record_observed(group, now, floor_index);
         let amount = i64::try_from(request.0).unwrap_or(i64::MAX);
-        self.history.ask(request, (group, key), node, Some(amount), command.clone(), floor_index);
+        self.history.invoke(request, (group, key), node, Some(amount), command.clone(), floor_index);
         (request, Command::new(command))
     }
 

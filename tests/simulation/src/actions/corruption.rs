@@ -86,7 +86,7 @@ impl Simulation {
             return;
         }
         self.coverage.damages += 1;
-        self.crash(node);
+        self.crash_node(node);
         self.node(node).disk.damage(group, member.replica);
         let (incarnation, downtime_ms) = (self.node(node).life, self.random.upsets.below(1_000));
         self.push(Duration::from_millis(downtime_ms), Event::Start { node, life: incarnation });
@@ -143,10 +143,10 @@ impl Simulation {
             if matches!(fault, ReplicaFault::Outvoted { .. }) {
                 self.coverage.outvoted += 1;
             }
-            return self.give_up(id, group, fault.to_string());
+            return self.discard_replica(id, group, fault.to_string());
         }
         let invariant = if matches!(fault, ReplicaFault::Outvoted { .. }) {
-            Invariant::FalseAlarm
+            Invariant::NoFalseAlarm
         } else {
             Invariant::ReplicasRun
         };

@@ -84,7 +84,7 @@ impl Simulation {
             return None;
         }
         self.replicas = next_replica_id;
-        let catalog = self.known_catalog(id);
+        let catalog = self.node_catalog(id);
         if let Some(record) = catalog.group(group) {
             self.host(id, record.clone(), replica, HostWork::Open(None));
         }

@@ -229,7 +229,7 @@ impl Simulation {
         let node = self.node(id);
         node.suspended_until = None;
         if bug == Some(Bug::SuspensionUnseen) {
-            node.clock.leave_out(since, now);
+            node.clock.skip_interval(since, now);
         }
         // Waiting clients immediately read from the groups that the node led, which may have other leaders by
         // now.
@@ -249,7 +249,7 @@ impl Simulation {
         for node in self.nodes.values_mut() {
             let leads = |running: &Running| running.replicas.values().any(Local::leads);
             if !slow || node.running.as_ref().is_some_and(leads) {
-                node.clock.slow(now, slow);
+                node.clock.set_slow(now, slow);
             }
         }
     }
@@ -298,7 +298,7 @@ impl Simulation {
     }
 
     pub(crate) fn crash_and_restart(&mut self, node: NodeId) {
-        self.crash(node);
+        self.crash_node(node);
         let incarnation = self.node(node).life;
         let downtime_ms = 1 + self.random.upsets.below(2_000);
         self.push(Duration::from_millis(downtime_ms), Event::Start { node, life: incarnation });

@@ -73,14 +73,14 @@ impl Simulation {
     pub(crate) fn start_read(&mut self, node: NodeId, group: GroupId) {
         let (key, read) = (self.draw_key(group), self.number());
         let consistency = self.draw_consistency();
-        let (now, observed_index) = (self.now, self.checks.finished(group));
+        let (now, observed_index) = (self.now, self.checks.observed_index(group));
         self.reads.record_observed(group, now, observed_index);
         if let Consistency::Bounded { max_staleness } = consistency {
             let oldest = now.saturating_sub(self.node(node).clock.true_time(max_staleness));
             let floor_index = self.reads.observed_index_at(group, oldest);
-            self.history.ask_stale(read, (group, key), node, floor_index);
+            self.history.invoke_stale_read(read, (group, key), node, floor_index);
         } else {
-            self.history.ask(read, (group, key), node, None, bytes::Bytes::new(), observed_index);
+            self.history.invoke(read, (group, key), node, None, bytes::Bytes::new(), observed_index);
         }
         if self.read_before_first_commit(node, group, read) {
             return;
@@ -130,7 +130,7 @@ impl Simulation {
         let Some(local) = self.local(node, group) else {
             // A node without a replica refuses the read immediately.
             self.reads.pending.remove(&read);
-            return self.history.refused(read);
+            return self.history.record_refused(read);
         };
         let (freshness, applied) = (local.freshness, local.applied().index);
         let mode = consistency.read_mode(|staleness| freshness.is_within(staleness, now, applied));
@@ -167,7 +167,7 @@ impl Simulation {
             return;
         };
         let (node, incarnation, attempt) = (pending.node, pending.incarnation, pending.attempt);
-        if self.history.asked(read).is_none() || self.node(node).life != incarnation {
+        if self.history.pending(read).is_none() || self.node(node).life != incarnation {
             // The read has been answered, or its node has crashed.
             self.reads.pending.remove(&read);
         } else if attempt == AttemptState::BackingOff {
@@ -198,7 +198,7 @@ impl Simulation {
             }
             ReadStep::Fail(_) => {
                 self.reads.pending.remove(&read);
-                self.history.refused(read);
+                self.history.record_refused(read);
             }
         }
     }

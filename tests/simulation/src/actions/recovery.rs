@@ -125,7 +125,7 @@ impl Simulation {
         let lost_replicas = current.members.iter().filter(is_lost).map(|member| member.replica).collect();
         self.begin_quorum_loss(QuorumLoss::new((group, current.epoch), survivors, lost_replicas, down));
         for member in lost {
-            self.crash(member.node);
+            self.crash_node(member.node);
             if returning.is_none_or(|candidate| candidate.replica != member.replica) {
                 self.node(member.node).disk.damage(group, member.replica);
             }
@@ -265,7 +265,7 @@ impl Simulation {
         let lost = self.checks.record_recovery(group, |index| log_terms.term_at(index), log_terms.begins());
         self.coverage.entries_lost += lost;
         self.range_recovered(group, self.disaster.as_ref().map_or(0, |loss| loss.epoch), lost > 0);
-        self.history.end_era(group);
+        self.history.on_recovery(group);
         self.sessions.on_recovery(group);
         self.reads.on_recovery(group);
         // Switch to new keys, because the earlier operations on the old keys are not part of the new history.

@@ -29,7 +29,7 @@ impl Simulation {
     pub(super) fn maybe_finalize(&mut self) {
         let is_due = self.plan.begins_old && self.random.settings.chance(FINALIZED_PER_MILLE);
         let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| is_due) else { return };
-        let catalog = self.known_catalog(leader);
+        let catalog = self.node_catalog(leader);
         let supported_levels = self.reachable(leader).into_iter().map(|id| (id, self.nodes[&id].reads)).collect();
         if catalog.level() == Level::AUTOMATIC_MAX
             && blockers(catalog.nodes().map(|node| node.id), &supported_levels).is_empty()

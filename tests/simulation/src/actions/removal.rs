@@ -67,15 +67,15 @@ impl Simulation {
     /// Permanently stops a node that has learned of its removal.
     pub(crate) fn shut_down_removed_node(&mut self, id: NodeId) {
         if self.gone.insert(id) {
-            self.crash(id);
+            self.crash_node(id);
         }
     }
 
     /// Checks that a node accepts no message from a peer that it knows to be removed.
     pub(crate) fn check_sender_not_removed(&mut self, from: NodeId, to: NodeId) {
-        if self.known_catalog(to).was_removed(from) {
+        if self.node_catalog(to).was_removed(from) {
             let description = format!("node {to} hears node {from}, which was removed");
-            self.checks.violate(Invariant::Removed, description);
+            self.checks.violate(Invariant::RemovedNodesExcluded, description);
         }
     }
 }

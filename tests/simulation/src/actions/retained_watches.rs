@@ -1,7 +1,7 @@
 //! Watchers of retained events. They follow a name across replicas, recoveries, restores and re-created groups.
 
 use crate::{
-    checks::{Invariant, Place},
+    checks::{Invariant, ModelCursor},
     cluster::Simulation,
 };
 use quorate_node::watching::{
@@ -29,7 +29,7 @@ pub(crate) type RetainedWatchers = BTreeMap<(GroupName, ConsumerName), RetainedW
 #[derive(Debug, Default)]
 pub(crate) struct RetainedWatcher {
     /// The last cursor that the watcher received, and the same position in the model.
-    position: Option<(Cursor, Place)>,
+    position: Option<(Cursor, ModelCursor)>,
     connection: Option<Connection>,
 }
 
@@ -177,8 +177,8 @@ impl Simulation {
         group: GroupId,
         applied: u64,
         start: &WatchStart,
-        model_cursor: Option<Place>,
-    ) -> Result<Place, RetentionRefusal> {
+        model_cursor: Option<ModelCursor>,
+    ) -> Result<ModelCursor, RetentionRefusal> {
         match (self.checks.stream_at(group, applied), start, model_cursor) {
             (Some(stream), WatchStart::Now, _) => Ok(stream.newest()),
             (Some(stream), WatchStart::Oldest, _) => Ok(stream.oldest()),

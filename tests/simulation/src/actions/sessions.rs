@@ -155,7 +155,7 @@ impl Simulation {
 
     fn open_session(&mut self, node: NodeId, group: GroupId) {
         let timeout_ms = self.random.sessions.pick(&TIMEOUTS_MS).unwrap_or(TIMEOUTS_MS[0]);
-        let command = open_session(&self.known_catalog(node), group, timeout_ms);
+        let command = open_session(&self.node_catalog(node), group, timeout_ms);
         let request = self.submit_command(node, group, command);
         self.sessions.opening.insert(request, group);
     }
@@ -168,7 +168,7 @@ impl Simulation {
 
     fn submit_session_command(&mut self, node: NodeId, group: GroupId, id: SessionId) {
         let key = self.draw_key(group);
-        let floor_index = self.checks.finished(group);
+        let floor_index = self.checks.observed_index(group);
         self.amounts += 1;
         // The amount makes every command unique.
         let amount = i64::try_from(SESSION_AMOUNT_BASE + self.amounts).unwrap_or(i64::MAX);
@@ -179,7 +179,7 @@ impl Simulation {
         let sequence = session.next_sequence;
         session.next_sequence += 1;
         let command = Bytes::from(format!("add k{key} {amount}"));
-        let operation = self.history.begin((group, key), amount);
+        let operation = self.history.invoke_retried((group, key), amount);
         session.commands.insert(
             sequence,
             SessionCommand { command: command.clone(), operation, floor_index, value: None, position: None },
@@ -276,10 +276,10 @@ impl Simulation {
         }
         (sent.value, sent.position) = (Some(value), Some(applied_at));
         let (operation, floor_index, command) = (sent.operation, sent.floor_index, sent.command.clone());
-        self.history.resolve(operation, value);
+        self.history.complete_retried(operation, value);
         self.coverage.commands_once += 1;
         self.checks.check_acknowledged(group, applied_at, &command);
-        self.checks.finish(group, floor_index, applied_at.0, false);
+        self.checks.check_completed(group, floor_index, applied_at.0, false);
     }
 
     /// Returns the number of unanswered session commands of the group. With `should_retry`, resends them to

@@ -66,7 +66,7 @@ impl Simulation {
         // catalog.
         let groups: Vec<_> =
             groups.into_iter().map(|group| (group, self.is_replaceable(id, group))).collect();
-        self.crash(id);
+        self.crash_node(id);
         for (group, is_replaceable) in groups {
             let disk = &mut self.node(id).disk;
             let rebuilds = disk.can_rebuild_state(group);

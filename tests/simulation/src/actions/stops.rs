@@ -42,7 +42,7 @@ impl Simulation {
             let Some(successor) = successor else { continue };
             if configuration.priority(successor.replica) == 0 {
                 let description = format!("node {id} hands group {group} to {successor:?}, which may never lead");
-                self.checks.violate(Invariant::Successor, description);
+                self.checks.violate(Invariant::SuccessorEligible, description);
             }
             let request = self.request(id);
             let transfer = Request::TransferLeader { to: Some(successor.replica) };

@@ -171,7 +171,7 @@ impl Checks {
         self.check(group, |checks| {
             // A joining replica is at index 0 until it receives a snapshot.
             if checks.reference.start().is_some_and(|start| (1..start.index).contains(&point.index)) {
-                return Err((Invariant::WholeGroup, format!("{label}: it starts without the imported state")));
+                return Err((Invariant::ImportComplete, format!("{label}: it starts without the imported state")));
             }
             if point.index < FIRST_INDEX {
                 return Ok(());

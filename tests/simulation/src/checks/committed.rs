@@ -107,7 +107,7 @@ impl CommittedLog {
         if let Some(time_ms) = body.time_ms() {
             if time_ms < self.time_ms {
                 let description = format!("entry {index} is stamped {time_ms}, an earlier one {}", self.time_ms);
-                return Err((Invariant::Stamps, description));
+                return Err((Invariant::TimestampsMonotonic, description));
             }
             self.time_ms = time_ms;
         }

@@ -58,7 +58,7 @@ impl Simulation {
                 before = Arc::new(after);
             }
         }
-        self.checks.lifecycles.catalog = self.known_catalog(id);
+        self.checks.lifecycles.catalog = self.node_catalog(id);
         self.checks.lifecycles.index = point.index;
     }
 
@@ -120,16 +120,16 @@ impl Simulation {
             .get(&group.id)
             .and_then(|checks| Some((checks.reference.start()?, checks.requested_voters)));
         let (start, requested) =
-            known.ok_or_else(|| (Invariant::WholeGroup, "it has no state".to_owned()))?;
+            known.ok_or_else(|| (Invariant::ImportComplete, "it has no state".to_owned()))?;
         let voters = group.members.iter().filter(|member| member.role.is_voting()).count();
         if voters < requested {
-            return Err((Invariant::WholeGroup, format!("it has {voters} of {requested} voters")));
+            return Err((Invariant::ImportComplete, format!("it has {voters} of {requested} voters")));
         }
         for member in group.members.iter().filter(|member| member.role == MemberRole::Voter) {
             let disk = &self.nodes[&member.node].disk;
             let has_state = disk.log(group.id).is_some_and(|log| lock(log).last().index >= start.index);
             if !has_state && !disk.has_lost(group.id, member.replica) {
-                return Err((Invariant::WholeGroup, format!("node {} lacks its state", member.node)));
+                return Err((Invariant::ImportComplete, format!("node {} lacks its state", member.node)));
             }
         }
         for earlier in self.checks.lifecycles.holders.get(&group.name).into_iter().flatten() {

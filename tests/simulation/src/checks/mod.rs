@@ -28,8 +28,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
-pub(crate) use stream_model::Place;
-pub(crate) use time::Stamp;
+pub(crate) use stream_model::ModelCursor;
+pub(crate) use time::Timestamp;
 
 macro_rules! invariants {
     ($($(#[$doc:meta])* $name:ident = $words:literal;)*) => {
@@ -61,9 +61,9 @@ invariants! {
     /// A committed entry never changes.
     Committed = "committed entries never change";
     /// The timestamps of committed entries never decrease.
-    Stamps = "timestamps never decrease";
+    TimestampsMonotonic = "timestamps never decrease";
     /// A group's log time advances with the elapsed time, regardless of leader changes and wall clocks.
-    Time = "log time follows elapsed time";
+    LogTimeAccurate = "log time follows elapsed time";
     /// Every entry is applied exactly once, and in order.
     AppliedOnce = "applied in order and once";
     /// Replicas that have applied the same entries have the same state.
@@ -106,7 +106,7 @@ invariants! {
     /// No entry is compacted under a hold, and holds are bounded in time and in bytes.
     Holds = "holds are honored and bounded";
     /// A group's name refers either to no group, or to a group whose replicas all have the imported state.
-    WholeGroup = "a name refers to a complete group";
+    ImportComplete = "a name refers to a complete group";
     /// Neither a restore nor an undelete makes the indexes or terms of a name decrease.
     IndexesRise = "a name's indexes never decrease";
     /// The replicas of an imported group agree with each other and with the source's state, also after traps.
@@ -120,29 +120,29 @@ invariants! {
     /// A recovery is refused while a majority of the voters is alive.
     RecoveryRefused = "no recovery while a majority is alive";
     /// A healthy replica is never reported as diverged.
-    FalseAlarm = "no false alarm";
+    NoFalseAlarm = "no false alarm";
     /// A plugin receives lifecycle callbacks in the order in which the events happened.
     CallbacksInOrder = "callbacks are delivered in order";
     /// A plugin version is activated only after a majority of the voters is ready to run it.
     VersionsReady = "versions are ready when activated";
     /// Until the operator finalizes an upgrade, nothing is written that the previous release cannot read.
-    WayBack = "rollback remains possible";
+    RollbackPossible = "rollback remains possible";
     /// A member is promoted to voter only after it has caught up.
-    MembersReady = "members vote when they have caught up";
+    VotersCaughtUp = "members vote when they have caught up";
     /// A membership change is reported as complete only after a majority of the voters has durably committed
     /// it.
-    MembersKnown = "completed membership changes are durable";
+    MembershipDurable = "completed membership changes are durable";
     /// A vote request to a stopped replica gets a reply that says that the replica has stopped.
-    StoppedTold = "stopped replicas are reported";
+    StopReported = "stopped replicas are reported";
     /// No entry is written in a format that a node cannot read.
     Readable = "nodes can read every entry";
     /// A removed node holds no replica and no catalog vote, and nodes that know of the removal reject its
     /// messages.
-    Removed = "removed nodes do not participate";
+    RemovedNodesExcluded = "removed nodes do not participate";
     /// A leadership transfer at shutdown targets a replica that is allowed to lead.
-    Successor = "successors are allowed to lead";
+    SuccessorEligible = "successors are allowed to lead";
     /// A failed plugin compilation is retried only after a backoff.
-    Patience = "retries back off";
+    RetryBackoff = "retries back off";
     /// A replica fails only because of an injected fault.
     ReplicasRun = "replicas do not fail";
     /// A log is compacted only up to a snapshot or the synced state.
@@ -152,7 +152,7 @@ invariants! {
     /// The placement driver's moves respect the bounds, pauses and disk limits.
     MovesBounded = "moves respect their limits";
     /// Rolling restarts, a stalled driver, and short or one-way partitions move no replica.
-    Restraint = "brief faults move no replica";
+    NoNeedlessMoves = "brief faults move no replica";
     /// Without faults and under a steady load, repairs and drains finish, and the driver stops deciding.
     DecisionsCease = "placement converges";
     /// At most one range serves a position. A position is unserved only while a resharding in flight holds it
@@ -175,7 +175,7 @@ pub struct Violation {
     /// The invariant that was violated.
     pub invariant: Invariant,
     /// A description of the offending observation.
-    pub what: String,
+    pub description: String,
     /// The simulation step at which the violation was detected.
     pub step: u64,
 }
@@ -187,9 +187,9 @@ struct GroupChecks {
     committed: CommittedLog,
     reference: ReferenceHistory,
     /// The last timestamp that a leader assigned while all replicas knew the log time.
-    stamp: Option<Stamp>,
+    last_timestamp: Option<Timestamp>,
     /// The highest index that any completed client operation has observed.
-    finished: u64,
+    observed_index: u64,
     /// The term of every entry that was ever archived, by epoch and index.
     archived_terms: BTreeMap<(u64, u64), u64>,
     /// The number of voters that the group's import requested.
@@ -213,9 +213,9 @@ pub(crate) struct Checks {
 
 impl Checks {
     /// Records a violation. Only the first violation of a run is kept.
-    pub(crate) fn violate(&mut self, invariant: Invariant, what: String) {
+    pub(crate) fn violate(&mut self, invariant: Invariant, description: String) {
         let step = self.step;
-        self.violation.get_or_insert(Violation { invariant, what, step });
+        self.violation.get_or_insert(Violation { invariant, description, step });
     }
 
     pub(crate) fn violation(&self) -> Option<&Violation> {
@@ -232,13 +232,13 @@ impl Checks {
         check: impl FnOnce(&mut GroupChecks) -> Result<(), (Invariant, String)>,
     ) {
         let checks = self.groups.entry(group).or_default();
-        if let Err((mut invariant, what)) = check(checks) {
+        if let Err((mut invariant, description)) = check(checks) {
             if checks.reference.start().is_some()
                 && matches!(invariant, Invariant::ReplicasEqual | Invariant::SnapshotsEqual)
             {
                 invariant = Invariant::ForksAgree;
             }
-            self.violate(invariant, format!("group {group}: {what}"));
+            self.violate(invariant, format!("group {group}: {description}"));
         }
     }
 
@@ -249,32 +249,32 @@ impl Checks {
 
     /// Returns the highest index that completed operations have observed. An operation that begins now must
     /// see it.
-    pub(crate) fn finished(&self, group: GroupId) -> u64 {
-        self.groups.get(&group).map_or(0, |group| group.finished)
+    pub(crate) fn observed_index(&self, group: GroupId) -> u64 {
+        self.groups.get(&group).map_or(0, |group| group.observed_index)
     }
 
     /// Checks that a bounded-staleness read, answered from the state at `index`, includes all entries up to
     /// `floor_index`.
-    pub(crate) fn answered_stale(&mut self, group: GroupId, floor: u64, index: u64) {
-        if index < floor {
-            let what = format!("group {group}: a read saw entry {index}, and may not miss {floor}");
-            self.violate(Invariant::ReadsFresh, what);
+    pub(crate) fn check_bounded_read(&mut self, group: GroupId, floor_index: u64, index: u64) {
+        if index < floor_index {
+            let description = format!("group {group}: a read saw entry {index}, and may not miss {floor_index}");
+            self.violate(Invariant::ReadsFresh, description);
         }
     }
 
     /// Records and checks an operation that completed at `index`. `floor_index` is the highest index that
     /// other operations had observed when it began.
-    pub(crate) fn finish(&mut self, group: GroupId, floor: u64, index: u64, is_read: bool) {
+    pub(crate) fn check_completed(&mut self, group: GroupId, floor_index: u64, index: u64, is_read: bool) {
         self.check(group, |checks| {
-            checks.finished = checks.finished.max(index);
-            if is_read && index < floor {
-                let what =
-                    format!("a read saw entry {index}, and {floor} was seen by others before it began");
-                return Err((Invariant::ReadsFresh, what));
+            checks.observed_index = checks.observed_index.max(index);
+            if is_read && index < floor_index {
+                let description =
+                    format!("a read saw entry {index}, and {floor_index} was seen by others before it began");
+                return Err((Invariant::ReadsFresh, description));
             }
-            if !is_read && index <= floor {
-                let what = format!("a command is entry {index}, and {floor} was finished before it came");
-                return Err((Invariant::Acknowledged, what));
+            if !is_read && index <= floor_index {
+                let description = format!("a command is entry {index}, and {floor_index} was finished before it came");
+                return Err((Invariant::Acknowledged, description));
             }
             Ok(())
         });

@@ -19,7 +19,7 @@ impl Checks {
             let end = checks.committed.first_missing(&term_at, compacted_index);
             lost = checks.committed.truncate(end);
             checks.reference.truncate(end, checks.committed.bodies().filter(|_| has_model))?;
-            checks.finished = checks.finished.min(end - 1);
+            checks.observed_index = checks.observed_index.min(end - 1);
             Ok(())
         });
         debug_assert!(compacted_index == 0 || compacted_index >= FIRST_INDEX - 1);

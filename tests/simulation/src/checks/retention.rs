@@ -63,7 +63,7 @@ impl RetentionModel {
             ));
         }
         match (&mut self.stream, &tables.events) {
-            (Some(stream), Some(actual)) => stream.trim_like(actual, time_ms, limits),
+            (Some(stream), Some(actual)) => stream.check_and_trim(actual, time_ms, limits),
             (None, None) => Ok(()),
             (_, actual) => Err((
                 Invariant::EventsRetained,

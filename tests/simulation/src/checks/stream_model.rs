@@ -22,7 +22,7 @@ pub(super) struct EntryId {
 
 /// A position in the modeled stream: the model's equivalent of a cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct ModelCursor {
     origin: EntryId,
     /// The number of events before this cursor.
     count: usize,
@@ -102,7 +102,7 @@ impl StreamModel {
     }
 
     /// Checks that a replica has all new events, and that it was allowed to remove those that it no longer has.
-    pub(super) fn trim_like(
+    pub(super) fn check_and_trim(
         &mut self,
         actual: &EventStream,
         time_ms: u64,
@@ -110,9 +110,9 @@ impl StreamModel {
     ) -> Result<(), (Invariant, String)> {
         let (removed, total) = (count_of(actual.oldest().number), count_of(actual.newest().number));
         if total != self.events.len() || removed < self.removed {
-            let what =
+            let description =
                 format!("it retains events {removed}..{total} of {}..{}", self.removed, self.events.len());
-            return Err((Invariant::EventsRetained, what));
+            return Err((Invariant::EventsRetained, description));
         }
         if let Some((name, count)) = self.consumers.iter().find(|(_, count)| **count < removed) {
             return Err((
@@ -141,40 +141,40 @@ impl StreamModel {
         bytes as u64 >= limits.event_retention_bytes_max
     }
 
-    fn place(&self, count: usize) -> Place {
+    fn cursor_at(&self, count: usize) -> ModelCursor {
         let last = count.checked_sub(1).and_then(|last| self.events.get(last));
-        Place { origin: self.origin, count, entry: last.map(|event| event.0) }
+        ModelCursor { origin: self.origin, count, entry: last.map(|event| event.0) }
     }
 
-    pub(crate) fn oldest(&self) -> Place {
-        self.place(self.removed)
+    pub(crate) fn oldest(&self) -> ModelCursor {
+        self.cursor_at(self.removed)
     }
 
-    pub(crate) fn newest(&self) -> Place {
-        self.place(self.events.len())
+    pub(crate) fn newest(&self) -> ModelCursor {
+        self.cursor_at(self.events.len())
     }
 
-    pub(crate) fn consumer(&self, name: &ConsumerName) -> Result<Place, RetentionRefusal> {
-        self.consumers.get(name).map(|count| self.place(*count)).ok_or(RetentionRefusal::ConsumerNotFound)
+    pub(crate) fn consumer(&self, name: &ConsumerName) -> Result<ModelCursor, RetentionRefusal> {
+        self.consumers.get(name).map(|count| self.cursor_at(*count)).ok_or(RetentionRefusal::ConsumerNotFound)
     }
 
-    pub(crate) fn at_index(&self, index: u64) -> Result<Place, RetentionRefusal> {
+    pub(crate) fn at_index(&self, index: u64) -> Result<ModelCursor, RetentionRefusal> {
         if index < self.first_index {
             return Err(RetentionRefusal::EventsGone);
         }
-        self.resume(self.place(self.events.iter().filter(|event| event.0.index <= index).count()))
+        self.resume(self.cursor_at(self.events.iter().filter(|event| event.0.index <= index).count()))
     }
 
     /// Returns `cursor` if a watcher can continue there without a gap.
-    pub(crate) fn resume(&self, place: Place) -> Result<Place, RetentionRefusal> {
-        if place.origin == self.origin && place.count < self.removed {
+    pub(crate) fn resume(&self, cursor: ModelCursor) -> Result<ModelCursor, RetentionRefusal> {
+        if cursor.origin == self.origin && cursor.count < self.removed {
             return Err(RetentionRefusal::EventsGone);
         }
-        if self.place(place.count) == place { Ok(place) } else { Err(RetentionRefusal::CursorUnknown) }
+        if self.cursor_at(cursor.count) == cursor { Ok(cursor) } else { Err(RetentionRefusal::CursorUnknown) }
     }
 
     /// Returns the events after `cursor`, each with the cursor that follows it.
-    pub(crate) fn after(&self, place: Place) -> impl Iterator<Item = (&GroupEvent, Place)> {
-        self.events.iter().zip(1..).skip(place.count).map(|(event, count)| (&event.1, self.place(count)))
+    pub(crate) fn after(&self, cursor: ModelCursor) -> impl Iterator<Item = (&GroupEvent, ModelCursor)> {
+        self.events.iter().zip(1..).skip(cursor.count).map(|(event, count)| (&event.1, self.cursor_at(count)))
     }
 }

@@ -12,14 +12,14 @@ use std::sync::Arc;
 pub(super) struct VersionModel {
     pub(super) running: u32,
     /// The number of the last upgrade or reconfiguration that was applied, successfully or not.
-    number: u64,
+    last_change: u64,
     /// The settings after the last reconfiguration that succeeded.
     settings: Option<Arc<GroupSettings>>,
 }
 
 impl Default for VersionModel {
     fn default() -> Self {
-        Self { running: 1, number: 0, settings: None }
+        Self { running: 1, last_change: 0, settings: None }
     }
 }
 
@@ -31,25 +31,25 @@ impl VersionModel {
         number: u64,
         edit: &SettingsEdit,
         point: &AppliedPoint,
-        has: impl Fn(&str) -> bool,
+        has_counter: impl Fn(&str) -> bool,
     ) -> Result<(), String> {
         let record = point.activation.as_ref().filter(|record| record.index == point.index);
         let record = match record {
-            None if number <= self.number => return self.keeps_settings(point),
+            None if number <= self.last_change => return self.check_settings(point),
             Some(record)
-                if number > self.number && (record.number, record.edit.as_ref()) == (number, Some(edit)) =>
+                if number > self.last_change && (record.number, record.edit.as_ref()) == (number, Some(edit)) =>
             {
                 record
             }
             _ => {
-                return Err(format!("reconfiguration {number} after change {} gave {record:?}", self.number));
+                return Err(format!("reconfiguration {number} after change {} gave {record:?}", self.last_change));
             }
         };
-        self.number = number;
+        self.last_change = number;
         let is_memory = with_digest(record.plugin).is_some_and(|(kind, _)| kind == MachineKind::Memory);
         let drops_consumers = edit.limits().get("event_retention_ms") == Some(&0)
             && point.tables.events.as_ref().is_some_and(|events| events.consumer_count() > 0);
-        let fails = drops_consumers || (is_memory && (has("break-save") || has("break-load")));
+        let fails = drops_consumers || (is_memory && (has_counter("break-save") || has_counter("break-load")));
         if fails != record.failure.is_some() {
             return Err(format!(
                 "reconfiguration {number} must {}: {record:?}",
@@ -61,10 +61,10 @@ impl VersionModel {
             let before = self.settings.as_ref().or(point.settings.as_ref());
             self.settings = Some(Arc::new(edit.applied_to(before.ok_or("no settings were recorded")?)));
         }
-        self.keeps_settings(point)
+        self.check_settings(point)
     }
 
-    fn keeps_settings(&self, point: &AppliedPoint) -> Result<(), String> {
+    fn check_settings(&self, point: &AppliedPoint) -> Result<(), String> {
         if point.settings == self.settings {
             return Ok(());
         }
@@ -77,30 +77,30 @@ impl VersionModel {
         &mut self,
         activation: Activation,
         point: &AppliedPoint,
-        has: impl Fn(&str) -> bool,
+        has_counter: impl Fn(&str) -> bool,
     ) -> Result<Option<u32>, String> {
-        self.keeps_settings(point)?;
+        self.check_settings(point)?;
         let Activation { number, plugin } = activation;
         let record = point.activation.as_ref().filter(|record| record.index == point.index);
-        if number <= self.number {
+        if number <= self.last_change {
             return match record {
-                Some(record) => Err(format!("upgrade {} is activated again: {record:?}", self.number)),
+                Some(record) => Err(format!("upgrade {} is activated again: {record:?}", self.last_change)),
                 None => Ok(None),
             };
         }
         let Some(record) = record.filter(|record| (record.number, record.plugin) == (number, plugin)) else {
             return Err(format!("nothing came of {activation:?}: {:?}", point.activation));
         };
-        self.number = number;
+        self.last_change = number;
         let Some((kind, version)) = with_digest(plugin) else {
             return Err(format!("{plugin:?} was never published"));
         };
         let (from, to) = (state_version(self.running), state_version(version));
-        let fails = (from != to && (has("break-migrate") || has("refuse-migrate")))
-            || (kind == MachineKind::Memory && (has("break-save") || has("break-load")));
+        let fails = (from != to && (has_counter("break-migrate") || has_counter("refuse-migrate")))
+            || (kind == MachineKind::Memory && (has_counter("break-save") || has_counter("break-load")));
         if fails != record.failure.is_some() {
-            let must = if fails { "fail" } else { "succeed" };
-            return Err(format!("the upgrade from version {} to {version} must {must}: {record:?}", self.running));
+            let expectation = if fails { "fail" } else { "succeed" };
+            return Err(format!("the upgrade from version {} to {version} must {expectation}: {record:?}", self.running));
         }
         if fails {
             return Ok(None);

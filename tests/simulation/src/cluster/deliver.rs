@@ -38,10 +38,10 @@ impl Simulation {
     /// Delivers a message, if the sender can reach the target node and the target accepts it.
     pub(super) fn deliver(&mut self, from: NodeId, message: RaftMessage) {
         let to = NodeId(message.to_node);
-        if !self.hears(from, to) {
+        if !self.can_deliver(from, to) {
             self.coverage.messages_cut += 1;
             let is_connected = self.network.hears(from, to) && self.network.hears(to, from);
-            if is_connected && self.admits(to, from) == Admission::Removed {
+            if is_connected && self.handshake_result(to, from) == Admission::Removed {
                 self.shut_down_removed_node(from);
             }
             return;
@@ -56,7 +56,7 @@ impl Simulation {
         if needs_reply && self.has_stopped(to, group, replica) && !matches!(delivery, Delivery::Reply(_)) {
             let description =
                 format!("node {from} asks for the vote of {replica} of group {group}, and hears nothing");
-            self.checks.violate(Invariant::StoppedTold, description);
+            self.checks.violate(Invariant::StopReported, description);
         }
         match delivery {
             Delivery::RaftWorker { message, .. } => self.tell(to, [Input::Message(message)]),
@@ -90,7 +90,7 @@ impl Simulation {
         let refuses = is_needless && self.settings.bug == Some(Bug::RefuseNeedlessSnapshot);
         let is_refused = refuses || matches!(decision, SnapshotDecision::Refuse(_));
         // Only the forward direction matters: the last chunk may arrive just as the reverse direction is cut.
-        let is_accepted = self.hears(from, to) && !is_refused;
+        let is_accepted = self.can_deliver(from, to) && !is_refused;
         if is_accepted && let Some(local) = self.local(to, group) {
             if !is_needless {
                 local.snapshots.receive(snapshot);
@@ -107,7 +107,7 @@ impl Simulation {
         }
         // The acknowledgment may be lost even though the snapshot arrived.
         let is_acknowledged =
-            is_accepted && self.hears(to, from) && !self.random.network.chance(self.faults.drop_per_mille);
+            is_accepted && self.can_deliver(to, from) && !self.random.network.chance(self.faults.drop_per_mille);
         if !is_acknowledged {
             self.coverage.snapshots_lost += 1;
         }

@@ -12,42 +12,42 @@ use quorate_types::{GroupId, MemberRole, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The share of runs whose last fault isolates every node.
-const ENDS_ALONE_PER_MILLE: u64 = 500;
+const FINAL_ISOLATIONS_PER_MILLE: u64 = 500;
 /// How long the final isolation lasts. It is long enough for leaders to step down.
-const ALONE: Duration = Duration::from_millis(1_500);
+const FINAL_ISOLATION_DURATION: Duration = Duration::from_millis(1_500);
 /// The time within which the cluster must heal.
-const HEAL_MAX: Duration = Duration::from_secs(60);
+const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a plugin timer may be overdue. Its entry takes time to commit, and a frozen group fires no
 /// timers.
-const TIMER_LATE: Duration = Duration::from_secs(2);
+const TIMER_DELAY_MAX: Duration = Duration::from_secs(2);
 /// The largest drift at which wall clocks are assumed to keep their current accuracy.
-const STEADY_PPM_MAX: u64 = 300;
+const STEADY_DRIFT_PPM_MAX: u64 = 300;
 /// Wall clocks within `CLOCKS_AGREE_MS` of each other clearly agree. A clock that is off by more than
 /// `CLOCK_WRONG_MS` is clearly wrong.
-const CLOSE_MS: u64 = 300;
-const FAR_MS: u64 = 1_200;
+const CLOCKS_AGREE_MS: u64 = 300;
+const CLOCK_WRONG_MS: u64 = 1_200;
 /// The interval between health checks.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The progress of one group during the healing phase.
 #[derive(Debug, Default)]
-struct Recovery {
+struct HealProgress {
     /// The number of polls that found the group healthy except for unanswered test requests.
-    asked: u64,
+    request_polls: u64,
     /// The number of polls that found the group with a leader.
-    looks: u64,
+    polls: u64,
 }
 
 impl Simulation {
     /// In some runs, isolates every node for a while as the last fault. No later fault or leader change can
     /// then hide what a leader lost when it stepped down. No other fault is injected in the meantime.
-    pub(super) fn end_alone(&mut self) {
-        if !self.faults.has(FaultKind::Partition) || !self.random.upsets.chance(ENDS_ALONE_PER_MILLE) {
+    pub(super) fn run_final_isolation(&mut self) {
+        if !self.faults.has(FaultKind::Partition) || !self.random.upsets.chance(FINAL_ISOLATIONS_PER_MILLE) {
             return;
         }
         self.isolate_all_nodes();
         self.ends_alone = true;
-        let until = self.now + ALONE;
+        let until = self.now + FINAL_ISOLATION_DURATION;
         while self.now < until && self.checks.violation().is_none() && self.next_event() {}
         self.disturbed = self.now;
     }
@@ -58,21 +58,21 @@ impl Simulation {
         self.faults = Faults::calm();
         self.network.heal();
         for id in self.plan.node_ids() {
-            self.start(id);
+            self.start_node(id);
             self.set_at_capacity(id, false);
             self.node(id).stalled_until = self.now;
         }
     }
 
     pub(super) fn heal(&mut self) {
-        let began = self.now;
+        let started = self.now;
         self.history.begin_healing();
         let last = self.number();
         self.end_faults();
-        let mut groups: BTreeMap<GroupId, Recovery> = BTreeMap::new();
-        let mut sick = String::new();
-        while self.now < began + HEAL_MAX {
-            let until = self.now + LOOK_EVERY;
+        let mut groups: BTreeMap<GroupId, HealProgress> = BTreeMap::new();
+        let mut problem = String::new();
+        while self.now < started + HEAL_TIMEOUT {
+            let until = self.now + POLL_INTERVAL;
             while self.now < until {
                 if self.checks.violation().is_some() || !self.next_event() {
                     return;
@@ -81,40 +81,40 @@ impl Simulation {
             if !self.plan.members_by_catalog {
                 self.destroy_removed_replicas();
             }
-            self.upgrade_those_behind();
-            match self.sickness(&mut groups) {
+            self.upgrade_outdated_nodes();
+            match self.cluster_problem(&mut groups) {
                 None => {
-                    if let Some(request) = self.history.forgotten(last) {
-                        let what = format!("nobody will ever say what came of {request:?}");
-                        self.checks.violate(Invariant::RequestsEnd, what);
+                    if let Some(request) = self.history.unanswered_command(last) {
+                        let description = format!("nobody will ever say what came of {request:?}");
+                        self.checks.violate(Invariant::RequestsEnd, description);
                     }
-                    let took = self.now - began;
-                    self.coverage.heal_ms += u64::try_from(took.as_millis()).unwrap_or(0);
+                    let elapsed = self.now - started;
+                    self.coverage.heal_ms += u64::try_from(elapsed.as_millis()).unwrap_or(0);
                     return;
                 }
-                Some(found) => sick = found,
+                Some(found) => problem = found,
             }
         }
         self.checks
-            .violate(Invariant::Available, format!("{} s after the last fault: {sick}", HEAL_MAX.as_secs()));
+            .violate(Invariant::Available, format!("{} s after the last fault: {problem}", HEAL_TIMEOUT.as_secs()));
     }
 
     /// Describes a problem that keeps the cluster from being healthy, or returns `None` if it has healed.
-    fn sickness(&mut self, groups: &mut BTreeMap<GroupId, Recovery>) -> Option<String> {
+    fn cluster_problem(&mut self, groups: &mut BTreeMap<GroupId, HealProgress>) -> Option<String> {
         let catalog = self.catalog();
         let mut all: Vec<GroupId> = vec![GroupId::CATALOG];
         all.extend(catalog.groups().map(|group| group.id));
-        let mut sick = self.unsettled_lifecycle();
+        let mut problem = self.unsettled_lifecycle();
         for group in all {
-            if let Some(why) = self.sickness_of(group, groups.entry(group).or_default()) {
-                sick = Some(format!("group {group}: {why}\n{}", self.describe(group)));
+            if let Some(reason) = self.group_problem(group, groups.entry(group).or_default()) {
+                problem = Some(format!("group {group}: {reason}\n{}", self.describe_group(group)));
             }
         }
-        sick.or_else(|| self.unsettled_ranges())
-            .or_else(|| self.leftovers().filter(|_| self.plan.members_by_catalog))
+        problem.or_else(|| self.unsettled_ranges())
+            .or_else(|| self.leftover_data().filter(|_| self.plan.members_by_catalog))
     }
 
-    fn sickness_of(&mut self, group: GroupId, recovery: &mut Recovery) -> Option<String> {
+    fn group_problem(&mut self, group: GroupId, progress: &mut HealProgress) -> Option<String> {
         let Some(leader) = self.leader_of(group) else {
             self.recover_without_broken_replica(group);
             return Some("it has no leader".into());
@@ -127,31 +127,31 @@ impl Simulation {
         self.unblock_stream(leader, group);
         // This comes first, because a node with a wrong clock stays the leader if no other voter is allowed
         // to lead.
-        if recovery.looks.is_multiple_of(16) {
+        if progress.polls.is_multiple_of(16) {
             self.reset_zero_priorities(group, leader);
         }
-        if let Some(why) = self.late_timer(leader, group).or_else(|| self.wrong_clock(leader, group)) {
-            return Some(why);
+        if let Some(reason) = self.overdue_timer(leader, group).or_else(|| self.leader_with_wrong_clock(leader, group)) {
+            return Some(reason);
         }
-        if !group.is_catalog() && recovery.looks.is_multiple_of(16) {
+        if !group.is_catalog() && progress.polls.is_multiple_of(16) {
             // Repeat the command in case it is lost. While the plugin cannot save its state, no new replica
             // can join.
             let request = self.request(leader);
             self.tell(leader, [Input::command(group, request, Command::new("mend"))]);
         }
-        recovery.looks += 1;
-        if let Some(why) = self.pending_repair(group, leader, recovery.looks) {
-            return Some(why);
+        progress.polls += 1;
+        if let Some(reason) = self.pending_repair(group, leader, progress.polls) {
+            return Some(reason);
         }
-        let members = self.members_of(group);
+        let members = self.member_nodes(group);
         let committed = self.checks.commit_index(group);
         for node in &members {
             if self.witness(*node, group).is_some() {
-                let shard = self.running(*node).map(|running| &running.shards);
-                let known = shard.and_then(|shard| shard.status(group)).map(|status| status.commit);
-                if known != Some(committed) {
+                let raft_workers = self.running(*node).map(|running| &running.shards);
+                let witness_commit = raft_workers.and_then(|raft_workers| raft_workers.status(group)).map(|status| status.commit);
+                if witness_commit != Some(committed) {
                     return Some(format!(
-                        "the witness on node {node} has the commit index {known:?}, but \
+                        "the witness on node {node} has the commit index {witness_commit:?}, but \
                              {committed} is committed"
                     ));
                 }
@@ -169,29 +169,29 @@ impl Simulation {
         if joint {
             return Some("its configuration is joint".into());
         }
-        if let Some(why) = self.unsettled(group).or_else(|| self.unversioned(group)) {
-            return Some(why);
+        if let Some(reason) = self.membership_mismatch(group).or_else(|| self.version_mismatch(group)) {
+            return Some(reason);
         }
         if group.is_catalog() || self.has_ranges() {
             return None;
         }
-        if let Some(why) = self.missing_local_snapshot(group) {
-            return Some(why);
+        if let Some(reason) = self.missing_local_snapshot(group) {
+            return Some(reason);
         }
-        let unresolved = self.retry_unresolved(group, recovery.looks % 4 == 1);
+        let unresolved = self.retry_unresolved(group, progress.polls % 4 == 1);
         if unresolved > 0 {
             return Some(format!("of {unresolved} commands of sessions nobody knows what became of them"));
         }
         // The group must serve one command at its leader, and one read at each data replica.
-        let done = self.history.done_since_healing(group);
+        let done = self.history.completed_since_healing(group);
         let members: Vec<NodeId> =
             members.into_iter().filter(|node| self.witness(*node, group).is_none()).collect();
         let wanted = 1 + members.len();
         if done >= wanted {
             return None;
         }
-        recovery.asked += 1;
-        if recovery.asked % 4 == 1 {
+        progress.request_polls += 1;
+        if progress.request_polls % 4 == 1 {
             self.submit_add(leader, group);
             for node in members {
                 self.start_read(node, group);
@@ -201,30 +201,30 @@ impl Simulation {
     }
 
     /// Describes a plugin timer that is long overdue, if there is one.
-    fn late_timer(&mut self, leader: NodeId, group: GroupId) -> Option<String> {
+    fn overdue_timer(&mut self, leader: NodeId, group: GroupId) -> Option<String> {
         let monotonic = self.clocks(leader).monotonic;
         let local = self.local(leader, group)?;
-        let (time_ms, at) = local.time;
+        let (time_ms, set_at) = local.time;
         let next_ms = local.applied().timers.next_ms()?;
-        let elapsed = monotonic.saturating_sub(at);
-        let is_late = Duration::from_millis(next_ms) + TIMER_LATE < Duration::from_millis(time_ms) + elapsed;
-        is_late.then(|| format!("a timer was due at {next_ms}, and the log time was {time_ms} {elapsed:?} ago"))
+        let elapsed = monotonic.saturating_sub(set_at);
+        let is_overdue = Duration::from_millis(next_ms) + TIMER_DELAY_MAX < Duration::from_millis(time_ms) + elapsed;
+        is_overdue.then(|| format!("a timer was due at {next_ms}, and the log time was {time_ms} {elapsed:?} ago"))
     }
 
     /// Describes a leader whose wall clock is wrong although another voter could lead, if there is one.
-    fn wrong_clock(&mut self, leader: NodeId, group: GroupId) -> Option<String> {
+    fn leader_with_wrong_clock(&mut self, leader: NodeId, group: GroupId) -> Option<String> {
         // With more drift, correct clocks would soon be wrong again.
-        if self.drift_ppm_max > STEADY_PPM_MAX {
+        if self.drift_ppm_max > STEADY_DRIFT_PPM_MAX {
             return None;
         }
         let ids: Vec<NodeId> = self.plan.node_ids().filter(|id| !self.gone.contains(id)).collect();
-        let shown: BTreeMap<NodeId, u64> = ids.iter().map(|id| (*id, self.clocks(*id).wall_ms)).collect();
-        let mut sorted: Vec<u64> = shown.values().copied().collect();
+        let wall_clocks: BTreeMap<NodeId, u64> = ids.iter().map(|id| (*id, self.clocks(*id).wall_ms)).collect();
+        let mut sorted: Vec<u64> = wall_clocks.values().copied().collect();
         sorted.sort_unstable();
         let majority = sorted.len() / 2 + 1;
         let agreeing =
-            sorted.windows(majority).find(|clocks| clocks[majority - 1] - clocks[0] <= CLOSE_MS)?;
-        let off_ms = |id: &NodeId| shown[id].abs_diff(agreeing[0]);
+            sorted.windows(majority).find(|clocks| clocks[majority - 1] - clocks[0] <= CLOCKS_AGREE_MS)?;
+        let off_ms = |id: &NodeId| wall_clocks[id].abs_diff(agreeing[0]);
         let members = match self.checks.configuration(group) {
             Some(configuration) => configuration.members.clone(),
             None => self.catalog().group(group)?.members.clone(),
@@ -235,15 +235,15 @@ impl Simulation {
         }
         let voters = members.iter().filter(|member| member.role == MemberRole::Voter);
         let others: Vec<NodeId> =
-            voters.map(|voter| voter.node).filter(|id| *id != leader && off_ms(id) <= CLOSE_MS).collect();
+            voters.map(|voter| voter.node).filter(|id| *id != leader && off_ms(id) <= CLOCKS_AGREE_MS).collect();
         let could_lead =
             others.into_iter().any(|id| !self.is_corrupted(id, group) && self.local(id, group).is_some());
-        (off_ms(&leader) > FAR_MS && could_lead)
-            .then(|| format!("node {leader} leads, and clocks show {shown:?}"))
+        (off_ms(&leader) > CLOCK_WRONG_MS && could_lead)
+            .then(|| format!("node {leader} leads, and clocks show {wall_clocks:?}"))
     }
 
     /// Returns the nodes that hold the members of a group.
-    pub(crate) fn members_of(&self, group: GroupId) -> Vec<NodeId> {
+    pub(crate) fn member_nodes(&self, group: GroupId) -> Vec<NodeId> {
         let configuration = self.checks.configuration(group);
         let members = configuration.map(|configuration| configuration.members.clone());
         let members = members.or_else(|| self.catalog().group(group).map(|group| group.members.clone()));
@@ -252,7 +252,7 @@ impl Simulation {
         members.unwrap_or_else(|| self.plan.node_ids().filter(|id| !catalog.was_removed(*id)).collect())
     }
 
-    pub(crate) fn describe(&self, group: GroupId) -> String {
+    pub(crate) fn describe_group(&self, group: GroupId) -> String {
         let line = |id: NodeId, local: &Local| {
             let status = self.nodes[&id].running.as_ref().and_then(|running| running.shards.status(group));
             let applied = local.applied().index;
@@ -264,12 +264,12 @@ impl Simulation {
             Some(line(node.id, local))
         });
         let catalog = self.catalog();
-        let known = catalog.group(group).map(|group| (&group.members, &group.pending_change));
-        let held = self.nodes.values().map(|node| {
+        let in_catalog = catalog.group(group).map(|group| (&group.members, &group.pending_change));
+        let on_disk = self.nodes.values().map(|node| {
             (node.id, node.disk.replicas().get(&group).copied(), node.disk.damaged().contains_key(&group))
         });
-        let held: Vec<_> = held.collect();
+        let on_disk: Vec<_> = on_disk.collect();
         let lines = lines.collect::<Vec<_>>().join("\n");
-        format!("{lines}\n  the catalog: {known:?}\n  on disk, damaged: {held:?}")
+        format!("{lines}\n  the catalog: {in_catalog:?}\n  on disk, damaged: {on_disk:?}")
     }
 }

@@ -1,9 +1,9 @@
 //! The simulation of a whole cluster on one thread: its state and its event loop.
 
 mod deliver;
-mod greetings;
+mod handshakes;
 mod heal;
-mod life;
+mod lifecycle;
 
 use crate::{
     Scenario,
@@ -184,7 +184,7 @@ impl Simulation {
             }
         }
         if self.checks.violation().is_none() {
-            self.end_alone();
+            self.run_final_isolation();
         }
         if self.checks.violation().is_none() && self.settings.scenario == Scenario::Placement {
             self.finish_placement();
@@ -255,10 +255,10 @@ impl Simulation {
                 self.on_snapshot_written(node, group);
             }
             Event::StateSynced { node, life, group } if self.lives(node, life) => {
-                self.state_synced(node, group);
+                self.on_state_synced(node, group);
             }
             Event::StateMeasured { node, life, group } if self.lives(node, life) => {
-                self.state_measured(node, group);
+                self.on_state_measured(node, group);
             }
             Event::CheckpointPrepared { node, life, group } if self.lives(node, life) => {
                 self.on_checkpoint_prepared(node, group);
@@ -278,7 +278,7 @@ impl Simulation {
                 self.crash_and_restart(node);
             }
             Event::Restart { node, life } if self.lives(node, life) => self.crash_and_restart(node),
-            Event::Start { node, life } if self.lives(node, life) => self.start(node),
+            Event::Start { node, life } if self.lives(node, life) => self.start_node(node),
             Event::Resume { node, life, since } if self.lives(node, life) => self.resume(node, since),
             Event::RoomAgain { node, life } if self.lives(node, life) => self.set_at_capacity(node, false),
             Event::Attested { from, to, attestation } => self.attested(from, to, attestation),

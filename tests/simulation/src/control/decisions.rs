@@ -8,7 +8,7 @@ impl Simulation {
     /// Checks that a version is activated only when a majority of the voters is ready. A voter is ready if it
     /// has compiled the version or is a witness.
     pub(super) fn check_activation(&mut self, id: NodeId, group: GroupId, order: &Order) {
-        let catalog = self.known_catalog(id);
+        let catalog = self.node_catalog(id);
         let Some(record) = catalog.group(group) else { return };
         let plugin = match (order, order.activation()) {
             (_, Some(activation)) => CodeId { plugin: activation.plugin, ..record.code() },
@@ -46,7 +46,7 @@ impl Simulation {
                     "group {group}: {member:?} is let vote, and has entries up to {last} of {}",
                     status.last.index
                 );
-                return self.checks.violate(Invariant::MembersReady, description);
+                return self.checks.violate(Invariant::VotersCaughtUp, description);
             }
         }
     }
@@ -60,7 +60,7 @@ impl Simulation {
         let committed_count = voters.iter().filter(|voter| self.has_committed_configuration(voter, group, &current)).count();
         if committed_count * 2 <= voters.len() {
             let description = format!("group {group}: {committed_count} of {} voters know that they are", voters.len());
-            self.checks.violate(Invariant::MembersKnown, description);
+            self.checks.violate(Invariant::MembershipDurable, description);
         }
     }
 }

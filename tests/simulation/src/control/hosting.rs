@@ -29,7 +29,7 @@ impl Simulation {
     /// Runs a node's periodic reconciliation pass, and schedules the next.
     pub(crate) fn look(&mut self, id: NodeId) {
         self.end_late_refresh(id);
-        self.learn_cluster(id);
+        self.learn_cluster_id(id);
         self.limit_holds(id);
         let Some(pause) = self.run_controller(id, false) else { return };
         let life = self.node(id).life;
@@ -44,7 +44,7 @@ impl Simulation {
 
     /// Opens the replicas that were added directly through Raft, and that are therefore not in the catalog.
     fn open_unknown(&mut self, id: NodeId) {
-        let catalog = self.known_catalog(id);
+        let catalog = self.node_catalog(id);
         for (group, replica) in self.node(id).disk.replicas() {
             let Some(known) = catalog.group(group) else { continue };
             let is_idle = self.running(id).is_some_and(|running| {
@@ -67,7 +67,7 @@ impl Simulation {
             self.push(after, Event::Host { node: id, life, group: Box::new(group), replica, work });
         } else {
             let (group, why) = (group.id, "something is being done about its group");
-            self.tell_controller(
+            self.notify_controller(
                 id,
                 match work {
                     HostWork::Create => ControlInput::Created { group, result: Err(why.to_owned()) },
@@ -100,7 +100,7 @@ impl Simulation {
                 opened => ControlInput::Opened { group: group.id, result: opened },
             },
         };
-        self.tell_controller(id, answer);
+        self.notify_controller(id, answer);
     }
 
     fn create_replica(&mut self, id: NodeId, group: &Group, replica: ReplicaId) -> Result<ReplicaId, String> {
@@ -144,11 +144,11 @@ impl Simulation {
     /// Finishes the removal of a replica whose log has been deleted, and notifies the controller.
     pub(crate) fn retired(&mut self, id: NodeId, group: GroupId) {
         self.coverage.states_replaced += u64::from(self.nodes[&id].disk.has_lost_state(group));
-        self.node(id).disk.remove_folder(group);
+        self.node(id).disk.remove_directory(group);
         if let Some(running) = self.running(id) {
             running.busy.remove(&group);
         }
-        self.tell_controller(id, ControlInput::Removed { group, result: Ok(()) });
+        self.notify_controller(id, ControlInput::Removed { group, result: Ok(()) });
     }
 
     pub(super) fn fetch_plugin(&mut self, id: NodeId, plugin: PluginDigest, from: Vec<NodeId>) {
@@ -166,7 +166,7 @@ impl Simulation {
             self.coverage.plugins_fetched += 1;
             self.node(id).plugins.insert(plugin);
         }
-        self.tell_controller(id, ControlInput::Fetched { plugin, is_stored: is_here });
+        self.notify_controller(id, ControlInput::Fetched { plugin, is_stored: is_here });
     }
 
     pub(super) fn compile(&mut self, id: NodeId, plugin: CodeId) {
@@ -174,7 +174,7 @@ impl Simulation {
         let not_compiled = self.running(id).and_then(|running| running.not_compiled.remove(&plugin));
         if not_compiled.is_some_and(|failed| now < failed + pause) {
             let what = format!("node {id} compiles {plugin:?} again at once, which it could not");
-            self.checks.violate(Invariant::Patience, what);
+            self.checks.violate(Invariant::RetryBackoff, what);
         }
         let after = Duration::from_micros(1 + self.random.versions.below(COMPILE_US_MAX));
         let life = self.node(id).life;
@@ -196,7 +196,7 @@ impl Simulation {
             self.has_compiled(id, plugin);
             Ok(())
         };
-        self.tell_controller(id, ControlInput::Compiled { plugin, result: compiled });
+        self.notify_controller(id, ControlInput::Compiled { plugin, result: compiled });
     }
 
     fn has_compiled(&mut self, id: NodeId, plugin: CodeId) {

@@ -4,7 +4,7 @@
 mod decisions;
 mod hosting;
 mod questions;
-mod settled;
+mod convergence;
 
 pub(crate) use hosting::HostWork;
 pub(crate) use questions::{Asked, Refresh};
@@ -32,9 +32,9 @@ impl Simulation {
     /// Runs one pass of a node's controller. Returns the delay until the next pass, or `None` if the node is
     /// down. `is_fresh` means that the node has just confirmed that its catalog is current.
     pub(crate) fn run_controller(&mut self, id: NodeId, is_fresh: bool) -> Option<Duration> {
-        let (catalog, mut leading) = (self.known_catalog(id), self.leading(id));
+        let (catalog, mut leading) = (self.node_catalog(id), self.leading_replicas(id));
         let reachable = self.reachable(id);
-        let reads = reachable.iter().map(|other| (*other, self.nodes[other].reads)).collect();
+        let supported_levels = reachable.iter().map(|other| (*other, self.nodes[other].reads)).collect();
         let statuses = leading.iter().filter(|_| is_fresh);
         let statuses: BTreeMap<GroupId, ReplicaStatus> =
             statuses.filter_map(|replica| Some((replica.group, self.status(id, replica.group)?))).collect();
@@ -53,22 +53,22 @@ impl Simulation {
             leading: &leading,
             statuses: &statuses,
             reachable: &reachable,
-            supported_levels: &reads,
+            supported_levels: &supported_levels,
             cluster: node.cluster,
             stored_level: node.stored_level,
             plugins: &node.plugins,
         };
         let mut effects = Vec::new();
-        let pause = running.controller.decide(now, &view, &mut effects);
-        let pause = node.clock.true_time(pause);
+        let delay = running.controller.decide(now, &view, &mut effects);
+        let delay = node.clock.true_time(delay);
         for effect in effects {
-            self.carry_out_decision(id, effect);
+            self.execute_control_effect(id, effect);
         }
-        Some(pause)
+        Some(delay)
     }
 
     /// Passes an input to a node's controller, which acts on it in its next pass.
-    pub(crate) fn tell_controller(&mut self, id: NodeId, input: ControlInput) {
+    pub(crate) fn notify_controller(&mut self, id: NodeId, input: ControlInput) {
         let now = self.now;
         let node = self.node(id);
         let now = node.clock.monotonic(now);
@@ -77,52 +77,52 @@ impl Simulation {
         }
     }
 
-    fn carry_out_decision(&mut self, id: NodeId, effect: ControlEffect) {
+    fn execute_control_effect(&mut self, id: NodeId, effect: ControlEffect) {
         if self.trace.keeps_lines() {
             self.trace.say(format_args!("    node {id}: {effect:?}"));
         }
         match effect {
             ControlEffect::Refresh { .. } => self.refresh(id),
-            ControlEffect::Change { id: change, change: asked } => {
+            ControlEffect::Change { id: change, change: proposed } => {
                 self.coverage.changes_completed += u64::from(matches!(change, ChangeId::Members(_)));
-                self.coverage.replaced += u64::from(matches!(asked, Change::RecordBrokenReplica { .. }));
+                self.coverage.replaced += u64::from(matches!(proposed, Change::RecordBrokenReplica { .. }));
                 if let ChangeId::Members(group) = change {
                     self.check_completion(id, group);
                 }
                 self.coverage.levels_raised += u64::from(change == ChangeId::Level);
                 let leader = self.leader_of(GroupId::CATALOG);
-                let heard = leader.map(|leader| self.admits(leader, id));
-                if heard == Some(Admission::Removed) {
+                let handshake = leader.map(|leader| self.handshake_result(leader, id));
+                if handshake == Some(Admission::Removed) {
                     return self.shut_down_removed_node(id);
                 }
-                let is_welcome = heard == Some(Admission::Accepted);
-                let request = if is_welcome { self.propose_to_catalog(asked) } else { None };
+                let is_welcome = handshake == Some(Admission::Accepted);
+                let request = if is_welcome { self.propose_to_catalog(proposed) } else { None };
                 self.expect_answer(id, request, Question::Change(change));
             }
-            ControlEffect::Request { group, request: asked } => {
-                if let Request::ProposeOrder(order) = &asked {
+            ControlEffect::Request { group, request: proposed } => {
+                if let Request::ProposeOrder(order) = &proposed {
                     self.check_activation(id, group, order);
                 }
-                self.coverage.transfers += u64::from(matches!(asked, Request::TransferLeader { .. }));
+                self.coverage.transfers += u64::from(matches!(proposed, Request::TransferLeader { .. }));
                 let request = self.request(id);
-                self.tell(id, [Input::request(group, request, asked)]);
+                self.tell(id, [Input::request(group, request, proposed)]);
             }
-            ControlEffect::ProposeMembers { group, change_number: number, members, replacing } => {
+            ControlEffect::ProposeMembers { group, change_number, members, replacing } => {
                 self.coverage.member_steps += 1;
                 self.check_promotion(id, group, &members);
                 let request = self.request(id);
                 let change = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
                 self.tell(id, [Input::request(group, request, change)]);
-                self.expect_answer(id, Some(request), Question::Members { group, number });
+                self.expect_answer(id, Some(request), Question::Members { group, number: change_number });
             }
             ControlEffect::StoreClusterId(cluster) => {
                 self.node(id).cluster = Some(cluster);
-                self.tell_controller(id, ControlInput::ClusterStored { is_stored: true });
+                self.notify_controller(id, ControlInput::ClusterStored { is_stored: true });
             }
             ControlEffect::StoreLevel(level) => {
                 self.node(id).stored_level = level;
                 self.announce_snapshot_policy(id);
-                self.tell_controller(id, ControlInput::ClusterStored { is_stored: true });
+                self.notify_controller(id, ControlInput::ClusterStored { is_stored: true });
             }
             ControlEffect::Create { group, replica } => self.host(id, group, replica, HostWork::Create),
             ControlEffect::Open { group, replica, plugin } => {
@@ -131,8 +131,8 @@ impl Simulation {
             ControlEffect::Remove { group, replica } => {
                 self.check_retained(id, group, replica);
                 if !self.retire(id, group, replica) {
-                    let removed = Err("something is being done about its group".to_owned());
-                    self.tell_controller(id, ControlInput::Removed { group, result: removed });
+                    let result = Err("something is being done about its group".to_owned());
+                    self.notify_controller(id, ControlInput::Removed { group, result });
                 }
             }
             ControlEffect::Fetch { plugin, from } => self.fetch_plugin(id, plugin, from),
@@ -144,10 +144,10 @@ impl Simulation {
             }
             // The simulator does not inspect evidence, so there is nothing to store.
             ControlEffect::PreserveEvidence { group, .. } => {
-                self.tell_controller(id, ControlInput::EvidencePreserved(group));
+                self.notify_controller(id, ControlInput::EvidencePreserved(group));
             }
             ControlEffect::Notice(Notice::Broken { group, renewal, .. }) => {
-                let catalog = self.known_catalog(id);
+                let catalog = self.node_catalog(id);
                 let is_changing = catalog.group(group).is_some_and(|group| group.pending_change.is_some());
                 match renewal {
                     ReplacementPlan::ReplaceJoining => self.coverage.newcomers_replaced += 1,
@@ -160,22 +160,22 @@ impl Simulation {
     }
 
     /// Stops the node's replica, and reports it to the controller as broken.
-    pub(crate) fn give_up(&mut self, id: NodeId, group: GroupId, why: String) {
+    pub(crate) fn discard_replica(&mut self, id: NodeId, group: GroupId, reason: String) {
         let Some(replica) = self.local(id, group).map(|local| local.replica_id) else { return };
         self.coverage.given_up += 1;
-        let broken = BrokenReplica { group, replica: Some(replica), reason: why, has_evidence: true };
-        self.tell_controller(id, ControlInput::ReplicaBroken(broken));
+        let broken = BrokenReplica { group, replica: Some(replica), reason, has_evidence: true };
+        self.notify_controller(id, ControlInput::ReplicaBroken(broken));
         self.set_aside(id, group);
     }
 
     /// Returns the node's replicas that lead their groups.
-    fn leading(&mut self, id: NodeId) -> Vec<LeadingReplica> {
-        let (catalog, by_catalog) = (self.known_catalog(id), self.plan.members_by_catalog);
+    fn leading_replicas(&mut self, id: NodeId) -> Vec<LeadingReplica> {
+        let (catalog, by_catalog) = (self.node_catalog(id), self.plan.members_by_catalog);
         let Some(running) = self.running(id) else { return Vec::new() };
         let leading = running.replicas.iter().filter(|(_, local)| local.leads());
         let facts = leading.map(|(group, local)| {
             let applied = local.replica().applied_point();
-            let applied = if by_catalog { applied } else { as_wanted(&catalog, *group, applied) };
+            let applied = if by_catalog { applied } else { with_catalog_members(&catalog, *group, applied) };
             LeadingReplica { group: *group, applied }
         });
         facts.collect()
@@ -184,12 +184,12 @@ impl Simulation {
     /// Returns the running nodes that can exchange messages with this node, including itself.
     pub(crate) fn reachable(&self, id: NodeId) -> BTreeSet<NodeId> {
         let is_reachable = |other: &NodeId| {
-            self.nodes[other].running.is_some() && self.hears(id, *other) && self.hears(*other, id)
+            self.nodes[other].running.is_some() && self.can_deliver(id, *other) && self.can_deliver(*other, id)
         };
         self.nodes.keys().copied().filter(is_reachable).collect()
     }
 
-    pub(crate) fn known_catalog(&mut self, id: NodeId) -> Arc<CatalogState> {
+    pub(crate) fn node_catalog(&mut self, id: NodeId) -> Arc<CatalogState> {
         self.running(id).map(|running| running.catalog.state()).unwrap_or_default()
     }
 
@@ -201,10 +201,10 @@ impl Simulation {
 
 /// Returns `applied` with the members that the catalog expects. In runs that change members directly through
 /// Raft, this keeps the controller from reverting those changes.
-fn as_wanted(catalog: &CatalogState, group: GroupId, applied: Arc<AppliedPoint>) -> Arc<AppliedPoint> {
+fn with_catalog_members(catalog: &CatalogState, group: GroupId, applied: Arc<AppliedPoint>) -> Arc<AppliedPoint> {
     let Some(group) = catalog.group(group) else { return applied };
-    let now = &applied.configuration;
-    if !now.is_joint() && same_members(&now.members, group.desired_members()) {
+    let current = &applied.configuration;
+    if !current.is_joint() && same_members(&current.members, group.desired_members()) {
         return applied;
     }
     let configuration = Configuration::new(group.desired_members().to_vec());

@@ -91,7 +91,7 @@ impl Simulation {
         if let Some(running) = self.running(id) {
             running.refresh = None;
         }
-        self.tell_controller(id, ControlInput::RefreshFailed);
+        self.notify_controller(id, ControlInput::RefreshFailed);
     }
 
     /// Registers a controller's request, and arms its timeout. `request` is `None` if it could not be sent.
@@ -132,6 +132,6 @@ impl Simulation {
                 ControlInput::MembersAnswered { group, change_number: number, refusal: refused }
             }
         };
-        self.tell_controller(node, answer);
+        self.notify_controller(node, answer);
     }
 }

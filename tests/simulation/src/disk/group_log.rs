@@ -65,8 +65,8 @@ impl GroupLog {
         }
         for entry in persist.entries {
             let last = self.last();
-            let means_something = entry.data.is_empty() || EntryBody::is_configuration(&entry.data);
-            if !means_something && EntryBody::is_withheld(&entry.data) != self.is_witness {
+            let is_needed_by_raft = entry.data.is_empty() || EntryBody::is_configuration(&entry.data);
+            if !is_needed_by_raft && EntryBody::is_withheld(&entry.data) != self.is_witness {
                 return Err(format!("{:?}: a witness holds no content, and all others do", entry.point()));
             }
             if entry.index != last.index + 1 || entry.term < last.term {
@@ -84,7 +84,7 @@ impl GroupLog {
         Ok(())
     }
 
-    pub(crate) fn cut(&mut self, truncated: LogPoint, configuration: Configuration) -> Result<(), String> {
+    pub(crate) fn compact(&mut self, truncated: LogPoint, configuration: Configuration) -> Result<(), String> {
         if truncated.index <= self.truncated.index {
             return Ok(());
         }
@@ -119,15 +119,15 @@ impl GroupLog {
             let commit = self.hard_state.commit.max(applied);
             self.entries.split_off(&(commit + 1));
         }
-        let half = bug == Some(Bug::JointByHalf);
+        let drops_outgoing = bug == Some(Bug::JointByHalf);
         let skipped = self.entries.len().saturating_sub(ENTRIES_ON_START_MAX);
-        let log = if half {
+        let log = if drops_outgoing {
             LogIndex::from_entries(&self.entries.values().map(without_outgoing).collect::<Vec<_>>())
         } else {
             LogIndex::from_entries(self.entries.values())
         };
         let mut configuration = self.configuration.clone();
-        if half {
+        if drops_outgoing {
             configuration.outgoing.clear();
         }
         let mut hard_state = self.hard_state;
@@ -164,24 +164,24 @@ fn without_outgoing(entry: &LogEntry) -> LogEntry {
 #[derive(Debug)]
 pub(crate) struct LogHistory {
     log: SharedLog,
-    committed: AtomicU64,
+    commit_index: AtomicU64,
 }
 
 impl LogHistory {
     pub(crate) fn new(log: SharedLog) -> Self {
-        let committed = AtomicU64::new(lock(&log).hard_state.commit);
-        Self { log, committed }
+        let commit_index = AtomicU64::new(lock(&log).hard_state.commit);
+        Self { log, commit_index }
     }
 
     /// Advances the commit index to `index`.
-    pub(crate) fn committed(&self, index: u64) {
-        self.committed.fetch_max(index, Ordering::Relaxed);
+    pub(crate) fn commit_index(&self, index: u64) {
+        self.commit_index.fetch_max(index, Ordering::Relaxed);
     }
 }
 
 impl History for LogHistory {
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault> {
-        let committed = self.committed.load(Ordering::Relaxed);
+        let committed = self.commit_index.load(Ordering::Relaxed);
         if last > committed {
             return Err(HostFault::from_message(format!("entry {last} is asked for, {committed} is committed")));
         }

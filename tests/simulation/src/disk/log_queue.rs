@@ -18,22 +18,22 @@ pub(crate) type LogWork = quorate_node::LogWork<()>;
 #[derive(Debug, Default)]
 pub(crate) struct LogQueue {
     writer: LogWriter,
-    waiting: VecDeque<LogWork>,
-    turns: LogScheduler<()>,
-    writing: Vec<LogWork>,
+    queued: VecDeque<LogWork>,
+    scheduler: LogScheduler<()>,
+    in_flight: Vec<LogWork>,
 }
 
 /// How much of the write in flight reached the disk when the power failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Remains {
-    Whole,
+pub(crate) enum WriteFate {
+    Complete,
     Torn,
-    Nothing,
+    Lost,
 }
 
 /// The result of a completed write.
 #[derive(Debug, Default)]
-pub(crate) struct Written {
+pub(crate) struct WriteResult {
     pub(crate) outcome: WriteOutcome,
     pub(crate) removed: Vec<(GroupId, ReplicaId)>,
     /// The appended entries of each group, with the entry that precedes them.
@@ -42,26 +42,26 @@ pub(crate) struct Written {
 
 impl LogQueue {
     pub(crate) fn new(write_bytes: usize) -> Self {
-        Self { turns: LogScheduler::new(write_bytes), ..Self::default() }
+        Self { scheduler: LogScheduler::new(write_bytes), ..Self::default() }
     }
 
     /// Queues a work item. Returns whether the writer is idle, so that the caller must begin a write.
     pub(crate) fn push(&mut self, work: LogWork) -> bool {
-        self.waiting.push_back(work);
-        self.writing.is_empty()
+        self.queued.push_back(work);
+        self.in_flight.is_empty()
     }
 
     /// Begins a write, passing up to `items_max` queued items to the scheduler at a time. Returns whether
     /// there is anything to write.
-    pub(crate) fn begin(&mut self, pieces_max: usize) -> bool {
-        while self.writing.is_empty() && !(self.waiting.is_empty() && self.turns.is_empty()) {
-            let pieces = pieces_max.min(self.waiting.len());
+    pub(crate) fn begin(&mut self, items_max: usize) -> bool {
+        while self.in_flight.is_empty() && !(self.queued.is_empty() && self.scheduler.is_empty()) {
+            let items = items_max.min(self.queued.len());
             // Giving each group its own tenant causes the most reordering.
             let work =
-                self.turns.next_batch(self.waiting.drain(..pieces).collect(), |group| (group.to_string(), 1));
-            self.writing = self.writer.begin(work);
+                self.scheduler.next_batch(self.queued.drain(..items).collect(), |group| (group.to_string(), 1));
+            self.in_flight = self.writer.begin(work);
         }
-        !self.writing.is_empty()
+        !self.in_flight.is_empty()
     }
 
     /// Returns the groups whose entries or hard states are being written.
@@ -70,13 +70,13 @@ impl LogQueue {
             LogWork::Persist(persist) => Some(persist.group),
             LogWork::Compact { .. } | LogWork::Remove { .. } => None,
         };
-        self.writing.iter().filter_map(group).collect()
+        self.in_flight.iter().filter_map(group).collect()
     }
 
     /// Completes the write in flight. The part that belongs to the group `refused` is not written.
-    pub(crate) fn finish(&mut self, disk: &mut Disk, refused: Option<GroupId>) -> Result<Written, String> {
-        let mut written = Written::default();
-        for work in self.writing.drain(..) {
+    pub(crate) fn finish(&mut self, disk: &mut Disk, refused: Option<GroupId>) -> Result<WriteResult, String> {
+        let mut written = WriteResult::default();
+        for work in self.in_flight.drain(..) {
             match work {
                 LogWork::Persist(persist) => {
                     let group = persist.group;
@@ -88,7 +88,7 @@ impl LogQueue {
                     };
                     let mut log = lock(log);
                     let entries = persist.entries.clone();
-                    log.write(persist).map_err(|what| format!("group {group}: {what}"))?;
+                    log.write(persist).map_err(|reason| format!("group {group}: {reason}"))?;
                     if let Some(first) = entries.first() {
                         let before = first.index - 1;
                         let term = log.entries.get(&before).map_or(log.truncated.term, |entry| entry.term);
@@ -97,8 +97,8 @@ impl LogQueue {
                 }
                 LogWork::Compact { group, truncated, configuration } => {
                     if let Some(log) = disk.log(group).filter(|_| refused != Some(group)) {
-                        let cut = lock(log).cut(truncated, configuration);
-                        cut.map_err(|what| format!("group {group}: {what}"))?;
+                        let result = lock(log).compact(truncated, configuration);
+                        result.map_err(|reason| format!("group {group}: {reason}"))?;
                     }
                 }
                 LogWork::Remove { group, replica, waiter: () } => {
@@ -107,29 +107,29 @@ impl LogQueue {
                 }
             }
         }
-        let why = "the disk refused the write".to_owned();
-        written.outcome = self.writer.on_written(refused.map(|group| (group, RefusedWrite::Inconsistent { reason: why })));
+        let refusal_reason = "the disk refused the write".to_owned();
+        written.outcome = self.writer.on_written(refused.map(|group| (group, RefusedWrite::Inconsistent { reason: refusal_reason })));
         Ok(written)
     }
 
     /// Simulates a power failure. The write in flight may have reached the disk, but the queued work is lost.
-    pub(crate) fn crash(&mut self, disk: &mut Disk, remains: Remains) -> Result<Written, String> {
-        self.waiting.clear();
-        self.turns = LogScheduler::default();
-        match remains {
-            Remains::Whole => self.finish(disk, None),
-            Remains::Torn if disk.bug == Some(Bug::UseTornWrite) => {
+    pub(crate) fn crash(&mut self, disk: &mut Disk, fate: WriteFate) -> Result<WriteResult, String> {
+        self.queued.clear();
+        self.scheduler = LogScheduler::default();
+        match fate {
+            WriteFate::Complete => self.finish(disk, None),
+            WriteFate::Torn if disk.bug == Some(Bug::UseTornWrite) => {
                 self.lose_first_entries();
                 self.finish(disk, None)
             }
-            Remains::Torn | Remains::Nothing => Ok(Written::default()),
+            WriteFate::Torn | WriteFate::Lost => Ok(WriteResult::default()),
         }
     }
 
     /// For `Bug::UseTornWrite`: drops the first entries of the write, as if their pages were missing, and
     /// keeps the rest.
     fn lose_first_entries(&mut self) {
-        let first = self.writing.iter_mut().find_map(|work| match work {
+        let first = self.in_flight.iter_mut().find_map(|work| match work {
             LogWork::Persist(persist) if !persist.entries.is_empty() => Some(persist),
             _ => None,
         });
@@ -141,7 +141,7 @@ impl LogQueue {
     /// Fails the write on a node that has replicas of `groups`. Returns the resulting inputs for the node's
     /// Raft workers.
     pub(crate) fn fail(&mut self, groups: impl IntoIterator<Item = GroupId>) -> Vec<Input> {
-        self.writing.clear();
+        self.in_flight.clear();
         self.writer.on_failed(groups)
     }
 }

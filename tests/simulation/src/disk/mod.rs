@@ -15,9 +15,9 @@ mod snapshots;
 mod state;
 
 pub(crate) use group_log::{GroupLog, LogHistory};
-pub(crate) use log_queue::{LogQueue, LogWork, Remains, Written};
-pub(crate) use snapshots::{SnapshotIndex, WrittenSnapshot};
-pub(crate) use state::State;
+pub(crate) use log_queue::{LogQueue, LogWork, WriteFate, WriteResult};
+pub(crate) use snapshots::{SnapshotStore, WrittenSnapshot};
+pub(crate) use state::StateDatabase;
 
 use crate::{
     planted::Bug,
@@ -43,18 +43,18 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// A replica's data other than its log: its state and its snapshots.
 #[derive(Debug)]
-pub(crate) struct Folder {
+pub(crate) struct ReplicaDirectory {
     replica: ReplicaId,
     /// Whether the state was damaged, and the snapshots and the log cannot rebuild it.
     is_state_lost: bool,
-    pub(crate) state: State,
-    pub(crate) snapshots: SnapshotIndex,
+    pub(crate) state: StateDatabase,
+    pub(crate) snapshots: SnapshotStore,
 }
 
 /// The handles through which a running replica accesses its data on disk.
 pub(crate) struct ReplicaStores {
-    pub(crate) state: State,
-    pub(crate) snapshots: SnapshotIndex,
+    pub(crate) state: StateDatabase,
+    pub(crate) snapshots: SnapshotStore,
     pub(crate) history: Arc<LogHistory>,
 }
 
@@ -84,26 +84,26 @@ pub(crate) struct Disk {
     damaged: BTreeMap<GroupId, ReplicaId>,
     /// The replicas that were removed, and must never be created again.
     tombstones: BTreeSet<(GroupId, ReplicaId)>,
-    folders: BTreeMap<GroupId, Folder>,
-    snapshots_kept: usize,
+    directories: BTreeMap<GroupId, ReplicaDirectory>,
+    snapshots_retained: usize,
     bug: Option<Bug>,
 }
 
 impl Disk {
-    pub(crate) fn new(snapshots_kept: usize, bug: Option<Bug>) -> Self {
-        Self { snapshots_kept, bug, ..Self::default() }
+    pub(crate) fn new(snapshots_retained: usize, bug: Option<Bug>) -> Self {
+        Self { snapshots_retained, bug, ..Self::default() }
     }
 
     /// Returns the replicas on this disk, including damaged replicas.
     pub(crate) fn replicas(&self) -> BTreeMap<GroupId, ReplicaId> {
-        let whole = self.logs.iter().map(|(group, log)| (*group, lock(log).replica));
-        whole.chain(self.damaged.iter().map(|(group, replica)| (*group, *replica))).collect()
+        let intact = self.logs.iter().map(|(group, log)| (*group, lock(log).replica));
+        intact.chain(self.damaged.iter().map(|(group, replica)| (*group, *replica))).collect()
     }
 
     /// Returns whether exactly this replica is on the disk, intact or damaged.
     pub(crate) fn holds(&self, group: GroupId, replica: ReplicaId) -> bool {
-        let whole = self.logs.get(&group).map(|log| lock(log).replica);
-        whole.or_else(|| self.damaged.get(&group).copied()) == Some(replica)
+        let intact = self.logs.get(&group).map(|log| lock(log).replica);
+        intact.or_else(|| self.damaged.get(&group).copied()) == Some(replica)
     }
 
     pub(crate) fn log(&self, group: GroupId) -> Option<&SharedLog> {
@@ -124,29 +124,29 @@ impl Disk {
 
     /// Returns the directory of a replica, and creates it if necessary. Discards any state that another
     /// replica of the group left there.
-    pub(crate) fn folder(&mut self, group: GroupId, replica: ReplicaId) -> &Folder {
-        let (kept, bug) = (self.snapshots_kept, self.bug);
-        let new = || Folder {
+    pub(crate) fn directory(&mut self, group: GroupId, replica: ReplicaId) -> &ReplicaDirectory {
+        let (retained, bug) = (self.snapshots_retained, self.bug);
+        let new = || ReplicaDirectory {
             replica,
             is_state_lost: false,
-            state: State::new(bug),
-            snapshots: SnapshotIndex::new(kept, bug),
+            state: StateDatabase::new(bug),
+            snapshots: SnapshotStore::new(retained, bug),
         };
-        let folder = self.folders.entry(group).or_insert_with(new);
-        if folder.replica != replica {
-            folder.replica = replica;
-            folder.is_state_lost = false;
-            folder.state = State::new(bug);
+        let directory = self.directories.entry(group).or_insert_with(new);
+        if directory.replica != replica {
+            directory.replica = replica;
+            directory.is_state_lost = false;
+            directory.state = StateDatabase::new(bug);
         }
-        folder
+        directory
     }
 
     /// Loads the Raft state and the stores of the group's replica, in order to open it.
     pub(crate) fn load(&mut self, group: GroupId) -> Option<(RaftState, ReplicaStores)> {
         let (bug, log) = (self.bug, self.logs.get(&group)?.clone());
         let replica = lock(&log).replica;
-        let folder = self.folder(group, replica);
-        let (state, snapshots) = (folder.state.clone(), folder.snapshots.clone());
+        let directory = self.directory(group, replica);
+        let (state, snapshots) = (directory.state.clone(), directory.snapshots.clone());
         let applied = state.applied().ok().flatten().map_or(0, |applied| applied.index);
         let saved = snapshots.latest().map_or(0, |newest| newest.header.point.index);
         let history = Arc::new(LogHistory::new(log.clone()));
@@ -169,7 +169,7 @@ impl Disk {
     /// been created yet, it never will be.
     pub(crate) fn damage(&mut self, group: GroupId, replica: ReplicaId) {
         self.logs.remove(&group);
-        self.folders.remove(&group);
+        self.directories.remove(&group);
         self.damaged.insert(group, replica);
     }
 
@@ -181,7 +181,7 @@ impl Disk {
     /// Returns the index of the newest snapshot from which the log on disk continues.
     pub(crate) fn usable_snapshot(&self, group: GroupId) -> Option<u64> {
         let log = lock(self.logs.get(&group)?);
-        self.folders.get(&group)?.snapshots.newest_where(|point| {
+        self.directories.get(&group)?.snapshots.newest_where(|point| {
             point == log.truncated
                 || log.entries.get(&point.index).is_some_and(|entry| entry.point() == point)
         })
@@ -195,14 +195,14 @@ impl Disk {
     /// Empties a state while its node is down, as quarantining a damaged database does.
     pub(crate) fn damage_state(&mut self, group: GroupId) {
         let is_lost = !self.can_rebuild_state(group);
-        if let Some(folder) = self.folders.get_mut(&group) {
-            (folder.state, folder.is_state_lost) = (State::new(self.bug), is_lost);
+        if let Some(directory) = self.directories.get_mut(&group) {
+            (directory.state, directory.is_state_lost) = (StateDatabase::new(self.bug), is_lost);
         }
     }
 
     /// Returns whether the group's state on this disk can be restored only from another replica.
     pub(crate) fn has_lost_state(&self, group: GroupId) -> bool {
-        self.folders.get(&group).is_some_and(|folder| folder.is_state_lost)
+        self.directories.get(&group).is_some_and(|directory| directory.is_state_lost)
     }
 
     /// Returns whether the disk had this replica, and lost or removed it.
@@ -216,29 +216,29 @@ impl Disk {
     }
 
     /// Removes a replica's state and snapshots.
-    pub(crate) fn remove_folder(&mut self, group: GroupId) {
-        self.folders.remove(&group);
+    pub(crate) fn remove_directory(&mut self, group: GroupId) {
+        self.directories.remove(&group);
     }
 
     /// Returns a group that has a directory but no log on this disk, if there is one.
-    pub(crate) fn stray(&self) -> Option<GroupId> {
-        self.folders.keys().find(|group| !self.logs.contains_key(group)).copied()
+    pub(crate) fn orphaned_directory(&self) -> Option<GroupId> {
+        self.directories.keys().find(|group| !self.logs.contains_key(group)).copied()
     }
 
     /// Removes the directories that have no log, as a node does at startup.
-    pub(crate) fn remove_strays(&mut self) {
+    pub(crate) fn remove_orphaned_directories(&mut self) {
         let logs = &self.logs;
-        self.folders.retain(|group, _| logs.contains_key(group));
+        self.directories.retain(|group, _| logs.contains_key(group));
     }
 
     /// Simulates a power failure. States lose all unflushed commits or, with a `tear_seed`, a random suffix
     /// of them. Returns the number of states that end at a torn commit.
-    pub(crate) fn crash(&mut self, tears: Option<u64>) -> u64 {
-        let mut random = tears.map(|seed| Random::new(seed, Stream::Tears));
+    pub(crate) fn crash(&mut self, tear_seed: Option<u64>) -> u64 {
+        let mut random = tear_seed.map(|seed| Random::new(seed, Stream::Tears));
         let mut torn = 0;
-        for folder in self.folders.values() {
-            torn += u64::from(folder.state.crash(random.as_mut()));
-            folder.snapshots.crash(random.as_mut().is_some_and(|random| random.chance(500)));
+        for directory in self.directories.values() {
+            torn += u64::from(directory.state.crash(random.as_mut()));
+            directory.snapshots.crash(random.as_mut().is_some_and(|random| random.chance(500)));
         }
         torn
     }

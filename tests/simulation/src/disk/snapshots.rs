@@ -25,20 +25,20 @@ pub(crate) struct WrittenSnapshot {
 
 /// The snapshots of one replica.
 #[derive(Clone, Debug)]
-pub(crate) struct SnapshotIndex {
+pub(crate) struct SnapshotStore {
     stored: Arc<Mutex<BTreeMap<u64, WrittenSnapshot>>>,
     /// For each received snapshot that is not installed yet: the number of deliveries that await Raft's
     /// decision.
     deliveries: Arc<Mutex<BTreeMap<u64, u32>>>,
     /// Snapshots whose deletion a power failure can undo.
     discarded: Arc<Mutex<BTreeMap<u64, WrittenSnapshot>>>,
-    kept: usize,
+    retained_max: usize,
     bug: Option<Bug>,
 }
 
-impl SnapshotIndex {
-    pub(crate) fn new(kept: usize, bug: Option<Bug>) -> Self {
-        Self { stored: Arc::default(), deliveries: Arc::default(), discarded: Arc::default(), kept, bug }
+impl SnapshotStore {
+    pub(crate) fn new(retained_max: usize, bug: Option<Bug>) -> Self {
+        Self { stored: Arc::default(), deliveries: Arc::default(), discarded: Arc::default(), retained_max, bug }
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<WrittenSnapshot> {
@@ -69,7 +69,7 @@ impl SnapshotIndex {
     /// Stores a snapshot, and removes the oldest snapshots beyond the retention limit. The new snapshot stays
     /// even if it is among the oldest. Received snapshots that are not installed yet do not count toward the
     /// limit.
-    pub(crate) fn place(&self, snapshot: WrittenSnapshot) {
+    pub(crate) fn insert(&self, snapshot: WrittenSnapshot) {
         let index = snapshot.info.header.point.index;
         let mut stored = lock(&self.stored);
         let mut deliveries = lock(&self.deliveries);
@@ -77,9 +77,9 @@ impl SnapshotIndex {
         lock(&self.discarded).clear();
         deliveries.remove(&index);
         stored.insert(index, snapshot);
-        let own: Vec<u64> = stored.keys().filter(|own| !deliveries.contains_key(own)).copied().collect();
-        let older = own.len().saturating_sub(self.kept);
-        for index in own.into_iter().take(older).filter(|old| *old != index) {
+        let local: Vec<u64> = stored.keys().filter(|local| !deliveries.contains_key(local)).copied().collect();
+        let older = local.len().saturating_sub(self.retained_max);
+        for index in local.into_iter().take(older).filter(|old| *old != index) {
             stored.remove(&index);
         }
     }
@@ -109,15 +109,15 @@ impl SnapshotIndex {
     }
 
     /// Marks a received snapshot as installed, so that it is retained like a local snapshot.
-    fn adopt(&self, index: u64) {
+    fn mark_installed(&self, index: u64) {
         let was_received = lock(&self.deliveries).contains_key(&index);
         if let Some(snapshot) = self.get(index).filter(|_| was_received) {
-            self.place(snapshot);
+            self.insert(snapshot);
         }
     }
 
     /// Returns the header as it is stored. Planted bugs drop parts of it.
-    pub(crate) fn written(&self, header: &SnapshotHeader) -> SnapshotHeader {
+    pub(crate) fn stored_header(&self, header: &SnapshotHeader) -> SnapshotHeader {
         let mut header = header.clone();
         let AppliedPoint { configuration, tables, .. } = &mut header.point;
         match self.bug {
@@ -143,9 +143,9 @@ impl SnapshotIndex {
     }
 }
 
-impl Snapshots for SnapshotIndex {
+impl Snapshots for SnapshotStore {
     fn begin(&self, header: &SnapshotHeader) -> Result<Box<dyn SnapshotWriter>, HostFault> {
-        Ok(Box::new(Writer { header: self.written(header), content: Vec::new(), snapshots: self.clone() }))
+        Ok(Box::new(MemorySnapshotWriter { header: self.stored_header(header), content: Vec::new(), snapshots: self.clone() }))
     }
 
     fn newest(&self) -> Result<Option<SnapshotInfo>, HostFault> {
@@ -153,7 +153,7 @@ impl Snapshots for SnapshotIndex {
     }
 
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
-        self.adopt(index);
+        self.mark_installed(index);
         let snapshot = self.get(index);
         let snapshot =
             snapshot.ok_or_else(|| HostFault::from_message(format!("there is no snapshot at entry {index}")))?;
@@ -172,13 +172,13 @@ impl Snapshots for SnapshotIndex {
     }
 }
 
-struct Writer {
+struct MemorySnapshotWriter {
     header: SnapshotHeader,
     content: Vec<u8>,
-    snapshots: SnapshotIndex,
+    snapshots: SnapshotStore,
 }
 
-impl Write for Writer {
+impl Write for MemorySnapshotWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.content.write(bytes)
     }
@@ -188,19 +188,19 @@ impl Write for Writer {
     }
 }
 
-impl SnapshotWriter for Writer {
+impl SnapshotWriter for MemorySnapshotWriter {
     fn read_back(&mut self) -> Result<Box<dyn Read + Send>, HostFault> {
         Ok(Box::new(Cursor::new(self.content.clone())))
     }
 
     fn set_header(&mut self, header: &SnapshotHeader) {
-        self.header = self.snapshots.written(header);
+        self.header = self.snapshots.stored_header(header);
     }
 
     fn finish(self: Box<Self>) -> Result<SnapshotInfo, HostFault> {
         let bytes = u64::try_from(self.content.len()).unwrap_or(u64::MAX);
         let info = SnapshotInfo { header: self.header, bytes, table_bytes: 0 };
-        self.snapshots.place(WrittenSnapshot { info: info.clone(), content: self.content.into() });
+        self.snapshots.insert(WrittenSnapshot { info: info.clone(), content: self.content.into() });
         Ok(info)
     }
 }

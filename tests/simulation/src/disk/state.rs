@@ -18,11 +18,11 @@ use std::{
 };
 
 /// The number of recent applied points to which `Bug::ApplyTwice` can fall back.
-const POINTS_KEPT: usize = 4;
+const RECENT_POINTS_MAX: usize = 4;
 
 /// The state database of one replica.
 #[derive(Clone, Debug)]
-pub(crate) struct State {
+pub(crate) struct StateDatabase {
     store: MemoryStore,
     bug: Option<Bug>,
     /// The commits since the last flush, in order.
@@ -33,12 +33,12 @@ pub(crate) struct State {
     durable_index: Arc<AtomicU64>,
     /// For `Bug::ApplyTwice`: the recent applied points, and the outdated point that replaces the newest
     /// after a crash.
-    points: Arc<Mutex<(VecDeque<AppliedPoint>, Option<AppliedPoint>)>>,
+    recent_points: Arc<Mutex<(VecDeque<AppliedPoint>, Option<AppliedPoint>)>>,
     /// Whether all commits fail until the node restarts.
-    fails: Arc<AtomicBool>,
+    is_failing: Arc<AtomicBool>,
 }
 
-impl State {
+impl StateDatabase {
     pub(crate) fn new(bug: Option<Bug>) -> Self {
         Self {
             store: MemoryStore::default(),
@@ -46,8 +46,8 @@ impl State {
             unflushed: Arc::default(),
             durable_index: Arc::default(),
             buffered: Arc::default(),
-            points: Arc::default(),
-            fails: Arc::default(),
+            recent_points: Arc::default(),
+            is_failing: Arc::default(),
         }
     }
 
@@ -60,7 +60,7 @@ impl State {
         lock(&self.buffered).unwrap_or(0)
     }
 
-    fn write_buffer(&self) {
+    fn drain_buffer(&self) {
         if let Some(commits) = &mut *lock(&self.buffered) {
             *commits = 0;
         }
@@ -95,24 +95,24 @@ impl State {
 
     /// Silently adds `delta` to the stored counter `name`. Returns `false` if there is no state to corrupt
     /// yet.
-    pub(crate) fn corrupt(&self, name: &'static str, wrong_by: i64, point: &AppliedPoint) -> bool {
+    pub(crate) fn corrupt(&self, name: &'static str, delta: i64, point: &AppliedPoint) -> bool {
         let name = Bytes::from_static(name.as_bytes());
         let number =
             self.pairs().get(&name).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
-        let wrong: i64 = number.unwrap_or(0) + wrong_by;
+        let corrupted: i64 = number.unwrap_or(0) + delta;
         let mut changes = StoreChanges::default();
-        changes.keys.insert(name, Some(wrong.to_string().into()));
-        let is_there = matches!(self.store.applied(), Ok(Some(_)));
-        is_there && self.write(changes, point).is_ok()
+        changes.keys.insert(name, Some(corrupted.to_string().into()));
+        let has_state = matches!(self.store.applied(), Ok(Some(_)));
+        has_state && self.write(changes, point).is_ok()
     }
 
     /// Makes all commits fail from now on.
-    pub(crate) fn fail_next(&self) {
-        self.fails.store(true, Ordering::Relaxed);
+    pub(crate) fn start_failing(&self) {
+        self.is_failing.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn has_failed(&self) -> bool {
-        self.fails.load(Ordering::Relaxed)
+        self.is_failing.load(Ordering::Relaxed)
     }
 
     /// Simulates a power failure. Without `tears`, all commits since the last flush are lost. With `tears`,
@@ -120,12 +120,12 @@ impl State {
     /// way, because its commits build on each other. Returns whether intact commits after the torn commit
     /// were discarded.
     pub(crate) fn crash(&self, tears: Option<&mut Random>) -> bool {
-        self.fails.store(false, Ordering::Relaxed);
+        self.is_failing.store(false, Ordering::Relaxed);
         let buffered = lock(&self.buffered).take().unwrap_or(0);
         if self.bug == Some(Bug::ApplyTwice) {
             // The changes were written, but their applied point was not.
             self.flush();
-            let mut points = lock(&self.points);
+            let mut points = lock(&self.recent_points);
             points.1 = points.0.pop_front();
             points.0.clear();
             return false;
@@ -138,8 +138,8 @@ impl State {
         // `torn == commits` means that no commit is torn.
         let torn = random.below(commits + 1);
         let skips = self.bug == Some(Bug::SkipTornCommit);
-        for (place, (changes, point)) in (0..).zip(unflushed) {
-            if place < torn || (place > torn && skips) {
+        for (position, (changes, point)) in (0..).zip(unflushed) {
+            if position < torn || (position > torn && skips) {
                 // The in-memory store cannot refuse a commit that it has accepted before.
                 let _ = self.write(changes, &point);
             }
@@ -157,16 +157,16 @@ impl State {
 
     /// Forgets all commits, because another state replaces this state.
     fn forget_commits(&self) {
-        self.write_buffer();
+        self.drain_buffer();
         lock(&self.unflushed).clear();
         self.durable_index.store(0, Ordering::Relaxed);
-        *lock(&self.points) = Default::default();
+        *lock(&self.recent_points) = Default::default();
     }
 }
 
-impl StateStore for State {
+impl StateStore for StateDatabase {
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
-        self.write_buffer();
+        self.drain_buffer();
         self.store.view()
     }
 
@@ -175,7 +175,7 @@ impl StateStore for State {
     }
 
     fn applied(&self) -> Result<Option<AppliedPoint>, HostFault> {
-        match &lock(&self.points).1 {
+        match &lock(&self.recent_points).1 {
             Some(earlier) => Ok(Some(earlier.clone())),
             None => self.store.applied(),
         }
@@ -186,10 +186,10 @@ impl StateStore for State {
             return Err(HostFault::from_message("the disk fails"));
         }
         if self.bug == Some(Bug::ApplyTwice) {
-            let mut points = lock(&self.points);
+            let mut points = lock(&self.recent_points);
             points.1 = None;
             points.0.push_back(point.clone());
-            if points.0.len() > POINTS_KEPT {
+            if points.0.len() > RECENT_POINTS_MAX {
                 points.0.pop_front();
             }
         }
@@ -198,7 +198,7 @@ impl StateStore for State {
 
     fn sync(&self) -> Result<(), HostFault> {
         if self.bug != Some(Bug::SyncSkipsBuffer) {
-            self.write_buffer();
+            self.drain_buffer();
         }
         self.flush();
         Ok(())
@@ -243,8 +243,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     /// Makes four commits, flushes only the first, and crashes. Returns the commits that survive.
-    fn left(tears: Option<u64>, bug: Option<Bug>) -> Vec<u8> {
-        let state = State::new(bug);
+    fn surviving_commits(tears: Option<u64>, bug: Option<Bug>) -> Vec<u8> {
+        let state = StateDatabase::new(bug);
         for number in 0..4_u8 {
             let mut changes = StoreChanges::default();
             changes.keys.insert(Bytes::copy_from_slice(&[number]), Some(Bytes::new()));
@@ -259,14 +259,14 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_state_holds_its_first_commits() {
-        assert_eq!(left(None, None), [0]);
-        let seen: BTreeSet<Vec<u8>> = (0..100).map(|seed| left(Some(seed), None)).collect();
+    fn torn_state_keeps_a_prefix_of_commits() {
+        assert_eq!(surviving_commits(None, None), [0]);
+        let seen: BTreeSet<Vec<u8>> = (0..100).map(|seed| surviving_commits(Some(seed), None)).collect();
         assert_eq!(seen, BTreeSet::from([vec![0], vec![0, 1], vec![0, 1, 2], vec![0, 1, 2, 3]]));
     }
 
     #[test]
-    fn the_planted_bug_leaves_a_gap() {
-        assert!((0..100).any(|seed| left(Some(seed), Some(Bug::SkipTornCommit)) == [0, 2, 3]));
+    fn skip_torn_commit_bug_leaves_a_gap() {
+        assert!((0..100).any(|seed| surviving_commits(Some(seed), Some(Bug::SkipTornCommit)) == [0, 2, 3]));
     }
 }

@@ -37,7 +37,7 @@ pub enum Linearizability {
     /// A valid sequential order exists.
     Linearizable,
     /// No valid sequential order exists.
-    Impossible,
+    NotLinearizable,
     /// The search reached its limit of states without a result.
     Undecided,
 }
@@ -55,56 +55,56 @@ pub fn check(operations: &[Operation]) -> Linearizability {
     operations.sort_by_key(|operation| operation.invoked);
     let mut seen = HashSet::new();
     let mut stack = vec![(vec![0_u64; operations.len().div_ceil(64)], 0_i64)];
-    while let Some((mut done, mut sum)) = stack.pop() {
+    while let Some((mut linearized, mut sum)) = stack.pop() {
         if seen.len() >= STATES_MAX {
             return Linearizability::Undecided;
         }
-        while let Some(place) = forced(&operations, &done, sum) {
-            if let Action::Add(amount) = operations[place].action {
+        while let Some(index) = forced_next(&operations, &linearized, sum) {
+            if let Action::Add(amount) = operations[index].action {
                 sum += amount;
             }
-            set(&mut done, place);
+            set_bit(&mut linearized, index);
         }
-        if !seen.insert((done.clone(), sum)) {
+        if !seen.insert((linearized.clone(), sum)) {
             continue;
         }
-        let Some(end) = end(&operations, &done) else { return Linearizability::Linearizable };
-        let ceiling = ceiling(&operations, &done);
-        for (place, operation) in operations.iter().enumerate() {
-            if operation.invoked > end {
+        let Some(earliest_return) = earliest_return(&operations, &linearized) else { return Linearizability::Linearizable };
+        let sum_limit = sum_limit(&operations, &linearized);
+        for (index, operation) in operations.iter().enumerate() {
+            if operation.invoked > earliest_return {
                 break;
             }
-            if is_set(&done, place) || operation.value.is_some() {
+            if is_bit_set(&linearized, index) || operation.value.is_some() {
                 continue;
             }
             let Action::Add(amount) = operation.action else { continue };
-            if sum + amount <= ceiling {
-                let mut next = done.clone();
-                set(&mut next, place);
+            if sum + amount <= sum_limit {
+                let mut next = linearized.clone();
+                set_bit(&mut next, index);
                 stack.push((next, sum + amount));
             }
         }
     }
-    Linearizability::Impossible
+    Linearizability::NotLinearizable
 }
 
 /// Returns the earliest response time of the completed operations that are not linearized yet, or `None` if
 /// there are none.
-fn end(operations: &[&Operation], done: &[u64]) -> Option<u64> {
-    let open = operations.iter().enumerate().filter(|(place, _)| !is_set(done, *place));
-    open.filter_map(|(_, operation)| operation.returned).min()
+fn earliest_return(operations: &[&Operation], linearized: &[u64]) -> Option<u64> {
+    let remaining = operations.iter().enumerate().filter(|(index, _)| !is_bit_set(linearized, *index));
+    remaining.filter_map(|(_, operation)| operation.returned).min()
 }
 
 /// Returns an operation that can be linearized next, and that matches no later state.
-fn forced(operations: &[&Operation], done: &[u64], sum: i64) -> Option<usize> {
-    let end = end(operations, done)?;
-    let open = operations.iter().enumerate().take_while(|(_, operation)| operation.invoked < end);
+fn forced_next(operations: &[&Operation], linearized: &[u64], sum: i64) -> Option<usize> {
+    let earliest_return = earliest_return(operations, linearized)?;
+    let remaining = operations.iter().enumerate().take_while(|(_, operation)| operation.invoked < earliest_return);
     let mut next = None;
-    for (place, operation) in open.filter(|(place, _)| !is_set(done, *place)) {
+    for (index, operation) in remaining.filter(|(index, _)| !is_bit_set(linearized, *index)) {
         match operation.action {
             // A read must come before every addition that changes the state that it saw.
-            Action::Read if operation.value == Some(sum) => return Some(place),
-            Action::Add(amount) if operation.value == Some(sum + amount) => next = next.or(Some(place)),
+            Action::Read if operation.value == Some(sum) => return Some(index),
+            Action::Add(amount) if operation.value == Some(sum + amount) => next = next.or(Some(index)),
             _ => {}
         }
     }
@@ -112,9 +112,9 @@ fn forced(operations: &[&Operation], done: &[u64], sum: i64) -> Option<usize> {
 }
 
 /// Returns the upper bound for the sum: the lowest value that an operation with a result has yet to observe.
-fn ceiling(operations: &[&Operation], done: &[u64]) -> i64 {
-    let open = operations.iter().enumerate().filter(|(place, _)| !is_set(done, *place));
-    let seen = open.filter_map(|(_, operation)| {
+fn sum_limit(operations: &[&Operation], linearized: &[u64]) -> i64 {
+    let remaining = operations.iter().enumerate().filter(|(index, _)| !is_bit_set(linearized, *index));
+    let seen = remaining.filter_map(|(_, operation)| {
         operation.value.map(|value| match operation.action {
             Action::Add(amount) => value - amount,
             Action::Read => value,
@@ -123,12 +123,12 @@ fn ceiling(operations: &[&Operation], done: &[u64]) -> i64 {
     seen.min().unwrap_or(i64::MAX)
 }
 
-fn set(done: &mut [u64], place: usize) {
-    done[place / 64] |= 1 << (place % 64);
+fn set_bit(linearized: &mut [u64], index: usize) {
+    linearized[index / 64] |= 1 << (index % 64);
 }
 
-fn is_set(done: &[u64], place: usize) -> bool {
-    done[place / 64] & (1 << (place % 64)) != 0
+fn is_bit_set(linearized: &[u64], index: usize) -> bool {
+    linearized[index / 64] & (1 << (index % 64)) != 0
 }
 
 #[cfg(test)]
@@ -147,12 +147,12 @@ mod tests {
         Operation { action: Action::Add(amount), invoked, returned: None, value: None }
     }
 
-    fn told(amount: i64, invoked: u64, returned: u64) -> Operation {
+    fn acknowledged(amount: i64, invoked: u64, returned: u64) -> Operation {
         Operation { returned: Some(returned), ..lost(amount, invoked) }
     }
 
     #[test]
-    fn histories_that_could_have_been() {
+    fn accepts_linearizable_histories() {
         let good: [&[Operation]; 8] = [
             &[],
             &[add(1, 1, 2, 1), add(2, 3, 4, 3), read(5, 6, 3)],
@@ -166,7 +166,7 @@ mod tests {
             // Of two additions with unknown outcomes, only the second takes effect.
             &[lost(7, 1), lost(9, 2), read(3, 4, 9), add(1, 5, 6, 10)],
             // An addition is acknowledged without its sum.
-            &[told(3, 1, 2), read(3, 4, 3)],
+            &[acknowledged(3, 1, 2), read(3, 4, 3)],
         ];
         for history in good {
             assert_eq!(check(history), Linearizability::Linearizable, "{history:?}");
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn histories_that_could_not_have_been() {
+    fn rejects_non_linearizable_histories() {
         let bad: [&[Operation]; 9] = [
             // A stale read.
             &[add(1, 1, 2, 1), read(3, 4, 0)],
@@ -193,16 +193,16 @@ mod tests {
             // No subset of the additions with unknown outcomes gives the sum that was read.
             &[lost(7, 1), lost(9, 2), read(3, 4, 8)],
             // An addition is acknowledged without its sum, but a later read does not see it.
-            &[told(3, 1, 2), read(3, 4, 0)],
+            &[acknowledged(3, 1, 2), read(3, 4, 0)],
         ];
         for history in bad {
-            assert_eq!(check(history), Linearizability::Impossible, "{history:?}");
+            assert_eq!(check(history), Linearizability::NotLinearizable, "{history:?}");
         }
     }
 
     #[test]
-    fn a_search_that_cannot_end_gives_up() {
-        let mut history: Vec<Operation> = (0..40).map(|place| lost(1 << place, place + 1)).collect();
+    fn oversized_search_is_undecided() {
+        let mut history: Vec<Operation> = (0..40).map(|index| lost(1 << index, index + 1)).collect();
         // No subset of the amounts gives this sum, so the search would have to try them all.
         history.push(read(100, 101, (1 << 40) + 1));
         assert_eq!(check(&history), Linearizability::Undecided);

@@ -12,26 +12,26 @@ use std::collections::BTreeMap;
 
 /// A client request that has not been answered yet.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct PendingOperation {
     pub(crate) group: GroupId,
     pub(crate) node: NodeId,
     pub(crate) key: u64,
     /// The index of the operation in its key's history. `None` for a bounded-staleness read, which is not
     /// part of any history.
-    place: Option<usize>,
+    index: Option<usize>,
     pub(crate) is_read: bool,
     pub(crate) command: Bytes,
     /// The highest index that completed operations had observed when the request was sent.
-    pub(crate) floor: u64,
+    pub(crate) floor_index: u64,
     /// Whether the group has been recovered since the request was sent, so that its result belongs to a
     /// different history.
-    late: bool,
+    predates_recovery: bool,
 }
 
-impl Asked {
+impl PendingOperation {
     /// Returns whether this is a bounded-staleness read.
-    pub(crate) fn is_stale(&self) -> bool {
-        self.place.is_none()
+    pub(crate) fn allows_stale(&self) -> bool {
+        self.index.is_none()
     }
 }
 
@@ -40,144 +40,144 @@ impl Asked {
 pub(crate) struct OperationId {
     group: GroupId,
     key: u64,
-    place: usize,
+    index: usize,
 }
 
 /// The operations of all clients, by group and key.
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    moment: u64,
+    logical_time: u64,
     operations: BTreeMap<(GroupId, u64), Vec<Option<Operation>>>,
-    asked: BTreeMap<RequestId, Asked>,
+    pending: BTreeMap<RequestId, PendingOperation>,
     /// The number of completed operations of each group, since the healing phase began.
-    done: BTreeMap<GroupId, usize>,
+    completed: BTreeMap<GroupId, usize>,
 }
 
 impl History {
     /// Resets the counts of completed operations when the faults end.
     pub(crate) fn begin_healing(&mut self) {
-        self.done.clear();
+        self.completed.clear();
     }
 
     /// Returns the number of the group's operations that have completed since the faults ended.
-    pub(crate) fn done_since_healing(&self, group: GroupId) -> usize {
-        self.done.get(&group).copied().unwrap_or(0)
+    pub(crate) fn completed_since_healing(&self, group: GroupId) -> usize {
+        self.completed.get(&group).copied().unwrap_or(0)
     }
 
     /// Records the invocation of an operation at `node`. Without an `amount`, the operation is a read.
-    pub(crate) fn ask(
+    pub(crate) fn invoke(
         &mut self,
         request: RequestId,
         (group, key): (GroupId, u64),
         node: NodeId,
         amount: Option<i64>,
         command: Bytes,
-        floor: u64,
+        floor_index: u64,
     ) {
-        self.moment += 1;
+        self.logical_time += 1;
         let action = amount.map_or(Action::Read, Action::Add);
         let operations = self.operations.entry((group, key)).or_default();
-        operations.push(Some(Operation { action, invoked: self.moment, returned: None, value: None }));
-        let (place, is_read) = (Some(operations.len() - 1), amount.is_none());
-        self.asked.insert(request, Asked { group, node, key, place, is_read, command, floor, late: false });
+        operations.push(Some(Operation { action, invoked: self.logical_time, returned: None, value: None }));
+        let (index, is_read) = (Some(operations.len() - 1), amount.is_none());
+        self.pending.insert(request, PendingOperation { group, node, key, index, is_read, command, floor_index, predates_recovery: false });
     }
 
     /// Records a bounded-staleness read, which must include all entries up to `floor_index`.
-    pub(crate) fn ask_stale(
+    pub(crate) fn invoke_stale_read(
         &mut self,
         request: RequestId,
         (group, key): (GroupId, u64),
         node: NodeId,
-        floor: u64,
+        floor_index: u64,
     ) {
         let command = Bytes::new();
-        let asked = Asked { group, node, key, place: None, is_read: true, command, floor, late: false };
-        self.asked.insert(request, asked);
+        let pending = PendingOperation { group, node, key, index: None, is_read: true, command, floor_index, predates_recovery: false };
+        self.pending.insert(request, pending);
     }
 
     /// Records the invocation of an addition that its client retries until it gets a reply.
-    pub(crate) fn begin(&mut self, (group, key): (GroupId, u64), amount: i64) -> OperationId {
-        self.moment += 1;
+    pub(crate) fn invoke_retried(&mut self, (group, key): (GroupId, u64), amount: i64) -> OperationId {
+        self.logical_time += 1;
         let action = Action::Add(amount);
         let operations = self.operations.entry((group, key)).or_default();
-        operations.push(Some(Operation { action, invoked: self.moment, returned: None, value: None }));
-        OperationId { group, key, place: operations.len() - 1 }
+        operations.push(Some(Operation { action, invoked: self.logical_time, returned: None, value: None }));
+        OperationId { group, key, index: operations.len() - 1 }
     }
 
     /// Records the reply to an addition that was started with `invoke_retried`.
-    pub(crate) fn resolve(&mut self, OperationId { group, key, place }: OperationId, value: i64) {
-        *self.done.entry(group).or_default() += 1;
-        self.moment += 1;
+    pub(crate) fn complete_retried(&mut self, OperationId { group, key, index }: OperationId, value: i64) {
+        *self.completed.entry(group).or_default() += 1;
+        self.logical_time += 1;
         let operations = self.operations.get_mut(&(group, key));
-        if let Some(Some(operation)) = operations.and_then(|operations| operations.get_mut(place)) {
-            (operation.returned, operation.value) = (Some(self.moment), Some(value));
+        if let Some(Some(operation)) = operations.and_then(|operations| operations.get_mut(index)) {
+            (operation.returned, operation.value) = (Some(self.logical_time), Some(value));
         }
     }
 
-    pub(crate) fn asked(&self, request: RequestId) -> Option<&Asked> {
-        self.asked.get(&request)
+    pub(crate) fn pending(&self, request: RequestId) -> Option<&PendingOperation> {
+        self.pending.get(&request)
     }
 
     /// Returns a command with a request ID of at most `up_to` that is still unanswered, if there is one.
-    pub(crate) fn forgotten(&self, up_to: RequestId) -> Option<RequestId> {
-        let waiting = self.asked.range(..=up_to).filter(|(_, asked)| !asked.is_read);
+    pub(crate) fn unanswered_command(&self, up_to: RequestId) -> Option<RequestId> {
+        let waiting = self.pending.range(..=up_to).filter(|(_, pending)| !pending.is_read);
         waiting.map(|(request, _)| *request).next()
     }
 
     /// Records that a request succeeded. Without a `value`, the client knows only that it took effect.
-    pub(crate) fn done(&mut self, request: RequestId, value: Option<i64>) -> Option<Asked> {
-        let asked = self.asked.remove(&request)?;
-        *self.done.entry(asked.group).or_default() += 1;
-        self.moment += 1;
-        if asked.late {
-            return Some(asked);
+    pub(crate) fn completed(&mut self, request: RequestId, value: Option<i64>) -> Option<PendingOperation> {
+        let pending = self.pending.remove(&request)?;
+        *self.completed.entry(pending.group).or_default() += 1;
+        self.logical_time += 1;
+        if pending.predates_recovery {
+            return Some(pending);
         }
-        if let Some(operation) = self.operation(&asked) {
+        if let Some(operation) = self.operation(&pending) {
             (operation.0.returned, operation.0.value) = (Some(operation.1), value);
         }
-        Some(asked)
+        Some(pending)
     }
 
     /// Marks the pending requests of a group that is being recovered, because the entries that clients have
     /// observed may be lost.
-    pub(crate) fn end_era(&mut self, group: GroupId) {
-        for asked in self.asked.values_mut().filter(|asked| asked.group == group) {
-            (asked.late, asked.floor) = (true, 0);
+    pub(crate) fn on_recovery(&mut self, group: GroupId) {
+        for pending in self.pending.values_mut().filter(|pending| pending.group == group) {
+            (pending.predates_recovery, pending.floor_index) = (true, 0);
         }
     }
 
-    fn operation(&mut self, asked: &Asked) -> Option<(&mut Operation, u64)> {
-        let moment = self.moment;
-        let operations = self.operations.get_mut(&(asked.group, asked.key))?;
-        operations.get_mut(asked.place?)?.as_mut().map(|operation| (operation, moment))
+    fn operation(&mut self, pending: &PendingOperation) -> Option<(&mut Operation, u64)> {
+        let logical_time = self.logical_time;
+        let operations = self.operations.get_mut(&(pending.group, pending.key))?;
+        operations.get_mut(pending.index?)?.as_mut().map(|operation| (operation, logical_time))
     }
 
     /// Records that a request definitely had no effect.
-    pub(crate) fn refused(&mut self, request: RequestId) {
-        let Some(asked) = self.asked.remove(&request).filter(|asked| !asked.late || asked.is_read) else {
+    pub(crate) fn record_refused(&mut self, request: RequestId) {
+        let Some(pending) = self.pending.remove(&request).filter(|pending| !pending.predates_recovery || pending.is_read) else {
             return;
         };
-        if let (Some(operations), Some(place)) =
-            (self.operations.get_mut(&(asked.group, asked.key)), asked.place)
+        if let (Some(operations), Some(index)) =
+            (self.operations.get_mut(&(pending.group, pending.key)), pending.index)
         {
-            operations[place] = None;
+            operations[index] = None;
         }
     }
 
     /// Records that the outcome of a request is unknown. It may have taken effect, or may still do so.
-    pub(crate) fn lost(&mut self, request: RequestId) {
-        if self.asked.get(&request).is_some_and(|asked| asked.is_read) {
-            return self.refused(request);
+    pub(crate) fn record_unknown(&mut self, request: RequestId) {
+        if self.pending.get(&request).is_some_and(|pending| pending.is_read) {
+            return self.record_refused(request);
         }
-        self.asked.remove(&request);
+        self.pending.remove(&request);
     }
 
     /// Marks all pending requests at a crashed node as having an unknown outcome.
-    pub(crate) fn crashed(&mut self, node: NodeId) {
+    pub(crate) fn on_node_crashed(&mut self, node: NodeId) {
         let lost: Vec<RequestId> =
-            self.asked.iter().filter(|(_, asked)| asked.node == node).map(|(request, _)| *request).collect();
+            self.pending.iter().filter(|(_, pending)| pending.node == node).map(|(request, _)| *request).collect();
         for request in lost {
-            self.lost(request);
+            self.record_unknown(request);
         }
     }
 
@@ -191,9 +191,9 @@ impl History {
             match check(&operations) {
                 Linearizability::Linearizable => {}
                 Linearizability::Undecided => undecided += 1,
-                Linearizability::Impossible => {
-                    let what = format!("group {group}, key {key}: no order explains {operations:?}");
-                    checks.violate(Invariant::Linearizable, what);
+                Linearizability::NotLinearizable => {
+                    let description = format!("group {group}, key {key}: no order explains {operations:?}");
+                    checks.violate(Invariant::Linearizable, description);
                 }
             }
         }

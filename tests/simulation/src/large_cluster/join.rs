@@ -9,7 +9,7 @@ const PLANS_MAX: usize = 2_000;
 
 /// The cost and the result of rebalancing after a new node has joined.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Join {
+pub struct JoinResult {
     /// The number of replicas that moved.
     pub moves: u64,
     /// The fewest moves that bring the new node's replicas within the tolerance of its zone's mean.
@@ -25,11 +25,11 @@ pub struct Join {
 
 /// Executes plans until the cluster is balanced. There is no cooldown, so a needless second move of a group
 /// is counted.
-pub(super) fn balance(mut facts: ClusterFacts, new_node: NodeId) -> Result<Join, String> {
+pub(super) fn balance(mut facts: ClusterFacts, new_node: NodeId) -> Result<JoinResult, String> {
     let zone_nodes = facts.nodes.iter().filter(|node| node.id.0 % ZONES == new_node.0 % ZONES).count();
     let share_percent = 100 - u64::from(facts.settings.tolerance_percent);
     let moves_min = (facts.groups.len() as u64 * share_percent).div_ceil(100 * zone_nodes as u64);
-    let mut join = Join { moves_min, ..Join::default() };
+    let mut join = JoinResult { moves_min, ..JoinResult::default() };
     for _ in 0..PLANS_MAX {
         let plan = plan(&facts, PlanOptions::all(&facts.settings));
         if plan.decisions.is_empty() {
@@ -68,7 +68,7 @@ pub(super) fn balance(mut facts: ClusterFacts, new_node: NodeId) -> Result<Join,
 }
 
 /// Returns the largest deviation of a node's `metric` from the mean of all nodes, in percent.
-pub fn deviation_percent<Node>(nodes: &[Node], figure: impl Fn(&Node) -> u64) -> f64 {
-    let mean = nodes.iter().map(&figure).sum::<u64>() as f64 / nodes.len() as f64;
-    nodes.iter().map(|node| (figure(node) as f64 - mean).abs() * 100.0 / mean).fold(0.0, f64::max)
+pub fn deviation_percent<Node>(nodes: &[Node], metric: impl Fn(&Node) -> u64) -> f64 {
+    let mean = nodes.iter().map(&metric).sum::<u64>() as f64 / nodes.len() as f64;
+    nodes.iter().map(|node| (metric(node) as f64 - mean).abs() * 100.0 / mean).fold(0.0, f64::max)
 }

@@ -5,7 +5,7 @@
 mod cluster;
 mod join;
 
-pub use join::{Join, deviation_percent};
+pub use join::{JoinResult, deviation_percent};
 
 use cluster::{Cluster, ZONES};
 use quorate_placement::{PlanOptions, plan};
@@ -20,7 +20,7 @@ const RUNS: usize = 7;
 pub struct Measurements {
     /// The timings for a balanced cluster, a dead node, a dead zone and a new node, in this order.
     pub timings: Vec<Timing>,
-    pub join: Join,
+    pub join: JoinResult,
 }
 
 /// The wall-clock time of one plan.
@@ -69,9 +69,9 @@ fn time(situation: &'static str, cluster: &Cluster, is_dead: impl Fn(NodeId) -> 
 /// Returns the median duration of `work`, including the time to drop its result, and one of the results.
 fn median<T>(mut work: impl FnMut() -> T) -> (Duration, T) {
     let mut times: [Duration; RUNS] = std::array::from_fn(|_| {
-        let began = Instant::now();
+        let started = Instant::now();
         drop(std::hint::black_box(work()));
-        began.elapsed()
+        started.elapsed()
     });
     times.sort_unstable();
     (times[RUNS / 2], work())

@@ -65,7 +65,7 @@ impl Simulation {
             let flushes = self.random.work.chance(self.plan.state_flushes_per_mille);
             let Some(local) = self.local(id, group) else { return };
             if fails && local.kind == MachineKind::Store {
-                local.state.fail_next();
+                local.state.start_failing();
             }
             let has_more = local.applier.advance(now, &mut effects);
             if flushes {
@@ -78,7 +78,7 @@ impl Simulation {
         }
         self.save_outside_checkpoint(id, group);
         if group.is_catalog() {
-            self.drive(id);
+            self.run_driver(id);
         }
     }
 
@@ -88,7 +88,7 @@ impl Simulation {
         let (bug, clocks) = (self.settings.bug, self.clocks(id));
         let Some(local) = self.local(id, group) else { return };
         if let Some((last, _)) = entries.last() {
-            local.history.committed(last.index);
+            local.history.commit_index(last.index);
         }
         let follows = local.role != Role::Leader;
         for (entry, _) in entries {
@@ -130,7 +130,7 @@ impl Simulation {
                 answers.into_iter().for_each(|(request, answer)| self.answer(group, request, answer));
             }
             ApplyEffect::Query { point, waiter: Caller::Client(request) } => {
-                let Some(asked) = self.history.asked(request) else { return };
+                let Some(asked) = self.history.pending(request) else { return };
                 let query = format!("get k{}", asked.key).into();
                 self.enqueue_observe(id, group, ObserveWork::Query { point, request: Some(request), query });
             }
@@ -139,7 +139,7 @@ impl Simulation {
             }
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
             ApplyEffect::IndexReached(_) => self.refreshed(id),
-            ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.refused(request),
+            ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.record_refused(request),
             ApplyEffect::Refused { waiter: Caller::Transfer { transfer, .. }, .. } => {
                 self.end_transfer(transfer, false);
             }
@@ -167,7 +167,7 @@ impl Simulation {
             }
             ApplyEffect::PrepareCheckpoint(work) => self.prepare_checkpoint(id, group, work),
             ApplyEffect::Compile(plugin) => {
-                self.tell_controller(id, ControlInput::Blocked { group, plugin });
+                self.notify_controller(id, ControlInput::Blocked { group, plugin });
             }
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(id, group, wake, after),
             ApplyEffect::SendAttestation { to, attestation } => self.attest(id, to, attestation),
@@ -255,7 +255,7 @@ impl Simulation {
                 ApplyEffect::Answered(answers) => {
                     answers.into_iter().for_each(|(request, answer)| self.answer(group, request, answer));
                 }
-                ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.refused(request),
+                ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.record_refused(request),
                 _ => {}
             }
         }
@@ -273,16 +273,16 @@ impl Simulation {
                 let place = (position.index, position.ordinal);
                 self.acknowledge(group, place, request, parse_number(&reply));
             }
-            Answer::OutcomeUnknown => self.history.lost(request),
-            _ => self.history.refused(request),
+            Answer::OutcomeUnknown => self.history.record_unknown(request),
+            _ => self.history.record_refused(request),
         }
     }
 
     fn acknowledge(&mut self, group: GroupId, place: (u64, u32), request: RequestId, value: Option<i64>) {
-        let Some(asked) = self.history.done(request, value) else { return };
+        let Some(asked) = self.history.completed(request, value) else { return };
         self.coverage.commands_done += 1;
         self.checks.check_acknowledged(group, place, &asked.command);
-        self.checks.finish(group, asked.floor, place.0, false);
+        self.checks.check_completed(group, asked.floor_index, place.0, false);
     }
 
     /// For `Bug::ReplyBeforeCommit`: acknowledges commands as soon as their leader has written them to its
@@ -304,7 +304,7 @@ impl Simulation {
                     continue;
                 };
                 let request = RequestId(request);
-                if self.history.asked(request).is_some_and(|asked| asked.node == id && asked.group == group) {
+                if self.history.pending(request).is_some_and(|asked| asked.node == id && asked.group == group) {
                     self.acknowledge(group, (entry.index, ordinal), request, None);
                 }
             }
@@ -349,7 +349,7 @@ impl Simulation {
     }
 
     pub(crate) fn attested(&mut self, from: NodeId, to: NodeId, attestation: Attestation) {
-        if self.hears(from, to) {
+        if self.can_deliver(from, to) {
             self.work(to, attestation.group, ApplyInput::Attested(attestation));
         }
     }
@@ -375,7 +375,7 @@ impl Simulation {
                     // Only one replica is corrupted at a time, so the others must agree.
                     let what =
                         format!("node {id}, group {group}: {voters} voters have no majority at {index}");
-                    self.checks.violate(Invariant::FalseAlarm, what);
+                    self.checks.violate(Invariant::NoFalseAlarm, what);
                 }
             }
             _ => {}
@@ -387,7 +387,7 @@ impl Simulation {
             let what = format!(
                 "node {id}, group {group}: replicas are said to differ at entry {index}, and none was corrupted"
             );
-            self.checks.violate(Invariant::FalseAlarm, what);
+            self.checks.violate(Invariant::NoFalseAlarm, what);
         }
     }
 

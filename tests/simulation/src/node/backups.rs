@@ -55,7 +55,7 @@ impl Simulation {
 
     /// Exports a replica as it is, like `--local`, so the export may be older than earlier ones.
     pub(crate) fn export(&mut self, id: NodeId, history: &HistoryId) -> Option<Export> {
-        let catalog = self.known_catalog(id);
+        let catalog = self.node_catalog(id);
         let group = catalog.group(history.group)?;
         let local = self
             .backup_source(id, group.id)
@@ -146,7 +146,7 @@ impl Simulation {
             tail.saved.index += point.index - state.summary.index;
             Box::new(tail)
         });
-        self.node(initial_member.node).disk.folder(group.id, initial_member.replica).snapshots.place(snapshot);
+        self.node(initial_member.node).disk.directory(group.id, initial_member.replica).snapshots.insert(snapshot);
         Some(point)
     }
 

@@ -40,16 +40,16 @@ impl Simulation {
         };
         // A node of an older release would misinterpret an entry that it cannot read, and diverge
         // permanently.
-        let reads = self.nodes[&id].reads;
-        if needed > reads {
-            let what =
-                format!("node {id}, group {group}: it reads level {reads}, and {body:?} is of {needed}");
-            self.checks.violate(Invariant::Readable, what);
+        let supported_level = self.nodes[&id].reads;
+        if needed > supported_level {
+            let description =
+                format!("node {id}, group {group}: it reads level {supported_level}, and {body:?} is of {needed}");
+            self.checks.violate(Invariant::Readable, description);
         }
         if needed > Level::AUTOMATIC_MAX && self.may_roll_back {
-            let what =
+            let description =
                 format!("node {id}, group {group}: {body:?} is of level {needed}, and nobody has finalized");
-            self.checks.violate(Invariant::WayBack, what);
+            self.checks.violate(Invariant::RollbackPossible, description);
         }
         for change in changes {
             if let Change::RemoveNode { node } = change {
@@ -60,20 +60,20 @@ impl Simulation {
 
     /// Checks that a removed node holds no replica and has no vote in the catalog.
     fn check_removal(&mut self, id: NodeId, node: NodeId) {
-        let catalog = self.known_catalog(id);
+        let catalog = self.node_catalog(id);
         if !catalog.was_removed(node) {
             return;
         }
         self.coverage.nodes_removed += 1;
         if let Some(group) = catalog.any_group_on(node) {
-            let what = format!("node {node} is removed, and group {} has a member there", group.id);
-            self.checks.violate(Invariant::Removed, what);
+            let description = format!("node {node} is removed, and group {} has a member there", group.id);
+            self.checks.violate(Invariant::RemovedNodesExcluded, description);
         }
-        let now = self.checks.configuration(GroupId::CATALOG);
-        let mut members = now.into_iter().flat_map(|now| now.members.iter().chain(&now.outgoing));
+        let current = self.checks.configuration(GroupId::CATALOG);
+        let mut members = current.into_iter().flat_map(|current| current.members.iter().chain(&current.outgoing));
         if members.any(|member| member.node == node && member.role.is_voting()) {
             self.checks
-                .violate(Invariant::Removed, format!("node {node} is removed, and votes in the catalog"));
+                .violate(Invariant::RemovedNodesExcluded, format!("node {node} is removed, and votes in the catalog"));
         }
     }
 }

@@ -138,8 +138,8 @@ impl Simulation {
                     Some((Asker { read: Some(read), .. }, unanswered)) => {
                         self.on_read_refused(read, request, unanswered);
                     }
-                    Some((_, Unanswered::Refused(_))) => self.history.refused(request),
-                    Some((_, Unanswered::Unknown { .. })) => self.history.lost(request),
+                    Some((_, Unanswered::Refused(_))) => self.history.record_refused(request),
+                    Some((_, Unanswered::Unknown { .. })) => self.history.record_unknown(request),
                     None => {}
                 }
             }

@@ -1,9 +1,9 @@
 //! Drives a node's log writer, and injects disk errors into log reads and writes.
 
 use crate::{
-    checks::{Invariant, Stamp},
+    checks::{Invariant, Timestamp},
     cluster::Simulation,
-    disk::{LogWork, Remains, Written, lock},
+    disk::{LogWork, WriteFate, WriteResult, lock},
     events::Event,
     faults::FaultKind,
     network::delay,
@@ -56,8 +56,8 @@ impl Simulation {
             .iter()
             .filter_map(|entry| Some((entry.term, EntryBody::peek_time_ms(&entry.data)?)));
         for (term, time_ms) in timestamps.collect::<Vec<_>>() {
-            let timestamp = Stamp { time_ms, term, now: self.now, is_known: is_time_synced, losses: resets };
-            self.checks.stamped(persist.group, timestamp, self.drift_ppm_max);
+            let timestamp = Timestamp { time_ms, term, now: self.now, is_time_synced, resets };
+            self.checks.check_timestamp(persist.group, timestamp, self.drift_ppm_max);
         }
     }
 
@@ -92,7 +92,7 @@ impl Simulation {
         let node = self.node(id);
         let Some(running) = &mut node.running else { return };
         let written = running.log.finish(&mut node.disk, refused);
-        let Some(Written { outcome, removed, appended }) = self.check_written(id, written) else { return };
+        let Some(WriteResult { outcome, removed, appended }) = self.check_written(id, written) else { return };
         for (group, _, entries) in &appended {
             self.reply_early(id, *group, entries);
         }
@@ -120,7 +120,7 @@ impl Simulation {
     /// Fails the whole write, which may or may not have reached the disk, and stops all replicas on the node.
     fn fail_write(&mut self, id: NodeId) {
         self.coverage.disk_errors += 1;
-        let fate = if self.random.disk.chance(500) { Remains::Whole } else { Remains::Nothing };
+        let fate = if self.random.disk.chance(500) { WriteFate::Complete } else { WriteFate::Lost };
         let node = self.node(id);
         let Some(running) = &mut node.running else { return };
         let written = running.log.crash(&mut node.disk, fate);
@@ -134,7 +134,7 @@ impl Simulation {
     }
 
     /// Checks the result of a write against the log invariants.
-    pub(crate) fn check_written(&mut self, id: NodeId, written: Result<Written, String>) -> Option<Written> {
+    pub(crate) fn check_written(&mut self, id: NodeId, written: Result<WriteResult, String>) -> Option<WriteResult> {
         match written {
             Ok(written) => {
                 for (group, before, entries) in &written.appended {

@@ -30,7 +30,7 @@ use crate::{
     actions::Feed,
     clock::Clock,
     control::Refresh,
-    disk::{Disk, LogHistory, LogQueue, SnapshotIndex, State},
+    disk::{Disk, LogHistory, LogQueue, SnapshotStore, StateDatabase},
     machine::{Compiled, HeldPlugin},
     placement::LocalDriver,
 };
@@ -166,8 +166,8 @@ pub(crate) struct Local {
     pub(crate) told: u64,
     pub(crate) log_terms: LogTerms,
     pub(crate) history: Arc<LogHistory>,
-    pub(crate) state: State,
-    pub(crate) snapshots: SnapshotIndex,
+    pub(crate) state: StateDatabase,
+    pub(crate) snapshots: SnapshotStore,
 }
 
 impl Local {

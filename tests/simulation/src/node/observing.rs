@@ -6,7 +6,7 @@ use crate::{
     cluster::Simulation,
     disk::lock,
     events::Event,
-    history::Asked,
+    history::PendingOperation,
     network::delay,
     planted::Bug,
 };
@@ -111,11 +111,11 @@ impl Simulation {
             QueryOutcome::Answered(call) => {
                 self.coverage.queries += 1;
                 if let Some(request) = request.filter(|_| self.is_corrupted(id, group)) {
-                    return self.history.refused(request);
+                    return self.history.record_refused(request);
                 }
                 if let (Some(request), Outcome::Reply(reply)) = (request, call.outcome) {
                     // A fenced replica may still answer bounded-staleness reads.
-                    if !self.history.asked(request).is_some_and(Asked::is_stale) {
+                    if !self.history.pending(request).is_some_and(PendingOperation::allows_stale) {
                         self.check_fenced(id, group, Role::Leader);
                     }
                     self.complete_read(group, point.applied().index, request, parse_number(&reply));
@@ -129,10 +129,10 @@ impl Simulation {
                 }
             }
             QueryOutcome::NoCapacity | QueryOutcome::Replacing => {
-                request.into_iter().for_each(|request| self.history.refused(request));
+                request.into_iter().for_each(|request| self.history.record_refused(request));
             }
             QueryOutcome::Failed(fault) => {
-                request.into_iter().for_each(|request| self.history.refused(request));
+                request.into_iter().for_each(|request| self.history.record_refused(request));
                 self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
             }
         }
@@ -159,12 +159,12 @@ impl Simulation {
     }
 
     fn complete_read(&mut self, group: GroupId, index: u64, request: RequestId, value: Option<i64>) {
-        let Some(pending) = self.history.done(request, value) else { return };
+        let Some(pending) = self.history.completed(request, value) else { return };
         self.coverage.reads_done += 1;
-        if pending.is_stale() {
-            self.checks.answered_stale(group, pending.floor, index);
+        if pending.allows_stale() {
+            self.checks.check_bounded_read(group, pending.floor_index, index);
         } else {
-            self.checks.finish(group, pending.floor, index, true);
+            self.checks.check_completed(group, pending.floor_index, index, true);
         }
     }
 

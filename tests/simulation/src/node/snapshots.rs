@@ -99,7 +99,7 @@ impl Simulation {
             }
             content.extend_from_slice(&chunk);
         }
-        let header = snapshots.written(stream.header());
+        let header = snapshots.stored_header(stream.header());
         let point = &header.point;
         let log_point = LogPoint { index: point.index, term: point.term };
         let message = with_snapshot_point(message, log_point, &stream.header().point.configuration);

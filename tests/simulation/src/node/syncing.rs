@@ -55,17 +55,17 @@ impl Simulation {
 
     pub(super) fn begin_sync(&mut self, id: NodeId, group: GroupId, sync: StateSync) {
         let after = delay(&mut self.random.states, self.faults.disk_delay_us_max * 4);
-        let (life, bug) = (self.node(id).life, self.settings.bug);
+        let (incarnation, bug) = (self.node(id).life, self.settings.bug);
         if let Some(local) = self.local(id, group) {
             if bug == Some(Bug::DiscardBeforeSync) {
                 drop(local.snapshots.discard_through(sync.index()));
             }
             assert!(local.syncing.replace(sync).is_none(), "a replica runs one sync at a time");
-            self.push(after, Event::StateSynced { node: id, life, group });
+            self.push(after, Event::StateSynced { node: id, life: incarnation, group });
         }
     }
 
-    pub(crate) fn state_synced(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn on_state_synced(&mut self, id: NodeId, group: GroupId) {
         let Some(sync) = self.local(id, group).and_then(|local| local.syncing.take()) else { return };
         let outcome = if self.faults.has(FaultKind::Disk) && self.random.states.chance(FAILED_SYNCS_PER_MILLE)
         {
@@ -90,14 +90,14 @@ impl Simulation {
     pub(super) fn begin_measurement(&mut self, id: NodeId, group: GroupId, state: StoreSnapshot) {
         // The measurement is slow, so that syncs and received snapshots overtake it.
         let after = delay(&mut self.random.states, self.faults.disk_delay_us_max * 100);
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group) {
             assert!(local.measuring.replace(state).is_none(), "a replica runs one measurement at a time");
-            self.push(after, Event::StateMeasured { node: id, life, group });
+            self.push(after, Event::StateMeasured { node: id, life: incarnation, group });
         }
     }
 
-    pub(crate) fn state_measured(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn on_state_measured(&mut self, id: NodeId, group: GroupId) {
         let Some(state) = self.local(id, group).and_then(|local| local.measuring.take()) else { return };
         self.coverage.states_measured += 1;
         self.work(
@@ -117,23 +117,23 @@ impl Simulation {
         if through <= saved {
             return false;
         }
-        let what = || {
+        let description = || {
             format!(
                 "node {id}, group {group}: the log is compacted through {through}, with a snapshot at {saved} and a \
                  state that is synced through {synced}"
             )
         };
         if through > synced {
-            self.checks.violate(Invariant::CompactedIsDurable, what());
+            self.checks.violate(Invariant::CompactedIsDurable, description());
         } else if node.stored_level < Level::SYNCED_STATE {
-            self.checks.violate(Invariant::WayBack, what());
+            self.checks.violate(Invariant::RollbackPossible, description());
         }
         true
     }
 
     /// Names a replica that could not rebuild a damaged state by itself, although its settings promise that.
     pub(crate) fn missing_local_snapshot(&self, group: GroupId) -> Option<String> {
-        self.members_of(group).into_iter().find_map(|id| {
+        self.member_nodes(group).into_iter().find_map(|id| {
             let node = &self.nodes[&id];
             let members = &node.running.as_ref()?.replicas.get(&group)?.applied().configuration.members;
             let is_promised = match node.snapshot_settings.mode {

@@ -31,11 +31,11 @@ struct Move {
 }
 
 fn moves_in_flight(catalog: &CatalogState) -> Vec<Move> {
-    let of = |group: &Group| {
+    let move_of = |group: &Group| {
         let driven = group.driven_move()?;
         Some(Move { group: group.id, from: driven.from, to: driven.to })
     };
-    catalog.groups().filter_map(of).collect()
+    catalog.groups().filter_map(move_of).collect()
 }
 
 /// Checks one decision of a batch against the catalog before that batch, and updates the moves in flight.
@@ -96,14 +96,14 @@ fn admit(
 impl Simulation {
     /// Checks a driver's decisions against its node's catalog and the reports that it has received.
     pub(super) fn check_proposal(&mut self, id: NodeId, decisions: &[PlacementDecision]) {
-        let (catalog, wall_ms) = (self.known_catalog(id), self.clocks(id).wall_ms);
+        let (catalog, wall_ms) = (self.node_catalog(id), self.clocks(id).wall_ms);
         let mut moves = moves_in_flight(&catalog);
         for decision in decisions {
             self.placement.decisions.last = Some((self.now, decision.clone()));
             let admitted = admit(&catalog, wall_ms, &mut moves, decision);
-            if let Err(why) = admitted.and_then(|()| self.check_disk(id, &catalog, &moves, decision)) {
+            if let Err(reason) = admitted.and_then(|()| self.check_disk(id, &catalog, &moves, decision)) {
                 self.checks
-                    .violate(Invariant::MovesBounded, format!("node {id} proposes {decision:?}, but {why}"));
+                    .violate(Invariant::MovesBounded, format!("node {id} proposes {decision:?}, but {reason}"));
             }
         }
     }
@@ -118,14 +118,14 @@ impl Simulation {
         let PlacementAction::Move { to, .. } = decision.action else { return Ok(()) };
         let used = self.driver(id).and_then(|local| local.reported_disk_bytes.get(&to).copied());
         let used = used.ok_or("the target has never reported")?;
-        let carries_state = |one: &&Move| {
-            let mut members = catalog.group(one.group).into_iter().flat_map(Group::placed_members);
-            one.to == to && members.any(|member| member.node == one.from && !member.role.is_witness())
+        let carries_state = |candidate: &&Move| {
+            let mut members = catalog.group(candidate.group).into_iter().flat_map(Group::placed_members);
+            candidate.to == to && members.any(|member| member.node == candidate.from && !member.role.is_witness())
         };
         let incoming: u64 = moves
             .iter()
             .filter(carries_state)
-            .map(|one| self.placement.profile.workload(one.group).bytes)
+            .map(|candidate| self.placement.profile.workload(candidate.group).bytes)
             .sum();
         let limit = DISK_BYTES * u64::from(catalog.placement_settings().disk_fill_percent) / 100;
         if used + incoming * DISK_BYTES_PER_STATE_BYTE > limit {
@@ -164,10 +164,10 @@ impl Simulation {
                     self.coverage.decisions_rejected += 1;
                     continue;
                 }
-                if let Err(why) = admit(&before, *time_ms, &mut moves, decision) {
+                if let Err(reason) = admit(&before, *time_ms, &mut moves, decision) {
                     self.checks.violate(
                         Invariant::MovesBounded,
-                        format!("the catalog accepts {decision:?}, but {why}"),
+                        format!("the catalog accepts {decision:?}, but {reason}"),
                     );
                 }
                 self.check_undisturbed(decision);

@@ -85,8 +85,8 @@ impl Simulation {
     fn unfinished_work(&mut self, catalog: &CatalogState) -> Option<String> {
         for group in catalog.groups().map(|group| group.id).chain([GroupId::CATALOG]) {
             let leaderless = self.leader_of(group).is_none().then(|| "it has no leader".to_owned());
-            if let Some(reason) = leaderless.or_else(|| self.unsettled(group)) {
-                return Some(format!("group {group} is not at rest: {reason}\n{}", self.describe(group)));
+            if let Some(reason) = leaderless.or_else(|| self.membership_mismatch(group)) {
+                return Some(format!("group {group} is not at rest: {reason}\n{}", self.describe_group(group)));
             }
         }
         for node in catalog.nodes().filter(|node| node.drain.is_some() || self.gone.contains(&node.id)) {

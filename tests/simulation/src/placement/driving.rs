@@ -46,14 +46,14 @@ pub(crate) enum DriverEvent {
 
 impl Simulation {
     /// Starts, runs or stops a node's driver, according to its role in the catalog.
-    pub(crate) fn drive(&mut self, id: NodeId) {
+    pub(crate) fn run_driver(&mut self, id: NodeId) {
         if self.settings.scenario != Scenario::Placement {
             return;
         }
         let (now, monotonic) = (self.now, self.clocks(id).monotonic);
         let Some(running) = self.running(id) else { return };
-        let own = running.replicas.get(&GroupId::CATALOG);
-        let term = own.filter(|own| own.leads() && own.applied().term == own.term).map(|own| own.term);
+        let catalog_replica = running.replicas.get(&GroupId::CATALOG);
+        let term = catalog_replica.filter(|catalog_replica| catalog_replica.leads() && catalog_replica.applied().term == catalog_replica.term).map(|catalog_replica| catalog_replica.term);
         if running.driver.as_ref().map(|local| local.term) != term {
             running.driver = term.map(|term| LocalDriver {
                 driver: Driver::new(id, POLICY, monotonic),
@@ -119,7 +119,7 @@ impl Simulation {
             }
             DriverEffect::Decide(mut decisions) => {
                 if self.settings.bug == Some(Bug::StaleDriver) {
-                    let catalog = self.known_catalog(id);
+                    let catalog = self.node_catalog(id);
                     for decision in &mut decisions {
                         decision.membership_changes = catalog
                             .group(decision.group)
@@ -164,7 +164,7 @@ impl Simulation {
                 self.send_driver_event(id, from, DriverEvent::Result { call, input });
             }
             _ if !stall.is_zero() => self.push_driver_event(stall, id, event),
-            DriverEvent::Timer => self.drive(id),
+            DriverEvent::Timer => self.run_driver(id),
             DriverEvent::Result { call, input } => {
                 let Some(local) = self.driver(id) else { return };
                 if !local.calls.remove(&call) {
@@ -174,7 +174,7 @@ impl Simulation {
                     local.reported_disk_bytes.insert(*node, report.vitals.disk_used_bytes);
                 }
                 local.driver.handle(monotonic, input);
-                self.drive(id);
+                self.run_driver(id);
             }
         }
     }
@@ -183,7 +183,7 @@ impl Simulation {
     fn send_driver_event(&mut self, from: NodeId, to: NodeId, event: DriverEvent) {
         if from == to {
             self.push_driver_event(Duration::ZERO, to, event);
-        } else if self.hears(from, to)
+        } else if self.can_deliver(from, to)
             && let Some(after) = arrivals(&mut self.random.network, &self.faults).pop()
         {
             self.push_driver_event(after, to, event);

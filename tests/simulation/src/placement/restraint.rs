@@ -79,9 +79,9 @@ impl Simulation {
     }
 
     fn restart_after(&mut self, node: NodeId, downtime: Duration) {
-        self.crash(node);
+        self.crash_node(node);
         self.run_under_load(downtime);
-        self.start(node);
+        self.start_node(node);
     }
 
     /// Checks a decision that the catalog has accepted.
@@ -89,7 +89,7 @@ impl Simulation {
         if let Some(disturbance) = self.placement.disturbance
             && !matches!(decision.action, PlacementAction::TransferLeader { .. })
         {
-            self.checks.violate(Invariant::Restraint, format!("{disturbance:?} leads to {decision:?}"));
+            self.checks.violate(Invariant::NoNeedlessMoves, format!("{disturbance:?} leads to {decision:?}"));
         }
     }
 }

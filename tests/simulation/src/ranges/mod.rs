@@ -127,7 +127,7 @@ impl Simulation {
         point: &AppliedPoint,
     ) {
         let checked = if group.is_catalog() {
-            self.ranges.catalog = self.known_catalog(id);
+            self.ranges.catalog = self.node_catalog(id);
             self.ranges.model.follow_catalog(&self.ranges.catalog, &mut self.coverage)
         } else {
             let events = applied.result.commands.iter().flat_map(|call| &call.events);

@@ -34,7 +34,7 @@ impl Simulation {
         let is_alive = self.nodes[&node].life == life;
         let applied =
             self.local(node, group).filter(|local| is_alive && local.leads())?.replica().applied_point();
-        let (catalog, wall_ms) = (self.known_catalog(node), self.clocks(node).wall_ms);
+        let (catalog, wall_ms) = (self.node_catalog(node), self.clocks(node).wall_ms);
         let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
         let pace = MoveRate { slice_bytes, time_percent: 80 };
         Some(decide(self, &Facts { catalog: &catalog, group, applied: &applied, wall_ms, move_rate: pace }))
@@ -95,7 +95,7 @@ impl Simulation {
             Step::Call { group, order } => (group, order.map_or(Payload::Barrier, Payload::Order)),
         };
         let node = if group == leader.group { Some(leader.node) } else { self.leader_of(group) };
-        let node = node.filter(|node| *node == leader.node || self.hears(leader.node, *node));
+        let node = node.filter(|node| *node == leader.node || self.can_deliver(leader.node, *node));
         self.call(Origin::Resharder(leader), node, group, payload);
     }
 

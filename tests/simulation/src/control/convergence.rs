@@ -6,47 +6,47 @@ use quorate_types::GroupId;
 
 impl Simulation {
     /// Describes how a group's members differ from those in the catalog, if they do.
-    pub(crate) fn unsettled(&mut self, group: GroupId) -> Option<String> {
+    pub(crate) fn membership_mismatch(&mut self, group: GroupId) -> Option<String> {
         if !self.plan.members_by_catalog {
             return None;
         }
         let catalog = self.catalog();
-        let now = self.checks.configuration(group).cloned();
+        let current = self.checks.configuration(group).cloned();
         if group.is_catalog() {
-            let now = now?;
-            let wanted = catalog.desired_catalog_members(&now.members);
-            return (!same_members(&now.members, &wanted)).then(|| format!("it is to have {wanted:?}"));
+            let current = current?;
+            let wanted = catalog.desired_catalog_members(&current.members);
+            return (!same_members(&current.members, &wanted)).then(|| format!("it is to have {wanted:?}"));
         }
         let group = catalog.group(group)?;
         if let Some(change) = &group.pending_change {
             return Some(format!("a change of its members is under way: {change:?}"));
         }
-        let now = now.map_or_else(|| group.initial_members.clone(), |now| now.members);
-        (!same_members(&now, &group.members))
-            .then(|| format!("its members are {now:?}, the catalog has {:?}", group.members))
+        let current = current.map_or_else(|| group.initial_members.clone(), |current| current.members);
+        (!same_members(&current, &group.members))
+            .then(|| format!("its members are {current:?}, the catalog has {:?}", group.members))
     }
 
     /// Describes how a group's plugin version or settings differ from those in the catalog, if they do.
-    pub(crate) fn unversioned(&mut self, group: GroupId) -> Option<String> {
+    pub(crate) fn version_mismatch(&mut self, group: GroupId) -> Option<String> {
         let catalog = self.catalog();
-        let known = catalog.group(group)?;
-        if let Some(upgrade) = known.pending_upgrade() {
+        let record = catalog.group(group)?;
+        if let Some(upgrade) = record.pending_upgrade() {
             return Some(format!("an upgrade is under way: {upgrade:?}"));
         }
-        for id in self.members_of(group) {
+        for id in self.member_nodes(group) {
             let Some(replica) = self.local(id, group).map(|local| local.replica()) else { continue };
-            if replica.code() != known.code() {
+            if replica.code() != record.code() {
                 return Some(format!(
                     "node {id} runs {}, and the catalog has {}",
                     replica.code(),
-                    known.code()
+                    record.code()
                 ));
             }
-            let settings = replica.applied().settings.clone().unwrap_or_else(|| known.initial_settings());
-            if *settings != known.settings() {
+            let settings = replica.applied().settings.clone().unwrap_or_else(|| record.initial_settings());
+            if *settings != record.settings() {
                 return Some(format!(
                     "node {id} has {settings:?}, and the catalog has {:?}",
-                    known.settings()
+                    record.settings()
                 ));
             }
         }
@@ -55,7 +55,7 @@ impl Simulation {
 
     /// Describes a replica or state that is still on a disk although the catalog has removed it, if there is
     /// one.
-    pub(crate) fn leftovers(&mut self) -> Option<String> {
+    pub(crate) fn leftover_data(&mut self) -> Option<String> {
         let catalog = self.catalog();
         for id in self.plan.node_ids().filter(|id| !catalog.was_removed(*id)) {
             let disk = &self.node(id).disk;
@@ -65,7 +65,7 @@ impl Simulation {
                     return Some(format!("node {id} still holds replica {replica} of group {group}"));
                 }
             }
-            if let Some(group) = disk.stray() {
+            if let Some(group) = disk.orphaned_directory() {
                 return Some(format!("node {id} still holds the state of group {group}"));
             }
         }

@@ -7,7 +7,7 @@ use crate::{
     checks::Invariant,
     clock::Clock,
     control::ENGINE,
-    disk::{Disk, LogQueue, Remains},
+    disk::{Disk, LogQueue, WriteFate},
     events::Event,
     faults::FaultKind,
     node::{ApplyInput, Node, Running, Shards, draw_snapshot_settings},
@@ -35,7 +35,7 @@ impl Simulation {
         // Plugins are uploaded to the first node.
         let uploaded = plugins().map(|plugin| plugin.digest).filter(|_| id == NodeId(1));
         let plugins = uploaded.collect();
-        let is_old = self.plan.begins_old && self.plan.founder_ids().any(|founder| founder == id);
+        let is_old = self.plan.begins_old && self.plan.founder_ids().any(|initial_node| initial_node == id);
         self.nodes.insert(
             id,
             Node {
@@ -54,36 +54,36 @@ impl Simulation {
                 running: None,
             },
         );
-        self.start(id);
+        self.start_node(id);
     }
 
     /// Returns the replicas on a node's disk, except for the catalog's. The IDs of damaged replicas may be
     /// unknown.
     fn held_replicas(&mut self, id: NodeId) -> BTreeMap<GroupId, HeldReplica> {
-        let has_numbers = self.random.disk.chance(500);
+        let has_ids = self.random.disk.chance(500);
         let disk = &self.nodes[&id].disk;
         let held = |(group, replica): (GroupId, ReplicaId)| {
             let is_damaged = disk.damaged().contains_key(&group);
-            let replica = (has_numbers || !is_damaged).then_some(replica);
+            let replica = (has_ids || !is_damaged).then_some(replica);
             (group, HeldReplica { replica, damage: is_damaged.then(|| "its log is damaged".to_owned()) })
         };
         disk.replicas().into_iter().filter(|(group, _)| !group.is_catalog()).map(held).collect()
     }
 
     /// Starts a node that is down.
-    pub(crate) fn start(&mut self, id: NodeId) {
+    pub(crate) fn start_node(&mut self, id: NodeId) {
         let now = self.now;
         if self.node(id).running.is_some() || self.is_kept_down(id) {
             return;
         }
         self.disturbed = now;
         self.choose_release(id);
-        let (life, mut config) = (self.node(id).life, self.plan.shard(id, self.nodes[&id].life));
+        let (incarnation, mut config) = (self.node(id).life, self.plan.shard(id, self.nodes[&id].life));
         if self.settings.bug == Some(Bug::StallUnseen) {
             config.disk_stall_timeout = Duration::MAX;
         }
-        let shards = match Shards::new(config, self.plan.partition(id, life)) {
-            Ok(shards) => shards,
+        let raft_workers = match Shards::new(config, self.plan.partition(id, incarnation)) {
+            Ok(raft_workers) => raft_workers,
             Err(error) => return self.checks.violate(Invariant::Panic, error.to_string()),
         };
         let identity = NodeIdentity {
@@ -102,10 +102,10 @@ impl Simulation {
         let log = LogQueue::new(self.plan.log_write_bytes());
         let controller = Controller::new(identity, self.plan.control.clone(), self.held_replicas(id));
         let node = self.node(id);
-        node.clock.begin(now);
-        node.disk.remove_strays();
+        node.clock.reset(now);
+        node.disk.remove_orphaned_directories();
         node.running = Some(Running {
-            shards,
+            shards: raft_workers,
             inbox: Vec::new(),
             twins: None,
             wakes: false,
@@ -117,7 +117,7 @@ impl Simulation {
             busy: BTreeSet::new(),
             failed: BTreeSet::new(),
             controller,
-            reporter: Reporter::new(life + 1),
+            reporter: Reporter::new(incarnation + 1),
             driver: None,
             is_disk_stalled: false,
             refresh: None,
@@ -129,36 +129,36 @@ impl Simulation {
             failed_by_disk: BTreeSet::new(),
         });
         self.open_catalog(id);
-        let first = Duration::from_millis(self.random.clocks.below(100));
-        self.push(first, Event::Tick { node: id, life });
-        self.push(first, Event::Look { node: id, life });
+        let first_delay = Duration::from_millis(self.random.clocks.below(100));
+        self.push(first_delay, Event::Tick { node: id, life: incarnation });
+        self.push(first_delay, Event::Look { node: id, life: incarnation });
     }
 
     /// Ticks the node's Raft workers, and schedules the next tick.
     pub(super) fn tick(&mut self, id: NodeId) {
         let heartbeat = self.plan.heartbeat();
         let node = self.node(id);
-        let (life, next) = (node.life, node.clock.true_time(heartbeat));
-        self.push(next, Event::Tick { node: id, life });
+        let (incarnation, next) = (node.life, node.clock.true_time(heartbeat));
+        self.push(next, Event::Tick { node: id, life: incarnation });
         let Some(running) = self.running(id) else { return };
         running.inbox.push(Input::Tick);
-        let asleep = running.shards.work().hibernating;
-        self.coverage.asleep += u64::try_from(asleep).unwrap_or(0);
+        let hibernating = running.shards.work().hibernating;
+        self.coverage.asleep += u64::try_from(hibernating).unwrap_or(0);
         self.step_shard(id);
         self.check_isolated_watches(id);
     }
 
     /// Crashes a node, which loses everything that is not on disk.
-    pub(crate) fn crash(&mut self, id: NodeId) {
+    pub(crate) fn crash_node(&mut self, id: NodeId) {
         self.disturbed = self.now;
         let survives = self.random.disk.chance(500);
         let mid_load = self.random.disk.chance(500);
         let is_torn = self.faults.has(FaultKind::Tear) && self.random.tears.chance(TORN_PER_MILLE);
         let tears = is_torn.then(|| self.random.tears.next());
-        let remains = match (survives, is_torn) {
-            (true, _) => Remains::Whole,
-            (false, true) => Remains::Torn,
-            (false, false) => Remains::Nothing,
+        let write_fate = match (survives, is_torn) {
+            (true, _) => WriteFate::Complete,
+            (false, true) => WriteFate::Torn,
+            (false, false) => WriteFate::Lost,
         };
         let node = self.node(id);
         let Some(mut running) = node.running.take() else { return };
@@ -173,14 +173,14 @@ impl Simulation {
             }
         }
         let is_writing = !running.log.groups().is_empty();
-        let written = running.log.crash(&mut node.disk, remains);
+        let written = running.log.crash(&mut node.disk, write_fate);
         if self.check_written(id, written).is_some_and(|written| !written.appended.is_empty()) {
             self.coverage.crashes_after_write += 1;
         }
-        self.coverage.writes_torn += u64::from(is_writing && remains == Remains::Torn);
+        self.coverage.writes_torn += u64::from(is_writing && write_fate == WriteFate::Torn);
         self.coverage.buffered_commits_lost += buffered as u64;
         self.coverage.states_torn += states_torn;
         self.coverage.crashes += 1;
-        self.history.crashed(id);
+        self.history.on_node_crashed(id);
     }
 }
