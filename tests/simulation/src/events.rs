@@ -1,6 +1,6 @@
 //! The simulation's events, and the queue that orders them by virtual time.
 
-use crate::{control::HostWork, disk::WrittenSnapshot, placement::DriverEvent, ranges::RangeEvent};
+use crate::{control::ReplicaOperation, disk::WrittenSnapshot, placement::DriverEvent, ranges::RangeEvent};
 use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftMessage, RequestId};
 use quorate_node::applying::Wake;
@@ -12,9 +12,9 @@ use std::{collections::BTreeMap, time::Duration};
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A node's Raft workers receive a tick.
-    Tick { node: NodeId, life: u64 },
+    Tick { node: NodeId, incarnation: u64 },
     /// A node's Raft workers process their inbox.
-    Wake { node: NodeId, life: u64 },
+    Wake { node: NodeId, incarnation: u64 },
     /// A Raft message arrives at its target node.
     Deliver { from: NodeId, message: Box<RaftMessage> },
     /// A snapshot arrives at its target node, together with its Raft message.
@@ -22,56 +22,56 @@ pub(crate) enum Event {
     /// An operator transfers the leadership to the replica `to`, or to any other replica if that is `None`.
     MoveLeader { group: GroupId, to: Option<ReplicaId> },
     /// A node's Raft workers receive an input.
-    Tell { node: NodeId, life: u64, input: Box<Input> },
+    Tell { node: NodeId, incarnation: u64, input: Box<Input> },
     /// The log writer's write in flight completes.
-    LogWritten { node: NodeId, life: u64 },
+    LogWritten { node: NodeId, incarnation: u64 },
     /// A read of log entries from the disk completes.
-    Fetch { node: NodeId, life: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
+    Fetch { node: NodeId, incarnation: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
     /// A replica's applier processes its next queued input.
-    Apply { node: NodeId, life: u64, group: GroupId },
+    Apply { node: NodeId, incarnation: u64, group: GroupId },
     /// A replica's observer processes its next queued work item.
-    Observe { node: NodeId, life: u64, group: GroupId },
+    Observe { node: NodeId, incarnation: u64, group: GroupId },
     /// The write of a store machine's snapshot completes.
-    SnapshotWritten { node: NodeId, life: u64, group: GroupId },
+    SnapshotWritten { node: NodeId, incarnation: u64, group: GroupId },
     /// A sync of a store machine's state ends.
-    StateSynced { node: NodeId, life: u64, group: GroupId },
+    StateSynced { node: NodeId, incarnation: u64, group: GroupId },
     /// A measurement of a store machine's state ends.
-    StateMeasured { node: NodeId, life: u64, group: GroupId },
+    StateMeasured { node: NodeId, incarnation: u64, group: GroupId },
     /// A background checkpoint is prepared, and ready to take over.
-    CheckpointPrepared { node: NodeId, life: u64, group: GroupId },
+    CheckpointPrepared { node: NodeId, incarnation: u64, group: GroupId },
     /// The compilation of a plugin ends.
-    Compiled { node: NodeId, life: u64, plugin: CodeId },
+    Compiled { node: NodeId, incarnation: u64, plugin: CodeId },
     /// The fetch of a plugin ends. It succeeds if one of the nodes in `from` has the plugin.
-    Fetched { node: NodeId, life: u64, plugin: PluginDigest, from: Vec<NodeId> },
+    Fetched { node: NodeId, incarnation: u64, plugin: PluginDigest, from: Vec<NodeId> },
     /// A replica is corrupted or damaged during a membership change of its group.
     HurtAmidChange { group: GroupId },
     /// A node's state database is damaged.
     DamageStates { node: NodeId },
     /// A node runs its periodic reconciliation pass.
-    Look { node: NodeId, life: u64 },
+    Look { node: NodeId, incarnation: u64 },
     /// A replica's applier is notified that its observer has failed.
-    ObserverFailed { node: NodeId, life: u64, group: GroupId },
+    ObserverFailed { node: NodeId, incarnation: u64, group: GroupId },
     /// A replica is created on disk, or an existing replica is opened.
-    Host { node: NodeId, life: u64, group: Box<Group>, replica: ReplicaId, work: HostWork },
+    Host { node: NodeId, incarnation: u64, group: Box<Group>, replica: ReplicaId, operation: ReplicaOperation },
     /// An operator restarts a node on which a replica has stopped. This happens even after the faults have
     /// ended.
-    Restart { node: NodeId, life: u64 },
+    Restart { node: NodeId, incarnation: u64 },
     /// A node crashes.
-    Crash { node: NodeId, life: u64 },
+    Crash { node: NodeId, incarnation: u64 },
     /// A node that is down starts again.
-    Start { node: NodeId, life: u64 },
+    Start { node: NodeId, incarnation: u64 },
     /// A machine that has been suspended since the time `since` resumes.
-    Resume { node: NodeId, life: u64, since: Duration },
+    Resume { node: NodeId, incarnation: u64, since: Duration },
     /// A node has capacity for plugin instances again.
-    RoomAgain { node: NodeId, life: u64 },
+    RoomAgain { node: NodeId, incarnation: u64 },
     /// A replica's attestation of its state digest arrives at its leader.
     Attested { from: NodeId, to: NodeId, attestation: Attestation },
     /// An applier's timer fires, unless the applier has rescheduled it.
-    Woken { node: NodeId, life: u64, group: GroupId, wake: Wake, number: u64 },
+    Woken { node: NodeId, incarnation: u64, group: GroupId, wake: Wake, generation: u64 },
     /// A controller receives the result of its request.
     Answer { node: NodeId, request: RequestId },
     /// The attempt timeout or retry delay of a client read expires.
-    ReadDue { node: NodeId, read: RequestId, turn: u32 },
+    ReadDue { node: NodeId, read: RequestId, generation: u32 },
     /// The operator checks a group that has lost a majority of its voters.
     Operate,
     /// Every backup and restore client takes a step.
@@ -90,7 +90,7 @@ pub(crate) enum Event {
 
 impl Event {
     /// Returns the node that this event runs on. The event is deferred while that node is suspended.
-    pub(crate) fn needs(&self) -> Option<NodeId> {
+    pub(crate) fn target_node(&self) -> Option<NodeId> {
         match self {
             Self::Tick { node, .. }
             | Self::Wake { node, .. }
@@ -136,12 +136,12 @@ impl Event {
 
 /// The pending events, ordered by time and then by insertion.
 #[derive(Debug, Default)]
-pub(crate) struct Queue {
+pub(crate) struct EventQueue {
     events: BTreeMap<(Duration, u64), Event>,
     sequence: u64,
 }
 
-impl Queue {
+impl EventQueue {
     pub(crate) fn push(&mut self, at: Duration, event: Event) {
         self.sequence += 1;
         self.events.insert((at, self.sequence), event);

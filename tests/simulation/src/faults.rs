@@ -50,9 +50,9 @@ fault_kinds! {
     /// Clocks run at different speeds.
     Drift = "drift";
     /// Wall clocks jump.
-    Jump = "jump";
+    ClockJump = "jump";
     /// Nodes have no capacity for more plugin instances.
-    Room = "room";
+    InstanceCapacity = "room";
     /// Machines are suspended and later resumed.
     Suspend = "suspend";
     /// Snapshots are lost in transit.
@@ -62,7 +62,7 @@ fault_kinds! {
     /// Commands trap, and checkpoints fail.
     Trap = "trap";
     /// Groups permanently lose a majority of their voters.
-    Majority = "majority";
+    QuorumLoss = "majority";
     /// The state of a replica is silently corrupted.
     Corrupt = "corrupt";
     /// A replica's data on disk becomes unreadable.
@@ -111,8 +111,8 @@ impl FromStr for FaultKind {
     type Err = String;
 
     fn from_str(word: &str) -> Result<Self, String> {
-        let known = Self::ALL.iter().copied().find(|kind| kind.word() == word);
-        known.ok_or_else(|| {
+        let found = Self::ALL.iter().copied().find(|kind| kind.word() == word);
+        found.ok_or_else(|| {
             let words: Vec<&str> = Self::ALL.iter().map(|kind| kind.word()).collect();
             format!("no such kind of fault; there are {}", words.join(", "))
         })
@@ -122,7 +122,7 @@ impl FromStr for FaultKind {
 /// The enabled fault kinds and their rates in one run.
 #[derive(Clone, Debug)]
 pub(crate) struct Faults {
-    without: BTreeSet<FaultKind>,
+    disabled: BTreeSet<FaultKind>,
     pub(crate) drop_per_mille: u64,
     pub(crate) duplicate_per_mille: u64,
     pub(crate) lost_snapshots_per_mille: u64,
@@ -135,10 +135,10 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    pub(crate) fn draw(seed: u64, without: &BTreeSet<FaultKind>) -> Self {
+    pub(crate) fn draw(seed: u64, disabled: &BTreeSet<FaultKind>) -> Self {
         let mut random = Random::new(seed, Stream::Plan);
         let mut faults = Self {
-            without: without.clone(),
+            disabled: disabled.clone(),
             drop_per_mille: random.below(60),
             duplicate_per_mille: random.below(60),
             lost_snapshots_per_mille: random.below(500),
@@ -152,17 +152,17 @@ impl Faults {
         if Random::new(mix(&[seed, 80]), Stream::Plan).chance(300) {
             faults.drift_ppm_max /= 100;
         }
-        let calm = Self::calm();
-        for kind in without {
+        let baseline = Self::none();
+        for kind in disabled {
             match kind {
                 FaultKind::Drop => faults.drop_per_mille = 0,
                 FaultKind::Duplicate => faults.duplicate_per_mille = 0,
-                FaultKind::Delay => faults.message_delay_us_max = calm.message_delay_us_max,
+                FaultKind::Delay => faults.message_delay_us_max = baseline.message_delay_us_max,
                 FaultKind::LostSnapshot => faults.lost_snapshots_per_mille = 0,
                 FaultKind::Drift => faults.drift_ppm_max = 0,
                 FaultKind::Slow => {
-                    faults.disk_delay_us_max = calm.disk_delay_us_max;
-                    faults.work_delay_us_max = calm.work_delay_us_max;
+                    faults.disk_delay_us_max = baseline.disk_delay_us_max;
+                    faults.work_delay_us_max = baseline.work_delay_us_max;
                 }
                 _ => {}
             }
@@ -171,9 +171,9 @@ impl Faults {
     }
 
     /// Returns settings with no faults and short delays.
-    pub(crate) fn calm() -> Self {
+    pub(crate) fn none() -> Self {
         Self {
-            without: FaultKind::ALL.iter().copied().collect(),
+            disabled: FaultKind::ALL.iter().copied().collect(),
             drop_per_mille: 0,
             duplicate_per_mille: 0,
             lost_snapshots_per_mille: 0,
@@ -186,8 +186,8 @@ impl Faults {
     }
 
     /// Returns whether this fault kind is enabled.
-    pub(crate) fn has(&self, kind: FaultKind) -> bool {
-        !self.without.contains(&kind)
+    pub(crate) fn is_enabled(&self, kind: FaultKind) -> bool {
+        !self.disabled.contains(&kind)
     }
 }
 
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_is_found_by_its_word() {
+    fn every_kind_parses_from_its_name() {
         for kind in FaultKind::ALL {
             assert_eq!(kind.word().parse(), Ok(*kind));
         }
@@ -204,12 +204,12 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_that_is_switched_off_leaves_the_others_as_they_were() {
+    fn disabling_a_kind_does_not_change_other_rates() {
         let all = Faults::draw(3, &BTreeSet::new());
         let fewer = Faults::draw(3, &[FaultKind::Drop, FaultKind::Slow].into());
         assert_eq!(fewer.drop_per_mille, 0);
         assert_eq!(fewer.duplicate_per_mille, all.duplicate_per_mille);
         assert_eq!(fewer.message_delay_us_max, all.message_delay_us_max);
-        assert!(all.has(FaultKind::Crash) && !fewer.has(FaultKind::Drop));
+        assert!(all.is_enabled(FaultKind::Crash) && !fewer.is_enabled(FaultKind::Drop));
     }
 }

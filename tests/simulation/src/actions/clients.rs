@@ -17,7 +17,7 @@ const TIMER_MS_MAX: u64 = 3_000;
 impl Simulation {
     pub(super) fn draw_key(&mut self, group: GroupId) -> u64 {
         let drawn = self.random.clients.below(KEYS_PER_SET);
-        let operations = self.operations.entry(group).or_default();
+        let operations = self.operation_counts.entry(group).or_default();
         *operations += 1;
         *operations / OPERATIONS_PER_KEY_SET * KEYS_PER_SET + drawn
     }
@@ -25,7 +25,7 @@ impl Simulation {
     /// Picks the group's leader with a probability of `leader_per_mille`, and otherwise any node that has a
     /// replica.
     fn pick_target(&mut self, group: GroupId, leader_per_mille: u64) -> Option<NodeId> {
-        let nodes: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let nodes: Vec<NodeId> = self.replica_nodes(group).into_iter().collect();
         let other = self.random.clients.pick(&nodes);
         let leader = self.leader_of(group).filter(|_| self.random.clients.chance(leader_per_mille));
         leader.or(other)
@@ -73,7 +73,7 @@ impl Simulation {
 
     /// Creates an `add` command and its request ID, and records the operation in the history.
     fn new_add_command(&mut self, node: NodeId, group: GroupId) -> (RequestId, Command) {
-        let (key, request) = (self.draw_key(group), self.request(node));
+        let (key, request) = (self.draw_key(group), self.register_request(node));
         // Using the request ID as the amount makes every command unique.
         let command = Bytes::from(format!("add k{key} {}", request.0));
         let (now, floor_index) = (self.now, self.checks.observed_index(group));
@@ -88,14 +88,14 @@ impl Simulation {
     fn new_timer_command(&mut self, node: NodeId) -> (RequestId, Command) {
         let (timer_slot, after_ms) = (self.random.clients.below(5), self.random.clients.below(TIMER_MS_MAX));
         let behavior = self.random.clients.pick(&[0, 0, 1, 4]).unwrap_or(0);
-        (self.request(node), Command::new(format!("timer {} {after_ms}", 10 * timer_slot + behavior)))
+        (self.register_request(node), Command::new(format!("timer {} {after_ms}", 10 * timer_slot + behavior)))
     }
 
     /// Creates a command that exercises an edge case of the state machine, and its request ID.
     fn new_edge_case_command(&mut self, node: NodeId) -> (RequestId, Command) {
         let random = &mut self.random.clients;
         let (roll, amount) = (random.below(100), random.below(200));
-        let may_trap = self.faults.has(FaultKind::Trap);
+        let may_trap = self.faults.is_enabled(FaultKind::Trap);
         let command = match roll {
             // This is so close to the fuel limit that a trap depends on the last 100 units, which vary with
             // the instance's call history.
@@ -123,6 +123,6 @@ impl Simulation {
             99 => "remove refuse-migrate".to_owned(),
             _ => "nothing".to_owned(),
         };
-        (self.request(node), Command::new(command))
+        (self.register_request(node), Command::new(command))
     }
 }

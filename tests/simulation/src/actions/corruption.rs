@@ -50,7 +50,7 @@ impl Simulation {
         let catalog = self.catalog();
         let is_settled = catalog.group(group).is_some_and(|group| group.pending_change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint())?;
-        let is_eligible = is_settled && self.disaster.is_none() && !self.has_broken_replica(group);
+        let is_eligible = is_settled && self.quorum_loss.is_none() && !self.has_broken_replica(group);
         (is_eligible && self.plan.members_by_catalog).then_some(current)
     }
 
@@ -89,14 +89,14 @@ impl Simulation {
         self.crash_node(node);
         self.node(node).disk.damage(group, member.replica);
         let (incarnation, downtime_ms) = (self.node(node).life, self.random.upsets.below(1_000));
-        self.push(Duration::from_millis(downtime_ms), Event::Start { node, life: incarnation });
+        self.schedule(Duration::from_millis(downtime_ms), Event::Start { node, incarnation });
     }
 
     /// Breaks a replica during a membership change: either a member that stays, or a new member that does not
     /// vote yet.
     pub(crate) fn break_replica_during_change(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
-        let is_eligible = self.plan.members_by_catalog && self.disaster.is_none() && !self.has_broken_replica(group);
+        let is_eligible = self.plan.members_by_catalog && self.quorum_loss.is_none() && !self.has_broken_replica(group);
         let catalog = self.catalog();
         let Some(record) = catalog.group(group).filter(|group| is_eligible && group.pending_change.is_some()) else {
             return;
@@ -111,9 +111,9 @@ impl Simulation {
         let newcomers: Vec<Member> =
             newcomers.filter(|member| tolerates_loss_of(record.desired_members(), member.replica)).copied().collect();
         let Some(newcomer) = self.random.upsets.pick(&newcomers) else { return };
-        if self.faults.has(FaultKind::Damage) && self.random.upsets.chance(600) {
+        if self.faults.is_enabled(FaultKind::Damage) && self.random.upsets.chance(600) {
             self.damage_member(group, newcomer);
-        } else if self.faults.has(FaultKind::Corrupt)
+        } else if self.faults.is_enabled(FaultKind::Corrupt)
             && current.members.iter().filter(|member| member.role == MemberRole::Voter).count() >= DATA_VOTERS_MIN
             && let Some(local) = self.local(newcomer.node, group)
             && local.replica_id == newcomer.replica
@@ -179,7 +179,7 @@ impl Simulation {
         let others = members.iter().filter(|member| member.role == MemberRole::Voter && member.node != id);
         // With an explicit target, even a node with a wrong clock can take over.
         let to = others.max_by_key(|member| applied(member)).map(|member| member.replica);
-        let request = self.request(id);
+        let request = self.register_request(id);
         self.tell(id, [Input::request(group, request, Request::TransferLeader { to })]);
     }
 
@@ -198,13 +198,13 @@ impl Simulation {
             return None;
         }
         if polls.is_multiple_of(16) {
-            let request = self.request(leader);
+            let request = self.register_request(leader);
             let command = Bytes::from(format!("add {PROBE} 1"));
             self.tell(leader, [Input::command(group, request, Command::new(command))]);
         }
         if polls.is_multiple_of(4) {
             for id in self.plan.node_ids() {
-                self.work(id, group, ApplyInput::ComparisonDue);
+                self.enqueue_apply(id, group, ApplyInput::ComparisonDue);
             }
         }
         if polls.is_multiple_of(4) && self.checks.is_undecided(group) {
@@ -217,7 +217,7 @@ impl Simulation {
     /// without its corrupted or damaged replica.
     pub(crate) fn recover_without_broken_replica(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
-        if self.disaster.is_some() || !self.has_broken_replica(group) {
+        if self.quorum_loss.is_some() || !self.has_broken_replica(group) {
             return;
         }
         let members = current.members.iter().copied();
@@ -255,7 +255,7 @@ fn corrupt_state(local: &mut crate::node::Local) -> bool {
     if local.kind == MachineKind::Store {
         return local.state.corrupt(PROBE, CORRUPTION_DELTA, &point);
     }
-    let Some(instance) = local.plugin.as_ref().and_then(crate::machine::HeldPlugin::applying) else {
+    let Some(instance) = local.plugin.as_ref().and_then(crate::machine::SimulatedPlugin::apply_instance) else {
         return false;
     };
     let command = Bytes::from(format!("add {PROBE} {CORRUPTION_DELTA}"));

@@ -10,7 +10,7 @@ const TRAPS_MAX: u64 = 3;
 impl Simulation {
     /// Draws the number of consecutive traps after which a new group freezes. 0 means never.
     pub(super) fn draw_freeze_threshold(&mut self) -> u32 {
-        if !self.faults.has(FaultKind::Trap) || !self.random.actions.chance(400) {
+        if !self.faults.is_enabled(FaultKind::Trap) || !self.random.actions.chance(400) {
             return 0;
         }
         u32::try_from(self.random.actions.between(1, TRAPS_MAX)).unwrap_or(1)
@@ -21,7 +21,7 @@ impl Simulation {
         let Some(leader) = self.leader_of(group) else { return };
         if self.local(leader, group).is_some_and(|local| local.applied().poison.is_frozen()) {
             self.coverage.frozen += 1;
-            let request = self.request(leader);
+            let request = self.register_request(leader);
             let order = Request::ProposeOrder(Order::Unfreeze);
             self.tell(leader, [Input::request(group, request, order)]);
         }

@@ -1,6 +1,6 @@
 //! Requests membership and priority changes, as an operator would.
 
-use crate::{cluster::Simulation, control::HostWork, disk::lock, events::Event};
+use crate::{cluster::Simulation, control::ReplicaOperation, disk::lock, events::Event};
 use quorate_catalog::{Change, MembersEdit};
 use quorate_consensus::{Configuration, Input, RaftState, Request};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
@@ -41,7 +41,7 @@ impl Simulation {
             }
         }
         self.coverage.member_changes += 1;
-        let request = self.request(leader);
+        let request = self.register_request(leader);
         let change = Input::request(
             group,
             request,
@@ -59,7 +59,7 @@ impl Simulation {
         current: &Configuration,
         as_witness: bool,
     ) -> Option<(ReplicaId, bool)> {
-        let next_replica_id = self.replicas + 1;
+        let next_replica_id = self.last_replica_id + 1;
         let node = self.node(id);
         let running = node.running.as_ref()?;
         // A node cannot open a replica of a group that is not in its copy of the catalog.
@@ -83,10 +83,10 @@ impl Simulation {
         if !node.disk.create(&RaftState { is_witness: as_witness, ..joining }) {
             return None;
         }
-        self.replicas = next_replica_id;
+        self.last_replica_id = next_replica_id;
         let catalog = self.node_catalog(id);
         if let Some(record) = catalog.group(group) {
-            self.host(id, record.clone(), replica, HostWork::Open(None));
+            self.schedule_replica_operation(id, record.clone(), replica, ReplicaOperation::Open(None));
         }
         Some((replica, as_witness))
     }
@@ -96,7 +96,7 @@ impl Simulation {
     pub(super) fn change_members_via_catalog(&mut self, group: GroupId) {
         let catalog = self.catalog();
         if group.is_catalog() {
-            if self.disaster.is_some() {
+            if self.quorum_loss.is_some() {
                 return;
             }
             let nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).collect();
@@ -134,7 +134,7 @@ impl Simulation {
         self.change_catalog(Change::ChangeMembers { name: group.name.clone(), edit });
         if self.random.upsets.chance(400) {
             let after = Duration::from_millis(self.random.upsets.between(20, 800));
-            self.push(after, Event::HurtAmidChange { group: group.id });
+            self.schedule(after, Event::HurtAmidChange { group: group.id });
         }
     }
 
@@ -146,7 +146,7 @@ impl Simulation {
         let priorities: BTreeMap<ReplicaId, u32> =
             ineligible.map(|(replica, _)| (*replica, Configuration::DEFAULT_PRIORITY)).collect();
         if !priorities.is_empty() {
-            let request = self.request(leader);
+            let request = self.register_request(leader);
             self.tell(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
         }
     }
@@ -165,7 +165,7 @@ impl Simulation {
             }
         }
         self.coverage.priorities += 1;
-        let request = self.request(leader);
+        let request = self.register_request(leader);
         self.tell(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
     }
 
@@ -195,7 +195,7 @@ impl Simulation {
                 };
                 // A joining replica is not in any configuration yet, and must not be destroyed.
                 if !is_new && current.member(replica).is_none() && self.random.actions.chance(300) {
-                    self.retire(id, group, replica);
+                    self.remove_replica(id, group, replica);
                 }
             }
         }

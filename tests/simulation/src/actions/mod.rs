@@ -82,11 +82,11 @@ pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
 impl Simulation {
     /// Performs a random client or operator action, and schedules the next.
     pub(crate) fn run_action(&mut self) {
-        if self.healing {
+        if self.is_healing {
             return;
         }
         let delay_us = 1 + self.random.actions.below(self.plan.pause_us_max);
-        self.push(Duration::from_micros(delay_us), Event::Act);
+        self.schedule(Duration::from_micros(delay_us), Event::Act);
         if self.random.operators.chance(REMOVALS_PER_MILLE) {
             self.if_enabled(FaultKind::Members, Self::advance_node_removal);
         }
@@ -110,7 +110,7 @@ impl Simulation {
             550..780 => self.read_at_random_node(group),
             780..830 => self.run_untracked_query(node, group),
             830..860 => self.if_enabled(FaultKind::Snapshots, |simulation| {
-                simulation.work(node, group, ApplyInput::SnapshotRequested(Caller::Operator));
+                simulation.enqueue_apply(node, group, ApplyInput::SnapshotRequested(Caller::Operator));
             }),
             860..890 => {
                 self.if_enabled(FaultKind::Observers, |simulation| simulation.fail_observer(node, group));
@@ -125,16 +125,16 @@ impl Simulation {
 
     /// Injects a random fault, and schedules the next.
     pub(crate) fn inject_fault(&mut self) {
-        if self.healing || self.ends_alone {
+        if self.is_healing || self.in_final_isolation {
             return;
         }
         // Sometimes the next fault follows quickly, because faults do the most harm to operations that are
         // half done.
         let divisor = if self.random.upsets.chance(300) { 20 } else { 1 };
         let delay_us = 1 + self.random.upsets.below(self.plan.calm_us_max) / divisor;
-        self.push(Duration::from_micros(delay_us), Event::Upset);
+        self.schedule(Duration::from_micros(delay_us), Event::Upset);
         if self.random.operators.chance(CAPACITY_FAULTS_PER_MILLE) {
-            self.if_enabled(FaultKind::Room, Self::exhaust_random_node);
+            self.if_enabled(FaultKind::InstanceCapacity, Self::exhaust_random_node);
         }
         if self.random.stalls.chance(STALLS_PER_MILLE) {
             self.if_enabled(FaultKind::Stall, Self::stall_random_disk);
@@ -164,12 +164,12 @@ impl Simulation {
             28..36 => self.if_enabled(FaultKind::Partition, Self::partition_network),
             36..44 => self.if_enabled(FaultKind::OneWay, Self::partition_one_way),
             44..64 => {
-                self.disturbed = self.now;
+                self.last_disruption = self.now;
                 self.network.heal();
                 self.slow_leader_clocks(false);
             }
-            64..69 => self.if_enabled(FaultKind::Jump, |simulation| simulation.jump_wall_clock(node)),
-            69..72 => self.if_enabled(FaultKind::Majority, |simulation| {
+            64..69 => self.if_enabled(FaultKind::ClockJump, |simulation| simulation.jump_wall_clock(node)),
+            69..72 => self.if_enabled(FaultKind::QuorumLoss, |simulation| {
                 let groups: Vec<GroupId> = simulation.catalog().groups().map(|group| group.id).collect();
                 for group in groups {
                     if simulation.plan.members_by_catalog {
@@ -218,14 +218,14 @@ impl Simulation {
         }
         node.suspended_until = Some(until);
         let incarnation = node.life;
-        (self.disturbed, self.coverage.suspensions) = (since, self.coverage.suspensions + 1);
-        self.push(duration, Event::Resume { node: id, life: incarnation, since });
+        (self.last_disruption, self.coverage.suspensions) = (since, self.coverage.suspensions + 1);
+        self.schedule(duration, Event::Resume { node: id, incarnation, since });
     }
 
     /// Resumes a machine that has been suspended since the time `since`.
     pub(crate) fn resume(&mut self, id: NodeId, since: Duration) {
-        let (now, bug, is_healing) = (self.now, self.settings.bug, self.healing);
-        self.disturbed = now;
+        let (now, bug, is_healing) = (self.now, self.settings.bug, self.is_healing);
+        self.last_disruption = now;
         let node = self.node(id);
         node.suspended_until = None;
         if bug == Some(Bug::SuspensionUnseen) {
@@ -268,7 +268,7 @@ impl Simulation {
     }
 
     fn if_enabled(&mut self, kind: FaultKind, action: impl FnOnce(&mut Self)) {
-        if self.faults.has(kind) {
+        if self.faults.is_enabled(kind) {
             action(self);
         }
     }
@@ -292,7 +292,7 @@ impl Simulation {
             let (is_chosen, after) = (self.random.upsets.chance(400), self.random.upsets.between(5, 400));
             let incarnation = self.node(node).life;
             if crashes && is_chosen {
-                self.push(Duration::from_millis(after), Event::Crash { node, life: incarnation });
+                self.schedule(Duration::from_millis(after), Event::Crash { node, incarnation });
             }
         }
     }
@@ -301,13 +301,13 @@ impl Simulation {
         self.crash_node(node);
         let incarnation = self.node(node).life;
         let downtime_ms = 1 + self.random.upsets.below(2_000);
-        self.push(Duration::from_millis(downtime_ms), Event::Start { node, life: incarnation });
+        self.schedule(Duration::from_millis(downtime_ms), Event::Start { node, incarnation });
     }
 
     fn partition_network(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
         let side: BTreeSet<NodeId> = all.iter().copied().filter(|_| self.random.upsets.chance(400)).collect();
-        self.network.divide(&side, &all);
+        self.network.partition(&side, &all);
         if self.random.upsets.chance(TOTAL_PARTITIONS_PER_MILLE) {
             self.isolate_all_nodes();
         }
@@ -318,7 +318,7 @@ impl Simulation {
     /// Isolates every node, so that leaders step down. The same replicas are then likely to be elected again.
     pub(crate) fn isolate_all_nodes(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
-        all.iter().for_each(|node| self.network.divide(&[*node].into(), &all));
+        all.iter().for_each(|node| self.network.partition(&[*node].into(), &all));
     }
 
     fn partition_one_way(&mut self) {
@@ -326,8 +326,8 @@ impl Simulation {
         let (node, other) = (self.random_node(), self.random_node());
         match self.random.upsets.below(3) {
             0 => self.network.cut(node, other),
-            1 => self.network.divide_one_way(node, &all, true),
-            _ => self.network.divide_one_way(node, &all, false),
+            1 => self.network.partition_one_way(node, &all, true),
+            _ => self.network.partition_one_way(node, &all, false),
         }
         self.coverage.one_way += 1;
         self.slow_leader_clocks(true);
@@ -348,14 +348,14 @@ impl Simulation {
         if let Some(running) = self.running(leader) {
             running.reporter.record_manual_transfer(now, group);
         }
-        let request = self.request(leader);
+        let request = self.register_request(leader);
         self.tell(leader, [Input::request(group, request, Request::TransferLeader { to })]);
     }
 
     /// Runs a query that no client waits for. The query may burn fuel or trap.
     fn run_untracked_query(&mut self, node: NodeId, group: GroupId) {
         let request = match self.random.actions.below(4) {
-            0 if self.faults.has(FaultKind::Trap) => "trap".to_owned(),
+            0 if self.faults.is_enabled(FaultKind::Trap) => "trap".to_owned(),
             1 => format!("burn {}", self.random.actions.below(9_900)),
             _ => "sum".to_owned(),
         };
@@ -375,7 +375,7 @@ impl Simulation {
         }
         let deletes = self.random.actions.chance(40);
         let count = catalog.groups().filter(|group| group.phase == Phase::Active).count() as u64;
-        if deletes && self.faults.has(FaultKind::Groups) && count > 1 {
+        if deletes && self.faults.is_enabled(FaultKind::Groups) && count > 1 {
             let names: Vec<_> = catalog.groups().map(|group| group.name.clone()).collect();
             if let Some(name) = self.random.actions.pick(&names) {
                 self.coverage.groups_deleted += 1;
@@ -409,7 +409,7 @@ impl Simulation {
         let Ok(witnesses) = place_witnesses(&facts, &nodes, Requirements { replicas: witnesses, ..wanted }) else {
             return;
         };
-        self.groups_named += 1;
+        self.groups_created += 1;
         let kind = if self.random.actions.chance(500) { MachineKind::Memory } else { MachineKind::Store };
         let freeze_after_traps = self.draw_freeze_threshold();
         let execution =
@@ -419,10 +419,10 @@ impl Simulation {
             .recreation
             .deleted
             .pop()
-            .unwrap_or_else(|| format!("acme/group-{}", self.groups_named).parse().expect("a valid name"));
+            .unwrap_or_else(|| format!("acme/group-{}", self.groups_created).parse().expect("a valid name"));
         // In runs with backups, the first group uses background checkpoints, because only those produce
         // snapshots with a tail.
-        let has_background_checkpoints = self.groups_named.is_multiple_of(2) != self.plan.backups.is_some();
+        let has_background_checkpoints = self.groups_created.is_multiple_of(2) != self.plan.backups.is_some();
         let limits = self.new_group_limits();
         self.change_catalog(Change::CreateGroup(NewGroup {
             name,

@@ -31,7 +31,7 @@ impl Simulation {
             |local: &mut Local| can_be_full(local.kind, level) && local.applied().full.is_some() != is_full;
         if !group.is_catalog() && self.local(leader, group).is_some_and(differs) {
             self.coverage.groups_full += u64::from(is_full);
-            self.work(leader, group, ApplyInput::Full(is_full));
+            self.enqueue_apply(leader, group, ApplyInput::Full(is_full));
         }
     }
 }

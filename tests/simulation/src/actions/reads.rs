@@ -71,7 +71,7 @@ impl Reads {
 impl Simulation {
     /// Starts a client's read of a random counter at `node`.
     pub(crate) fn start_read(&mut self, node: NodeId, group: GroupId) {
-        let (key, read) = (self.draw_key(group), self.number());
+        let (key, read) = (self.draw_key(group), self.next_request_id());
         let consistency = self.draw_consistency();
         let (now, observed_index) = (self.now, self.checks.observed_index(group));
         self.reads.record_observed(group, now, observed_index);
@@ -119,7 +119,7 @@ impl Simulation {
     /// Queries the plugin once the replica has applied `index`.
     fn read_state(&mut self, node: NodeId, group: GroupId, read: RequestId, index: u64) {
         let waiter = Caller::Client(read);
-        self.work(node, group, ApplyInput::Read { index, waiter, runs_query: true });
+        self.enqueue_apply(node, group, ApplyInput::Read { index, waiter, runs_query: true });
     }
 
     fn attempt_read(&mut self, read: RequestId) {
@@ -136,7 +136,7 @@ impl Simulation {
         let mode = consistency.read_mode(|staleness| freshness.is_within(staleness, now, applied));
         let attempt = match mode {
             Some(mode) => {
-                let request = self.request_for(node, Some(read));
+                let request = self.register_request_for(node, Some(read));
                 self.tell(node, [Input::request(group, request, Request::Read(mode))]);
                 AttemptState::Requested(request, now)
             }
@@ -158,7 +158,7 @@ impl Simulation {
         let (node, generation) = (pending.node, pending.generation);
         // The delay is never zero, because the node's clock is rounded and might not advance.
         let after = self.node(node).clock.true_time(after) + Duration::from_micros(1);
-        self.push(after, Event::ReadDue { node, read, turn: generation });
+        self.schedule(after, Event::ReadDue { node, read, generation });
     }
 
     /// Handles the expiry of a read's attempt timeout or retry delay.

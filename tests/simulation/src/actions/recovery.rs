@@ -49,17 +49,17 @@ impl QuorumLoss {
 impl Simulation {
     /// Returns whether the node must not be restarted for now.
     pub(crate) fn is_kept_down(&self, id: NodeId) -> bool {
-        self.gone.contains(&id) || self.disaster.as_ref().is_some_and(|loss| loss.down.contains(&id))
+        self.removed_nodes.contains(&id) || self.quorum_loss.as_ref().is_some_and(|loss| loss.down.contains(&id))
     }
 
     /// Returns whether the group is waiting for its recovery.
     pub(super) fn has_lost_majority(&self, group: GroupId) -> bool {
-        self.disaster.as_ref().is_some_and(|loss| loss.group == group)
+        self.quorum_loss.as_ref().is_some_and(|loss| loss.group == group)
     }
 
     /// Returns whether the operator's recovery request for the group is in flight at this node.
     pub(crate) fn is_recovering_at(&self, id: NodeId, group: GroupId) -> bool {
-        self.disaster.as_ref().is_some_and(|loss| {
+        self.quorum_loss.as_ref().is_some_and(|loss| {
             loss.group == group && loss.pending_request.is_some_and(|(node, _)| node == id)
         })
     }
@@ -83,7 +83,7 @@ impl Simulation {
     pub(crate) fn lose_majority(&mut self, group: GroupId) {
         let is_settled = self.catalog().group(group).is_some_and(|group| group.pending_change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint());
-        let is_eligible = is_settled && self.disaster.is_none() && !self.has_broken_replica(group);
+        let is_eligible = is_settled && self.quorum_loss.is_none() && !self.has_broken_replica(group);
         let Some(current) = current.filter(|_| is_eligible) else { return };
         let mut voters: Vec<Member> =
             current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
@@ -163,9 +163,9 @@ impl Simulation {
     /// Checks the group that has lost its quorum, and requests a recovery unless a request is already in
     /// flight.
     pub(crate) fn poll_recovery(&mut self) {
-        let Some(loss) = &self.disaster else { return };
+        let Some(loss) = &self.quorum_loss else { return };
         let (group, survivors) = (loss.group, loss.survivors.clone());
-        let is_waiting = loss.pending_request.is_some_and(|(_, request)| self.waits(request));
+        let is_waiting = loss.pending_request.is_some_and(|(_, request)| self.is_request_pending(request));
         if self.catalog().was_deleted(group) {
             return self.end_quorum_loss();
         }
@@ -178,7 +178,7 @@ impl Simulation {
             }
         }
         let delay_ms = self.random.upsets.between(100, POLL_INTERVAL_MS_MAX);
-        self.push(Duration::from_millis(delay_ms), Event::Operate);
+        self.schedule(Duration::from_millis(delay_ms), Event::Operate);
         if is_waiting {
             return;
         }
@@ -189,8 +189,8 @@ impl Simulation {
             }
         }
         let Some((_, _, node)) = best else { return };
-        let request = self.request(node);
-        if let Some(loss) = &mut self.disaster {
+        let request = self.register_request(node);
+        if let Some(loss) = &mut self.quorum_loss {
             loss.pending_request = Some((node, request));
         }
         self.coverage.recoveries_asked += 1;
@@ -212,14 +212,14 @@ impl Simulation {
             let local = node.running.as_ref()?.replicas.get(&group)?;
             (node.suspended_until.is_none() && local.replica_id == member.replica).then_some(())
         };
-        let is_stable = self.is_stable() && self.disaster.is_none();
+        let is_stable = self.is_stable() && self.quorum_loss.is_none();
         if is_stable && voters.len() > 1 && voters.iter().all(|voter| healthy(voter).is_some()) {
             let target = self.random.upsets.pick(&voters).map_or(leader, |voter| voter.node);
             let Some(target_replica) = voters.iter().find(|voter| voter.node == target).map(|voter| voter.replica) else {
                 return;
             };
-            let request = self.request(target);
-            self.needless.insert(request);
+            let request = self.register_request(target);
+            self.needless_recoveries.insert(request);
             self.coverage.recoveries_needless += 1;
             self.tell(
                 target,
@@ -231,13 +231,13 @@ impl Simulation {
     /// Returns whether all nodes have been connected, and no disk has stalled, for at least `STABLE_PERIOD`.
     pub(crate) fn is_stable(&self) -> bool {
         let stalled = self.nodes.values().map(|node| node.stalled_until).max().unwrap_or_default();
-        self.now > self.disturbed.max(stalled) + STABLE_PERIOD && self.network.is_whole()
+        self.now > self.last_disruption.max(stalled) + STABLE_PERIOD && self.network.is_fully_connected()
     }
 
     /// Handles the refusal of any request, and updates the recovery if it was the recovery request.
     pub(crate) fn on_recovery_refused(&mut self, request: RequestId, reason: &Refusal) {
-        self.needless.remove(&request);
-        if let Some(loss) = &mut self.disaster
+        self.needless_recoveries.remove(&request);
+        if let Some(loss) = &mut self.quorum_loss
             && loss.pending_request.is_some_and(|(_, pending)| pending == request)
         {
             loss.pending_request = None;
@@ -262,15 +262,15 @@ impl Simulation {
             return;
         }
         let Some(log_terms) = self.local(id, group).map(|local| local.log_terms.clone()) else { return };
-        let lost = self.checks.record_recovery(group, |index| log_terms.term_at(index), log_terms.begins());
+        let lost = self.checks.record_recovery(group, |index| log_terms.term_at(index), log_terms.compacted_index());
         self.coverage.entries_lost += lost;
-        self.range_recovered(group, self.disaster.as_ref().map_or(0, |loss| loss.epoch), lost > 0);
+        self.range_recovered(group, self.quorum_loss.as_ref().map_or(0, |loss| loss.epoch), lost > 0);
         self.history.on_recovery(group);
         self.sessions.on_recovery(group);
         self.reads.on_recovery(group);
         // Switch to new keys, because the earlier operations on the old keys are not part of the new history.
-        *self.operations.entry(group).or_default() += super::clients::OPERATIONS_PER_KEY_SET;
-        let Some(loss) = &self.disaster else { return };
+        *self.operation_counts.entry(group).or_default() += super::clients::OPERATIONS_PER_KEY_SET;
+        let Some(loss) = &self.quorum_loss else { return };
         let survivors: Vec<ReplicaId> = loss.survivors.iter().map(|member| member.replica).collect();
         // This includes lost replicas that have not been created yet.
         for lost in &loss.lost {
@@ -287,7 +287,7 @@ impl Simulation {
 
     /// Records that a configuration was applied. A higher epoch means that the group has been recovered.
     pub(crate) fn record_epoch(&mut self, id: NodeId, group: GroupId, (index, epoch): (u64, u64)) {
-        if let Some(loss) = &mut self.disaster
+        if let Some(loss) = &mut self.quorum_loss
             && loss.group == group
             && epoch > loss.epoch
         {
@@ -296,15 +296,15 @@ impl Simulation {
     }
 
     pub(super) fn begin_quorum_loss(&mut self, loss: QuorumLoss) {
-        self.disaster = Some(loss);
-        self.push(Duration::from_millis(500), Event::Operate);
+        self.quorum_loss = Some(loss);
+        self.schedule(Duration::from_millis(500), Event::Operate);
     }
 
     fn end_quorum_loss(&mut self) {
-        let Some(loss) = self.disaster.take() else { return };
+        let Some(loss) = self.quorum_loss.take() else { return };
         for node in loss.down {
             let (incarnation, after) = (self.node(node).life, self.random.upsets.below(RESTART_DELAY_MS_MAX));
-            self.push(Duration::from_millis(after), Event::Start { node, life: incarnation });
+            self.schedule(Duration::from_millis(after), Event::Start { node, incarnation });
         }
     }
 
@@ -333,7 +333,7 @@ impl Simulation {
 
     /// Reports a violation if the committed `request` is the recovery of a healthy group.
     pub(crate) fn check_recovery_was_needed(&mut self, group: GroupId, request: RequestId) {
-        if self.needless.remove(&request) {
+        if self.needless_recoveries.remove(&request) {
             let description = format!("group {group}: a replica goes on alone, and all others live");
             self.checks.violate(Invariant::RecoveryRefused, description);
         }

@@ -15,11 +15,11 @@ impl Simulation {
     /// Decides which release a node starts with.
     pub(crate) fn choose_release(&mut self, id: NodeId) {
         if self.nodes[&id].reads < Level::SUPPORTED_MAX {
-            if self.healing || self.random.levels.chance(UPGRADED_PER_MILLE) {
+            if self.is_healing || self.random.levels.chance(UPGRADED_PER_MILLE) {
                 self.node(id).reads = Level::SUPPORTED_MAX;
                 self.coverage.nodes_upgraded += 1;
             }
-        } else if !self.healing && self.may_roll_back && self.random.settings.chance(ROLLED_BACK_PER_MILLE) {
+        } else if !self.is_healing && self.may_roll_back && self.random.settings.chance(ROLLED_BACK_PER_MILLE) {
             self.node(id).reads = Level::AUTOMATIC_MAX;
             self.coverage.nodes_rolled_back += 1;
         }

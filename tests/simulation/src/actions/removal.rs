@@ -12,13 +12,13 @@ const NODES_MIN: usize = 3;
 impl Simulation {
     /// Takes the next step in the removal of a node. Picks a node first if no removal is in progress.
     pub(super) fn advance_node_removal(&mut self) {
-        if !self.plan.removes_nodes || self.disaster.is_some() {
+        if !self.plan.removes_nodes || self.quorum_loss.is_some() {
             return;
         }
         let catalog = self.catalog();
-        let leaving = self.leaving.filter(|id| catalog.node(*id).is_some());
+        let leaving = self.node_to_remove.filter(|id| catalog.node(*id).is_some());
         let Some(id) = leaving.or_else(|| self.pick_removable_node(&catalog)) else { return };
-        self.leaving = Some(id);
+        self.node_to_remove = Some(id);
         if let Some(group) = catalog.any_group_on(id) {
             return self.move_replica_off(&catalog, group, id);
         }
@@ -66,7 +66,7 @@ impl Simulation {
 
     /// Permanently stops a node that has learned of its removal.
     pub(crate) fn shut_down_removed_node(&mut self, id: NodeId) {
-        if self.gone.insert(id) {
+        if self.removed_nodes.insert(id) {
             self.crash_node(id);
         }
     }

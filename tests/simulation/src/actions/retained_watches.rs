@@ -79,7 +79,7 @@ impl Simulation {
         consumer: &ConsumerName,
         watcher: &mut RetainedWatcher,
     ) -> Option<Connection> {
-        let nodes: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let nodes: Vec<NodeId> = self.replica_nodes(group).into_iter().collect();
         let (barrier, random) = (self.checks.applied_up_to(group), &mut self.random.retention);
         if random.chance(FOREIGN_CURSORS_PER_MILLE) {
             let others: Vec<_> = self.retained_watchers.values().filter_map(|other| other.position).collect();

@@ -56,7 +56,7 @@ impl Simulation {
             (35..39, _) => change(ConsumerChange::Create { from_oldest }),
             (39..42, _) => change(ConsumerChange::Delete),
             (42..52, Some(cursor)) => change(ConsumerChange::Acknowledge(cursor)),
-            (52..54, _) if self.faults.has(FaultKind::Versions) => {
+            (52..54, _) if self.faults.is_enabled(FaultKind::Versions) => {
                 return self.change_retention(record.name.clone());
             }
             _ => return,
@@ -71,7 +71,7 @@ impl Simulation {
         let command = match key {
             _ if self.random.retention.chance(50) => "time",
             0 => "reject",
-            1 if self.faults.has(FaultKind::Trap) => "trap",
+            1 if self.faults.is_enabled(FaultKind::Trap) => "trap",
             2..4 => "emit orders 8",
             _ => "add keyed 1",
         };

@@ -147,7 +147,7 @@ impl Simulation {
     }
 
     fn pick_session_target(&mut self, group: GroupId) -> Option<NodeId> {
-        let nodes: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let nodes: Vec<NodeId> = self.replica_nodes(group).into_iter().collect();
         let other = self.random.sessions.pick(&nodes);
         let leader = self.leader_of(group).filter(|_| self.random.sessions.chance(850));
         leader.or(other)
@@ -161,7 +161,7 @@ impl Simulation {
     }
 
     pub(super) fn submit_command(&mut self, node: NodeId, group: GroupId, command: Command) -> RequestId {
-        let request = self.request(node);
+        let request = self.register_request(node);
         self.tell(node, [Input::command(group, request, command)]);
         request
     }
@@ -169,9 +169,9 @@ impl Simulation {
     fn submit_session_command(&mut self, node: NodeId, group: GroupId, id: SessionId) {
         let key = self.draw_key(group);
         let floor_index = self.checks.observed_index(group);
-        self.amounts += 1;
+        self.session_commands += 1;
         // The amount makes every command unique.
-        let amount = i64::try_from(SESSION_AMOUNT_BASE + self.amounts).unwrap_or(i64::MAX);
+        let amount = i64::try_from(SESSION_AMOUNT_BASE + self.session_commands).unwrap_or(i64::MAX);
         let Some(session) = self.sessions.get(group, id) else { return };
         if session.next_sequence - session.answered_below() >= SEQUENCE_WINDOW {
             return self.retry_random_command(node, group, id);

@@ -43,7 +43,7 @@ impl Simulation {
         self.submit_add(leader, group);
         let until = self.now + duration;
         groups.push(GroupId::CATALOG);
-        while self.now < until && self.checks.violation().is_none() && self.next_event() {
+        while self.now < until && self.checks.violation().is_none() && self.run_next_event() {
             // A successor whose clock is trusted only near the end has had no time to take over.
             groups.retain(|group| self.others_could_lead(leader, *group));
         }

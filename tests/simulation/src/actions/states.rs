@@ -27,7 +27,7 @@ impl Simulation {
             _ => return,
         };
         for group in self.stores_on(id) {
-            self.work(id, group, input());
+            self.enqueue_apply(id, group, input());
         }
     }
 
@@ -44,13 +44,13 @@ impl Simulation {
         self.coverage.logs_cut_behind_state += 1;
         let incarnation = self.node(id).life;
         let after = Duration::from_micros(self.random.states.below(self.faults.disk_delay_us_max * 4));
-        if self.faults.has(FaultKind::Damage)
+        if self.faults.is_enabled(FaultKind::Damage)
             && self.is_replaceable(id, group)
             && self.random.states.chance(500)
         {
-            self.push(after, Event::DamageStates { node: id });
-        } else if self.faults.has(FaultKind::Crash) && self.random.states.chance(200) {
-            self.push(after, Event::Crash { node: id, life: incarnation });
+            self.schedule(after, Event::DamageStates { node: id });
+        } else if self.faults.is_enabled(FaultKind::Crash) && self.random.states.chance(200) {
+            self.schedule(after, Event::Crash { node: id, incarnation });
         }
     }
 
@@ -76,7 +76,7 @@ impl Simulation {
             }
         }
         let (incarnation, downtime_ms) = (self.node(id).life, self.random.states.below(DOWNTIME_MS_MAX));
-        self.push(Duration::from_millis(downtime_ms), Event::Start { node: id, life: incarnation });
+        self.schedule(Duration::from_millis(downtime_ms), Event::Start { node: id, incarnation });
     }
 
     fn is_replaceable(&mut self, id: NodeId, group: GroupId) -> bool {

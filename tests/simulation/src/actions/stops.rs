@@ -19,7 +19,7 @@ impl Simulation {
         let (incarnation, after) = (self.node(id).life, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
         self.coverage.filled += 1;
         self.set_at_capacity(id, true);
-        self.push(Duration::from_millis(after), Event::RoomAgain { node: id, life: incarnation });
+        self.schedule(Duration::from_millis(after), Event::RoomAgain { node: id, incarnation });
     }
 
     pub(crate) fn set_at_capacity(&mut self, id: NodeId, is_at_capacity: bool) {
@@ -44,11 +44,11 @@ impl Simulation {
                 let description = format!("node {id} hands group {group} to {successor:?}, which may never lead");
                 self.checks.violate(Invariant::SuccessorEligible, description);
             }
-            let request = self.request(id);
+            let request = self.register_request(id);
             let transfer = Request::TransferLeader { to: Some(successor.replica) };
             self.tell(id, [Input::request(group, request, transfer)]);
         }
         let (incarnation, after) = (self.node(id).life, self.random.operators.between(1, SHUTDOWN_MS_MAX));
-        self.push(Duration::from_millis(after), Event::Crash { node: id, life: incarnation });
+        self.schedule(Duration::from_millis(after), Event::Crash { node: id, incarnation });
     }
 }

@@ -37,7 +37,7 @@ impl Simulation {
     /// Submits a command that emits an event, or connects or disconnects watchers.
     pub(super) fn use_watch(&mut self, group: GroupId) {
         let Some(name) = self.catalog().group(group).map(|group| group.name.clone()) else { return };
-        let nodes: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let nodes: Vec<NodeId> = self.replica_nodes(group).into_iter().collect();
         let Some(node) = self.random.watches.pick(&nodes) else { return };
         match self.random.watches.below(10) {
             0..5 => {
@@ -59,9 +59,9 @@ impl Simulation {
             return;
         }
         let expects_after = Some((group, (local.applied().index, u32::MAX)));
-        let watcher = match self.disconnected.iter().position(|watcher| watcher.name == name) {
+        let watcher = match self.disconnected_watchers.iter().position(|watcher| watcher.name == name) {
             Some(index) => {
-                let watcher = self.disconnected.remove(index);
+                let watcher = self.disconnected_watchers.remove(index);
                 self.resume_watch(node, group, watcher)
             }
             None => Watcher { name, last_event: EventId::default(), expects_after },
@@ -120,7 +120,7 @@ impl Simulation {
 
     pub(crate) fn end_watches(&mut self, node: NodeId, group: GroupId) {
         let watchers = self.local(node, group).map(|local| mem::take(&mut local.feed.watchers));
-        self.disconnected.extend(watchers.into_iter().flatten());
+        self.disconnected_watchers.extend(watchers.into_iter().flatten());
     }
 
     pub(crate) fn replication_stalled(&mut self, node: NodeId, group: GroupId, is_stalled: bool) {
@@ -136,7 +136,7 @@ impl Simulation {
 
     /// Checks, at each tick of a node, that no watch outlasts a long isolation.
     pub(crate) fn check_isolated_watches(&mut self, node: NodeId) {
-        let is_isolated = self.plan.node_ids().all(|other| other == node || !self.network.hears(other, node));
+        let is_isolated = self.plan.node_ids().all(|other| other == node || !self.network.can_reach(other, node));
         let (tick, max) =
             (self.plan.heartbeat(), self.plan.election_timeout() * ISOLATION_TIMEOUTS_MAX + ISOLATION_MARGIN);
         let Some(running) = self.nodes.get_mut(&node).and_then(|node| node.running.as_mut()) else { return };

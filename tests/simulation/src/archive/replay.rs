@@ -3,7 +3,7 @@
 use super::{Archive, Object};
 use crate::{
     checks::{Checks, Counters, exported_counters},
-    machine::Versions,
+    machine::PluginVersions,
 };
 use bytes::Bytes;
 use quorate_backup_plan::{BaseName, History, HistoryPart};
@@ -90,7 +90,7 @@ impl Archive {
         let mut bytes = &bytes[..];
         let state = manifest.chunks.is_some().then_some(&mut bytes as &mut dyn Read);
         let ports =
-            ReplayPorts { plugins: Arc::new(Versions::all(header.kind)), ..ReplayPorts::in_memory(disk) };
+            ReplayPorts { plugins: Arc::new(PluginVersions::all(header.kind)), ..ReplayPorts::in_memory(disk) };
         Ok(Replayer::open(&manifest.identity, &header, state, ports)?)
     }
 }

@@ -4,7 +4,7 @@ use super::{
     Checks, Invariant, Counters,
     model::{Model, counters_fingerprint},
 };
-use crate::{archive::State, machine::with_digest};
+use crate::{archive::State, machine::find_by_digest};
 use quorate_backup_plan::HistoryId;
 use quorate_catalog::{Group, ImportSource};
 use quorate_consensus::{LogEntry, LogPoint};
@@ -92,7 +92,7 @@ impl Checks {
             .map(|source| source.retention.clone())
             .unwrap_or_default()
             .imported(point.index, state.with_consumers);
-        let version = with_digest(group.initial_plugin).map_or(0, |(_, version)| version);
+        let version = find_by_digest(group.initial_plugin).map_or(0, |(_, version)| version);
         let checks = self.groups.entry(group.id).or_default();
         checks.requested_voters = voters;
         checks.committed.begin_after(&point);

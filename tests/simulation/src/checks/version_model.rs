@@ -1,7 +1,7 @@
 //! A reference model of a group's plugin version and settings, which determines whether an upgrade or a
 //! reconfiguration must succeed.
 
-use crate::machine::{state_version, with_digest};
+use crate::machine::{state_version, find_by_digest};
 use quorate_consensus::Activation;
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupSettings, MachineKind, SettingsEdit};
@@ -46,7 +46,7 @@ impl VersionModel {
             }
         };
         self.last_change = number;
-        let is_memory = with_digest(record.plugin).is_some_and(|(kind, _)| kind == MachineKind::Memory);
+        let is_memory = find_by_digest(record.plugin).is_some_and(|(kind, _)| kind == MachineKind::Memory);
         let drops_consumers = edit.limits().get("event_retention_ms") == Some(&0)
             && point.tables.events.as_ref().is_some_and(|events| events.consumer_count() > 0);
         let fails = drops_consumers || (is_memory && (has_counter("break-save") || has_counter("break-load")));
@@ -92,7 +92,7 @@ impl VersionModel {
             return Err(format!("nothing came of {activation:?}: {:?}", point.activation));
         };
         self.last_change = number;
-        let Some((kind, version)) = with_digest(plugin) else {
+        let Some((kind, version)) = find_by_digest(plugin) else {
             return Err(format!("{plugin:?} was never published"));
         };
         let (from, to) = (state_version(self.running), state_version(version));

@@ -40,7 +40,7 @@ impl Simulation {
         let to = NodeId(message.to_node);
         if !self.can_deliver(from, to) {
             self.coverage.messages_cut += 1;
-            let is_connected = self.network.hears(from, to) && self.network.hears(to, from);
+            let is_connected = self.network.can_reach(from, to) && self.network.can_reach(to, from);
             if is_connected && self.handshake_result(to, from) == Admission::Removed {
                 self.shut_down_removed_node(from);
             }
@@ -99,11 +99,11 @@ impl Simulation {
         }
         // Occasionally cut the reverse direction now, so that the sender receives neither the acknowledgment
         // nor Raft's response.
-        let cuts = self.faults.has(FaultKind::LostSnapshot)
+        let cuts = self.faults.is_enabled(FaultKind::LostSnapshot)
             && self.random.network.chance(CUT_AFTER_SNAPSHOT_PER_MILLE);
         if cuts && !is_needless {
             self.network.cut(to, from);
-            self.disturbed = self.now;
+            self.last_disruption = self.now;
         }
         // The acknowledgment may be lost even though the snapshot arrived.
         let is_acknowledged =

@@ -10,7 +10,7 @@ impl Simulation {
     /// the other as a peer.
     pub(crate) fn can_deliver(&self, from: NodeId, to: NodeId) -> bool {
         let sender_accepts = || matches!(self.handshake_result(from, to), Admission::Accepted | Admission::Unknown);
-        self.network.hears(from, to) && self.handshake_result(to, from) == Admission::Accepted && sender_accepts()
+        self.network.can_reach(from, to) && self.handshake_result(to, from) == Admission::Accepted && sender_accepts()
     }
 
     /// Returns the decision of node `by` on a handshake from node `other`.
@@ -41,7 +41,7 @@ impl Simulation {
         if node.cluster.is_some() || node.reads < Level::CLUSTER_ID || self.node_catalog(id).node(id).is_some() {
             return;
         }
-        let is_connected = |other: &NodeId| self.network.hears(id, *other) && self.network.hears(*other, id);
+        let is_connected = |other: &NodeId| self.network.can_reach(id, *other) && self.network.can_reach(*other, id);
         let others = self.nodes.values().filter(|other| other.running.is_some() && is_connected(&other.id));
         let cluster = others.filter_map(|other| other.cluster).next();
         self.node(id).cluster = cluster;

@@ -42,20 +42,20 @@ impl Simulation {
     /// In some runs, isolates every node for a while as the last fault. No later fault or leader change can
     /// then hide what a leader lost when it stepped down. No other fault is injected in the meantime.
     pub(super) fn run_final_isolation(&mut self) {
-        if !self.faults.has(FaultKind::Partition) || !self.random.upsets.chance(FINAL_ISOLATIONS_PER_MILLE) {
+        if !self.faults.is_enabled(FaultKind::Partition) || !self.random.upsets.chance(FINAL_ISOLATIONS_PER_MILLE) {
             return;
         }
         self.isolate_all_nodes();
-        self.ends_alone = true;
+        self.in_final_isolation = true;
         let until = self.now + FINAL_ISOLATION_DURATION;
-        while self.now < until && self.checks.violation().is_none() && self.next_event() {}
-        self.disturbed = self.now;
+        while self.now < until && self.checks.violation().is_none() && self.run_next_event() {}
+        self.last_disruption = self.now;
     }
 
     /// Stops injecting faults, and starts the nodes that are down.
     pub(crate) fn end_faults(&mut self) {
-        self.healing = true;
-        self.faults = Faults::calm();
+        self.is_healing = true;
+        self.faults = Faults::none();
         self.network.heal();
         for id in self.plan.node_ids() {
             self.start_node(id);
@@ -67,14 +67,14 @@ impl Simulation {
     pub(super) fn heal(&mut self) {
         let started = self.now;
         self.history.begin_healing();
-        let last = self.number();
+        let last = self.next_request_id();
         self.end_faults();
         let mut groups: BTreeMap<GroupId, HealProgress> = BTreeMap::new();
         let mut problem = String::new();
         while self.now < started + HEAL_TIMEOUT {
             let until = self.now + POLL_INTERVAL;
             while self.now < until {
-                if self.checks.violation().is_some() || !self.next_event() {
+                if self.checks.violation().is_some() || !self.run_next_event() {
                     return;
                 }
             }
@@ -136,7 +136,7 @@ impl Simulation {
         if !group.is_catalog() && progress.polls.is_multiple_of(16) {
             // Repeat the command in case it is lost. While the plugin cannot save its state, no new replica
             // can join.
-            let request = self.request(leader);
+            let request = self.register_request(leader);
             self.tell(leader, [Input::command(group, request, Command::new("mend"))]);
         }
         progress.polls += 1;
@@ -217,7 +217,7 @@ impl Simulation {
         if self.drift_ppm_max > STEADY_DRIFT_PPM_MAX {
             return None;
         }
-        let ids: Vec<NodeId> = self.plan.node_ids().filter(|id| !self.gone.contains(id)).collect();
+        let ids: Vec<NodeId> = self.plan.node_ids().filter(|id| !self.removed_nodes.contains(id)).collect();
         let wall_clocks: BTreeMap<NodeId, u64> = ids.iter().map(|id| (*id, self.clocks(*id).wall_ms)).collect();
         let mut sorted: Vec<u64> = wall_clocks.values().copied().collect();
         sorted.sort_unstable();

@@ -10,7 +10,7 @@ use crate::{
     disk::{Disk, LogQueue, WriteFate},
     events::Event,
     faults::FaultKind,
-    node::{ApplyInput, Node, Running, Shards, draw_snapshot_settings},
+    node::{ApplyInput, Node, Running, RaftWorkers, draw_snapshot_settings},
     planted::Bug,
 };
 use quorate_consensus::Input;
@@ -76,13 +76,13 @@ impl Simulation {
         if self.node(id).running.is_some() || self.is_kept_down(id) {
             return;
         }
-        self.disturbed = now;
+        self.last_disruption = now;
         self.choose_release(id);
         let (incarnation, mut config) = (self.node(id).life, self.plan.shard(id, self.nodes[&id].life));
         if self.settings.bug == Some(Bug::StallUnseen) {
             config.disk_stall_timeout = Duration::MAX;
         }
-        let raft_workers = match Shards::new(config, self.plan.partition(id, incarnation)) {
+        let raft_workers = match RaftWorkers::new(config, self.plan.partition(id, incarnation)) {
             Ok(raft_workers) => raft_workers,
             Err(error) => return self.checks.violate(Invariant::Panic, error.to_string()),
         };
@@ -130,8 +130,8 @@ impl Simulation {
         });
         self.open_catalog(id);
         let first_delay = Duration::from_millis(self.random.clocks.below(100));
-        self.push(first_delay, Event::Tick { node: id, life: incarnation });
-        self.push(first_delay, Event::Look { node: id, life: incarnation });
+        self.schedule(first_delay, Event::Tick { node: id, incarnation });
+        self.schedule(first_delay, Event::Look { node: id, incarnation });
     }
 
     /// Ticks the node's Raft workers, and schedules the next tick.
@@ -139,7 +139,7 @@ impl Simulation {
         let heartbeat = self.plan.heartbeat();
         let node = self.node(id);
         let (incarnation, next) = (node.life, node.clock.true_time(heartbeat));
-        self.push(next, Event::Tick { node: id, life: incarnation });
+        self.schedule(next, Event::Tick { node: id, incarnation });
         let Some(running) = self.running(id) else { return };
         running.inbox.push(Input::Tick);
         let hibernating = running.shards.work().hibernating;
@@ -150,10 +150,10 @@ impl Simulation {
 
     /// Crashes a node, which loses everything that is not on disk.
     pub(crate) fn crash_node(&mut self, id: NodeId) {
-        self.disturbed = self.now;
+        self.last_disruption = self.now;
         let survives = self.random.disk.chance(500);
         let mid_load = self.random.disk.chance(500);
-        let is_torn = self.faults.has(FaultKind::Tear) && self.random.tears.chance(TORN_PER_MILLE);
+        let is_torn = self.faults.is_enabled(FaultKind::Tear) && self.random.tears.chance(TORN_PER_MILLE);
         let tears = is_torn.then(|| self.random.tears.next());
         let write_fate = match (survives, is_torn) {
             (true, _) => WriteFate::Complete,

@@ -9,8 +9,8 @@ use crate::{
     Scenario,
     actions::{Backups, QuorumLoss, Reads, Recreation, RetainedWatchers, Sessions, Watcher},
     checks::{Checks, Invariant},
-    control::Asked,
-    events::{Event, Queue},
+    control::ControlRequest,
+    events::{Event, EventQueue},
     faults::{FaultKind, Faults},
     history::History,
     network::Network,
@@ -34,13 +34,13 @@ use std::{
 
 /// The time before the first fault, other than message faults. It lets the cluster build up some state to
 /// disrupt.
-const UNDISTURBED: Duration = Duration::from_secs(2);
+const WARM_UP: Duration = Duration::from_secs(2);
 
 /// The origin of a pending Raft request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asker {
+pub(crate) struct RequestOrigin {
     node: NodeId,
-    life: u64,
+    incarnation: u64,
     /// The client read for which this request is an attempt, if any.
     pub(crate) read: Option<RequestId>,
 }
@@ -53,7 +53,7 @@ pub(crate) struct Simulation {
     /// The maximum clock drift of this run, in parts per million.
     pub(crate) drift_ppm_max: u64,
     pub(crate) now: Duration,
-    pub(crate) queue: Queue,
+    pub(crate) queue: EventQueue,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
     pub(crate) network: Network,
     pub(crate) random: Randoms,
@@ -66,39 +66,39 @@ pub(crate) struct Simulation {
     pub(crate) placement: Placement,
     pub(crate) ranges: Ranges,
     /// Watchers that will resume.
-    pub(crate) disconnected: Vec<Watcher>,
+    pub(crate) disconnected_watchers: Vec<Watcher>,
     pub(crate) retained_watchers: RetainedWatchers,
     pub(crate) transfers: Transfers,
     /// The number of session commands so far, which gives each a unique amount.
-    pub(crate) amounts: u64,
+    pub(crate) session_commands: u64,
     pub(crate) trace: Trace,
     pub(crate) coverage: Coverage,
     /// Whether the faults have ended.
-    pub(crate) healing: bool,
+    pub(crate) is_healing: bool,
     /// Whether nodes may roll back to the previous release: the cluster started with it, and the upgrade is
     /// not finalized.
     pub(crate) may_roll_back: bool,
     /// Whether the last fault, which isolates every node, has begun.
-    pub(crate) ends_alone: bool,
-    requests: u64,
+    pub(crate) in_final_isolation: bool,
+    last_request_id: u64,
     /// The requests of controllers whose results have not been delivered yet.
-    pub(crate) asked: BTreeMap<RequestId, Asked>,
-    pending: PendingRequests<Asker>,
+    pub(crate) control_requests: BTreeMap<RequestId, ControlRequest>,
+    pending: PendingRequests<RequestOrigin>,
     /// The last replica ID that was allocated without the catalog.
-    pub(crate) replicas: u64,
+    pub(crate) last_replica_id: u64,
     /// The number of operations on each group so far, which selects the keys that clients use.
-    pub(crate) operations: BTreeMap<GroupId, u64>,
-    pub(crate) groups_named: u64,
+    pub(crate) operation_counts: BTreeMap<GroupId, u64>,
+    pub(crate) groups_created: u64,
     /// The group that has lost a majority of its voters. There is at most one at a time.
-    pub(crate) disaster: Option<QuorumLoss>,
+    pub(crate) quorum_loss: Option<QuorumLoss>,
     /// The pending requests to recover a healthy group, all of which must be refused.
-    pub(crate) needless: BTreeSet<RequestId>,
+    pub(crate) needless_recoveries: BTreeSet<RequestId>,
     /// The last time at which a fault disrupted the communication between nodes.
-    pub(crate) disturbed: Duration,
+    pub(crate) last_disruption: Duration,
     /// The node that the operator is removing.
-    pub(crate) leaving: Option<NodeId>,
+    pub(crate) node_to_remove: Option<NodeId>,
     /// The nodes that have been removed and have learned of it.
-    pub(crate) gone: BTreeSet<NodeId>,
+    pub(crate) removed_nodes: BTreeSet<NodeId>,
 }
 
 impl Simulation {
@@ -115,12 +115,12 @@ impl Simulation {
             without.extend(ranges.adapt(&mut plan));
         }
         let faults = Faults::draw(settings.seed, &without);
-        plan.backups = plan.backups.filter(|_| faults.has(FaultKind::Backups));
+        plan.backups = plan.backups.filter(|_| faults.is_enabled(FaultKind::Backups));
         let mut simulation = Self {
             drift_ppm_max: faults.drift_ppm_max,
             faults,
             now: Duration::ZERO,
-            queue: Queue::default(),
+            queue: EventQueue::default(),
             nodes: BTreeMap::new(),
             network: Network::default(),
             random: Randoms::new(settings.seed),
@@ -132,26 +132,26 @@ impl Simulation {
             backups: Backups::default(),
             placement,
             ranges,
-            disconnected: Vec::new(),
+            disconnected_watchers: Vec::new(),
             retained_watchers: RetainedWatchers::new(),
             transfers: Transfers::default(),
-            amounts: 0,
+            session_commands: 0,
             trace: Trace::new(settings.keeps_trace),
             coverage: Coverage::default(),
-            healing: false,
+            is_healing: false,
             may_roll_back: plan.begins_old,
-            ends_alone: false,
-            requests: 0,
-            asked: BTreeMap::new(),
+            in_final_isolation: false,
+            last_request_id: 0,
+            control_requests: BTreeMap::new(),
             pending: PendingRequests::default(),
-            replicas: 1_000_000,
-            operations: BTreeMap::new(),
-            groups_named: 0,
-            disaster: None,
-            needless: BTreeSet::new(),
-            disturbed: Duration::ZERO,
-            leaving: None,
-            gone: BTreeSet::new(),
+            last_replica_id: 1_000_000,
+            operation_counts: BTreeMap::new(),
+            groups_created: 0,
+            quorum_loss: None,
+            needless_recoveries: BTreeSet::new(),
+            last_disruption: Duration::ZERO,
+            node_to_remove: None,
+            removed_nodes: BTreeSet::new(),
             plan,
             settings,
         };
@@ -162,14 +162,14 @@ impl Simulation {
             simulation.checks.is_sharded = true;
             simulation.tick_ranges();
         } else {
-            simulation.push(Duration::ZERO, Event::Act);
+            simulation.schedule(Duration::ZERO, Event::Act);
         }
-        simulation.push(UNDISTURBED, Event::Upset);
+        simulation.schedule(WARM_UP, Event::Upset);
         if simulation.plan.backups.is_some() {
-            simulation.push(Duration::ZERO, Event::BackupRound);
+            simulation.schedule(Duration::ZERO, Event::BackupRound);
         }
         if simulation.settings.scenario == Scenario::Placement {
-            simulation.push(Duration::ZERO, Event::OperatePlacement);
+            simulation.schedule(Duration::ZERO, Event::OperatePlacement);
         }
         simulation
     }
@@ -179,7 +179,7 @@ impl Simulation {
         for step in 1..=self.settings.steps {
             self.checks.step = step;
             let mut events = 0..self.settings.scenario.events_per_step();
-            if events.any(|_| self.checks.violation().is_some() || !self.next_event()) {
+            if events.any(|_| self.checks.violation().is_some() || !self.run_next_event()) {
                 break;
             }
         }
@@ -209,7 +209,7 @@ impl Simulation {
         }
         self.coverage.steps = self.checks.step;
         self.coverage.traps = self.checks.trap_count();
-        for group in self.operations.keys() {
+        for group in self.operation_counts.keys() {
             self.trace.add(&[self.checks.digest(*group)]);
         }
         let (trace_hash, trace) = self.trace.into_parts();
@@ -218,7 +218,7 @@ impl Simulation {
     }
 
     /// Processes the next event. Returns `false` if the queue is empty.
-    pub(crate) fn next_event(&mut self) -> bool {
+    pub(crate) fn run_next_event(&mut self) -> bool {
         let Some((at, event)) = self.queue.pop() else { return false };
         self.now = self.now.max(at);
         self.trace.add(&[u64::try_from(self.now.as_nanos()).unwrap_or(u64::MAX)]);
@@ -226,67 +226,67 @@ impl Simulation {
             let (step, now) = (self.checks.step, self.now);
             self.trace.say(format_args!("{step:>6} {:>12.6}s {event:?}", now.as_secs_f64()));
         }
-        match event.needs().and_then(|node| self.nodes[&node].suspended_until) {
+        match event.target_node().and_then(|node| self.nodes[&node].suspended_until) {
             Some(until) => self.queue.push(until, event),
-            None => self.happen(event),
+            None => self.handle_event(event),
         }
         true
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Tick { node, life } if self.lives(node, life) => self.tick(node),
-            Event::Wake { node, life } if self.lives(node, life) => self.step_shard(node),
+            Event::Tick { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.tick(node),
+            Event::Wake { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.step_shard(node),
             Event::Deliver { from, message } => self.deliver(from, *message),
             Event::SnapshotArrives { transfer, snapshot, message } => {
                 self.on_snapshot_arrived(transfer, *snapshot, *message);
             }
-            Event::Tell { node, life, input } if self.lives(node, life) => self.tell(node, [*input]),
-            Event::LogWritten { node, life } if self.lives(node, life) => self.on_log_written(node),
-            Event::Fetch { node, life, group, first, last, bytes_max } if self.lives(node, life) => {
+            Event::Tell { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => self.tell(node, [*input]),
+            Event::LogWritten { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.on_log_written(node),
+            Event::Fetch { node, incarnation, group, first, last, bytes_max } if self.is_current_incarnation(node, incarnation) => {
                 self.fetch_log_entries(node, group, first, last, bytes_max);
             }
-            Event::Apply { node, life, group } if self.lives(node, life) => self.apply_next(node, group),
-            Event::Observe { node, life, group } if self.lives(node, life) => self.observe_next(node, group),
-            Event::ObserverFailed { node, life, group } if self.lives(node, life) => {
+            Event::Apply { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => self.apply_next(node, group),
+            Event::Observe { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => self.observe_next(node, group),
+            Event::ObserverFailed { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
                 self.on_observer_failed(node, group);
             }
-            Event::SnapshotWritten { node, life, group } if self.lives(node, life) => {
+            Event::SnapshotWritten { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
                 self.on_snapshot_written(node, group);
             }
-            Event::StateSynced { node, life, group } if self.lives(node, life) => {
+            Event::StateSynced { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
                 self.on_state_synced(node, group);
             }
-            Event::StateMeasured { node, life, group } if self.lives(node, life) => {
+            Event::StateMeasured { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
                 self.on_state_measured(node, group);
             }
-            Event::CheckpointPrepared { node, life, group } if self.lives(node, life) => {
+            Event::CheckpointPrepared { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
                 self.on_checkpoint_prepared(node, group);
             }
-            Event::Compiled { node, life, plugin } if self.lives(node, life) => self.compiled(node, plugin),
-            Event::Fetched { node, life, plugin, from } if self.lives(node, life) => {
-                self.fetched(node, plugin, &from);
+            Event::Compiled { node, incarnation, plugin } if self.is_current_incarnation(node, incarnation) => self.on_plugin_compiled(node, plugin),
+            Event::Fetched { node, incarnation, plugin, from } if self.is_current_incarnation(node, incarnation) => {
+                self.on_plugin_fetched(node, plugin, &from);
             }
-            Event::HurtAmidChange { group } if !self.healing => self.break_replica_during_change(group),
-            Event::DamageStates { node } if !self.healing && !self.ends_alone => self.damage_states(node),
-            Event::MoveLeader { group, to } if !self.healing => self.move_leader(group, to),
-            Event::Look { node, life } if self.lives(node, life) => self.look(node),
-            Event::Host { node, life, group, replica, work } if self.lives(node, life) => {
-                self.hosted(node, &group, replica, work);
+            Event::HurtAmidChange { group } if !self.is_healing => self.break_replica_during_change(group),
+            Event::DamageStates { node } if !self.is_healing && !self.in_final_isolation => self.damage_states(node),
+            Event::MoveLeader { group, to } if !self.is_healing => self.move_leader(group, to),
+            Event::Look { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.reconcile(node),
+            Event::Host { node, incarnation, group, replica, operation } if self.is_current_incarnation(node, incarnation) => {
+                self.run_replica_operation(node, &group, replica, operation);
             }
-            Event::Crash { node, life } if self.lives(node, life) && !self.healing && !self.ends_alone => {
+            Event::Crash { node, incarnation } if self.is_current_incarnation(node, incarnation) && !self.is_healing && !self.in_final_isolation => {
                 self.crash_and_restart(node);
             }
-            Event::Restart { node, life } if self.lives(node, life) => self.crash_and_restart(node),
-            Event::Start { node, life } if self.lives(node, life) => self.start_node(node),
-            Event::Resume { node, life, since } if self.lives(node, life) => self.resume(node, since),
-            Event::RoomAgain { node, life } if self.lives(node, life) => self.set_at_capacity(node, false),
-            Event::Attested { from, to, attestation } => self.attested(from, to, attestation),
-            Event::Woken { node, life, group, wake, number } if self.lives(node, life) => {
-                self.woken(node, group, wake, number);
+            Event::Restart { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.crash_and_restart(node),
+            Event::Start { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.start_node(node),
+            Event::Resume { node, incarnation, since } if self.is_current_incarnation(node, incarnation) => self.resume(node, since),
+            Event::RoomAgain { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.set_at_capacity(node, false),
+            Event::Attested { from, to, attestation } => self.deliver_attestation(from, to, attestation),
+            Event::Woken { node, incarnation, group, wake, generation } if self.is_current_incarnation(node, incarnation) => {
+                self.on_applier_timer(node, group, wake, generation);
             }
-            Event::Answer { request, .. } => self.answer_question(request),
-            Event::ReadDue { read, turn, .. } => self.on_read_timer(read, turn),
+            Event::Answer { request, .. } => self.deliver_control_result(request),
+            Event::ReadDue { read, generation: step_generation, .. } => self.on_read_timer(read, step_generation),
             Event::Operate => self.poll_recovery(),
             Event::BackupRound => self.backup_round(),
             Event::Driver { node, event } => self.handle_driver_event(node, *event),
@@ -301,12 +301,12 @@ impl Simulation {
     }
 
     /// Schedules `event` to happen after the delay `after`.
-    pub(crate) fn push(&mut self, after: Duration, event: Event) {
+    pub(crate) fn schedule(&mut self, after: Duration, event: Event) {
         self.queue.push(self.now + after, event);
     }
 
-    fn lives(&self, node: NodeId, life: u64) -> bool {
-        self.nodes[&node].life == life
+    fn is_current_incarnation(&self, node: NodeId, incarnation: u64) -> bool {
+        self.nodes[&node].life == incarnation
     }
 
     pub(crate) fn node(&mut self, id: NodeId) -> &mut Node {
@@ -319,38 +319,38 @@ impl Simulation {
 
     /// Allocates and registers the ID of a request to this node. Unless the node crashes, it must answer the
     /// request exactly once.
-    pub(crate) fn request(&mut self, id: NodeId) -> RequestId {
-        self.request_for(id, None)
+    pub(crate) fn register_request(&mut self, id: NodeId) -> RequestId {
+        self.register_request_for(id, None)
     }
 
     /// Like `register_request`, but optionally records the client read for which the request is an attempt.
-    pub(crate) fn request_for(&mut self, id: NodeId, read: Option<RequestId>) -> RequestId {
-        let (request, life) = (self.number(), self.node(id).life);
-        self.pending.register(request, Asker { node: id, life, read });
+    pub(crate) fn register_request_for(&mut self, id: NodeId, read: Option<RequestId>) -> RequestId {
+        let (request, incarnation) = (self.next_request_id(), self.node(id).life);
+        self.pending.register(request, RequestOrigin { node: id, incarnation, read });
         request
     }
 
     /// Allocates a unique request ID.
-    pub(crate) fn number(&mut self) -> RequestId {
-        self.requests += 1;
-        RequestId(self.requests)
+    pub(crate) fn next_request_id(&mut self) -> RequestId {
+        self.last_request_id += 1;
+        RequestId(self.last_request_id)
     }
 
     /// Completes a request that Raft has fulfilled, and returns its origin.
-    pub(crate) fn answered(&mut self, request: RequestId) -> Option<Asker> {
-        let asker = self.pending.remove(request);
-        self.check_answered_once(request, asker.is_some());
-        self.question_over(request, true);
-        asker
+    pub(crate) fn complete_request(&mut self, request: RequestId) -> Option<RequestOrigin> {
+        let origin = self.pending.remove(request);
+        self.check_answered_once(request, origin.is_some());
+        self.finish_control_request(request, true);
+        origin
     }
 
     /// Completes a request that Raft has refused. Returns its origin, and whether it certainly failed or has
     /// an unknown outcome.
-    pub(crate) fn unanswered(&mut self, request: RequestId, refusal: Refusal) -> Option<(Asker, Unanswered)> {
+    pub(crate) fn fail_request(&mut self, request: RequestId, refusal: Refusal) -> Option<(RequestOrigin, Unanswered)> {
         let ended = self.pending.complete(request, RequestOutcome::Refused(refusal));
         self.check_answered_once(request, ended.is_some());
-        self.question_over(request, false);
-        ended.and_then(|(asker, answer)| Some((asker, answer.err()?)))
+        self.finish_control_request(request, false);
+        ended.and_then(|(origin, answer)| Some((origin, answer.err()?)))
     }
 
     fn check_answered_once(&mut self, request: RequestId, is_first: bool) {
@@ -360,8 +360,8 @@ impl Simulation {
     }
 
     /// Returns whether the request is still waiting for an answer from a running node.
-    pub(crate) fn waits(&self, request: RequestId) -> bool {
-        self.pending.get(request).is_some_and(|asker| self.lives(asker.node, asker.life))
+    pub(crate) fn is_request_pending(&self, request: RequestId) -> bool {
+        self.pending.get(request).is_some_and(|origin| self.is_current_incarnation(origin.node, origin.incarnation))
     }
 
     /// Returns the node whose replica leads the group in the highest term.
@@ -376,16 +376,16 @@ impl Simulation {
     /// Returns the newest catalog that any running node has.
     pub(crate) fn catalog(&self) -> Arc<CatalogState> {
         let running = self.nodes.values().filter_map(|node| node.running.as_ref());
-        let known = running.filter_map(|running| {
+        let catalogs = running.filter_map(|running| {
             let local = running.replicas.get(&GroupId::CATALOG)?;
             Some((local.applied().index, running))
         });
-        let newest = known.max_by_key(|(index, _)| *index);
+        let newest = catalogs.max_by_key(|(index, _)| *index);
         newest.map(|(_, running)| running.catalog.state()).unwrap_or_default()
     }
 
     /// Returns the nodes on which a replica of the group runs.
-    pub(crate) fn holders(&self, group: GroupId) -> BTreeSet<NodeId> {
+    pub(crate) fn replica_nodes(&self, group: GroupId) -> BTreeSet<NodeId> {
         let holds =
             |node: &&Node| node.running.as_ref().is_some_and(|running| running.replicas.contains_key(&group));
         self.nodes.values().filter(holds).map(|node| node.id).collect()

@@ -18,7 +18,7 @@ const COMPILE_US_MAX: u64 = 1_500_000;
 
 /// An operation on a replica on a node's disk.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum HostWork {
+pub(crate) enum ReplicaOperation {
     Create,
     /// Opens the replica with this plugin. `None` for a witness, or for a replica that was created without
     /// the catalog.
@@ -27,52 +27,52 @@ pub(crate) enum HostWork {
 
 impl Simulation {
     /// Runs a node's periodic reconciliation pass, and schedules the next.
-    pub(crate) fn look(&mut self, id: NodeId) {
-        self.end_late_refresh(id);
+    pub(crate) fn reconcile(&mut self, id: NodeId) {
+        self.expire_catalog_refresh(id);
         self.learn_cluster_id(id);
         self.limit_holds(id);
-        let Some(pause) = self.run_controller(id, false) else { return };
-        let life = self.node(id).life;
-        self.push(pause, Event::Look { node: id, life });
+        let Some(interval) = self.run_controller(id, false) else { return };
+        let incarnation = self.node(id).life;
+        self.schedule(interval, Event::Look { node: id, incarnation });
         if self.random.work.chance(100) {
-            self.compare_all(id);
+            self.trigger_digest_comparisons(id);
         }
         if !self.plan.members_by_catalog {
-            self.open_unknown(id);
+            self.open_uncataloged_replicas(id);
         }
     }
 
     /// Opens the replicas that were added directly through Raft, and that are therefore not in the catalog.
-    fn open_unknown(&mut self, id: NodeId) {
+    fn open_uncataloged_replicas(&mut self, id: NodeId) {
         let catalog = self.node_catalog(id);
         for (group, replica) in self.node(id).disk.replicas() {
-            let Some(known) = catalog.group(group) else { continue };
+            let Some(record) = catalog.group(group) else { continue };
             let is_idle = self.running(id).is_some_and(|running| {
                 let is_running =
                     running.replicas.contains_key(&group) || running.witnesses.contains_key(&group);
                 !is_running && !running.failed.contains(&group)
             });
-            if known.replica_on(id) != Some(replica) && is_idle {
-                self.host(id, known.clone(), replica, HostWork::Open(None));
+            if record.replica_on(id) != Some(replica) && is_idle {
+                self.schedule_replica_operation(id, record.clone(), replica, ReplicaOperation::Open(None));
             }
         }
     }
 
     /// Schedules an operation on a replica. The operation fails if another operation on its group is in
     /// progress.
-    pub(crate) fn host(&mut self, id: NodeId, group: Group, replica: ReplicaId, work: HostWork) {
+    pub(crate) fn schedule_replica_operation(&mut self, id: NodeId, group: Group, replica: ReplicaId, operation: ReplicaOperation) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 2);
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         if self.running(id).is_some_and(|running| running.busy.insert(group.id)) {
-            self.push(after, Event::Host { node: id, life, group: Box::new(group), replica, work });
+            self.schedule(after, Event::Host { node: id, incarnation, group: Box::new(group), replica, operation });
         } else {
-            let (group, why) = (group.id, "something is being done about its group");
+            let (group, reason) = (group.id, "something is being done about its group");
             self.notify_controller(
                 id,
-                match work {
-                    HostWork::Create => ControlInput::Created { group, result: Err(why.to_owned()) },
-                    HostWork::Open(_) => {
-                        let fault = HostFault::from_message(why);
+                match operation {
+                    ReplicaOperation::Create => ControlInput::Created { group, result: Err(reason.to_owned()) },
+                    ReplicaOperation::Open(_) => {
+                        let fault = HostFault::from_message(reason);
                         let fault = ReplicaFault::Host { operation: "opening it", fault };
                         ControlInput::Opened { group, result: Err(ReplicaOpenError::Transient(fault)) }
                     }
@@ -82,20 +82,20 @@ impl Simulation {
     }
 
     /// Creates or opens the replica, and reports the result to the controller.
-    pub(crate) fn hosted(&mut self, id: NodeId, group: &Group, replica: ReplicaId, work: HostWork) {
+    pub(crate) fn run_replica_operation(&mut self, id: NodeId, group: &Group, replica: ReplicaId, operation: ReplicaOperation) {
         if let Some(running) = self.running(id) {
             running.busy.remove(&group.id);
         }
-        let answer = match work {
-            HostWork::Create => {
-                let created = self.create_replica(id, group, replica);
-                ControlInput::Created { group: group.id, result: created }
+        let answer = match operation {
+            ReplicaOperation::Create => {
+                let result = self.create_replica(id, group, replica);
+                ControlInput::Created { group: group.id, result }
             }
-            HostWork::Open(plugin) => match self.open_replica(id, group, plugin) {
+            ReplicaOperation::Open(plugin) => match self.open_replica(id, group, plugin) {
                 // The controller does not manage a replica that is not in the catalog, so retry here with the
                 // plugin that its state needs.
                 Err(ReplicaOpenError::PluginMissing(plugin)) if group.replica_on(id) != Some(replica) => {
-                    return self.host(id, group.clone(), replica, HostWork::Open(Some(plugin)));
+                    return self.schedule_replica_operation(id, group.clone(), replica, ReplicaOperation::Open(Some(plugin)));
                 }
                 opened => ControlInput::Opened { group: group.id, result: opened },
             },
@@ -108,8 +108,8 @@ impl Simulation {
             is_witness: group.is_witness(replica),
             ..new_log(&self.with_planted_origin(group), replica)
         };
-        let is_made = self.node(id).disk.create(&new);
-        is_made.then_some(replica).ok_or_else(|| "the replica was removed, or the node has another replica of the group".to_owned())
+        let is_created = self.node(id).disk.create(&new);
+        is_created.then_some(replica).ok_or_else(|| "the replica was removed, or the node has another replica of the group".to_owned())
     }
 
     fn open_replica(&mut self, id: NodeId, group: &Group, plugin: Option<CodeId>) -> Result<(), ReplicaOpenError> {
@@ -119,13 +119,13 @@ impl Simulation {
         }
         self.coverage.replicas_opened += 1;
         let code = plugin.unwrap_or_else(|| group.code());
-        self.has_compiled(id, code);
+        self.record_compiled(id, code);
         self.open_group(id, group, code)
     }
 
     /// Starts to remove a replica permanently: closes it in Raft, replaces its log with a tombstone, and then
     /// deletes its other data. Returns `false` if another operation on its group is in progress.
-    pub(crate) fn retire(&mut self, id: NodeId, group: GroupId, replica: ReplicaId) -> bool {
+    pub(crate) fn remove_replica(&mut self, id: NodeId, group: GroupId, replica: ReplicaId) -> bool {
         // The node may not know the ID of a damaged replica.
         let replica = self.node(id).disk.damaged().get(&group).copied().unwrap_or(replica);
         let Some(running) = self.running(id) else { return false };
@@ -142,7 +142,7 @@ impl Simulation {
     }
 
     /// Finishes the removal of a replica whose log has been deleted, and notifies the controller.
-    pub(crate) fn retired(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn on_replica_removed(&mut self, id: NodeId, group: GroupId) {
         self.coverage.states_replaced += u64::from(self.nodes[&id].disk.has_lost_state(group));
         self.node(id).disk.remove_directory(group);
         if let Some(running) = self.running(id) {
@@ -153,38 +153,38 @@ impl Simulation {
 
     pub(super) fn fetch_plugin(&mut self, id: NodeId, plugin: PluginDigest, from: Vec<NodeId>) {
         let after = delay(&mut self.random.network, self.faults.message_delay_us_max * 10);
-        let life = self.node(id).life;
-        self.push(after, Event::Fetched { node: id, life, plugin, from });
+        let incarnation = self.node(id).life;
+        self.schedule(after, Event::Fetched { node: id, incarnation, plugin, from });
     }
 
     /// Completes a plugin fetch, which succeeds if a reachable node in `from` has the plugin.
-    pub(crate) fn fetched(&mut self, id: NodeId, plugin: PluginDigest, from: &[NodeId]) {
+    pub(crate) fn on_plugin_fetched(&mut self, id: NodeId, plugin: PluginDigest, from: &[NodeId]) {
         let reachable = self.reachable(id);
-        let has_it = |node: &NodeId| reachable.contains(node) && self.nodes[node].plugins.contains(&plugin);
-        let is_here = from.iter().any(has_it);
-        if is_here {
+        let has_plugin = |node: &NodeId| reachable.contains(node) && self.nodes[node].plugins.contains(&plugin);
+        let is_stored = from.iter().any(has_plugin);
+        if is_stored {
             self.coverage.plugins_fetched += 1;
             self.node(id).plugins.insert(plugin);
         }
-        self.notify_controller(id, ControlInput::Fetched { plugin, is_stored: is_here });
+        self.notify_controller(id, ControlInput::Fetched { plugin, is_stored });
     }
 
     pub(super) fn compile(&mut self, id: NodeId, plugin: CodeId) {
-        let (now, pause) = (self.clocks(id).monotonic, self.plan.control.retry_delay);
-        let not_compiled = self.running(id).and_then(|running| running.not_compiled.remove(&plugin));
-        if not_compiled.is_some_and(|failed| now < failed + pause) {
-            let what = format!("node {id} compiles {plugin:?} again at once, which it could not");
-            self.checks.violate(Invariant::RetryBackoff, what);
+        let (now, retry_delay) = (self.clocks(id).monotonic, self.plan.control.retry_delay);
+        let last_failure = self.running(id).and_then(|running| running.not_compiled.remove(&plugin));
+        if last_failure.is_some_and(|failed| now < failed + retry_delay) {
+            let description = format!("node {id} compiles {plugin:?} again at once, which it could not");
+            self.checks.violate(Invariant::RetryBackoff, description);
         }
         let after = Duration::from_micros(1 + self.random.versions.below(COMPILE_US_MAX));
-        let life = self.node(id).life;
-        self.push(after, Event::Compiled { node: id, life, plugin });
+        let incarnation = self.node(id).life;
+        self.schedule(after, Event::Compiled { node: id, incarnation, plugin });
     }
 
     /// Completes a compilation, which occasionally fails.
-    pub(crate) fn compiled(&mut self, id: NodeId, plugin: CodeId) {
-        let fails = !self.healing && self.random.versions.chance(30);
-        let compiled = if fails && self.random.versions.chance(500) {
+    pub(crate) fn on_plugin_compiled(&mut self, id: NodeId, plugin: CodeId) {
+        let fails = !self.is_healing && self.random.versions.chance(30);
+        let result = if fails && self.random.versions.chance(500) {
             let now = self.clocks(id).monotonic;
             if let Some(running) = self.running(id) {
                 running.not_compiled.insert(plugin, now);
@@ -193,13 +193,13 @@ impl Simulation {
         } else if fails {
             Err(CompileError::Refused("it does not compile here".to_owned()))
         } else {
-            self.has_compiled(id, plugin);
+            self.record_compiled(id, plugin);
             Ok(())
         };
-        self.notify_controller(id, ControlInput::Compiled { plugin, result: compiled });
+        self.notify_controller(id, ControlInput::Compiled { plugin, result });
     }
 
-    fn has_compiled(&mut self, id: NodeId, plugin: CodeId) {
+    fn record_compiled(&mut self, id: NodeId, plugin: CodeId) {
         let node = self.node(id);
         node.has_compiled.insert(plugin);
         if let Some(running) = &node.running {
@@ -216,6 +216,6 @@ impl Simulation {
     }
 
     pub(super) fn provide_plugin(&mut self, id: NodeId, group: GroupId, plugin: CodeId) {
-        self.work(id, group, ApplyInput::PluginReady(plugin));
+        self.enqueue_apply(id, group, ApplyInput::PluginReady(plugin));
     }
 }

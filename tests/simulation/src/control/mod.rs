@@ -3,14 +3,14 @@
 
 mod decisions;
 mod hosting;
-mod questions;
+mod requests;
 mod convergence;
 
-pub(crate) use hosting::HostWork;
-pub(crate) use questions::{Asked, Refresh};
+pub(crate) use hosting::ReplicaOperation;
+pub(crate) use requests::{ControlRequest, CatalogRefresh};
 
 use crate::cluster::Simulation;
-use questions::Question;
+use requests::ControlRequestKind;
 use quorate_catalog::{CatalogState, Change, ReplacementPlan};
 use quorate_consensus::{Configuration, Input, ReplicaStatus, Request};
 use quorate_node::control::{
@@ -82,7 +82,7 @@ impl Simulation {
             self.trace.say(format_args!("    node {id}: {effect:?}"));
         }
         match effect {
-            ControlEffect::Refresh { .. } => self.refresh(id),
+            ControlEffect::Refresh { .. } => self.refresh_catalog(id),
             ControlEffect::Change { id: change, change: proposed } => {
                 self.coverage.changes_completed += u64::from(matches!(change, ChangeId::Members(_)));
                 self.coverage.replaced += u64::from(matches!(proposed, Change::RecordBrokenReplica { .. }));
@@ -97,23 +97,23 @@ impl Simulation {
                 }
                 let is_welcome = handshake == Some(Admission::Accepted);
                 let request = if is_welcome { self.propose_to_catalog(proposed) } else { None };
-                self.expect_answer(id, request, Question::Change(change));
+                self.track_control_request(id, request, ControlRequestKind::Change(change));
             }
             ControlEffect::Request { group, request: proposed } => {
                 if let Request::ProposeOrder(order) = &proposed {
                     self.check_activation(id, group, order);
                 }
                 self.coverage.transfers += u64::from(matches!(proposed, Request::TransferLeader { .. }));
-                let request = self.request(id);
+                let request = self.register_request(id);
                 self.tell(id, [Input::request(group, request, proposed)]);
             }
             ControlEffect::ProposeMembers { group, change_number, members, replacing } => {
                 self.coverage.member_steps += 1;
                 self.check_promotion(id, group, &members);
-                let request = self.request(id);
+                let request = self.register_request(id);
                 let change = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
                 self.tell(id, [Input::request(group, request, change)]);
-                self.expect_answer(id, Some(request), Question::Members { group, number: change_number });
+                self.track_control_request(id, Some(request), ControlRequestKind::Members { group, change_number });
             }
             ControlEffect::StoreClusterId(cluster) => {
                 self.node(id).cluster = Some(cluster);
@@ -124,13 +124,13 @@ impl Simulation {
                 self.announce_snapshot_policy(id);
                 self.notify_controller(id, ControlInput::ClusterStored { is_stored: true });
             }
-            ControlEffect::Create { group, replica } => self.host(id, group, replica, HostWork::Create),
+            ControlEffect::Create { group, replica } => self.schedule_replica_operation(id, group, replica, ReplicaOperation::Create),
             ControlEffect::Open { group, replica, plugin } => {
-                self.host(id, group, replica, HostWork::Open(plugin));
+                self.schedule_replica_operation(id, group, replica, ReplicaOperation::Open(plugin));
             }
             ControlEffect::Remove { group, replica } => {
                 self.check_retained(id, group, replica);
-                if !self.retire(id, group, replica) {
+                if !self.remove_replica(id, group, replica) {
                     let result = Err("something is being done about its group".to_owned());
                     self.notify_controller(id, ControlInput::Removed { group, result });
                 }
@@ -165,7 +165,7 @@ impl Simulation {
         self.coverage.given_up += 1;
         let broken = BrokenReplica { group, replica: Some(replica), reason, has_evidence: true };
         self.notify_controller(id, ControlInput::ReplicaBroken(broken));
-        self.set_aside(id, group);
+        self.close_failed_replica(id, group);
     }
 
     /// Returns the node's replicas that lead their groups.

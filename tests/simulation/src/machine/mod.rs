@@ -7,7 +7,7 @@
 
 mod versions;
 
-pub(crate) use versions::{Compiled, VERSIONS, Versions, digest, reference, state_version, with_digest};
+pub(crate) use versions::{CompiledPlugins, VERSIONS, PluginVersions, digest, reference, state_version, find_by_digest};
 
 use crate::{disk::lock, random::mix, ranges::FLAW, trace::fingerprint};
 use bytes::Bytes;
@@ -33,59 +33,59 @@ type SharedInstance = Arc<Mutex<Box<dyn Instance>>>;
 /// One replica's plugin. It keeps a handle to the apply instance, so that planted bugs and injected
 /// corruption can call that instance.
 #[derive(Clone)]
-pub(crate) struct HeldPlugin {
+pub(crate) struct SimulatedPlugin {
     plugin: NativePlugin,
     /// Replaces `plugin` in the ranges scenario.
     counters: Option<CounterPlugin>,
     version: u32,
     /// The execution version that determines the cost of calls.
-    costs: ExecutionVersion,
+    cost_version: ExecutionVersion,
     /// Whether the node has no capacity for more instances.
-    is_full: Arc<AtomicBool>,
+    is_at_capacity: Arc<AtomicBool>,
     /// Whether instances that start now belong to an observer.
-    observing: Arc<AtomicBool>,
+    is_observing: Arc<AtomicBool>,
     /// Whether starting an instance fails.
-    fails: Arc<AtomicBool>,
-    applying: Arc<Mutex<Option<SharedInstance>>>,
+    fails_to_start: Arc<AtomicBool>,
+    apply_instance: Arc<Mutex<Option<SharedInstance>>>,
 }
 
-impl HeldPlugin {
-    fn new(kind: MachineKind, version: u32, execution: ExecutionVersion, of: &Versions) -> Self {
+impl SimulatedPlugin {
+    fn new(kind: MachineKind, version: u32, execution: ExecutionVersion, versions: &PluginVersions) -> Self {
         Self {
             plugin: NativePlugin::new(kind).on(execution),
-            counters: of.are_counters.then(|| CounterPlugin { flaw: Some(FLAW), ..CounterPlugin::new(kind) }),
-            costs: of.always_execution.unwrap_or(execution),
+            counters: versions.uses_counter_plugin.then(|| CounterPlugin { flaw: Some(FLAW), ..CounterPlugin::new(kind) }),
+            cost_version: versions.forced_execution.unwrap_or(execution),
             version,
-            is_full: of.is_full.clone(),
-            observing: of.observing.clone(),
-            fails: of.fails.clone(),
-            applying: of.applying.clone(),
+            is_at_capacity: versions.is_at_capacity.clone(),
+            is_observing: versions.is_observing.clone(),
+            fails_to_start: versions.fails_to_start.clone(),
+            apply_instance: versions.apply_instance.clone(),
         }
     }
 
     /// Runs `work`, and treats every instance that it starts as an observer's instance.
-    pub(crate) fn observe<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.observing.store(true, Ordering::Relaxed);
+    pub(crate) fn as_observer<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.is_observing.store(true, Ordering::Relaxed);
         let value = work();
-        self.observing.store(false, Ordering::Relaxed);
+        self.is_observing.store(false, Ordering::Relaxed);
         value
     }
 
     /// Runs `work`, and fails its attempts to start an instance.
-    pub(crate) fn fail<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.fails.store(true, Ordering::Relaxed);
+    pub(crate) fn with_start_failure<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.fails_to_start.store(true, Ordering::Relaxed);
         let value = work();
-        self.fails.store(false, Ordering::Relaxed);
+        self.fails_to_start.store(false, Ordering::Relaxed);
         value
     }
 
     /// Returns the apply instance. In a correct host, only the applier calls it.
-    pub(crate) fn applying(&self) -> Option<SharedInstance> {
-        lock(&self.applying).clone()
+    pub(crate) fn apply_instance(&self) -> Option<SharedInstance> {
+        lock(&self.apply_instance).clone()
     }
 }
 
-impl Plugin for HeldPlugin {
+impl Plugin for SimulatedPlugin {
     fn kind(&self) -> MachineKind {
         self.plugin.kind()
     }
@@ -119,46 +119,46 @@ impl Plugin for HeldPlugin {
     }
 
     fn has_capacity(&self) -> bool {
-        !self.is_full.load(Ordering::Relaxed)
+        !self.is_at_capacity.load(Ordering::Relaxed)
     }
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         if !self.has_capacity() {
             return Err(HostFault::out_of_capacity("the instance limit is reached"));
         }
-        if self.fails.load(Ordering::Relaxed) {
+        if self.fails_to_start.load(Ordering::Relaxed) {
             return Err(HostFault::from_message("the engine starts no instance"));
         }
         if let Some(counters) = &self.counters {
             return counters.start(group, limits);
         }
         let shared = Arc::new(Mutex::new(self.plugin.start(group, limits)?));
-        if !self.observing.load(Ordering::Relaxed) && self.kind() == MachineKind::Memory {
-            *lock(&self.applying) = Some(shared.clone());
+        if !self.is_observing.load(Ordering::Relaxed) && self.kind() == MachineKind::Memory {
+            *lock(&self.apply_instance) = Some(shared.clone());
         }
         let identity = mix(&[group.id.0, fingerprint(group.name.to_string().as_bytes())]);
-        Ok(Box::new(HeldInstance { shared, identity, version: self.version, costs: self.costs }))
+        Ok(Box::new(SimulatedInstance { shared, identity, version: self.version, cost_version: self.cost_version }))
     }
 }
 
 /// An instance of one plugin version.
-struct HeldInstance {
+struct SimulatedInstance {
     shared: SharedInstance,
     /// A hash of the group's ID and name.
     identity: u64,
     version: u32,
-    costs: ExecutionVersion,
+    cost_version: ExecutionVersion,
 }
 
 /// The extra fuel that a call costs per version number.
 const VERSION_FUEL: u64 = 3;
 
 /// Migrations trap or are refused while a counter with one of these names exists.
-const BREAKS: [&str; 2] = ["break-migrate", "refuse-migrate"];
+const MIGRATION_FAULTS: [&str; 2] = ["break-migrate", "refuse-migrate"];
 /// The counter to which each migration adds the state version that it migrated from.
 const MIGRATED: &str = "migrated";
 
-fn broken(name: &str) -> CallFailure {
+fn migration_failure(name: &str) -> CallFailure {
     if name == "break-migrate" {
         let message = "broken as asked".to_owned();
         CallFailure::Trapped(Trap { kind: TrapKind::Instruction, message })
@@ -167,7 +167,7 @@ fn broken(name: &str) -> CallFailure {
     }
 }
 
-impl Instance for HeldInstance {
+impl Instance for SimulatedInstance {
     fn memory_bytes(&self) -> u64 {
         lock(&self.shared).memory_bytes()
     }
@@ -186,7 +186,7 @@ impl Instance for HeldInstance {
         command: &Bytes,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let (asked, own_reply) = match command.as_ref() {
+        let (inner_command, reply_override) = match command.as_ref() {
             b"version" => (Bytes::from_static(b"time"), Some(u64::from(self.version))),
             b"draw" => {
                 let drawn = mix(&[self.identity, position.index]) % 1_000;
@@ -194,14 +194,14 @@ impl Instance for HeldInstance {
             }
             _ => (command.clone(), None),
         };
-        let (mut call, store) = lock(&self.shared).apply(position, &asked, store)?;
-        match (&mut call.outcome, own_reply) {
+        let (mut call, store) = lock(&self.shared).apply(position, &inner_command, store)?;
+        match (&mut call.outcome, reply_override) {
             // A trapped call has already been charged its whole fuel limit.
             (Outcome::Trapped(_), _) => return Ok((call, store)),
-            (Outcome::Reply(reply), Some(own)) => *reply = own.to_string().into(),
+            (Outcome::Reply(reply), Some(value)) => *reply = value.to_string().into(),
             _ => {}
         }
-        call.fuel += VERSION_FUEL * u64::from(self.version) + u64::from(self.costs.number());
+        call.fuel += VERSION_FUEL * u64::from(self.version) + u64::from(self.cost_version.number());
         Ok((call, store))
     }
 
@@ -217,9 +217,9 @@ impl Instance for HeldInstance {
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
         let fault = |error| HostFault::from_message(format!("the store: {error}"));
         let read = |store: &Overlay, name: &str| store.get(name.as_bytes()).map_err(fault);
-        for name in BREAKS {
+        for name in MIGRATION_FAULTS {
             if read(&store, name)?.is_some() {
-                return Ok((Err(broken(name)), store));
+                return Ok((Err(migration_failure(name)), store));
             }
         }
         let before = read(&store, MIGRATED)?.and_then(|text| std::str::from_utf8(&text).ok()?.parse().ok());
@@ -238,10 +238,10 @@ impl Instance for HeldInstance {
         if let Err(failure) = instance.load(at, source)? {
             return Ok(Err(failure));
         }
-        for name in BREAKS {
-            let held = instance.query(at, &format!("get {name}").into(), Arc::new(EmptyView))?;
-            if !matches!(held.outcome, Outcome::Reply(number) if number.as_ref() == b"0") {
-                return Ok(Err(broken(name)));
+        for name in MIGRATION_FAULTS {
+            let result = instance.query(at, &format!("get {name}").into(), Arc::new(EmptyView))?;
+            if !matches!(result.outcome, Outcome::Reply(number) if number.as_ref() == b"0") {
+                return Ok(Err(migration_failure(name)));
             }
         }
         let command = format!("add {MIGRATED} {from}").into();

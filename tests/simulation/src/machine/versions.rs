@@ -1,6 +1,6 @@
 //! Defines the versions of the simulated plugins, and tracks which of them a node has compiled.
 
-use super::{HeldPlugin, SharedInstance};
+use super::{SimulatedPlugin, SharedInstance};
 use crate::disk::lock;
 use quorate_replica::ports::{Plugin, Plugins};
 use quorate_types::{CodeId, ExecutionVersion, MachineKind, PluginDigest, PluginReference};
@@ -13,7 +13,7 @@ use std::{
 pub(crate) const VERSIONS: u32 = 3;
 
 /// The plugins that a node has compiled since it started.
-pub(crate) type Compiled = Arc<Mutex<BTreeSet<CodeId>>>;
+pub(crate) type CompiledPlugins = Arc<Mutex<BTreeSet<CodeId>>>;
 
 /// Returns the state version of a plugin version. The first two versions share a state format, and the third
 /// needs a migration.
@@ -30,7 +30,7 @@ pub(crate) fn digest(kind: MachineKind, version: u32) -> PluginDigest {
 }
 
 /// Returns the kind and version of the plugin with this digest.
-pub(crate) fn with_digest(wanted: PluginDigest) -> Option<(MachineKind, u32)> {
+pub(crate) fn find_by_digest(wanted: PluginDigest) -> Option<(MachineKind, u32)> {
     let kinds = [MachineKind::Memory, MachineKind::Store];
     let mut all = kinds.into_iter().flat_map(|kind| (1..=VERSIONS).map(move |version| (kind, version)));
     all.find(|(kind, version)| digest(*kind, *version) == wanted)
@@ -38,30 +38,30 @@ pub(crate) fn with_digest(wanted: PluginDigest) -> Option<(MachineKind, u32)> {
 
 /// The plugin versions that one replica can run, and the state that they share.
 #[derive(Clone)]
-pub(crate) struct Versions {
-    pub(super) compiled: Compiled,
+pub(crate) struct PluginVersions {
+    pub(super) compiled: CompiledPlugins,
     /// Whether the node has no capacity for more instances.
-    pub(super) is_full: Arc<AtomicBool>,
-    pub(super) observing: Arc<AtomicBool>,
-    pub(super) fails: Arc<AtomicBool>,
-    pub(super) applying: Arc<Mutex<Option<SharedInstance>>>,
+    pub(super) is_at_capacity: Arc<AtomicBool>,
+    pub(super) is_observing: Arc<AtomicBool>,
+    pub(super) fails_to_start: Arc<AtomicBool>,
+    pub(super) apply_instance: Arc<Mutex<Option<SharedInstance>>>,
     /// The version that runs regardless of the requested version. Set only by a planted bug.
-    pub(super) always: Option<u32>,
+    pub(super) forced_version: Option<u32>,
     /// The execution version under which all code runs. Set only by a planted bug.
-    pub(super) always_execution: Option<ExecutionVersion>,
+    pub(super) forced_execution: Option<ExecutionVersion>,
     /// Whether these are versions of the ranges scenario's plugin.
-    pub(crate) are_counters: bool,
+    pub(crate) uses_counter_plugin: bool,
 }
 
-impl Versions {
+impl PluginVersions {
     pub(crate) fn new(
-        compiled: Compiled,
-        is_full: Arc<AtomicBool>,
-        always: Option<u32>,
-        always_execution: Option<ExecutionVersion>,
+        compiled: CompiledPlugins,
+        is_at_capacity: Arc<AtomicBool>,
+        forced_version: Option<u32>,
+        forced_execution: Option<ExecutionVersion>,
     ) -> Self {
-        let (observing, fails, applying) = Default::default();
-        Self { compiled, is_full, observing, fails, applying, always, always_execution, are_counters: false }
+        let (is_observing, fails_to_start, apply_instance) = Default::default();
+        Self { compiled, is_at_capacity, is_observing, fails_to_start, apply_instance, forced_version, forced_execution, uses_counter_plugin: false }
     }
 
     /// Returns all versions of one kind, already compiled.
@@ -73,16 +73,16 @@ impl Versions {
     }
 
     /// Returns the plugin for `code`, even if the node has not compiled it.
-    pub(crate) fn held(&self, code: CodeId) -> Option<HeldPlugin> {
-        let (kind, version) = with_digest(code.plugin)?;
-        Some(HeldPlugin::new(kind, self.always.unwrap_or(version), code.execution, self))
+    pub(crate) fn plugin_for(&self, code: CodeId) -> Option<SimulatedPlugin> {
+        let (kind, version) = find_by_digest(code.plugin)?;
+        Some(SimulatedPlugin::new(kind, self.forced_version.unwrap_or(version), code.execution, self))
     }
 }
 
-impl Plugins for Versions {
+impl Plugins for PluginVersions {
     fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>> {
         let is_compiled = lock(&self.compiled).contains(&code);
-        let held = self.held(code).filter(|_| is_compiled)?;
-        Some(Arc::new(held))
+        let plugin = self.plugin_for(code).filter(|_| is_compiled)?;
+        Some(Arc::new(plugin))
     }
 }

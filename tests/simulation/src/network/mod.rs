@@ -12,12 +12,12 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub(crate) fn hears(&self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn can_reach(&self, from: NodeId, to: NodeId) -> bool {
         !self.cut.contains(&(from, to))
     }
 
     /// Returns whether no link is cut.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn is_fully_connected(&self) -> bool {
         self.cut.is_empty()
     }
 
@@ -26,7 +26,7 @@ impl Network {
     }
 
     /// Cuts all links between the nodes in `side` and the other nodes, in both directions.
-    pub(crate) fn divide(&mut self, side: &BTreeSet<NodeId>, all: &[NodeId]) {
+    pub(crate) fn partition(&mut self, side: &BTreeSet<NodeId>, all: &[NodeId]) {
         for (from, to) in pairs(all) {
             if side.contains(&from) != side.contains(&to) {
                 self.cut.insert((from, to));
@@ -35,8 +35,8 @@ impl Network {
     }
 
     /// Cuts all outgoing links of `node` if `cuts_outgoing` is set, and otherwise all of its incoming links.
-    pub(crate) fn divide_one_way(&mut self, node: NodeId, all: &[NodeId], hears: bool) {
-        let cut = pairs(all).filter(|(from, to)| if hears { *from == node } else { *to == node });
+    pub(crate) fn partition_one_way(&mut self, node: NodeId, all: &[NodeId], cuts_outgoing: bool) {
+        let cut = pairs(all).filter(|(from, to)| if cuts_outgoing { *from == node } else { *to == node });
         self.cut.extend(cut);
     }
 
@@ -51,11 +51,11 @@ fn pairs(all: &[NodeId]) -> impl Iterator<Item = (NodeId, NodeId)> {
 }
 
 /// Returns the delay of each copy of a message that arrives. The result is empty if the message is lost.
-pub(crate) fn arrivals(random: &mut Random, faults: &Faults) -> Vec<Duration> {
+pub(crate) fn delivery_delays(random: &mut Random, faults: &Faults) -> Vec<Duration> {
     // Always draw all values, so that disabling one kind of fault does not change the others.
-    let (dropped, doubled) = (random.below(1_000), random.below(1_000));
+    let (dropped, duplicated) = (random.below(1_000), random.below(1_000));
     let delays = [delay(random, faults.message_delay_us_max), delay(random, faults.message_delay_us_max)];
-    let copies = match (dropped < faults.drop_per_mille, doubled < faults.duplicate_per_mille) {
+    let copies = match (dropped < faults.drop_per_mille, duplicated < faults.duplicate_per_mille) {
         (true, _) => 0,
         (false, false) => 1,
         (false, true) => 2,
@@ -78,19 +78,19 @@ mod tests {
     }
 
     #[test]
-    fn a_division_cuts_both_ways_and_only_between_the_sides() {
+    fn partition_cuts_both_directions_between_sides_only() {
         let mut network = Network::default();
-        network.divide(&[NodeId(1)].into(), &ids(&[1, 2, 3]));
-        assert!(!network.hears(NodeId(1), NodeId(2)) && !network.hears(NodeId(3), NodeId(1)));
-        assert!(network.hears(NodeId(2), NodeId(3)));
+        network.partition(&[NodeId(1)].into(), &ids(&[1, 2, 3]));
+        assert!(!network.can_reach(NodeId(1), NodeId(2)) && !network.can_reach(NodeId(3), NodeId(1)));
+        assert!(network.can_reach(NodeId(2), NodeId(3)));
         network.heal();
-        assert!(network.hears(NodeId(1), NodeId(2)));
+        assert!(network.can_reach(NodeId(1), NodeId(2)));
     }
 
     #[test]
-    fn a_one_way_division_cuts_one_way() {
+    fn one_way_partition_cuts_one_direction() {
         let mut network = Network::default();
-        network.divide_one_way(NodeId(1), &ids(&[1, 2]), true);
-        assert!(!network.hears(NodeId(1), NodeId(2)) && network.hears(NodeId(2), NodeId(1)));
+        network.partition_one_way(NodeId(1), &ids(&[1, 2]), true);
+        assert!(!network.can_reach(NodeId(1), NodeId(2)) && network.can_reach(NodeId(2), NodeId(1)));
     }
 }

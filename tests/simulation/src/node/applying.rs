@@ -6,7 +6,7 @@ use crate::{
     cluster::Simulation,
     events::Event,
     faults::FaultKind,
-    network::{arrivals, delay},
+    network::{delivery_delays, delay},
     planted::Bug,
 };
 use quorate_consensus::{
@@ -52,15 +52,15 @@ impl Simulation {
     pub(crate) fn apply_next(&mut self, id: NodeId, group: GroupId) {
         let Some(mut input) = self.local(id, group).and_then(|local| local.work.pop_front()) else { return };
         if let ApplyInput::Entries(entries) = &mut input {
-            self.bend(id, group, entries);
+            self.prepare_entries(id, group, entries);
         }
         let now = self.clocks(id);
         let mut effects = Effects::new();
         let Some(local) = self.local(id, group) else { return };
         local.applier.handle(now, input, &mut effects);
-        self.carry_out_all(id, group, &mut effects);
+        self.execute_apply_effects(id, group, &mut effects);
         loop {
-            let fails = self.faults.has(FaultKind::Disk)
+            let fails = self.faults.is_enabled(FaultKind::Disk)
                 && self.random.disk.below(20_000) < self.faults.disk_errors_per_mille;
             let flushes = self.random.work.chance(self.plan.state_flushes_per_mille);
             let Some(local) = self.local(id, group) else { return };
@@ -71,7 +71,7 @@ impl Simulation {
             if flushes {
                 local.state.flush();
             }
-            self.carry_out_all(id, group, &mut effects);
+            self.execute_apply_effects(id, group, &mut effects);
             if !has_more {
                 break;
             }
@@ -84,17 +84,17 @@ impl Simulation {
 
     /// Advances the commit index of the replica's history, and applies the planted bugs that alter committed
     /// entries before they are applied.
-    fn bend(&mut self, id: NodeId, group: GroupId, entries: &mut [(CommittedEntry, Vec<RequestId>)]) {
+    fn prepare_entries(&mut self, id: NodeId, group: GroupId, entries: &mut [(CommittedEntry, Vec<RequestId>)]) {
         let (bug, clocks) = (self.settings.bug, self.clocks(id));
         let Some(local) = self.local(id, group) else { return };
         if let Some((last, _)) = entries.last() {
             local.history.commit_index(last.index);
         }
-        let follows = local.role != Role::Leader;
+        let is_follower = local.role != Role::Leader;
         for (entry, _) in entries {
             if let EntryBody::Commands { time_ms, .. } = &mut entry.body
                 && bug == Some(Bug::OwnClock)
-                && follows
+                && is_follower
             {
                 *time_ms = clocks.wall_ms;
             }
@@ -104,41 +104,41 @@ impl Simulation {
         }
     }
 
-    fn carry_out_all(&mut self, id: NodeId, group: GroupId, effects: &mut Effects) {
+    fn execute_apply_effects(&mut self, id: NodeId, group: GroupId, effects: &mut Effects) {
         let mut stopped = None;
         for effect in effects.drain(..) {
-            if let ApplyEffect::Notice(Notice::Stopped { why }) = effect {
-                stopped = Some(why);
+            if let ApplyEffect::Notice(Notice::Stopped { why: reason }) = effect {
+                stopped = Some(reason);
             } else {
-                self.carry_out_applying(id, group, effect);
+                self.execute_apply_effect(id, group, effect);
             }
         }
         // A discarded replica has already been closed.
-        if let Some(why) = stopped.filter(|_| self.local(id, group).is_some()) {
-            self.replica_stopped(id, group, &why);
+        if let Some(reason) = stopped.filter(|_| self.local(id, group).is_some()) {
+            self.on_replica_stopped(id, group, &reason);
         }
     }
 
-    fn carry_out_applying(&mut self, id: NodeId, group: GroupId, effect: ApplyEffect<Caller>) {
+    fn execute_apply_effect(&mut self, id: NodeId, group: GroupId, effect: ApplyEffect<Caller>) {
         match effect {
             ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(EntryBody::VerifyDigest { .. }))
                 if self.settings.bug == Some(Bug::VerdictUnheard) => {}
             ApplyEffect::NotifyRaft(event) => self.tell(id, [Input::group(group, event)]),
             ApplyEffect::CloseRaft => self.tell(id, [Input::Close { group }]),
-            ApplyEffect::Applied(applied) => self.applied(id, group, applied),
+            ApplyEffect::Applied(applied) => self.on_entry_applied(id, group, applied),
             ApplyEffect::Answered(answers) => {
-                answers.into_iter().for_each(|(request, answer)| self.answer(group, request, answer));
+                answers.into_iter().for_each(|(request, answer)| self.answer_request(group, request, answer));
             }
             ApplyEffect::Query { point, waiter: Caller::Client(request) } => {
-                let Some(asked) = self.history.pending(request) else { return };
-                let query = format!("get k{}", asked.key).into();
+                let Some(pending) = self.history.pending(request) else { return };
+                let query = format!("get k{}", pending.key).into();
                 self.enqueue_observe(id, group, ObserveWork::Query { point, request: Some(request), query });
             }
             ApplyEffect::Query { point, waiter: Caller::Range(request) } => {
                 self.serve_range_read(request, &point);
             }
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
-            ApplyEffect::IndexReached(_) => self.refreshed(id),
+            ApplyEffect::IndexReached(_) => self.on_catalog_refreshed(id),
             ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.record_refused(request),
             ApplyEffect::Refused { waiter: Caller::Transfer { transfer, .. }, .. } => {
                 self.end_transfer(transfer, false);
@@ -162,17 +162,17 @@ impl Simulation {
             ApplyEffect::Measure(state) => self.begin_measurement(id, group, state),
             ApplyEffect::SnapshotSaved(info) => self.check_snapshot(id, group, info.header.point.index),
             ApplyEffect::RemoveSnapshot { index } => {
-                let is_gone = self.local(id, group).is_some_and(|local| local.snapshots.remove_unused(index));
-                self.coverage.snapshots_unused += u64::from(is_gone);
+                let is_removed = self.local(id, group).is_some_and(|local| local.snapshots.remove_unused(index));
+                self.coverage.snapshots_unused += u64::from(is_removed);
             }
             ApplyEffect::PrepareCheckpoint(work) => self.prepare_checkpoint(id, group, work),
             ApplyEffect::Compile(plugin) => {
                 self.notify_controller(id, ControlInput::Blocked { group, plugin });
             }
-            ApplyEffect::WakeAfter { wake, after } => self.wake_after(id, group, wake, after),
-            ApplyEffect::SendAttestation { to, attestation } => self.attest(id, to, attestation),
+            ApplyEffect::WakeAfter { wake, after } => self.arm_applier_timer(id, group, wake, after),
+            ApplyEffect::SendAttestation { to, attestation } => self.send_attestation(id, to, attestation),
             ApplyEffect::Discard { fault, .. } => self.on_replica_fault(id, group, &fault),
-            ApplyEffect::Notice(notice) => self.noticed(id, group, &notice),
+            ApplyEffect::Notice(notice) => self.on_apply_notice(id, group, &notice),
             ApplyEffect::Query { .. }
             | ApplyEffect::Refused { .. }
             | ApplyEffect::State { .. }
@@ -184,7 +184,7 @@ impl Simulation {
     }
 
     /// Checks an applied entry against the other replicas and the model, and answers its requests.
-    fn applied(&mut self, id: NodeId, group: GroupId, applied: AppliedEntry) {
+    fn on_entry_applied(&mut self, id: NodeId, group: GroupId, applied: AppliedEntry) {
         let Some(local) = self.local(id, group) else { return };
         let (point, limits) = (local.applied().clone(), local.replica().limits().clone());
         self.coverage.entries_applied += 1;
@@ -235,7 +235,7 @@ impl Simulation {
                     let position = submitted.position;
                     self.acknowledge(group, (position.index, position.ordinal), request, None);
                 }
-                answer => self.answer(group, request, answer),
+                answer => self.answer_request(group, request, answer),
             }
         }
     }
@@ -253,16 +253,16 @@ impl Simulation {
         for effect in effects {
             match effect {
                 ApplyEffect::Answered(answers) => {
-                    answers.into_iter().for_each(|(request, answer)| self.answer(group, request, answer));
+                    answers.into_iter().for_each(|(request, answer)| self.answer_request(group, request, answer));
                 }
                 ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.record_refused(request),
                 _ => {}
             }
         }
-        waiting.into_iter().for_each(|request| self.answer(group, request, Answer::OutcomeUnknown));
+        waiting.into_iter().for_each(|request| self.answer_request(group, request, Answer::OutcomeUnknown));
     }
 
-    pub(super) fn answer(&mut self, group: GroupId, request: RequestId, answer: Answer) {
+    pub(super) fn answer_request(&mut self, group: GroupId, request: RequestId, answer: Answer) {
         self.check_old_ticket(group, request, &answer);
         if self.on_session_answer(group, request, &answer) {
             return;
@@ -270,19 +270,19 @@ impl Simulation {
         self.count_retention_answer(&answer);
         match answer {
             Answer::Applied(AppliedCommand { position, outcome: Outcome::Reply(reply), .. }) => {
-                let place = (position.index, position.ordinal);
-                self.acknowledge(group, place, request, parse_number(&reply));
+                let applied_at = (position.index, position.ordinal);
+                self.acknowledge(group, applied_at, request, parse_number(&reply));
             }
             Answer::OutcomeUnknown => self.history.record_unknown(request),
             _ => self.history.record_refused(request),
         }
     }
 
-    fn acknowledge(&mut self, group: GroupId, place: (u64, u32), request: RequestId, value: Option<i64>) {
-        let Some(asked) = self.history.completed(request, value) else { return };
+    fn acknowledge(&mut self, group: GroupId, applied_at: (u64, u32), request: RequestId, value: Option<i64>) {
+        let Some(pending) = self.history.completed(request, value) else { return };
         self.coverage.commands_done += 1;
-        self.checks.check_acknowledged(group, place, &asked.command);
-        self.checks.check_completed(group, asked.floor_index, place.0, false);
+        self.checks.check_acknowledged(group, applied_at, &pending.command);
+        self.checks.check_completed(group, pending.floor_index, applied_at.0, false);
     }
 
     /// For `Bug::ReplyBeforeCommit`: acknowledges commands as soon as their leader has written them to its
@@ -304,7 +304,7 @@ impl Simulation {
                     continue;
                 };
                 let request = RequestId(request);
-                if self.history.pending(request).is_some_and(|asked| asked.node == id && asked.group == group) {
+                if self.history.pending(request).is_some_and(|pending| pending.node == id && pending.group == group) {
                     self.acknowledge(group, (entry.index, ordinal), request, None);
                 }
             }
@@ -312,60 +312,60 @@ impl Simulation {
     }
 
     /// Arms one of the applier's timers. This replaces any earlier timer of the same kind.
-    fn wake_after(&mut self, id: NodeId, group: GroupId, wake: Wake, after: Duration) {
+    fn arm_applier_timer(&mut self, id: NodeId, group: GroupId, wake: Wake, after: Duration) {
         let node = self.node(id);
-        let (life, after) = (node.life, node.clock.true_time(after));
+        let (incarnation, after) = (node.life, node.clock.true_time(after));
         let Some(local) = self.local(id, group) else { return };
-        let number = local.wakes.entry(wake).or_default();
-        *number += 1;
-        let number = *number;
-        self.push(after, Event::Woken { node: id, life, group, wake, number });
+        let generation = local.wakes.entry(wake).or_default();
+        *generation += 1;
+        let generation = *generation;
+        self.schedule(after, Event::Woken { node: id, incarnation, group, wake, generation });
     }
 
-    pub(crate) fn woken(&mut self, id: NodeId, group: GroupId, wake: Wake, number: u64) {
-        if self.local(id, group).is_some_and(|local| local.wakes.get(&wake) == Some(&number)) {
-            self.work(id, group, ApplyInput::Woken(wake));
+    pub(crate) fn on_applier_timer(&mut self, id: NodeId, group: GroupId, wake: Wake, generation: u64) {
+        if self.local(id, group).is_some_and(|local| local.wakes.get(&wake) == Some(&generation)) {
+            self.enqueue_apply(id, group, ApplyInput::Woken(wake));
         }
     }
 
     /// Triggers a digest comparison in all replicas on this node. Only leaders with something to compare act
     /// on it.
-    pub(crate) fn compare_all(&mut self, id: NodeId) {
+    pub(crate) fn trigger_digest_comparisons(&mut self, id: NodeId) {
         let Some(running) = self.running(id) else { return };
         let groups: Vec<GroupId> = running.replicas.keys().copied().collect();
-        groups.into_iter().for_each(|group| self.work(id, group, ApplyInput::ComparisonDue));
+        groups.into_iter().for_each(|group| self.enqueue_apply(id, group, ApplyInput::ComparisonDue));
     }
 
     /// Sends a replica's attestation of its state digest to the leader.
-    fn attest(&mut self, from: NodeId, to: NodeId, mut attestation: Attestation) {
+    fn send_attestation(&mut self, from: NodeId, to: NodeId, mut attestation: Attestation) {
         if self.settings.bug == Some(Bug::OwnDigest)
             && let Some(first) = attestation.digest.first_mut()
         {
             *first ^= from.0.to_le_bytes()[0];
         }
-        for after in arrivals(&mut self.random.network, &self.faults) {
-            self.push(after, Event::Attested { from, to, attestation });
+        for after in delivery_delays(&mut self.random.network, &self.faults) {
+            self.schedule(after, Event::Attested { from, to, attestation });
         }
     }
 
-    pub(crate) fn attested(&mut self, from: NodeId, to: NodeId, attestation: Attestation) {
+    pub(crate) fn deliver_attestation(&mut self, from: NodeId, to: NodeId, attestation: Attestation) {
         if self.can_deliver(from, to) {
-            self.work(to, attestation.group, ApplyInput::Attested(attestation));
+            self.enqueue_apply(to, attestation.group, ApplyInput::Attested(attestation));
         }
     }
 
-    fn noticed(&mut self, id: NodeId, group: GroupId, notice: &Notice) {
+    fn on_apply_notice(&mut self, id: NodeId, group: GroupId, notice: &Notice) {
         match notice {
             Notice::DigestsMatch { .. } => self.coverage.agreements += 1,
             Notice::Blocked(BlockedOn::Plugin(_)) => self.coverage.stood_still += 1,
-            Notice::Restored { .. } => self.restored(id, group),
+            Notice::Restored { .. } => self.on_snapshot_installed(id, group),
             Notice::Diverged { index, .. } => {
                 self.coverage.verdicts += 1;
-                self.check_alarm(id, group, *index);
+                self.check_divergence_alarm(id, group, *index);
             }
             Notice::DivergedWithoutMajority { index, .. } => {
                 self.coverage.undecided += 1;
-                self.check_alarm(id, group, *index);
+                self.check_divergence_alarm(id, group, *index);
                 self.checks.record_undecided(group);
                 let voters = self.local(id, group).map_or(0, |local| {
                     let members = &local.applied().configuration.members;
@@ -373,54 +373,54 @@ impl Simulation {
                 });
                 if voters >= crate::actions::DATA_VOTERS_MIN {
                     // Only one replica is corrupted at a time, so the others must agree.
-                    let what =
+                    let description =
                         format!("node {id}, group {group}: {voters} voters have no majority at {index}");
-                    self.checks.violate(Invariant::NoFalseAlarm, what);
+                    self.checks.violate(Invariant::NoFalseAlarm, description);
                 }
             }
             _ => {}
         }
     }
 
-    fn check_alarm(&mut self, id: NodeId, group: GroupId, index: u64) {
+    fn check_divergence_alarm(&mut self, id: NodeId, group: GroupId, index: u64) {
         if !self.checks.was_corrupted(group) {
-            let what = format!(
+            let description = format!(
                 "node {id}, group {group}: replicas are said to differ at entry {index}, and none was corrupted"
             );
-            self.checks.violate(Invariant::NoFalseAlarm, what);
+            self.checks.violate(Invariant::NoFalseAlarm, description);
         }
     }
 
     /// Checks a replica that has installed a snapshot from another node.
-    fn restored(&mut self, id: NodeId, group: GroupId) {
+    fn on_snapshot_installed(&mut self, id: NodeId, group: GroupId) {
         self.coverage.snapshots_installed += 1;
         let Some(local) = self.local(id, group) else { return };
         let (applied, kind, state) = (local.applied().clone(), local.kind, local.state.clone());
-        let numbers = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
+        let state_fingerprint = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         if !self.is_exempt_from_checks(id, group) {
-            self.checks.check_loaded_state(group, &format!("node {id}"), &applied, numbers);
+            self.checks.check_loaded_state(group, &format!("node {id}"), &applied, state_fingerprint);
         }
     }
 
     /// Handles a replica that has stopped until its node restarts. This is a violation unless an injected
     /// fault caused it.
-    fn replica_stopped(&mut self, id: NodeId, group: GroupId, why: &str) {
+    fn on_replica_stopped(&mut self, id: NodeId, group: GroupId, reason: &str) {
         if self.local(id, group).is_some_and(|local| local.state.has_failed()) {
-            self.disk_fails(id, group);
-        } else if !self.is_corrupted(id, group) && !self.is_disk_to_blame(id, group) {
-            let what = format!("node {id}, group {group}: {why}");
-            self.checks.violate(Invariant::ReplicasRun, what);
+            self.record_disk_error(id, group);
+        } else if !self.is_corrupted(id, group) && !self.had_disk_error(id, group) {
+            let description = format!("node {id}, group {group}: {reason}");
+            self.checks.violate(Invariant::ReplicasRun, description);
         }
         self.stop_replica(id, group);
     }
 
     /// Appends an input to the queue of a replica's applier.
-    pub(crate) fn work(&mut self, id: NodeId, group: GroupId, work: ApplyInput) {
+    pub(crate) fn enqueue_apply(&mut self, id: NodeId, group: GroupId, input: ApplyInput) {
         let delay = delay(&mut self.random.work, self.faults.work_delay_us_max);
-        let life = self.node(id).life;
+        let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group) {
-            local.work.push_back(work);
-            self.push(delay, Event::Apply { node: id, life, group });
+            local.work.push_back(input);
+            self.schedule(delay, Event::Apply { node: id, incarnation, group });
         }
     }
 }

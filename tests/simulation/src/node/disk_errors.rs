@@ -9,7 +9,7 @@ const RESTART_US_MAX: u64 = 2_000_000;
 
 impl Simulation {
     /// Records that a read or write for the group failed on this node.
-    pub(crate) fn disk_fails(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn record_disk_error(&mut self, id: NodeId, group: GroupId) {
         self.coverage.disk_errors += 1;
         if let Some(running) = self.running(id) {
             running.failed_by_disk.insert(group);
@@ -17,12 +17,12 @@ impl Simulation {
     }
 
     /// Returns whether an injected disk error explains the failure of this replica.
-    pub(crate) fn is_disk_to_blame(&mut self, id: NodeId, group: GroupId) -> bool {
+    pub(crate) fn had_disk_error(&mut self, id: NodeId, group: GroupId) -> bool {
         self.running(id).is_some_and(|running| running.failed_by_disk.contains(&group))
     }
 
     /// Closes a failed replica, and keeps it from being reopened until its node restarts.
-    pub(crate) fn set_aside(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn close_failed_replica(&mut self, id: NodeId, group: GroupId) {
         self.close_replica(id, group);
         if let Some(running) = self.running(id) {
             running.failed.insert(group);
@@ -32,10 +32,10 @@ impl Simulation {
 
     /// Stops a replica, and schedules a restart of its node.
     pub(crate) fn stop_replica(&mut self, id: NodeId, group: GroupId) {
-        self.disturbed = self.now;
-        self.set_aside(id, group);
+        self.last_disruption = self.now;
+        self.close_failed_replica(id, group);
         let after = delay(&mut self.random.disk, RESTART_US_MAX);
-        let life = self.node(id).life;
-        self.push(after, Event::Restart { node: id, life });
+        let incarnation = self.node(id).life;
+        self.schedule(after, Event::Restart { node: id, incarnation });
     }
 }

@@ -3,10 +3,10 @@
 use super::{ApplyInput, Caller, Local};
 use crate::{
     checks::Invariant,
-    cluster::{Asker, Simulation},
+    cluster::{RequestOrigin, Simulation},
     disk::LogWork,
     events::Event,
-    network::{arrivals, delay},
+    network::{delivery_delays, delay},
     planted::Bug,
     ranges::Reply,
 };
@@ -23,7 +23,7 @@ impl Simulation {
         let Some(running) = &mut node.running else { return };
         running.inbox.extend(inputs);
         if !std::mem::replace(&mut running.wakes, true) {
-            self.queue.push(now + pause, Event::Wake { node: id, life });
+            self.queue.push(now + pause, Event::Wake { node: id, incarnation: life });
         }
     }
 
@@ -83,8 +83,8 @@ impl Simulation {
                 self.trace.add(&[3, id.0, group.0, entries.len() as u64]);
                 let Some(local) = self.local(id, group) else {
                     for request in waiting_requests(ApplyInput::Entries(entries)) {
-                        self.answered(request);
-                        self.answer(group, request, Answer::OutcomeUnknown);
+                        self.complete_request(request);
+                        self.answer_request(group, request, Answer::OutcomeUnknown);
                     }
                     return;
                 };
@@ -100,20 +100,20 @@ impl Simulation {
                 let requests: Vec<RequestId> =
                     entries.iter().flat_map(|(_, requests)| requests.clone()).collect();
                 for request in requests {
-                    self.answered(request);
+                    self.complete_request(request);
                     self.check_recovery_was_needed(group, request);
                 }
-                self.work(id, group, ApplyInput::Entries(entries));
+                self.enqueue_apply(id, group, ApplyInput::Entries(entries));
             }
             Effect::Restore { group, point, .. } => {
                 self.check_no_witness(id, group, "is asked to load a snapshot");
                 if let Some(local) = self.local(id, group) {
                     local.told = local.told.max(point.index);
                 }
-                self.work(id, group, ApplyInput::Restore(point));
+                self.enqueue_apply(id, group, ApplyInput::Restore(point));
             }
             Effect::SnapshotUnused { group, point } => {
-                self.work(id, group, ApplyInput::SnapshotUnused { index: point.index });
+                self.enqueue_apply(id, group, ApplyInput::SnapshotUnused { index: point.index });
             }
             Effect::CompactLog { group, truncated, configuration } => {
                 self.coverage.logs_cut += 1;
@@ -126,16 +126,16 @@ impl Simulation {
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.coverage.fetches += 1;
                 let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
-                self.push(delay, Event::Fetch { node: id, life, group, first, last, bytes_max });
+                self.schedule(delay, Event::Fetch { node: id, incarnation: life, group, first, last, bytes_max });
             }
             Effect::Refused { group: _, request, reason } => {
                 self.coverage.refused += 1;
                 self.sessions.forget_request(request);
                 self.end_range_call(request, Reply::Failed);
-                self.refresh_refused(id, request);
+                self.on_refresh_refused(id, request);
                 self.on_recovery_refused(request, &reason);
-                match self.unanswered(request, reason) {
-                    Some((Asker { read: Some(read), .. }, unanswered)) => {
+                match self.fail_request(request, reason) {
+                    Some((RequestOrigin { read: Some(read), .. }, unanswered)) => {
                         self.on_read_refused(read, request, unanswered);
                     }
                     Some((_, Unanswered::Refused(_))) => self.history.record_refused(request),
@@ -144,11 +144,11 @@ impl Simulation {
                 }
             }
             Effect::ReadReady { group, request, index } => {
-                let asker = self.answered(request);
+                let asker = self.complete_request(request);
                 self.confirm_range_read(request, index);
                 if self.is_refresh(id, request) {
                     let who = Caller::Client(request);
-                    self.work(id, group, ApplyInput::Read { index, waiter: who, runs_query: false });
+                    self.enqueue_apply(id, group, ApplyInput::Read { index, waiter: who, runs_query: false });
                 } else if let Some(read) = asker.and_then(|asker| asker.read) {
                     self.on_read_index(read, request, index);
                 }
@@ -157,28 +157,28 @@ impl Simulation {
                 self.check_witness_role(id, group, role);
                 self.trace.add(&[4, id.0, group.0, role as u64, term]);
                 self.role_changed(id, group, role, term);
-                self.work(id, group, ApplyInput::Role(RoleChange { role, term, leader }));
+                self.enqueue_apply(id, group, ApplyInput::Role(RoleChange { role, term, leader }));
             }
             Effect::SetLogTime { group, time_ms, at } => {
                 if let Some(local) = self.local(id, group) {
                     local.time = (time_ms, at);
                 }
-                self.work(id, group, ApplyInput::TimeSet { time_ms, at });
+                self.enqueue_apply(id, group, ApplyInput::TimeSet { time_ms, at });
             }
             Effect::LeaderEstablished { group, term } => {
                 if let Some(local) = self.local(id, group) {
                     local.established = true;
                 }
-                self.work(id, group, ApplyInput::LeaderEstablished { term });
+                self.enqueue_apply(id, group, ApplyInput::LeaderEstablished { term });
             }
             Effect::LeaderTransferred { request, .. } => {
                 self.coverage.transferred += 1;
-                self.answered(request);
+                self.complete_request(request);
             }
-            Effect::HibernationImminent { group } => self.work(id, group, ApplyInput::ComparisonDue),
-            Effect::Hibernated { group } => self.work(id, group, ApplyInput::Hibernated),
+            Effect::HibernationImminent { group } => self.enqueue_apply(id, group, ApplyInput::ComparisonDue),
+            Effect::Hibernated { group } => self.enqueue_apply(id, group, ApplyInput::Hibernated),
             Effect::SnapshotWanted { group, index_min } => {
-                self.work(id, group, ApplyInput::FollowerNeedsSnapshot { index_min });
+                self.enqueue_apply(id, group, ApplyInput::FollowerNeedsSnapshot { index_min });
             }
             Effect::DiskStalled(is_stalled) => {
                 self.coverage.stalls_seen += u64::from(is_stalled);
@@ -192,12 +192,12 @@ impl Simulation {
                     running.clocks = report;
                 }
             }
-            Effect::ReplicaFailed { group, .. } if self.is_disk_to_blame(id, group) => {
+            Effect::ReplicaFailed { group, .. } if self.had_disk_error(id, group) => {
                 self.stop_replica(id, group);
             }
             Effect::ReplicaFailed { group, cause } if self.is_superseded(id, group, &cause) => {
                 self.coverage.superseded += 1;
-                self.set_aside(id, group);
+                self.close_failed_replica(id, group);
             }
             Effect::ReplicaFailed { group, cause } => {
                 let what = format!("node {id}, group {group}: {cause}");
@@ -230,8 +230,8 @@ impl Simulation {
             message.index,
         ]);
         let message = self.without_time(message.clone());
-        for after in arrivals(&mut self.random.network, &self.faults) {
-            self.push(after, Event::Deliver { from, message: Box::new(message.clone()) });
+        for after in delivery_delays(&mut self.random.network, &self.faults) {
+            self.schedule(after, Event::Deliver { from, message: Box::new(message.clone()) });
         }
     }
 

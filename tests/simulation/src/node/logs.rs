@@ -73,7 +73,7 @@ impl Simulation {
         let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
         let incarnation = self.node(id).life;
         if self.running(id).is_some_and(|running| running.log.begin(items)) {
-            self.push(delay, Event::LogWritten { node: id, life: incarnation });
+            self.schedule(delay, Event::LogWritten { node: id, incarnation });
         }
     }
 
@@ -81,10 +81,10 @@ impl Simulation {
     pub(crate) fn on_log_written(&mut self, id: NodeId) {
         let (incarnation, stalled_until) = (self.node(id).life, self.node(id).stalled_until);
         if self.now < stalled_until {
-            return self.push(STALL_POLL_INTERVAL, Event::LogWritten { node: id, life: incarnation });
+            return self.schedule(STALL_POLL_INTERVAL, Event::LogWritten { node: id, incarnation });
         }
         let fails =
-            self.faults.has(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
+            self.faults.is_enabled(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
         if fails && self.random.disk.chance(500) {
             return self.fail_write(id);
         }
@@ -103,7 +103,7 @@ impl Simulation {
             self.stop_replica(id, group);
         }
         for (group, _) in removed {
-            self.retired(id, group);
+            self.on_replica_removed(id, group);
         }
         self.begin_write(id);
     }
@@ -113,7 +113,7 @@ impl Simulation {
         let groups = self.running(id)?.log.groups();
         let group = self.random.disk.pick(&groups)?;
         self.coverage.writes_refused += 1;
-        self.disk_fails(id, group);
+        self.record_disk_error(id, group);
         Some(group)
     }
 
@@ -152,11 +152,11 @@ impl Simulation {
     /// Reads entries from the disk, and passes them to Raft.
     pub(crate) fn fetch_log_entries(&mut self, id: NodeId, group: GroupId, first: u64, last: u64, bytes_max: usize) {
         let fails =
-            self.faults.has(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
+            self.faults.is_enabled(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
         let log = self.node(id).disk.log(group);
         let mut entries = log.map(|log| lock(log).read(first, last, bytes_max)).unwrap_or_default();
         if fails {
-            self.disk_fails(id, group);
+            self.record_disk_error(id, group);
             entries.clear();
         }
         self.tell(id, [Input::group(group, GroupInput::Fetched { first, entries })]);

@@ -10,7 +10,7 @@ mod log_terms;
 mod logs;
 mod observing;
 mod opening;
-mod shards;
+mod raft_workers;
 mod snapshots;
 mod syncing;
 mod transfers;
@@ -20,7 +20,7 @@ mod witness;
 pub(crate) use backups::Export;
 pub(crate) use log_terms::LogTerms;
 pub(crate) use observing::ObserveWork;
-pub(crate) use shards::Shards;
+pub(crate) use raft_workers::RaftWorkers;
 pub(crate) use syncing::draw_snapshot_settings;
 pub(crate) use transfers::Transfers;
 pub(crate) use twins::Twins;
@@ -29,9 +29,9 @@ pub(crate) use witness::LocalWitness;
 use crate::{
     actions::Feed,
     clock::Clock,
-    control::Refresh,
+    control::CatalogRefresh,
     disk::{Disk, LogHistory, LogQueue, SnapshotStore, StateDatabase},
-    machine::{Compiled, HeldPlugin},
+    machine::{CompiledPlugins, SimulatedPlugin},
     placement::LocalDriver,
 };
 use quorate_catalog::CatalogHandle;
@@ -83,7 +83,7 @@ pub(crate) struct Node {
 
 /// The in-memory state of a running node, which a crash loses.
 pub(crate) struct Running {
-    pub(crate) shards: Shards,
+    pub(crate) shards: RaftWorkers,
     pub(crate) inbox: Vec<Input>,
     /// The duplicate replicas that `Bug::WokenTwice` has created.
     pub(crate) twins: Option<Twins>,
@@ -107,13 +107,13 @@ pub(crate) struct Running {
     /// Whether the node has noticed that its disk is stalled.
     pub(crate) is_disk_stalled: bool,
     /// The pending linearizable read of the catalog.
-    pub(crate) refresh: Option<Refresh>,
+    pub(crate) refresh: Option<CatalogRefresh>,
     /// The node's latest assessment of which wall clocks are wrong.
     pub(crate) clocks: ClockReport,
     /// The time of each plugin's last transient compilation failure, on the node's monotonic clock.
     pub(crate) not_compiled: BTreeMap<CodeId, Duration>,
     /// The plugins that this process has compiled.
-    pub(crate) compiled: Compiled,
+    pub(crate) compiled: CompiledPlugins,
     /// Whether the node has no capacity for more plugin instances.
     pub(crate) is_full: Arc<AtomicBool>,
     /// The groups whose replicas have had an injected disk error.
@@ -140,7 +140,7 @@ pub(crate) struct Local {
     pub(crate) replica_id: ReplicaId,
     pub(crate) kind: MachineKind,
     /// The replica's plugin. `None` for the catalog.
-    pub(crate) plugin: Option<HeldPlugin>,
+    pub(crate) plugin: Option<SimulatedPlugin>,
     pub(crate) applier: Applier<Caller>,
     pub(crate) observer: ObserverDriver,
     pub(crate) feed: Feed,

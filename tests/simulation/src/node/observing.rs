@@ -47,7 +47,7 @@ impl Simulation {
         let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group).filter(|local| local.plugin.is_some()) {
             local.observing.push_back(work);
-            self.push(delay, Event::Observe { node: id, life: incarnation, group });
+            self.schedule(delay, Event::Observe { node: id, incarnation, group });
         }
     }
 
@@ -89,7 +89,7 @@ impl Simulation {
     ) {
         let planted = self.settings.bug == Some(bug);
         let plugin = self.local(id, group).and_then(|local| local.plugin.clone()).filter(|_| planted);
-        if let Some(instance) = plugin.and_then(|plugin| plugin.applying()) {
+        if let Some(instance) = plugin.and_then(|plugin| plugin.apply_instance()) {
             call(lock(&instance).as_mut());
         }
     }
@@ -107,7 +107,7 @@ impl Simulation {
         });
         let Some(local) = self.local(id, group) else { return };
         let Some(plugin) = local.plugin.clone() else { return };
-        match plugin.observe(|| local.observer.query(point, query, None, None)) {
+        match plugin.as_observer(|| local.observer.query(point, query, None, None)) {
             QueryOutcome::Answered(call) => {
                 self.coverage.queries += 1;
                 if let Some(request) = request.filter(|_| self.is_corrupted(id, group)) {
@@ -125,7 +125,7 @@ impl Simulation {
                 self.coverage.observers_behind += 1;
                 if let Some(request) = request {
                     let waiter = Caller::Client(request);
-                    self.work(id, group, ApplyInput::Read { index: 0, waiter, runs_query: true });
+                    self.enqueue_apply(id, group, ApplyInput::Read { index: 0, waiter, runs_query: true });
                 }
             }
             QueryOutcome::NoCapacity | QueryOutcome::Replacing => {
@@ -133,7 +133,7 @@ impl Simulation {
             }
             QueryOutcome::Failed(fault) => {
                 request.into_iter().for_each(|request| self.history.record_refused(request));
-                self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
+                self.enqueue_apply(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
             }
         }
     }
@@ -145,17 +145,17 @@ impl Simulation {
         let (Some(plugin), Ok(point)) = (local.plugin.clone(), local.replica().read_point()) else { return };
         // Otherwise, the observer would reuse its instance instead of starting a new instance.
         local.observer.release();
-        let outcome = plugin.fail(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
+        let outcome = plugin.with_start_failure(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
         if matches!(outcome, QueryOutcome::Failed(_)) {
             self.coverage.observers_renewed += 1;
             let (incarnation, after) = (self.node(id).life, self.random.work.below(FAILURE_NOTICE_MS_MAX));
-            self.push(Duration::from_millis(after), Event::ObserverFailed { node: id, life: incarnation, group });
+            self.schedule(Duration::from_millis(after), Event::ObserverFailed { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_observer_failed(&mut self, id: NodeId, group: GroupId) {
         let fault = ReplicaFault::Stopped { cause: "the observer was dropped".to_owned() };
-        self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
+        self.enqueue_apply(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
     }
 
     fn complete_read(&mut self, group: GroupId, index: u64, request: RequestId, value: Option<i64>) {
@@ -190,7 +190,7 @@ impl Simulation {
         let Some(local) = self.local(id, group) else { return };
         let Some(plugin) = local.plugin.clone() else { return };
         let mut effects = Vec::new();
-        plugin.observe(|| run(&mut local.observer, &mut effects));
+        plugin.as_observer(|| run(&mut local.observer, &mut effects));
         let is_leader = local.leads();
         for effect in effects {
             match effect {
@@ -198,14 +198,14 @@ impl Simulation {
                     self.coverage.callbacks += 1;
                     self.check_callback_order(id, group, &event);
                     for command in callback.proposals.into_iter().filter(|_| is_leader) {
-                        let request = self.request(id);
+                        let request = self.register_request(id);
                         let command = Command::new(command);
                         self.tell(id, [Input::command(group, request, command)]);
                     }
                 }
-                ObserveEffect::CallbackReadPointMissed => self.work(id, group, ApplyInput::CallbackReadPointMissed),
+                ObserveEffect::CallbackReadPointMissed => self.enqueue_apply(id, group, ApplyInput::CallbackReadPointMissed),
                 ObserveEffect::Failed(fault) => {
-                    self.work(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
+                    self.enqueue_apply(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
                 }
             }
         }

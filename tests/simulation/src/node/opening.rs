@@ -6,7 +6,7 @@ use crate::{
     cluster::Simulation,
     disk::{GroupLog, ReplicaStores, lock},
     events::Event,
-    machine::{HeldPlugin, Versions, with_digest},
+    machine::{SimulatedPlugin, PluginVersions, find_by_digest},
     planted::Bug,
 };
 use quorate_catalog::{CatalogPlugin, Group, catalog_digest, catalog_group};
@@ -64,16 +64,16 @@ impl Simulation {
 
     /// Opens a replica that is on disk, and whose group is in the catalog.
     pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), ReplicaOpenError> {
-        let wanted = with_digest(code.plugin).map(|(_, version)| version);
+        let wanted = find_by_digest(code.plugin).map(|(_, version)| version);
         let forced_version = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
         let forced_execution =
             (self.settings.bug == Some(Bug::ExecutionOfCatalog)).then_some(group.execution);
         let has_ranges = self.has_ranges();
         let Some(running) = self.running(id) else { return Ok(()) };
         let mut versions =
-            Versions::new(running.compiled.clone(), running.is_full.clone(), forced_version, forced_execution);
-        versions.are_counters = has_ranges;
-        let Some(plugin) = versions.held(code) else { return Ok(()) };
+            PluginVersions::new(running.compiled.clone(), running.is_full.clone(), forced_version, forced_execution);
+        versions.uses_counter_plugin = has_ranges;
+        let Some(plugin) = versions.plugin_for(code) else { return Ok(()) };
         let spec = ReplicaSpec {
             info: group.info(),
             initial_settings: group.initial_settings(),
@@ -88,7 +88,7 @@ impl Simulation {
         self.open_with_spec(id, spec, Some(plugin))
     }
 
-    fn open_with_spec(&mut self, id: NodeId, spec: ReplicaSpec, plugin: Option<HeldPlugin>) -> Result<(), ReplicaOpenError> {
+    fn open_with_spec(&mut self, id: NodeId, spec: ReplicaSpec, plugin: Option<SimulatedPlugin>) -> Result<(), ReplicaOpenError> {
         let (group, kind, checkpoint_mode) = (spec.info.id, spec.plugin.kind(), spec.checkpoint_mode);
         let checkpoints = self.plan.checkpoints;
         spec.check_capacity()?;
@@ -143,7 +143,7 @@ impl Simulation {
         };
         let incarnation = self.node(id).life;
         for _ in &local.work {
-            self.push(Duration::ZERO, Event::Apply { node: id, life: incarnation, group });
+            self.schedule(Duration::ZERO, Event::Apply { node: id, incarnation, group });
         }
         self.coverage.opened_without_snapshot += u64::from(!self.nodes[&id].disk.can_rebuild_state(group));
         if let Some(running) = self.running(id) {

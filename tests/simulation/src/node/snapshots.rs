@@ -35,7 +35,7 @@ impl Simulation {
         let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group) {
             local.writing = Some(snapshot);
-            self.push(after, Event::SnapshotWritten { node: id, life: incarnation, group });
+            self.schedule(after, Event::SnapshotWritten { node: id, incarnation, group });
         }
     }
 
@@ -43,7 +43,7 @@ impl Simulation {
         let Some(snapshot) = self.local(id, group).and_then(|local| local.writing.take()) else { return };
         self.coverage.store_snapshots += 1;
         let written = snapshot.write().map(Box::new).map_err(|fault| fault.to_string());
-        self.work(id, group, ApplyInput::SnapshotWritten(written));
+        self.enqueue_apply(id, group, ApplyInput::SnapshotWritten(written));
     }
 
     /// Starts preparing a background checkpoint, as another thread would.
@@ -52,7 +52,7 @@ impl Simulation {
         let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group) {
             local.preparing = Some(work);
-            self.push(after, Event::CheckpointPrepared { node: id, life: incarnation, group });
+            self.schedule(after, Event::CheckpointPrepared { node: id, incarnation, group });
         }
     }
 
@@ -60,7 +60,7 @@ impl Simulation {
         let Some(work) = self.local(id, group).and_then(|local| local.preparing.take()) else { return };
         self.coverage.checkpoints_prepared += 1;
         let (index, prepared) = (work.index(), work.run());
-        self.work(id, group, ApplyInput::CheckpointPrepared { index, prepared });
+        self.enqueue_apply(id, group, ApplyInput::CheckpointPrepared { index, prepared });
     }
 
     /// Sends a snapshot to a lagging follower: the snapshot that the message names or, for a store machine,
@@ -74,7 +74,7 @@ impl Simulation {
         };
         if local.kind == MachineKind::Store {
             let waiter = Caller::Transfer { transfer, message: Box::new(message) };
-            return self.work(from, group, ApplyInput::StateRequested(waiter));
+            return self.enqueue_apply(from, group, ApplyInput::StateRequested(waiter));
         }
         match local.snapshots.get(index) {
             Some(snapshot) => self.transfer_snapshot(from, group, transfer, message, snapshot),
@@ -120,14 +120,14 @@ impl Simulation {
     ) {
         let is_lost = self.random.network.chance(self.faults.lost_snapshots_per_mille);
         let mut after = delay(&mut self.random.network, self.faults.message_delay_us_max * 10);
-        if self.faults.has(FaultKind::SlowSnapshot) && self.random.transfers.chance(SLOW_TRANSFERS_PER_MILLE)
+        if self.faults.is_enabled(FaultKind::SlowSnapshot) && self.random.transfers.chance(SLOW_TRANSFERS_PER_MILLE)
         {
             after += Duration::from_millis(self.random.transfers.below(SLOW_TRANSFER_MS_MAX));
             // Transfer the leadership away and back in the meantime, so that snapshot transfers of several
             // terms overlap.
-            if self.faults.has(FaultKind::Transfer) && self.random.transfers.chance(500) {
-                self.push(after / 8, Event::MoveLeader { group, to: None });
-                self.push(after / 4, Event::MoveLeader { group, to: Some(message.from_replica.into()) });
+            if self.faults.is_enabled(FaultKind::Transfer) && self.random.transfers.chance(500) {
+                self.schedule(after / 8, Event::MoveLeader { group, to: None });
+                self.schedule(after / 4, Event::MoveLeader { group, to: Some(message.from_replica.into()) });
             }
         }
         let is_corrupted = self.is_corrupted(from, group);
@@ -139,10 +139,10 @@ impl Simulation {
             return self.end_transfer(transfer, false);
         }
         if self.settings.bug == Some(Bug::SnapshotMessageFirst) {
-            self.push(after / 2, Event::Deliver { from, message: Box::new(message.clone()) });
+            self.schedule(after / 2, Event::Deliver { from, message: Box::new(message.clone()) });
         }
         let (snapshot, message) = (Box::new(snapshot), Box::new(message));
-        self.push(after, Event::SnapshotArrives { transfer, snapshot, message });
+        self.schedule(after, Event::SnapshotArrives { transfer, snapshot, message });
     }
 
     /// Checks that a replica's new snapshot equals the state at its index.
@@ -162,7 +162,7 @@ impl Simulation {
             return;
         }
         let Some(local) = self.local(id, group) else { return };
-        let Some(instance) = local.plugin.as_ref().and_then(super::HeldPlugin::applying) else { return };
+        let Some(instance) = local.plugin.as_ref().and_then(super::SimulatedPlugin::apply_instance) else { return };
         let point = local.applied().clone();
         let position = point.position();
         let header = SnapshotHeader {

@@ -36,7 +36,7 @@ impl Simulation {
     pub(crate) fn announce_snapshot_policy(&mut self, id: NodeId) {
         let policy = self.nodes[&id].snapshot_policy();
         for group in self.stores_on(id) {
-            self.work(id, group, ApplyInput::LocalSnapshots(policy));
+            self.enqueue_apply(id, group, ApplyInput::LocalSnapshots(policy));
         }
     }
 
@@ -61,13 +61,13 @@ impl Simulation {
                 drop(local.snapshots.discard_through(sync.index()));
             }
             assert!(local.syncing.replace(sync).is_none(), "a replica runs one sync at a time");
-            self.push(after, Event::StateSynced { node: id, life: incarnation, group });
+            self.schedule(after, Event::StateSynced { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_state_synced(&mut self, id: NodeId, group: GroupId) {
         let Some(sync) = self.local(id, group).and_then(|local| local.syncing.take()) else { return };
-        let outcome = if self.faults.has(FaultKind::Disk) && self.random.states.chance(FAILED_SYNCS_PER_MILLE)
+        let outcome = if self.faults.is_enabled(FaultKind::Disk) && self.random.states.chance(FAILED_SYNCS_PER_MILLE)
         {
             self.coverage.syncs_failed += 1;
             if self.settings.bug == Some(Bug::IgnoreFailedSync) {
@@ -84,7 +84,7 @@ impl Simulation {
         if let Some(log_start) = self.nodes[&id].disk.log_start(group) {
             self.check_durable(id, group, log_start);
         }
-        self.work(id, group, ApplyInput::StateSynced(outcome));
+        self.enqueue_apply(id, group, ApplyInput::StateSynced(outcome));
     }
 
     pub(super) fn begin_measurement(&mut self, id: NodeId, group: GroupId, state: StoreSnapshot) {
@@ -93,14 +93,14 @@ impl Simulation {
         let incarnation = self.node(id).life;
         if let Some(local) = self.local(id, group) {
             assert!(local.measuring.replace(state).is_none(), "a replica runs one measurement at a time");
-            self.push(after, Event::StateMeasured { node: id, life: incarnation, group });
+            self.schedule(after, Event::StateMeasured { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_state_measured(&mut self, id: NodeId, group: GroupId) {
         let Some(state) = self.local(id, group).and_then(|local| local.measuring.take()) else { return };
         self.coverage.states_measured += 1;
-        self.work(
+        self.enqueue_apply(
             id,
             group,
             ApplyInput::StateMeasured(state.measure(|_| {}).map_err(|fault| fault.to_string())),

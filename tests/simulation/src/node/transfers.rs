@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 struct Transfer {
     id: SnapshotTransferId,
     from: NodeId,
-    life: u64,
+    incarnation: u64,
 }
 
 /// The transfers in flight, by serial number.
@@ -42,9 +42,9 @@ impl Simulation {
             self.coverage.transfers_displaced += 1;
             self.end_transfer(older, false);
         }
-        let life = self.node(from).life;
+        let incarnation = self.node(from).life;
         self.transfers.started += 1;
-        self.transfers.in_flight.insert(self.transfers.started, Transfer { id, from, life });
+        self.transfers.in_flight.insert(self.transfers.started, Transfer { id, from, incarnation });
         self.transfers.started
     }
 
@@ -58,7 +58,7 @@ impl Simulation {
 
     /// Ends a transfer if it is in flight. Its sender gets the report a little later.
     pub(crate) fn end_transfer(&mut self, transfer: u64, delivered: bool) {
-        let Some(Transfer { mut id, from, life }) = self.transfers.in_flight.remove(&transfer) else {
+        let Some(Transfer { mut id, from, incarnation }) = self.transfers.in_flight.remove(&transfer) else {
             return;
         };
         match self.settings.bug {
@@ -70,6 +70,6 @@ impl Simulation {
         }
         let after = delay(&mut self.random.network, self.faults.message_delay_us_max);
         let input = Box::new(Input::group(id.group, GroupInput::SnapshotSent { id, delivered }));
-        self.push(after, Event::Tell { node: from, life, input });
+        self.schedule(after, Event::Tell { node: from, incarnation, input });
     }
 }

@@ -18,7 +18,7 @@ impl Simulation {
     /// Runs until the cluster has been at rest for [`QUIET_MIN`], or until a violation.
     pub(super) fn converge(&mut self) {
         let started = self.now;
-        self.placement.foreign_bytes.clear();
+        self.placement.external_disk_bytes.clear();
         let mut quiet_since = started;
         while self.now < quiet_since + QUIET_MIN && self.checks.violation().is_none() {
             // A node with a wrong clock gets neither leaders nor a vote in the catalog. Nodes may still join.
@@ -52,7 +52,7 @@ impl Simulation {
                 self.submit_add(leader, group);
             }
             let next = until.min(self.now + CHECK_INTERVAL);
-            while self.now < next && self.checks.violation().is_none() && self.next_event() {}
+            while self.now < next && self.checks.violation().is_none() && self.run_next_event() {}
         }
     }
 
@@ -68,7 +68,7 @@ impl Simulation {
         if self.surviving_nodes().into_iter().filter(is_open).count() < needed {
             self.join();
         }
-        for node in self.gone.clone() {
+        for node in self.removed_nodes.clone() {
             if catalog.node(node).is_some() && self.dependent_group(catalog, node).is_none() {
                 self.change_catalog(Change::RemoveNode { node });
             }
@@ -89,7 +89,7 @@ impl Simulation {
                 return Some(format!("group {group} is not at rest: {reason}\n{}", self.describe_group(group)));
             }
         }
-        for node in catalog.nodes().filter(|node| node.drain.is_some() || self.gone.contains(&node.id)) {
+        for node in catalog.nodes().filter(|node| node.drain.is_some() || self.removed_nodes.contains(&node.id)) {
             if let Some(group) = self.dependent_group(catalog, node.id) {
                 return Some(format!(
                     "group {group} still depends on node {}, which is dead or draining",

@@ -1,7 +1,7 @@
 //! Runs the driver at the catalog's leader, and executes its effects in place of the runtime.
 
 use super::profile::POLICY;
-use crate::{Bug, Scenario, cluster::Simulation, events::Event, network::arrivals};
+use crate::{Bug, Scenario, cluster::Simulation, events::Event, network::delivery_delays};
 use quorate_catalog::{CatalogCommand, CatalogReply, CatalogState, Change, PlacementChange};
 use quorate_consensus::{Command, Input, RequestId};
 use quorate_node::{
@@ -113,7 +113,7 @@ impl Simulation {
         self.trace.say(format_args!("    driver {id}: {effect:?}"));
         match effect {
             DriverEffect::Survey { node, survey } => {
-                let call = self.number();
+                let call = self.next_request_id();
                 self.begin_call(id, call, SURVEY_TIMEOUT, DriverInput::Reported { node, report: None });
                 self.send_driver_event(id, node, DriverEvent::Survey { from: id, call, survey });
             }
@@ -129,7 +129,7 @@ impl Simulation {
                 self.check_proposal(id, &decisions);
                 let change = Change::Placement(PlacementChange::Decide(decisions));
                 let command = CatalogCommand { actor: "driver".into(), change, requester: None };
-                let call = self.request(id);
+                let call = self.register_request(id);
                 self.begin_call(id, call, PROPOSAL_TIMEOUT, DriverInput::Decided { accepted: None });
                 self.tell(id, [Input::command(GroupId::CATALOG, call, Command::new(command.encode()))]);
             }
@@ -184,13 +184,13 @@ impl Simulation {
         if from == to {
             self.push_driver_event(Duration::ZERO, to, event);
         } else if self.can_deliver(from, to)
-            && let Some(after) = arrivals(&mut self.random.network, &self.faults).pop()
+            && let Some(after) = delivery_delays(&mut self.random.network, &self.faults).pop()
         {
             self.push_driver_event(after, to, event);
         }
     }
 
     fn push_driver_event(&mut self, after: Duration, node: NodeId, event: DriverEvent) {
-        self.push(after, Event::Driver { node, event: Box::new(event) });
+        self.schedule(after, Event::Driver { node, event: Box::new(event) });
     }
 }

@@ -24,7 +24,7 @@ use std::{collections::BTreeMap, time::Duration};
 pub(crate) struct Placement {
     pub(crate) profile: Profile,
     /// The disk space that other programs use on each node.
-    foreign_bytes: BTreeMap<NodeId, u64>,
+    external_disk_bytes: BTreeMap<NodeId, u64>,
     /// When the sizes of the groups stopped fluctuating.
     sizes_fixed_at: Option<Duration>,
     /// Whether the settings and the first groups exist.
@@ -38,7 +38,7 @@ impl Placement {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             profile: Profile::draw(seed),
-            foreign_bytes: BTreeMap::new(),
+            external_disk_bytes: BTreeMap::new(),
             sizes_fixed_at: None,
             is_set_up: false,
             disturbance: None,
@@ -60,6 +60,6 @@ impl Simulation {
 
     /// Returns the nodes that have neither died nor been removed.
     fn surviving_nodes(&self) -> Vec<NodeId> {
-        self.plan.node_ids().filter(|id| !self.gone.contains(id)).collect()
+        self.plan.node_ids().filter(|id| !self.removed_nodes.contains(id)).collect()
     }
 }

@@ -24,21 +24,21 @@ const UPLOAD_NODE: NodeId = NodeId(1);
 impl Simulation {
     /// Takes one action, and schedules the next.
     pub(crate) fn operate_placement(&mut self) {
-        if self.healing || self.ends_alone {
+        if self.is_healing || self.in_final_isolation {
             return;
         }
         let catalog = self.catalog();
         if !self.placement.is_set_up {
             self.set_up_placement(&catalog);
-            return self.push(SETUP_INTERVAL, Event::OperatePlacement);
+            return self.schedule(SETUP_INTERVAL, Event::OperatePlacement);
         }
         let after = Duration::from_millis(self.random.placement.between(1, ACTION_INTERVAL_MS_MAX));
-        self.push(after, Event::OperatePlacement);
+        self.schedule(after, Event::OperatePlacement);
         let (nodes, groups) = (self.surviving_nodes(), catalog.groups().collect::<Vec<_>>());
         let random = &mut self.random.placement;
         let (Some(node), Some(group)) = (random.pick(&nodes), random.pick(&groups)) else { return };
         let zone: Label = format!("zone=z{}", random.below(ZONES)).parse().expect("a valid label");
-        let is_enabled = |kind| self.faults.has(kind);
+        let is_enabled = |kind| self.faults.is_enabled(kind);
         match random.below(100) {
             0..15 if is_enabled(FaultKind::Death) => self.kill(&catalog, node),
             15..27 if is_enabled(FaultKind::Join) && nodes.len() < NODES_MAX => self.join(),
@@ -46,7 +46,7 @@ impl Simulation {
             37..52 if is_enabled(FaultKind::DiskUsage) => {
                 let percent = random.pick(&[0, 77, 78, 79, 85, 91, 95]).unwrap_or(0);
                 let bytes = (DISK_BYTES * percent / 100).saturating_sub(self.state_bytes(node));
-                self.placement.foreign_bytes.insert(node, bytes);
+                self.placement.external_disk_bytes.insert(node, bytes);
             }
             52..60 if is_enabled(FaultKind::Pause) => {
                 let duration_ms = random.between(1_000, PAUSE_MS_MAX);
@@ -138,10 +138,10 @@ impl Simulation {
     fn kill(&mut self, catalog: &CatalogState, node: NodeId) {
         let target = catalog.groups().find_map(|group| Some(group.driven_move()?.to));
         let node = target.unwrap_or(node);
-        let is_eligible = node != UPLOAD_NODE && catalog.node(node).is_some() && !self.gone.contains(&node);
+        let is_eligible = node != UPLOAD_NODE && catalog.node(node).is_some() && !self.removed_nodes.contains(&node);
         // Every group has at least three data voters, so it survives one death at a time.
         let is_repaired =
-            self.is_catalog_current() && self.gone.iter().all(|dead| self.dependent_group(catalog, *dead).is_none());
+            self.is_catalog_current() && self.removed_nodes.iter().all(|dead| self.dependent_group(catalog, *dead).is_none());
         if self.expects_deaths() && is_eligible && is_repaired {
             self.trace.say(format_args!("    operator: node {node} dies"));
             self.coverage.nodes_killed += 1;

@@ -79,8 +79,8 @@ impl Profile {
 
     /// Returns the faults that would require a manual recovery, alone or together with the death of a node.
     pub(crate) fn excluded_faults(&self) -> &'static [FaultKind] {
-        use FaultKind::{Corrupt, Damage, Majority, Members, Trap};
-        if self.has_deaths { &[Majority, Corrupt, Trap, Damage, Members] } else { &[Majority, Corrupt, Trap] }
+        use FaultKind::{Corrupt, Damage, QuorumLoss, Members, Trap};
+        if self.has_deaths { &[QuorumLoss, Corrupt, Trap, Damage, Members] } else { &[QuorumLoss, Corrupt, Trap] }
     }
 
     /// The labels in a node's configuration.

@@ -20,21 +20,21 @@ impl Simulation {
 
     fn vitals(&self, id: NodeId, uptime: Duration) -> Option<NodeVitals> {
         let running = self.nodes[&id].running.as_ref()?;
-        let foreign_bytes = self.placement.foreign_bytes.get(&id).copied().unwrap_or(0);
+        let external_disk_bytes = self.placement.external_disk_bytes.get(&id).copied().unwrap_or(0);
         let has_failed =
             |node: &NodeId| self.nodes[node].running.as_ref().is_some_and(|other| other.is_disk_stalled);
-        let is_heard = |other: &NodeId| {
+        let is_in_contact = |other: &NodeId| {
             *other != id && self.nodes[other].suspended_until.is_none() && !has_failed(other)
         };
         Some(NodeVitals {
             directory: DirectoryId(id.0),
             uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
             disk_total_bytes: DISK_BYTES,
-            disk_used_bytes: (foreign_bytes + self.state_bytes(id)).min(DISK_BYTES),
+            disk_used_bytes: (external_disk_bytes + self.state_bytes(id)).min(DISK_BYTES),
             is_failed: running.is_disk_stalled,
             is_ready: running.catalog.state().node(id).is_some(),
             is_clock_wrong: running.clocks.is_wrong(id),
-            reachable_peers: self.reachable(id).into_iter().filter(is_heard).collect(),
+            reachable_peers: self.reachable(id).into_iter().filter(is_in_contact).collect(),
         })
     }
 
@@ -75,7 +75,7 @@ impl Simulation {
         };
         let members = &local.applied().configuration.members;
         let Some(target) = members.iter().find(|member| member.node == to).copied() else { return };
-        let request = self.request(id);
+        let request = self.register_request(id);
         self.tell(id, [Input::request(group, request, Request::TransferLeader { to: Some(target.replica) })]);
     }
 }

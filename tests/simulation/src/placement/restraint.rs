@@ -61,7 +61,7 @@ impl Simulation {
             }
             Disturbance::ShortPartition => {
                 self.coverage.partitions += 1;
-                self.network.divide(&[first].into(), &all);
+                self.network.partition(&[first].into(), &all);
                 self.run_under_load(dead_after - MARGIN);
             }
             Disturbance::OneWayPartition => {

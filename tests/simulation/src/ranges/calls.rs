@@ -71,7 +71,7 @@ pub(crate) enum Reply {
 
 impl Simulation {
     pub(super) fn push_range_event(&mut self, after: Duration, event: RangeEvent) {
-        self.push(after, Event::Ranges(Box::new(event)));
+        self.schedule(after, Event::Ranges(Box::new(event)));
     }
 
     pub(crate) fn handle_range_event(&mut self, event: RangeEvent) {
@@ -84,7 +84,7 @@ impl Simulation {
                     self.receive_call(Call { origin: None, node, group, payload });
                 }
             }
-            RangeEvent::Return(Origin::Client(client), reply) => self.client_answered(client, reply),
+            RangeEvent::Return(Origin::Client(client), reply) => self.handle_client_reply(client, reply),
             RangeEvent::Return(Origin::CatalogBarrier(leader), Reply::State(_)) => {
                 self.call(Origin::Resharder(leader), Some(leader.node), leader.group, Payload::Barrier);
             }
@@ -100,7 +100,7 @@ impl Simulation {
     pub(super) fn call(&mut self, origin: Origin, node: Option<NodeId>, group: GroupId, payload: Payload) {
         let is_proposal = matches!(payload, Payload::Command(_) | Payload::Order(_));
         if is_proposal
-            && self.faults.has(FaultKind::Duplicate)
+            && self.faults.is_enabled(FaultKind::Duplicate)
             && self.ranges.random.chance(REPEATED_PER_MILLE)
         {
             let after = Duration::from_millis(self.ranges.random.below(REPEAT_DELAY_MS_MAX));
@@ -127,7 +127,7 @@ impl Simulation {
 
     fn receive_call(&mut self, mut call: Call) {
         let early_reply = self.distort_call(&mut call);
-        let (request, Call { node, group, payload, .. }) = (self.request(call.node), call.clone());
+        let (request, Call { node, group, payload, .. }) = (self.register_request(call.node), call.clone());
         self.ranges.calls.insert(request, call);
         if let Some(reply) = early_reply {
             return self.end_range_call(request, reply);
@@ -171,7 +171,7 @@ impl Simulation {
     /// Makes a confirmed read wait until its replica has applied `index`.
     pub(crate) fn confirm_range_read(&mut self, request: RequestId, index: u64) {
         if let Some(&Call { node, group, .. }) = self.ranges.calls.get(&request) {
-            self.work(
+            self.enqueue_apply(
                 node,
                 group,
                 ApplyInput::Read { index, waiter: Caller::Range(request), runs_query: true },
@@ -201,7 +201,7 @@ impl Simulation {
         {
             QueryOutcome::Answered(call) => Some(call.outcome),
             QueryOutcome::Failed(fault) => {
-                self.work(node, group, ApplyInput::ObserverFailed { slot: 0, fault });
+                self.enqueue_apply(node, group, ApplyInput::ObserverFailed { slot: 0, fault });
                 None
             }
             QueryOutcome::ReadPointMissed | QueryOutcome::NoCapacity | QueryOutcome::Replacing => None,

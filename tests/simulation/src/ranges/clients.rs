@@ -40,7 +40,7 @@ struct Operation {
     /// The range for the next attempt, or `None` to look it up in the range map.
     range: Option<GroupId>,
     /// The highest count of the key that any client had seen when the operation began.
-    floor: i64,
+    min_count: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -51,12 +51,12 @@ enum Kind {
 }
 
 impl Client {
-    pub(super) fn unfinished(&self) -> Option<String> {
+    pub(super) fn describe_pending(&self) -> Option<String> {
         self.operation.as_ref().map(|operation| format!("a client still waits for {operation:?}"))
     }
 
     /// Returns the operation's next attempt, or a command that opens the session that it needs.
-    fn attempt(&mut self, sharded: &ShardedGroup) -> Option<(GroupId, Payload)> {
+    fn next_attempt(&mut self, sharded: &ShardedGroup) -> Option<(GroupId, Payload)> {
         let Operation { key, command, kind, range, .. } = self.operation.as_mut()?;
         let route = route(key);
         let range =
@@ -80,29 +80,29 @@ impl Client {
 }
 
 impl Simulation {
-    pub(super) fn run_client(&mut self, place: usize, sharded: &ShardedGroup) {
-        if self.ranges.clients[place].operation.is_none() && !self.healing {
-            self.ranges.clients[place].operation = self.draw_operation(sharded);
+    pub(super) fn run_client(&mut self, index: usize, sharded: &ShardedGroup) {
+        if self.ranges.clients[index].operation.is_none() && !self.is_healing {
+            self.ranges.clients[index].operation = self.draw_operation(sharded);
         }
-        let client = &mut self.ranges.clients[place];
+        let client = &mut self.ranges.clients[index];
         if client.is_waiting {
             return;
         }
-        let Some((range, payload)) = client.attempt(sharded) else { return };
+        let Some((range, payload)) = client.next_attempt(sharded) else { return };
         if self.ranges.catalog.was_deleted(range) {
             client.operation = None;
             return;
         }
         client.is_waiting = true;
         let node = match payload {
-            Payload::Query(..) => self.ranges.random.pick(&Vec::from_iter(self.holders(range))),
+            Payload::Query(..) => self.ranges.random.pick(&Vec::from_iter(self.replica_nodes(range))),
             _ => self.leader_of(range),
         };
-        self.call(Origin::Client(place), node, range, payload);
+        self.call(Origin::Client(index), node, range, payload);
     }
 
     fn draw_operation(&mut self, sharded: &ShardedGroup) -> Option<Operation> {
-        let (id, key) = (self.number().0, self.ranges.some_key());
+        let (id, key) = (self.next_request_id().0, self.ranges.some_key());
         let random = &mut self.ranges.random;
         let verb = if random.chance(200) {
             format!("arm {}", random.between(1, DEADLINE_MS_MAX))
@@ -113,12 +113,12 @@ impl Simulation {
         let kind = random.pick(&[read, Kind::Keyed, Kind::InSession(None), Kind::InSession(None)])?;
         let range =
             random.pick(&Vec::from_iter(sharded.groups())).filter(|_| random.chance(MISROUTED_PER_MILLE));
-        let floor = self.ranges.model.seen(&key);
-        Some(Operation { command: format!("{verb} #{id} @{key}"), key, kind, range, floor })
+        let min_count = self.ranges.model.seen(&key);
+        Some(Operation { command: format!("{verb} #{id} @{key}"), key, kind, range, min_count })
     }
 
-    pub(super) fn client_answered(&mut self, place: usize, reply: Reply) {
-        let client = &mut self.ranges.clients[place];
+    pub(super) fn handle_client_reply(&mut self, index: usize, reply: Reply) {
+        let client = &mut self.ranges.clients[index];
         client.is_waiting = false;
         let (Reply::Outcome(outcome), Some(operation)) = (reply, &mut client.operation) else { return };
         let Some(range) = operation.range else { return };
@@ -147,7 +147,7 @@ impl Simulation {
                 let command =
                     (!matches!(operation.kind, Kind::Read(_))).then_some(operation.command.as_str());
                 let count = parse_number(&reply).expect("a count");
-                if !self.ranges.model.explains(&operation.key, command, operation.floor, count) {
+                if !self.ranges.model.explains(&operation.key, command, operation.min_count, count) {
                     self.checks.violate(Invariant::Linearizable, format!("{operation:?} returns {count}"));
                 }
                 client.operation = None;

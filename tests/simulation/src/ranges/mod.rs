@@ -71,7 +71,7 @@ impl Ranges {
     /// Adapts the general scenario's plan so that the cluster starts finalized, and returns the fault kinds
     /// to disable.
     pub(crate) fn adapt(&mut self, plan: &mut Plan) -> &'static [FaultKind] {
-        use FaultKind::{Corrupt, Damage, Majority};
+        use FaultKind::{Corrupt, Damage, QuorumLoss};
         (plan.members_by_catalog, plan.control.finalizes_upgrades) = (true, true);
         (plan.begins_old, plan.removes_nodes, plan.uses_retention, plan.backups) =
             (false, false, false, None);
@@ -82,7 +82,7 @@ impl Ranges {
             (plan.nodes, plan.founders) = (5, 5);
             return &[Corrupt, Damage];
         }
-        &[Corrupt, Damage, Majority]
+        &[Corrupt, Damage, QuorumLoss]
     }
 
     fn sharded(&self) -> Option<Arc<ShardedGroup>> {
@@ -109,7 +109,7 @@ impl Simulation {
 
     pub(crate) fn tick_ranges(&mut self) {
         self.push_range_event(TICK, RangeEvent::Tick);
-        if !self.healing {
+        if !self.is_healing {
             self.operate_ranges();
         }
         let Some(sharded) = self.ranges.sharded() else { return };
@@ -160,7 +160,7 @@ impl Simulation {
         }
         let unsettled = model.unsettled(&sharded);
         unsettled
-            .or_else(|| clients.iter().find_map(clients::Client::unfinished))
+            .or_else(|| clients.iter().find_map(clients::Client::describe_pending))
             .or_else(|| watcher.as_ref()?.lag(model))
             .or_else(|| self.compare_counters(&sharded))
     }

@@ -22,7 +22,7 @@ use quorate_types::{
 use std::time::Duration;
 
 /// The share of ticks at which the operator acts.
-const ACTS_PER_MILLE: u64 = 400;
+const ACTIONS_PER_MILLE: u64 = 400;
 const RANGES_MAX: usize = 4;
 /// The event retention, short enough that retired ranges are deleted within a run.
 const EVENT_RETENTION_MS: u64 = 8_000;
@@ -30,33 +30,33 @@ const EVENT_RETENTION_MS: u64 = 8_000;
 impl Simulation {
     pub(super) fn operate_ranges(&mut self) {
         let catalog = self.ranges.catalog.clone();
-        if !self.ranges.random.chance(ACTS_PER_MILLE) || catalog.level() < Level::RANGES {
+        if !self.ranges.random.chance(ACTIONS_PER_MILLE) || catalog.level() < Level::RANGES {
             return;
         }
         let change = if let Some(sharded) = self.ranges.sharded() {
-            self.change_sharded(&sharded)
+            self.random_sharded_change(&sharded)
         } else if let Some(group) = catalog.groups().next() {
             Some(Change::Ranges(RangeChange::Shard {
                 name: group.name.clone(),
                 edit: RangePolicyEdit::default(),
             }))
         } else if plugins().all(|plugin| catalog.plugin(&plugin.reference).is_some()) {
-            self.creation()
+            self.random_creation()
         } else {
             return plugins().for_each(|plugin| self.change_catalog(Change::PublishPlugin(plugin)));
         };
         change.into_iter().for_each(|change| self.change_catalog(change));
     }
 
-    fn three_nodes(&mut self) -> Vec<NodeId> {
+    fn pick_three_nodes(&mut self) -> Vec<NodeId> {
         let first = self.ranges.random.below(self.plan.nodes);
-        (first..first + 3).map(|place| NodeId(1 + place % self.plan.nodes)).collect()
+        (first..first + 3).map(|offset| NodeId(1 + offset % self.plan.nodes)).collect()
     }
 
     /// Returns a change that creates either a sharded group with two ranges, or a plain group that is sharded
     /// later.
-    fn creation(&mut self) -> Option<Change> {
-        let (nodes, random) = (self.three_nodes(), &mut self.ranges.random);
+    fn random_creation(&mut self) -> Option<Change> {
+        let (nodes, random) = (self.pick_three_nodes(), &mut self.ranges.random);
         let group = NewGroup {
             name: "acme/counters".parse().expect("a name"),
             plugin: reference(random.pick(&[MachineKind::Memory, MachineKind::Store])?, 1),
@@ -73,9 +73,9 @@ impl Simulation {
         else {
             return Some(Change::CreateGroup(group));
         };
-        let border = partitioning.position(key(KEYS / 2).as_bytes());
+        let boundary = partitioning.position(key(KEYS / 2).as_bytes());
         let halves =
-            [Bounds { end: Some(border.clone()), ..Bounds::all() }, Bounds { start: border, end: None }];
+            [Bounds { end: Some(boundary.clone()), ..Bounds::all() }, Bounds { start: boundary, end: None }];
         let ranges = halves.map(|bounds| NewRange {
             group: group.clone(),
             bounds: Some(bounds),
@@ -90,7 +90,7 @@ impl Simulation {
     }
 
     /// Returns a random change of the sharded group, which the catalog may refuse.
-    fn change_sharded(&mut self, sharded: &ShardedGroup) -> Option<Change> {
+    fn random_sharded_change(&mut self, sharded: &ShardedGroup) -> Option<Change> {
         let (entry, name) = (self.ranges.random.pick(&sharded.ranges)?, sharded.record.name.clone());
         let (range, may_split) = (name.range(entry.group), sharded.owners().count() < RANGES_MAX);
         let goal = match self.ranges.random.below(100) {
@@ -98,15 +98,15 @@ impl Simulation {
             30..45 if may_split => ReshardingGoal::Bytes(self.ranges.random.between(30, 200)),
             45..70 => ReshardingGoal::Merge,
             70..72 => return Some(Change::Ranges(RangeChange::Stop(range))),
-            72 if self.faults.has(FaultKind::Versions) => {
+            72 if self.faults.is_enabled(FaultKind::Versions) => {
                 let version = self.ranges.random.pick(&[1, 2, VERSIONS])?;
                 return Some(Change::UpgradeGroup {
                     name,
                     plugin: Some(reference(sharded.record.kind, version)),
                 });
             }
-            73..83 if self.faults.has(FaultKind::Snapshots) => {
-                self.work(
+            73..83 if self.faults.is_enabled(FaultKind::Snapshots) => {
+                self.enqueue_apply(
                     self.leader_of(entry.group)?,
                     entry.group,
                     ApplyInput::SnapshotRequested(Caller::Operator),
@@ -115,7 +115,7 @@ impl Simulation {
             }
             _ => return None,
         };
-        let voters = if goal == ReshardingGoal::Merge { Vec::new() } else { self.three_nodes() };
+        let voters = if goal == ReshardingGoal::Merge { Vec::new() } else { self.pick_three_nodes() };
         let nodes = RangeNodes { voters, witnesses: Vec::new() };
         Some(Change::Ranges(RangeChange::Begin { range, generation: entry.generation, goal, nodes }))
     }
@@ -124,7 +124,7 @@ impl Simulation {
     /// partner's replicas still lacks. Recoveries at random times would rarely lose a release or an adoption.
     pub(super) fn maybe_lose_step(&mut self, body: &EntryBody) {
         let other =
-            self.partner_in(body).filter(|_| self.faults.has(FaultKind::Majority) && !self.ends_alone);
+            self.partner_range(body).filter(|_| self.faults.is_enabled(FaultKind::QuorumLoss) && !self.in_final_isolation);
         let Some((other, index)) =
             other.and_then(|other| Some((other, self.ranges.model.changed_at(other)?)))
         else {
@@ -137,12 +137,12 @@ impl Simulation {
     }
 
     /// Returns the other range of a resharding, whose step caused this entry.
-    fn partner_in(&self, body: &EntryBody) -> Option<GroupId> {
+    fn partner_range(&self, body: &EntryBody) -> Option<GroupId> {
         let EntryBody::Order { order: Order::Range(order), .. } = body else { return None };
         match order.as_ref() {
             RangeOrder::Adopt(part) => Some(part.slice.source),
             RangeOrder::Settle { slice, .. } => Some(
-                self.ranges.sharded()?.reshardings.iter().find(|it| it.number == slice.resharding)?.target,
+                self.ranges.sharded()?.reshardings.iter().find(|resharding| resharding.number == slice.resharding)?.target,
             ),
             _ => None,
         }

@@ -103,7 +103,7 @@ impl Simulation {
         if catalog.groups().count() as u64 >= self.plan.groups + EXTRA_GROUPS_MAX {
             return None;
         }
-        let (ticket, random) = (self.number().0, &mut self.random.backups);
+        let (ticket, random) = (self.next_request_id().0, &mut self.random.backups);
         let mut nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).collect();
         nodes.sort_by_cached_key(|_| random.next());
         let (replicas, voters) = random.pick(&[(1, 1), (2, 3), (3, 3), (3, 3), (3, 4)])?;
@@ -168,8 +168,8 @@ impl Simulation {
             let Some(point) = self.upload(group, state, tail.as_deref()) else { return has_time };
             self.checks.record_import(group, point, state, import.voters);
             // The linearizability check expects keys to start at zero, so clients avoid those of the source.
-            let used = self.operations.get(&import.source.group).copied().unwrap_or(0);
-            *self.operations.entry(group.id).or_default() += used + OPERATIONS_PER_KEY_SET;
+            let used = self.operation_counts.get(&import.source.group).copied().unwrap_or(0);
+            *self.operation_counts.entry(group.id).or_default() += used + OPERATIONS_PER_KEY_SET;
             import.payload = None;
         }
         import.retry_at = self.now + RETRY_DELAY;

@@ -52,13 +52,13 @@ impl Simulation {
     pub(crate) fn backup_round(&mut self) {
         let Some(plan) = self.plan.backups else { return };
         let delay = self.random.backups.between(1, ROUND_MS_MAX);
-        self.push(Duration::from_millis(delay), Event::BackupRound);
+        self.schedule(Duration::from_millis(delay), Event::BackupRound);
         for (id, write) in mem::take(&mut self.backups.late_writes) {
             self.apply_write(&id, write);
         }
         let catalog = self.catalog();
         self.advance_imports(&catalog);
-        if self.healing {
+        if self.is_healing {
             return self.settle_detached(&catalog);
         }
         let mut processes = mem::take(&mut self.backups.processes);
@@ -85,13 +85,13 @@ impl Simulation {
         if self.random.backups.chance(DRAWS_PER_MILLE) {
             // A command during a background checkpoint becomes part of the snapshot's tail.
             if self.backup_fault(FaultKind::Snapshots, SNAPSHOTS_PER_MILLE) {
-                self.work(leader, id, ApplyInput::SnapshotRequested(Caller::Operator));
+                self.enqueue_apply(leader, id, ApplyInput::SnapshotRequested(Caller::Operator));
             }
             self.submit_command(leader, id, Command::new("draw"));
         }
-        if !self.ends_alone
+        if !self.in_final_isolation
             && self.backups.processes.iter().any(|process| process.is_delaying_fetch(id))
-            && self.backup_fault(FaultKind::Majority, RECOVERIES_PER_MILLE)
+            && self.backup_fault(FaultKind::QuorumLoss, RECOVERIES_PER_MILLE)
         {
             self.lose_majority(id);
         }
@@ -123,7 +123,7 @@ impl Simulation {
 
     /// Whether a fault of this kind happens now.
     fn backup_fault(&mut self, kind: FaultKind, per_mille: u64) -> bool {
-        self.random.backups.chance(per_mille) && self.faults.has(kind)
+        self.random.backups.chance(per_mille) && self.faults.is_enabled(kind)
     }
 
     /// Returns the true time in milliseconds, scaled by the archive's `TIME_SCALE`.

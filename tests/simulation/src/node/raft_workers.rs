@@ -6,16 +6,16 @@ use quorate_consensus::{
 use quorate_types::GroupId;
 use std::mem;
 
-pub(crate) struct Shards {
+pub(crate) struct RaftWorkers {
     partition: Partition,
-    shards: Vec<RaftWorker>,
+    raft_workers: Vec<RaftWorker>,
     /// The index of the worker that steps first. It rotates, because real threads run in any order.
     first: usize,
 }
 
-impl Shards {
+impl RaftWorkers {
     pub(crate) fn new(config: RaftWorkerConfig, partition: Partition) -> Result<Self, ConfigError> {
-        Ok(Self { partition, shards: RaftWorker::for_node(config, partition)?, first: 0 })
+        Ok(Self { partition, raft_workers: RaftWorker::for_node(config, partition)?, first: 0 })
     }
 
     /// Steps the workers whose threads would wake: those with input and, in a tick, those that are not idle.
@@ -23,23 +23,23 @@ impl Shards {
         let mut parts = self.partition.split(mem::take(inputs));
         self.first = (self.first + 1) % parts.len();
         for index in (self.first..parts.len()).chain(0..self.first) {
-            let (shard, inputs) = (&mut self.shards[index], &mut parts[index]);
-            let is_idle = shard.idle_until().is_some_and(|until| now.monotonic < until);
+            let (raft_worker, inputs) = (&mut self.raft_workers[index], &mut parts[index]);
+            let is_idle = raft_worker.idle_until().is_some_and(|until| now.monotonic < until);
             if inputs.iter().any(|input| !is_idle || !matches!(input, Input::Tick)) {
-                shard.step(now, inputs, effects);
+                raft_worker.step(now, inputs, effects);
             }
         }
     }
 
     pub(crate) fn status(&self, group: GroupId) -> Option<ReplicaStatus> {
-        self.shards[self.partition.raft_worker_of(group)].status(group)
+        self.raft_workers[self.partition.raft_worker_of(group)].status(group)
     }
 
     pub(crate) fn work(&self) -> RaftWorkerStats {
-        self.shards.iter().map(RaftWorker::stats).sum()
+        self.raft_workers.iter().map(RaftWorker::stats).sum()
     }
 
     pub(crate) fn held_logs(&self) -> Vec<(GroupId, u64)> {
-        self.shards.iter().flat_map(RaftWorker::held_logs).collect()
+        self.raft_workers.iter().flat_map(RaftWorker::held_logs).collect()
     }
 }

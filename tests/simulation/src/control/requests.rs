@@ -9,30 +9,30 @@ use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
 /// The time after which an unanswered request counts as refused.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A pending linearizable read of the catalog. A node makes one before it acts on its local copy, which may
 /// be stale.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Refresh {
+pub(crate) struct CatalogRefresh {
     request: RequestId,
-    asked: Duration,
+    started: Duration,
 }
 
 /// The kind of a controller's request.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Question {
+pub(super) enum ControlRequestKind {
     Change(ChangeId),
-    Members { group: GroupId, number: u64 },
+    Members { group: GroupId, change_number: u64 },
 }
 
 /// A controller's request whose result has not been delivered yet.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ControlRequest {
     node: NodeId,
-    life: u64,
-    question: Question,
-    is_done: bool,
+    incarnation: u64,
+    kind: ControlRequestKind,
+    has_succeeded: bool,
 }
 
 impl Simulation {
@@ -45,20 +45,20 @@ impl Simulation {
     pub(crate) fn propose_to_catalog(&mut self, change: Change) -> Option<RequestId> {
         let leader = self.leader_of(GroupId::CATALOG)?;
         let command = CatalogCommand { actor: "simulation".into(), change, requester: None }.encode();
-        let request = self.request(leader);
+        let request = self.register_request(leader);
         self.tell(leader, [Input::command(GroupId::CATALOG, request, Command::new(command))]);
         Some(request)
     }
 
     /// Starts a linearizable read of the catalog, unless one is already in flight.
-    pub(crate) fn refresh(&mut self, id: NodeId) {
-        let asked = self.now;
+    pub(crate) fn refresh_catalog(&mut self, id: NodeId) {
+        let started = self.now;
         if self.running(id).is_none_or(|running| running.refresh.is_some()) {
             return;
         }
-        let request = self.request(id);
+        let request = self.register_request(id);
         if let Some(running) = self.running(id) {
-            running.refresh = Some(Refresh { request, asked });
+            running.refresh = Some(CatalogRefresh { request, started });
         }
         let (group, mode) = (GroupId::CATALOG, ReadMode::Linearizable);
         self.tell(id, [Input::request(group, request, Request::Read(mode))]);
@@ -71,7 +71,7 @@ impl Simulation {
     }
 
     /// Runs the controller after the node's catalog has caught up with the read index.
-    pub(crate) fn refreshed(&mut self, id: NodeId) {
+    pub(crate) fn on_catalog_refreshed(&mut self, id: NodeId) {
         if let Some(running) = self.running(id) {
             running.refresh = None;
         }
@@ -79,15 +79,15 @@ impl Simulation {
     }
 
     /// Fails the node's read of the catalog if it has timed out.
-    pub(crate) fn end_late_refresh(&mut self, id: NodeId) {
+    pub(crate) fn expire_catalog_refresh(&mut self, id: NodeId) {
         let now = self.now;
         let refresh = self.running(id).and_then(|running| running.refresh);
-        if refresh.is_some_and(|refresh| now >= refresh.asked + PATIENCE) {
-            self.refresh_failed(id);
+        if refresh.is_some_and(|refresh| now >= refresh.started + REQUEST_TIMEOUT) {
+            self.fail_catalog_refresh(id);
         }
     }
 
-    fn refresh_failed(&mut self, id: NodeId) {
+    fn fail_catalog_refresh(&mut self, id: NodeId) {
         if let Some(running) = self.running(id) {
             running.refresh = None;
         }
@@ -95,41 +95,41 @@ impl Simulation {
     }
 
     /// Registers a controller's request, and arms its timeout. `request` is `None` if it could not be sent.
-    pub(super) fn expect_answer(&mut self, id: NodeId, request: Option<RequestId>, question: Question) {
-        let request = request.unwrap_or_else(|| self.request(id));
-        let life = self.node(id).life;
-        self.asked.insert(request, Asked { node: id, life, question, is_done: false });
-        self.push(PATIENCE, Event::Answer { node: id, request });
+    pub(super) fn track_control_request(&mut self, id: NodeId, request: Option<RequestId>, kind: ControlRequestKind) {
+        let request = request.unwrap_or_else(|| self.register_request(id));
+        let incarnation = self.node(id).life;
+        self.control_requests.insert(request, ControlRequest { node: id, incarnation, kind, has_succeeded: false });
+        self.schedule(REQUEST_TIMEOUT, Event::Answer { node: id, request });
     }
 
     /// Records whether a request succeeded. If a controller sent it, schedules the delivery of the result.
-    pub(crate) fn question_over(&mut self, request: RequestId, is_done: bool) {
-        if let Some(asked) = self.asked.get_mut(&request) {
-            asked.is_done = is_done;
-            let node = asked.node;
+    pub(crate) fn finish_control_request(&mut self, request: RequestId, has_succeeded: bool) {
+        if let Some(pending) = self.control_requests.get_mut(&request) {
+            pending.has_succeeded = has_succeeded;
+            let node = pending.node;
             let after = delay(&mut self.random.network, self.faults.message_delay_us_max);
-            self.push(after, Event::Answer { node, request });
+            self.schedule(after, Event::Answer { node, request });
         }
     }
 
     /// Fails the node's read of the catalog, if that is the request that Raft has refused.
-    pub(crate) fn refresh_refused(&mut self, id: NodeId, request: RequestId) {
+    pub(crate) fn on_refresh_refused(&mut self, id: NodeId, request: RequestId) {
         if self.is_refresh(id, request) {
-            self.refresh_failed(id);
+            self.fail_catalog_refresh(id);
         }
     }
 
     /// Delivers the result of a request to its controller, unless it has already been delivered.
-    pub(crate) fn answer_question(&mut self, request: RequestId) {
-        let Some(Asked { node, life, question, is_done }) = self.asked.remove(&request) else { return };
-        if self.node(node).life != life {
+    pub(crate) fn deliver_control_result(&mut self, request: RequestId) {
+        let Some(ControlRequest { node, incarnation, kind, has_succeeded }) = self.control_requests.remove(&request) else { return };
+        if self.node(node).life != incarnation {
             return;
         }
-        let answer = match question {
-            Question::Change(change) => ControlInput::ChangeFinished { change, is_applied: is_done },
-            Question::Members { group, number } => {
-                let refused = (!is_done).then(|| "Raft did not accept the change".to_owned());
-                ControlInput::MembersAnswered { group, change_number: number, refusal: refused }
+        let answer = match kind {
+            ControlRequestKind::Change(change) => ControlInput::ChangeFinished { change, is_applied: has_succeeded },
+            ControlRequestKind::Members { group, change_number } => {
+                let refusal = (!has_succeeded).then(|| "Raft did not accept the change".to_owned());
+                ControlInput::MembersAnswered { group, change_number, refusal }
             }
         };
         self.notify_controller(node, answer);
