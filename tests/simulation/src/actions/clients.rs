@@ -54,7 +54,7 @@ impl Simulation {
         };
         let commands =
             batch.into_iter().map(|(request, command)| command.with_caller(caller(request))).collect();
-        self.tell(node, [Input::group(group, GroupInput::Commands { first, commands })]);
+        self.notify_raft(node, [Input::group(group, GroupInput::Commands { first, commands })]);
     }
 
     pub(super) fn read_at_random_node(&mut self, group: GroupId) {
@@ -68,7 +68,7 @@ impl Simulation {
     /// Submits an `add` command to `node`.
     pub(crate) fn submit_add(&mut self, node: NodeId, group: GroupId) {
         let (request, command) = self.new_add_command(node, group);
-        self.tell(node, [Input::command(group, request, command)]);
+        self.notify_raft(node, [Input::command(group, request, command)]);
     }
 
     /// Creates an `add` command and its request ID, and records the operation in the history.

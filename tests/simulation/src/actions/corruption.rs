@@ -51,7 +51,7 @@ impl Simulation {
         let is_settled = catalog.group(group).is_some_and(|group| group.pending_change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint())?;
         let is_eligible = is_settled && self.quorum_loss.is_none() && !self.has_broken_replica(group);
-        (is_eligible && self.plan.members_by_catalog).then_some(current)
+        (is_eligible && self.plan.catalog_manages_members).then_some(current)
     }
 
     /// Silently corrupts the state of a random voter.
@@ -62,7 +62,7 @@ impl Simulation {
         let Some(member) = self.random.upsets.pick(&voters).filter(|_| voters.len() >= DATA_VOTERS_MIN) else {
             return;
         };
-        let Some(local) = self.local(member.node, group) else { return };
+        let Some(local) = self.local_replica(member.node, group) else { return };
         if local.replica_id != member.replica || !corrupt_state(local) {
             return;
         }
@@ -88,7 +88,7 @@ impl Simulation {
         self.coverage.damages += 1;
         self.crash_node(node);
         self.node(node).disk.damage(group, member.replica);
-        let (incarnation, downtime_ms) = (self.node(node).life, self.random.upsets.below(1_000));
+        let (incarnation, downtime_ms) = (self.node(node).incarnation, self.random.upsets.below(1_000));
         self.schedule(Duration::from_millis(downtime_ms), Event::Start { node, incarnation });
     }
 
@@ -96,7 +96,7 @@ impl Simulation {
     /// vote yet.
     pub(crate) fn break_replica_during_change(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
-        let is_eligible = self.plan.members_by_catalog && self.quorum_loss.is_none() && !self.has_broken_replica(group);
+        let is_eligible = self.plan.catalog_manages_members && self.quorum_loss.is_none() && !self.has_broken_replica(group);
         let catalog = self.catalog();
         let Some(record) = catalog.group(group).filter(|group| is_eligible && group.pending_change.is_some()) else {
             return;
@@ -115,7 +115,7 @@ impl Simulation {
             self.damage_member(group, newcomer);
         } else if self.faults.is_enabled(FaultKind::Corrupt)
             && current.members.iter().filter(|member| member.role == MemberRole::Voter).count() >= DATA_VOTERS_MIN
-            && let Some(local) = self.local(newcomer.node, group)
+            && let Some(local) = self.local_replica(newcomer.node, group)
             && local.replica_id == newcomer.replica
             && corrupt_state(local)
         {
@@ -138,7 +138,7 @@ impl Simulation {
     /// Handles a replica fault. A deliberately corrupted replica is discarded. For any other replica, the
     /// fault is a violation.
     pub(crate) fn on_replica_fault(&mut self, id: NodeId, group: GroupId, fault: &ReplicaFault) {
-        let replica = self.local(id, group).map(|local| local.replica_id);
+        let replica = self.local_replica(id, group).map(|local| local.replica_id);
         if replica.is_some_and(|replica| self.checks.is_corrupted(group, replica)) {
             if matches!(fault, ReplicaFault::Outvoted { .. }) {
                 self.coverage.outvoted += 1;
@@ -156,21 +156,21 @@ impl Simulation {
     /// Returns whether this replica is fenced or corrupted, so that its state must not be compared with that
     /// of other replicas.
     pub(crate) fn is_exempt_from_checks(&mut self, id: NodeId, group: GroupId) -> bool {
-        let replica = self.local(id, group).map(|local| local.replica_id);
+        let replica = self.local_replica(id, group).map(|local| local.replica_id);
         replica.is_some_and(|replica| {
             self.checks.is_fenced(group, replica) || self.checks.is_corrupted(group, replica)
         })
     }
 
     pub(crate) fn is_corrupted(&mut self, id: NodeId, group: GroupId) -> bool {
-        let replica = self.local(id, group).map(|local| local.replica_id);
+        let replica = self.local_replica(id, group).map(|local| local.replica_id);
         replica.is_some_and(|replica| self.checks.is_corrupted(group, replica))
     }
 
     /// Transfers the leadership away from a corrupted leader that is about to send a snapshot. The snapshot
     /// would spread the corruption to other replicas, which would make it undetectable.
     pub(crate) fn contain_corruption(&mut self, id: NodeId, group: GroupId) {
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let members = local.applied().configuration.members.clone();
         let applied = |member: &Member| {
             let running = self.nodes[&member.node].running.as_ref()?;
@@ -180,7 +180,7 @@ impl Simulation {
         // With an explicit target, even a node with a wrong clock can take over.
         let to = others.max_by_key(|member| applied(member)).map(|member| member.replica);
         let request = self.register_request(id);
-        self.tell(id, [Input::request(group, request, Request::TransferLeader { to })]);
+        self.notify_raft(id, [Input::request(group, request, Request::TransferLeader { to })]);
     }
 
     /// Describes why a corrupted or damaged group is not repaired yet. Periodically submits a command that
@@ -188,7 +188,7 @@ impl Simulation {
     pub(crate) fn pending_repair(&mut self, group: GroupId, leader: NodeId, polls: u64) -> Option<String> {
         for id in self.plan.node_ids() {
             if self.is_corrupted(id, group)
-                && let Some(local) = self.local(id, group)
+                && let Some(local) = self.local_replica(id, group)
             {
                 let (replica, point) = (local.replica_id, local.applied().clone());
                 self.checks.clear_if_healthy(group, replica, &point);
@@ -200,7 +200,7 @@ impl Simulation {
         if polls.is_multiple_of(16) {
             let request = self.register_request(leader);
             let command = Bytes::from(format!("add {PROBE} 1"));
-            self.tell(leader, [Input::command(group, request, Command::new(command))]);
+            self.notify_raft(leader, [Input::command(group, request, Command::new(command))]);
         }
         if polls.is_multiple_of(4) {
             for id in self.plan.node_ids() {
@@ -250,7 +250,7 @@ impl Simulation {
     }
 }
 
-fn corrupt_state(local: &mut crate::node::Local) -> bool {
+fn corrupt_state(local: &mut crate::node::LocalReplica) -> bool {
     let point = local.applied().clone();
     if local.kind == MachineKind::Store {
         return local.state.corrupt(PROBE, CORRUPTION_DELTA, &point);

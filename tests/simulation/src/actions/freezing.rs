@@ -19,11 +19,11 @@ impl Simulation {
     /// Unfreezes the group if it is frozen.
     pub(crate) fn unfreeze(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group) else { return };
-        if self.local(leader, group).is_some_and(|local| local.applied().poison.is_frozen()) {
+        if self.local_replica(leader, group).is_some_and(|local| local.applied().poison.is_frozen()) {
             self.coverage.frozen += 1;
             let request = self.register_request(leader);
             let order = Request::ProposeOrder(Order::Unfreeze);
-            self.tell(leader, [Input::request(group, request, order)]);
+            self.notify_raft(leader, [Input::request(group, request, order)]);
         }
     }
 }

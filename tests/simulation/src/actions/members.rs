@@ -47,7 +47,7 @@ impl Simulation {
             request,
             Request::ChangeMembers { members, promote_when_caught_up, replacing: None },
         );
-        self.tell(leader, [change]);
+        self.notify_raft(leader, [change]);
     }
 
     /// Returns the node's replica of the group and whether it is a witness. Creates a joining replica if the
@@ -71,7 +71,7 @@ impl Simulation {
             return (is_new || current.member(log.replica).is_some())
                 .then_some((log.replica, log.is_witness));
         }
-        if running.busy.contains(&group) {
+        if running.busy_groups.contains(&group) {
             return None;
         }
         // The node is about to create this member's replica itself.
@@ -147,7 +147,7 @@ impl Simulation {
             ineligible.map(|(replica, _)| (*replica, Configuration::DEFAULT_PRIORITY)).collect();
         if !priorities.is_empty() {
             let request = self.register_request(leader);
-            self.tell(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
+            self.notify_raft(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
         }
     }
 
@@ -166,7 +166,7 @@ impl Simulation {
         }
         self.coverage.priorities += 1;
         let request = self.register_request(leader);
-        self.tell(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
+        self.notify_raft(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
     }
 
     /// Returns whether a majority of the voters has durably committed the configuration `current`. Until

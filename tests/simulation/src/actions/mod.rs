@@ -35,7 +35,7 @@ use crate::{
     events::Event,
     faults::FaultKind,
     machine::{VERSIONS, digest, reference},
-    node::{ApplyInput, Caller, Local, ObserveWork, Running},
+    node::{ApplyInput, Waiter, LocalReplica, ObserveWork, NodeProcess},
     planted::Bug,
 };
 use quorate_catalog::{Change, NewGroup, Phase, PluginToPublish};
@@ -85,7 +85,7 @@ impl Simulation {
         if self.is_healing {
             return;
         }
-        let delay_us = 1 + self.random.actions.below(self.plan.pause_us_max);
+        let delay_us = 1 + self.random.actions.below(self.plan.action_interval_us_max);
         self.schedule(Duration::from_micros(delay_us), Event::Act);
         if self.random.operators.chance(REMOVALS_PER_MILLE) {
             self.if_enabled(FaultKind::Members, Self::advance_node_removal);
@@ -110,12 +110,12 @@ impl Simulation {
             550..780 => self.read_at_random_node(group),
             780..830 => self.run_untracked_query(node, group),
             830..860 => self.if_enabled(FaultKind::Snapshots, |simulation| {
-                simulation.enqueue_apply(node, group, ApplyInput::SnapshotRequested(Caller::Operator));
+                simulation.enqueue_apply(node, group, ApplyInput::SnapshotRequested(Waiter::Operator));
             }),
             860..890 => {
                 self.if_enabled(FaultKind::Observers, |simulation| simulation.fail_observer(node, group));
             }
-            890..920 if !self.plan.members_by_catalog => self.destroy_removed_replicas(),
+            890..920 if !self.plan.catalog_manages_members => self.destroy_removed_replicas(),
             920..930 => self.if_enabled(FaultKind::Versions, |simulation| simulation.request_version_change(group)),
             930..950 => self.unfreeze(group),
             950..956 => self.if_enabled(FaultKind::Versions, |simulation| simulation.request_settings_change(group)),
@@ -131,7 +131,7 @@ impl Simulation {
         // Sometimes the next fault follows quickly, because faults do the most harm to operations that are
         // half done.
         let divisor = if self.random.upsets.chance(300) { 20 } else { 1 };
-        let delay_us = 1 + self.random.upsets.below(self.plan.calm_us_max) / divisor;
+        let delay_us = 1 + self.random.upsets.below(self.plan.fault_interval_us_max) / divisor;
         self.schedule(Duration::from_micros(delay_us), Event::Upset);
         if self.random.operators.chance(CAPACITY_FAULTS_PER_MILLE) {
             self.if_enabled(FaultKind::InstanceCapacity, Self::exhaust_random_node);
@@ -172,7 +172,7 @@ impl Simulation {
             69..72 => self.if_enabled(FaultKind::QuorumLoss, |simulation| {
                 let groups: Vec<GroupId> = simulation.catalog().groups().map(|group| group.id).collect();
                 for group in groups {
-                    if simulation.plan.members_by_catalog {
+                    if simulation.plan.catalog_manages_members {
                         simulation.lose_majority(group);
                     }
                 }
@@ -182,12 +182,12 @@ impl Simulation {
             79..82 => self.if_enabled(FaultKind::Priorities, |simulation| simulation.change_priorities(group)),
             82..84 => {
                 let other = self.random_node();
-                self.tell(node, [Input::Unreachable { node: other }]);
+                self.notify_raft(node, [Input::Unreachable { node: other }]);
             }
             84..87 => self.if_enabled(FaultKind::Corrupt, |simulation| simulation.corrupt_random_voter(group)),
             87..89 => self.if_enabled(FaultKind::Damage, |simulation| simulation.damage_random_member(group)),
             _ => self.if_enabled(FaultKind::Members, |simulation| {
-                if simulation.plan.members_by_catalog {
+                if simulation.plan.catalog_manages_members {
                     simulation.change_members_via_catalog(group);
                 } else {
                     simulation.change_members_via_raft(group);
@@ -204,7 +204,7 @@ impl Simulation {
         let is_throttled = self.random.giving_way.chance(700);
         let groups =
             self.catalog().groups().filter(|_| is_throttled).map(|group| (group.id, "busy".into())).collect();
-        self.tell(node, [Input::Throttle(groups)]);
+        self.notify_raft(node, [Input::Throttle(groups)]);
     }
 
     /// Suspends a random machine for a while. Its events are deferred until it resumes.
@@ -217,7 +217,7 @@ impl Simulation {
             return;
         }
         node.suspended_until = Some(until);
-        let incarnation = node.life;
+        let incarnation = node.incarnation;
         (self.last_disruption, self.coverage.suspensions) = (since, self.coverage.suspensions + 1);
         self.schedule(duration, Event::Resume { node: id, incarnation, since });
     }
@@ -234,7 +234,7 @@ impl Simulation {
         // Waiting clients immediately read from the groups that the node led, which may have other leaders by
         // now.
         let Some(running) = self.running(id).filter(|_| !is_healing) else { return };
-        let led = running.replicas.iter().filter(|(group, local)| !group.is_catalog() && local.leads());
+        let led = running.replicas.iter().filter(|(group, local)| !group.is_catalog() && local.is_leader());
         let led: Vec<GroupId> = led.map(|(group, _)| *group).collect();
         led.into_iter().for_each(|group| self.start_read(id, group));
     }
@@ -247,7 +247,7 @@ impl Simulation {
         }
         let now = self.now;
         for node in self.nodes.values_mut() {
-            let leads = |running: &Running| running.replicas.values().any(Local::leads);
+            let leads = |running: &NodeProcess| running.replicas.values().any(LocalReplica::is_leader);
             if !slow || node.running.as_ref().is_some_and(leads) {
                 node.clock.set_slow(now, slow);
             }
@@ -290,7 +290,7 @@ impl Simulation {
         let crashes = self.random.upsets.chance(500);
         for node in self.plan.node_ids() {
             let (is_chosen, after) = (self.random.upsets.chance(400), self.random.upsets.between(5, 400));
-            let incarnation = self.node(node).life;
+            let incarnation = self.node(node).incarnation;
             if crashes && is_chosen {
                 self.schedule(Duration::from_millis(after), Event::Crash { node, incarnation });
             }
@@ -299,7 +299,7 @@ impl Simulation {
 
     pub(crate) fn crash_and_restart(&mut self, node: NodeId) {
         self.crash_node(node);
-        let incarnation = self.node(node).life;
+        let incarnation = self.node(node).incarnation;
         let downtime_ms = 1 + self.random.upsets.below(2_000);
         self.schedule(Duration::from_millis(downtime_ms), Event::Start { node, incarnation });
     }
@@ -335,7 +335,7 @@ impl Simulation {
 
     fn transfer_to_random_voter(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group) else { return };
-        let Some(local) = self.local(leader, group) else { return };
+        let Some(local) = self.local_replica(leader, group) else { return };
         let voters: Vec<_> = local.applied().configuration.voters().collect();
         let to = self.random.upsets.pick(&voters);
         self.move_leader(group, to);
@@ -349,7 +349,7 @@ impl Simulation {
             running.reporter.record_manual_transfer(now, group);
         }
         let request = self.register_request(leader);
-        self.tell(leader, [Input::request(group, request, Request::TransferLeader { to })]);
+        self.notify_raft(leader, [Input::request(group, request, Request::TransferLeader { to })]);
     }
 
     /// Runs a query that no client waits for. The query may burn fuel or trap.
@@ -359,7 +359,7 @@ impl Simulation {
             1 => format!("burn {}", self.random.actions.below(9_900)),
             _ => "sum".to_owned(),
         };
-        let Some(local) = self.local(node, group).filter(|local| local.plugin.is_some()) else { return };
+        let Some(local) = self.local_replica(node, group).filter(|local| local.plugin.is_some()) else { return };
         if let Ok(point) = local.replica().read_point() {
             self.enqueue_observe(node, group, ObserveWork::Query { point, request: None, query: request.into() });
         }

@@ -2,7 +2,7 @@
 
 use crate::{
     cluster::Simulation,
-    node::{ApplyInput, Local},
+    node::{ApplyInput, LocalReplica},
 };
 use quorate_node::quotas::can_be_full;
 use quorate_types::GroupId;
@@ -28,8 +28,8 @@ impl Simulation {
         };
         let level = self.catalog().level();
         let differs =
-            |local: &mut Local| can_be_full(local.kind, level) && local.applied().full.is_some() != is_full;
-        if !group.is_catalog() && self.local(leader, group).is_some_and(differs) {
+            |local: &mut LocalReplica| can_be_full(local.kind, level) && local.applied().full.is_some() != is_full;
+        if !group.is_catalog() && self.local_replica(leader, group).is_some_and(differs) {
             self.coverage.groups_full += u64::from(is_full);
             self.enqueue_apply(leader, group, ApplyInput::Full(is_full));
         }

@@ -3,7 +3,7 @@
 use crate::{
     cluster::Simulation,
     events::Event,
-    node::{ApplyInput, Caller},
+    node::{ApplyInput, Waiter},
     planted::Bug,
 };
 use quorate_consensus::{Input, Request, RequestId};
@@ -86,7 +86,7 @@ impl Simulation {
             return;
         }
         let timeout = Duration::from_millis(self.random.clients.between(READ_TIMEOUT_MS_MAX / 6, READ_TIMEOUT_MS_MAX));
-        let (deadline, incarnation) = (self.clocks(node).monotonic + timeout, self.node(node).life);
+        let (deadline, incarnation) = (self.clocks(node).monotonic + timeout, self.node(node).incarnation);
         let attempt = AttemptState::BackingOff;
         let client_read = ClientRead { node, incarnation, group, consistency, deadline, generation: 0, attempt };
         self.reads.pending.insert(read, client_read);
@@ -109,7 +109,7 @@ impl Simulation {
     /// took effect.
     fn read_before_first_commit(&mut self, node: NodeId, group: GroupId, read: RequestId) -> bool {
         let bug = self.settings.bug == Some(Bug::ReadBeforeFirstCommit);
-        let early = bug && self.local(node, group).is_some_and(|local| local.leads() && !local.established);
+        let early = bug && self.local_replica(node, group).is_some_and(|local| local.is_leader() && !local.is_established);
         if early {
             self.read_state(node, group, read, 0);
         }
@@ -118,7 +118,7 @@ impl Simulation {
 
     /// Queries the plugin once the replica has applied `index`.
     fn read_state(&mut self, node: NodeId, group: GroupId, read: RequestId, index: u64) {
-        let waiter = Caller::Client(read);
+        let waiter = Waiter::Client(read);
         self.enqueue_apply(node, group, ApplyInput::Read { index, waiter, runs_query: true });
     }
 
@@ -127,7 +127,7 @@ impl Simulation {
             return;
         };
         let now = self.clocks(node).monotonic;
-        let Some(local) = self.local(node, group) else {
+        let Some(local) = self.local_replica(node, group) else {
             // A node without a replica refuses the read immediately.
             self.reads.pending.remove(&read);
             return self.history.record_refused(read);
@@ -137,7 +137,7 @@ impl Simulation {
         let attempt = match mode {
             Some(mode) => {
                 let request = self.register_request_for(node, Some(read));
-                self.tell(node, [Input::request(group, request, Request::Read(mode))]);
+                self.notify_raft(node, [Input::request(group, request, Request::Read(mode))]);
                 AttemptState::Requested(request, now)
             }
             None => {
@@ -146,7 +146,7 @@ impl Simulation {
                 AttemptState::Confirmed
             }
         };
-        let timeout = self.plan.reads().attempt_timeout(deadline.saturating_sub(now));
+        let timeout = self.plan.read_retry_policy().attempt_timeout(deadline.saturating_sub(now));
         self.arm_read_timer(read, attempt, timeout);
     }
 
@@ -167,7 +167,7 @@ impl Simulation {
             return;
         };
         let (node, incarnation, attempt) = (pending.node, pending.incarnation, pending.attempt);
-        if self.history.pending(read).is_none() || self.node(node).life != incarnation {
+        if self.history.pending(read).is_none() || self.node(node).incarnation != incarnation {
             // The read has been answered, or its node has crashed.
             self.reads.pending.remove(&read);
         } else if attempt == AttemptState::BackingOff {
@@ -190,7 +190,7 @@ impl Simulation {
     fn on_read_attempt_failed(&mut self, read: RequestId, failure: ReadAttemptFailure) {
         let Some(&ClientRead { node, deadline, attempt, .. }) = self.reads.pending.get(&read) else { return };
         let remaining = deadline.saturating_sub(self.clocks(node).monotonic);
-        match self.plan.reads().next_step(remaining, failure) {
+        match self.plan.read_retry_policy().next_step(remaining, failure) {
             ReadStep::Wait => self.arm_read_timer(read, attempt, remaining),
             ReadStep::Retry(delay) => {
                 self.coverage.reads_again += 1;
@@ -212,7 +212,7 @@ impl Simulation {
             return;
         }
         pending.attempt = AttemptState::Confirmed;
-        if let Some(local) = self.local(node, group).filter(|_| consistency != Consistency::Lease) {
+        if let Some(local) = self.local_replica(node, group).filter(|_| consistency != Consistency::Lease) {
             local.freshness.confirm(requested_at, index);
         }
         self.read_state(node, group, read, index);

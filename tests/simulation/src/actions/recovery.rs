@@ -150,7 +150,7 @@ impl Simulation {
     fn catalog_has_quorum_without(&self, down: &BTreeSet<NodeId>) -> bool {
         let committed = self.checks.configuration(GroupId::CATALOG).filter(|current| !current.is_joint());
         let voters: Vec<NodeId> = committed.map_or_else(
-            || self.plan.founder_ids().collect(),
+            || self.plan.initial_node_ids().collect(),
             |current| {
                 let voters = current.members.iter().filter(|member| member.role.is_voting());
                 voters.map(|member| member.node).collect()
@@ -197,7 +197,7 @@ impl Simulation {
         let survivors = survivors.iter().map(|member| member.replica).collect();
         let is_range = self.catalog().group(group).is_some_and(|group| group.range.is_some())
             && self.settings.bug != Some(Bug::RecoverAsUnsharded);
-        self.tell(node, [Input::request(group, request, Request::Recover { survivors, is_range })]);
+        self.notify_raft(node, [Input::request(group, request, Request::Recover { survivors, is_range })]);
     }
 
     /// Requests the recovery of a healthy group, as a mistaken operator would. `check_recovery_was_needed`
@@ -221,7 +221,7 @@ impl Simulation {
             let request = self.register_request(target);
             self.needless_recoveries.insert(request);
             self.coverage.recoveries_needless += 1;
-            self.tell(
+            self.notify_raft(
                 target,
                 [Input::request(group, request, Request::Recover { survivors: vec![target_replica], is_range: false })],
             );
@@ -261,10 +261,10 @@ impl Simulation {
         if !self.is_recovering_at(id, group) {
             return;
         }
-        let Some(log_terms) = self.local(id, group).map(|local| local.log_terms.clone()) else { return };
+        let Some(log_terms) = self.local_replica(id, group).map(|local| local.log_terms.clone()) else { return };
         let lost = self.checks.record_recovery(group, |index| log_terms.term_at(index), log_terms.compacted_index());
         self.coverage.entries_lost += lost;
-        self.range_recovered(group, self.quorum_loss.as_ref().map_or(0, |loss| loss.epoch), lost > 0);
+        self.record_range_recovery(group, self.quorum_loss.as_ref().map_or(0, |loss| loss.epoch), lost > 0);
         self.history.on_recovery(group);
         self.sessions.on_recovery(group);
         self.reads.on_recovery(group);
@@ -303,7 +303,7 @@ impl Simulation {
     fn end_quorum_loss(&mut self) {
         let Some(loss) = self.quorum_loss.take() else { return };
         for node in loss.down {
-            let (incarnation, after) = (self.node(node).life, self.random.upsets.below(RESTART_DELAY_MS_MAX));
+            let (incarnation, after) = (self.node(node).incarnation, self.random.upsets.below(RESTART_DELAY_MS_MAX));
             self.schedule(Duration::from_millis(after), Event::Start { node, incarnation });
         }
     }
@@ -318,7 +318,7 @@ impl Simulation {
 
     /// Returns whether the node's replica was excluded from its group by a recovery.
     pub(crate) fn is_fenced(&mut self, id: NodeId, group: GroupId) -> bool {
-        let replica = self.local(id, group).map(|local| local.replica_id);
+        let replica = self.local_replica(id, group).map(|local| local.replica_id);
         replica.is_some_and(|replica| self.checks.is_fenced(group, replica))
     }
 

@@ -25,7 +25,7 @@ impl Simulation {
         let current = self.configuration(GroupId::CATALOG);
         let initial_member = |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
         let current = current.map_or_else(
-            || self.plan.founder_ids().map(initial_member).collect(),
+            || self.plan.initial_node_ids().map(initial_member).collect(),
             |current| current.members.into_iter().chain(current.outgoing).collect::<Vec<Member>>(),
         );
         let votes = |member: &&Member| member.role.is_voting();

@@ -111,7 +111,7 @@ impl Simulation {
         mut connection: Connection,
     ) -> Result<(), String> {
         let Connection { node, group, barrier, applied, .. } = connection;
-        let point = self.local(node, group).map(|local| local.applied().clone());
+        let point = self.local_replica(node, group).map(|local| local.applied().clone());
         let Some(point) = point.filter(|point| point.index >= applied && !self.is_exempt_from_checks(node, group))
         else {
             return Ok(());

@@ -91,7 +91,7 @@ impl Simulation {
 
     /// Acknowledges all events for the consumers that fill the stream, after which overdue timers must fire.
     pub(crate) fn unblock_stream(&mut self, leader: NodeId, group: GroupId) {
-        let Some(local) = self.local(leader, group) else { return };
+        let Some(local) = self.local_replica(leader, group) else { return };
         let Some(events) = local.applied().tables.events.clone() else { return };
         let (max, change) = (
             local.replica().limits().event_retention_bytes_max,

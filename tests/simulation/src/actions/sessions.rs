@@ -162,7 +162,7 @@ impl Simulation {
 
     pub(super) fn submit_command(&mut self, node: NodeId, group: GroupId, command: Command) -> RequestId {
         let request = self.register_request(node);
-        self.tell(node, [Input::command(group, request, command)]);
+        self.notify_raft(node, [Input::command(group, request, command)]);
         request
     }
 

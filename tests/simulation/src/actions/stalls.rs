@@ -37,7 +37,7 @@ impl Simulation {
         let mut groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         let Some(group) = self.random.stalls.pick(&groups) else { return false };
         let Some(leader) = self.leader_of(group) else { return false };
-        let duration = self.plan.disk_patience() + self.plan.election_timeout() * TRANSFER_ELECTION_TIMEOUTS;
+        let duration = self.plan.disk_stall_timeout() + self.plan.election_timeout() * TRANSFER_ELECTION_TIMEOUTS;
         self.stall_disk(leader, duration);
         // A node notices the stall only when it writes.
         self.submit_add(leader, group);
@@ -58,9 +58,9 @@ impl Simulation {
 
     /// Returns whether the group has a quorum without `leader`, and another voter that is allowed to lead.
     fn others_could_lead(&mut self, leader: NodeId, group: GroupId) -> bool {
-        let Some(local) = self.local(leader, group) else { return false };
+        let Some(local) = self.local_replica(leader, group) else { return false };
         let configuration = local.applied().configuration.clone();
-        let clocks = self.running(leader).map(|running| running.clocks.clone()).unwrap_or_default();
+        let clocks = self.running(leader).map(|running| running.clock_report.clone()).unwrap_or_default();
         let voters = configuration.members.iter().filter(|member| member.role.is_voting()).count();
         let may_lead = configuration.members.iter().any(|member| {
             member.role == MemberRole::Voter

@@ -42,7 +42,7 @@ impl Simulation {
     /// timed faults would rarely hit that moment.
     pub(crate) fn on_compaction_without_snapshot(&mut self, id: NodeId, group: GroupId) {
         self.coverage.logs_cut_behind_state += 1;
-        let incarnation = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         let after = Duration::from_micros(self.random.states.below(self.faults.disk_delay_us_max * 4));
         if self.faults.is_enabled(FaultKind::Damage)
             && self.is_replaceable(id, group)
@@ -75,12 +75,12 @@ impl Simulation {
                 self.coverage.states_rebuilt += u64::from(rebuilds);
             }
         }
-        let (incarnation, downtime_ms) = (self.node(id).life, self.random.states.below(DOWNTIME_MS_MAX));
+        let (incarnation, downtime_ms) = (self.node(id).incarnation, self.random.states.below(DOWNTIME_MS_MAX));
         self.schedule(Duration::from_millis(downtime_ms), Event::Start { node: id, incarnation });
     }
 
     fn is_replaceable(&mut self, id: NodeId, group: GroupId) -> bool {
-        let replica = self.local(id, group).map(|local| local.replica_id);
+        let replica = self.local_replica(id, group).map(|local| local.replica_id);
         replica
             .zip(self.healthy_configuration(group))
             .is_some_and(|(replica, current)| tolerates_loss_of(&current.members, replica))

@@ -16,7 +16,7 @@ impl Simulation {
     /// Temporarily exhausts a random node's capacity for plugin instances.
     pub(super) fn exhaust_random_node(&mut self) {
         let id = NodeId(self.random.operators.between(1, self.plan.nodes));
-        let (incarnation, after) = (self.node(id).life, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
+        let (incarnation, after) = (self.node(id).incarnation, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
         self.coverage.filled += 1;
         self.set_at_capacity(id, true);
         self.schedule(Duration::from_millis(after), Event::RoomAgain { node: id, incarnation });
@@ -24,7 +24,7 @@ impl Simulation {
 
     pub(crate) fn set_at_capacity(&mut self, id: NodeId, is_at_capacity: bool) {
         if let Some(running) = self.running(id) {
-            running.is_full.store(is_at_capacity, Ordering::Relaxed);
+            running.is_at_capacity.store(is_at_capacity, Ordering::Relaxed);
         }
     }
 
@@ -32,8 +32,8 @@ impl Simulation {
     pub(crate) fn stop_gracefully(&mut self, id: NodeId) {
         let reachable = self.reachable(id);
         let Some(running) = self.running(id) else { return };
-        let clocks = running.clocks.clone();
-        let leading = running.replicas.iter().filter(|(_, local)| local.leads());
+        let clocks = running.clock_report.clone();
+        let leading = running.replicas.iter().filter(|(_, local)| local.is_leader());
         let led: Vec<(GroupId, Configuration)> =
             leading.map(|(group, local)| (*group, local.applied().configuration.clone())).collect();
         self.coverage.stops += 1;
@@ -46,9 +46,9 @@ impl Simulation {
             }
             let request = self.register_request(id);
             let transfer = Request::TransferLeader { to: Some(successor.replica) };
-            self.tell(id, [Input::request(group, request, transfer)]);
+            self.notify_raft(id, [Input::request(group, request, transfer)]);
         }
-        let (incarnation, after) = (self.node(id).life, self.random.operators.between(1, SHUTDOWN_MS_MAX));
+        let (incarnation, after) = (self.node(id).incarnation, self.random.operators.between(1, SHUTDOWN_MS_MAX));
         self.schedule(Duration::from_millis(after), Event::Crash { node: id, incarnation });
     }
 }

@@ -54,7 +54,7 @@ impl Simulation {
 
     fn connect_watcher(&mut self, node: NodeId, group: GroupId, name: GroupName) {
         let is_exempt = self.is_exempt_from_checks(node, group);
-        let Some(local) = self.local(node, group).filter(|_| !is_exempt) else { return };
+        let Some(local) = self.local_replica(node, group).filter(|_| !is_exempt) else { return };
         if local.feed.is_stalled || local.feed.watchers.len() >= WATCHERS_PER_REPLICA_MAX {
             return;
         }
@@ -66,14 +66,14 @@ impl Simulation {
             }
             None => Watcher { name, last_event: EventId::default(), expects_after },
         };
-        if let Some(local) = self.local(node, group) {
+        if let Some(local) = self.local_replica(node, group) {
             local.feed.watchers.push(watcher);
         }
     }
 
     fn resume_watch(&mut self, node: NodeId, group: GroupId, mut watcher: Watcher) -> Watcher {
         let missed =
-            self.local(node, group).and_then(|local| local.feed.recent.after(watcher.last_event, |_| true));
+            self.local_replica(node, group).and_then(|local| local.feed.recent.after(watcher.last_event, |_| true));
         let Some(missed) = missed else { return Watcher { expects_after: None, ..watcher } };
         self.coverage.watches_resumed += 1;
         missed.iter().for_each(|event| self.deliver_event(group, &mut watcher, event));
@@ -98,20 +98,20 @@ impl Simulation {
         if self.is_exempt_from_checks(node, group) {
             return self.skip_events(node, group);
         }
-        let Some(local) = self.local(node, group) else { return };
+        let Some(local) = self.local_replica(node, group) else { return };
         let events = GroupEvent::of_command(output.position, output.key.as_ref(), &output.events);
         local.feed.recent.push(&events);
         let mut watchers = mem::take(&mut local.feed.watchers);
         for watcher in &mut watchers {
             events.iter().for_each(|event| self.deliver_event(group, watcher, event));
         }
-        if let Some(local) = self.local(node, group) {
+        if let Some(local) = self.local_replica(node, group) {
             local.feed.watchers = watchers;
         }
     }
 
     pub(crate) fn skip_events(&mut self, node: NodeId, group: GroupId) {
-        let Some(local) = self.local(node, group) else { return };
+        let Some(local) = self.local_replica(node, group) else { return };
         local.feed.recent.clear();
         local.feed.watchers.iter_mut().for_each(|watcher| watcher.expects_after = None);
         let watchers = local.feed.watchers.len() as u64;
@@ -119,13 +119,13 @@ impl Simulation {
     }
 
     pub(crate) fn end_watches(&mut self, node: NodeId, group: GroupId) {
-        let watchers = self.local(node, group).map(|local| mem::take(&mut local.feed.watchers));
+        let watchers = self.local_replica(node, group).map(|local| mem::take(&mut local.feed.watchers));
         self.disconnected_watchers.extend(watchers.into_iter().flatten());
     }
 
     pub(crate) fn replication_stalled(&mut self, node: NodeId, group: GroupId, is_stalled: bool) {
         let is_ignored = self.settings.bug == Some(Bug::IsolatedWatch);
-        let Some(local) = self.local(node, group).filter(|_| !is_ignored) else { return };
+        let Some(local) = self.local_replica(node, group).filter(|_| !is_ignored) else { return };
         local.feed.is_stalled = is_stalled;
         let watchers = local.feed.watchers.len() as u64;
         if is_stalled {

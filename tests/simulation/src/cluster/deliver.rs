@@ -5,7 +5,7 @@ use crate::{
     checks::Invariant,
     disk::WrittenSnapshot,
     faults::FaultKind,
-    node::{Node, Running},
+    node::{Node, NodeProcess},
     planted::Bug,
 };
 use quorate_consensus::{Input, RaftMessage, RaftMessageType};
@@ -24,7 +24,7 @@ impl HeldReplicas for Node {
 
     fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool {
         let has_stopped =
-            |running: &Running| running.failed.contains(&group) || self.disk.damaged().contains_key(&group);
+            |running: &NodeProcess| running.failed_groups.contains(&group) || self.disk.damaged().contains_key(&group);
         self.running.as_ref().is_some_and(has_stopped) && self.disk.holds(group, replica)
     }
 
@@ -59,7 +59,7 @@ impl Simulation {
             self.checks.violate(Invariant::StopReported, description);
         }
         match delivery {
-            Delivery::RaftWorker { message, .. } => self.tell(to, [Input::Message(message)]),
+            Delivery::RaftWorker { message, .. } => self.notify_raft(to, [Input::Message(message)]),
             Delivery::Reply(answer) => {
                 self.coverage.stopped_answered += 1;
                 self.send(to, &answer);
@@ -91,11 +91,11 @@ impl Simulation {
         let is_refused = refuses || matches!(decision, SnapshotDecision::Refuse(_));
         // Only the forward direction matters: the last chunk may arrive just as the reverse direction is cut.
         let is_accepted = self.can_deliver(from, to) && !is_refused;
-        if is_accepted && let Some(local) = self.local(to, group) {
+        if is_accepted && let Some(local) = self.local_replica(to, group) {
             if !is_needless {
                 local.snapshots.receive(snapshot);
             }
-            self.tell(to, [Input::Message(message)]);
+            self.notify_raft(to, [Input::Message(message)]);
         }
         // Occasionally cut the reverse direction now, so that the sender receives neither the acknowledgment
         // nor Raft's response.

@@ -18,7 +18,7 @@ impl Simulation {
         let node = &self.nodes[&by];
         // The first release does not check its peers' levels. If the node is down, its messages were sent
         // before it crashed.
-        let Some(running) = node.running.as_ref().filter(|_| node.reads >= Level::CLUSTER_ID) else {
+        let Some(running) = node.running.as_ref().filter(|_| node.supported_level >= Level::CLUSTER_ID) else {
             return Admission::Accepted;
         };
         let local_cluster = node.cluster.map(|id| ClusterIdentity { id, initial_nodes: BTreeMap::new() });
@@ -27,7 +27,7 @@ impl Simulation {
             node: other,
             directory: DirectoryId(other.0),
             cluster: nodes[&other].cluster,
-            max_level: nodes[&other].reads,
+            max_level: nodes[&other].supported_level,
             // The simulator never copies a data directory, so incarnations need not be distinguished.
             incarnation: 0,
         };
@@ -38,7 +38,7 @@ impl Simulation {
     /// ID, peers treat it as unknown, unless it is in the catalog.
     pub(crate) fn learn_cluster_id(&mut self, id: NodeId) {
         let node = &self.nodes[&id];
-        if node.cluster.is_some() || node.reads < Level::CLUSTER_ID || self.node_catalog(id).node(id).is_some() {
+        if node.cluster.is_some() || node.supported_level < Level::CLUSTER_ID || self.node_catalog(id).node(id).is_some() {
             return;
         }
         let is_connected = |other: &NodeId| self.network.can_reach(id, *other) && self.network.can_reach(*other, id);
@@ -51,7 +51,7 @@ impl Simulation {
     pub(super) fn upgrade_outdated_nodes(&mut self) {
         let level = self.catalog().level();
         for id in self.plan.node_ids() {
-            if self.nodes[&id].reads < level && self.nodes[&id].running.is_some() {
+            if self.nodes[&id].supported_level < level && self.nodes[&id].running.is_some() {
                 self.crash_and_restart(id);
             }
         }

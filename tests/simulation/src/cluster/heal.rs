@@ -5,7 +5,7 @@ use super::Simulation;
 use crate::{
     checks::Invariant,
     faults::{FaultKind, Faults},
-    node::Local,
+    node::LocalReplica,
 };
 use quorate_consensus::{Command, Configuration, Input};
 use quorate_types::{GroupId, MemberRole, NodeId};
@@ -78,7 +78,7 @@ impl Simulation {
                     return;
                 }
             }
-            if !self.plan.members_by_catalog {
+            if !self.plan.catalog_manages_members {
                 self.destroy_removed_replicas();
             }
             self.upgrade_outdated_nodes();
@@ -110,8 +110,8 @@ impl Simulation {
                 problem = Some(format!("group {group}: {reason}\n{}", self.describe_group(group)));
             }
         }
-        problem.or_else(|| self.unsettled_ranges())
-            .or_else(|| self.leftover_data().filter(|_| self.plan.members_by_catalog))
+        problem.or_else(|| self.pending_range_work())
+            .or_else(|| self.leftover_data().filter(|_| self.plan.catalog_manages_members))
     }
 
     fn group_problem(&mut self, group: GroupId, progress: &mut HealProgress) -> Option<String> {
@@ -119,7 +119,7 @@ impl Simulation {
             self.recover_without_broken_replica(group);
             return Some("it has no leader".into());
         };
-        if !self.local(leader, group).is_some_and(|local| local.established) {
+        if !self.local_replica(leader, group).is_some_and(|local| local.is_established) {
             return Some("its leader is not established".into());
         }
         self.unfreeze(group);
@@ -137,7 +137,7 @@ impl Simulation {
             // Repeat the command in case it is lost. While the plugin cannot save its state, no new replica
             // can join.
             let request = self.register_request(leader);
-            self.tell(leader, [Input::command(group, request, Command::new("mend"))]);
+            self.notify_raft(leader, [Input::command(group, request, Command::new("mend"))]);
         }
         progress.polls += 1;
         if let Some(reason) = self.pending_repair(group, leader, progress.polls) {
@@ -147,7 +147,7 @@ impl Simulation {
         let committed = self.checks.commit_index(group);
         for node in &members {
             if self.witness(*node, group).is_some() {
-                let raft_workers = self.running(*node).map(|running| &running.shards);
+                let raft_workers = self.running(*node).map(|running| &running.raft_workers);
                 let witness_commit = raft_workers.and_then(|raft_workers| raft_workers.status(group)).map(|status| status.commit);
                 if witness_commit != Some(committed) {
                     return Some(format!(
@@ -160,7 +160,7 @@ impl Simulation {
             if self.is_corrupted(*node, group) {
                 continue;
             }
-            let applied = self.local(*node, group).map(|local| local.applied().index);
+            let applied = self.local_replica(*node, group).map(|local| local.applied().index);
             if applied != Some(committed) {
                 return Some(format!("node {node} has applied {applied:?}, but {committed} is committed"));
             }
@@ -203,8 +203,8 @@ impl Simulation {
     /// Describes a plugin timer that is long overdue, if there is one.
     fn overdue_timer(&mut self, leader: NodeId, group: GroupId) -> Option<String> {
         let monotonic = self.clocks(leader).monotonic;
-        let local = self.local(leader, group)?;
-        let (time_ms, set_at) = local.time;
+        let local = self.local_replica(leader, group)?;
+        let (time_ms, set_at) = local.log_time;
         let next_ms = local.applied().timers.next_ms()?;
         let elapsed = monotonic.saturating_sub(set_at);
         let is_overdue = Duration::from_millis(next_ms) + TIMER_DELAY_MAX < Duration::from_millis(time_ms) + elapsed;
@@ -237,7 +237,7 @@ impl Simulation {
         let others: Vec<NodeId> =
             voters.map(|voter| voter.node).filter(|id| *id != leader && off_ms(id) <= CLOCKS_AGREE_MS).collect();
         let could_lead =
-            others.into_iter().any(|id| !self.is_corrupted(id, group) && self.local(id, group).is_some());
+            others.into_iter().any(|id| !self.is_corrupted(id, group) && self.local_replica(id, group).is_some());
         (off_ms(&leader) > CLOCK_WRONG_MS && could_lead)
             .then(|| format!("node {leader} leads, and clocks show {wall_clocks:?}"))
     }
@@ -253,8 +253,8 @@ impl Simulation {
     }
 
     pub(crate) fn describe_group(&self, group: GroupId) -> String {
-        let line = |id: NodeId, local: &Local| {
-            let status = self.nodes[&id].running.as_ref().and_then(|running| running.shards.status(group));
+        let line = |id: NodeId, local: &LocalReplica| {
+            let status = self.nodes[&id].running.as_ref().and_then(|running| running.raft_workers.status(group));
             let applied = local.applied().index;
             let newest = local.snapshots.latest().map(|info| info.header.point.index);
             format!("  node {id}: applied {applied}, snapshot {newest:?}, {status:?}")

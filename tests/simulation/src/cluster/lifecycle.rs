@@ -10,7 +10,7 @@ use crate::{
     disk::{Disk, LogQueue, WriteFate},
     events::Event,
     faults::FaultKind,
-    node::{ApplyInput, Node, Running, RaftWorkers, draw_snapshot_settings},
+    node::{ApplyInput, Node, NodeProcess, RaftWorkers, draw_snapshot_settings},
     planted::Bug,
 };
 use quorate_consensus::Input;
@@ -31,26 +31,26 @@ impl Simulation {
     /// Adds a node with an empty disk, and starts it.
     pub(crate) fn add_node(&mut self, id: NodeId) {
         let clock = Clock::draw(&mut self.random.clocks, &self.faults);
-        let disk = Disk::new(self.plan.snapshots_kept, self.settings.bug);
+        let disk = Disk::new(self.plan.snapshots_retained, self.settings.bug);
         // Plugins are uploaded to the first node.
         let uploaded = plugins().map(|plugin| plugin.digest).filter(|_| id == NodeId(1));
         let plugins = uploaded.collect();
-        let is_old = self.plan.begins_old && self.plan.founder_ids().any(|initial_node| initial_node == id);
+        let is_old = self.plan.starts_on_old_release && self.plan.initial_node_ids().any(|initial_node| initial_node == id);
         self.nodes.insert(
             id,
             Node {
                 id,
-                life: 0,
+                incarnation: 0,
                 clock,
                 suspended_until: None,
                 disk,
                 stalled_until: Duration::ZERO,
                 cluster: None,
-                reads: if is_old { Level::FIRST } else { Level::SUPPORTED_MAX },
+                supported_level: if is_old { Level::FIRST } else { Level::SUPPORTED_MAX },
                 stored_level: Level::FIRST,
                 snapshot_settings: draw_snapshot_settings(&mut self.random.states),
                 plugins,
-                has_compiled: BTreeSet::new(),
+                ever_compiled: BTreeSet::new(),
                 running: None,
             },
         );
@@ -78,7 +78,7 @@ impl Simulation {
         }
         self.last_disruption = now;
         self.choose_release(id);
-        let (incarnation, mut config) = (self.node(id).life, self.plan.shard(id, self.nodes[&id].life));
+        let (incarnation, mut config) = (self.node(id).incarnation, self.plan.raft_worker(id, self.nodes[&id].incarnation));
         if self.settings.bug == Some(Bug::StallUnseen) {
             config.disk_stall_timeout = Duration::MAX;
         }
@@ -93,7 +93,7 @@ impl Simulation {
             // A simulated node never loses its data directory, so the directory ID is constant.
             directory: DirectoryId(id.0),
             cluster: "simulated".to_owned(),
-            configured_nodes: self.plan.listed(),
+            configured_nodes: self.plan.configured_nodes(),
             labels: match self.settings.scenario {
                 Scenario::General | Scenario::Ranges => Labels::default(),
                 Scenario::Placement => self.placement.profile.labels(id),
@@ -104,29 +104,29 @@ impl Simulation {
         let node = self.node(id);
         node.clock.reset(now);
         node.disk.remove_orphaned_directories();
-        node.running = Some(Running {
-            shards: raft_workers,
+        node.running = Some(NodeProcess {
+            raft_workers,
             inbox: Vec::new(),
-            twins: None,
-            wakes: false,
+            duplicates: None,
+            is_step_scheduled: false,
             log,
             catalog: Default::default(),
             replicas: BTreeMap::new(),
             witnesses: BTreeMap::new(),
-            retiring: Vec::new(),
-            busy: BTreeSet::new(),
-            failed: BTreeSet::new(),
+            pending_removals: Vec::new(),
+            busy_groups: BTreeSet::new(),
+            failed_groups: BTreeSet::new(),
             controller,
             reporter: Reporter::new(incarnation + 1),
             driver: None,
             is_disk_stalled: false,
             refresh: None,
             holds: Default::default(),
-            clocks: Default::default(),
-            not_compiled: BTreeMap::new(),
+            clock_report: Default::default(),
+            compile_failures: BTreeMap::new(),
             compiled: Default::default(),
-            is_full: Default::default(),
-            failed_by_disk: BTreeSet::new(),
+            is_at_capacity: Default::default(),
+            disk_error_groups: BTreeSet::new(),
         });
         self.open_catalog(id);
         let first_delay = Duration::from_millis(self.random.clocks.below(100));
@@ -138,13 +138,13 @@ impl Simulation {
     pub(super) fn tick(&mut self, id: NodeId) {
         let heartbeat = self.plan.heartbeat();
         let node = self.node(id);
-        let (incarnation, next) = (node.life, node.clock.true_time(heartbeat));
+        let (incarnation, next) = (node.incarnation, node.clock.true_time(heartbeat));
         self.schedule(next, Event::Tick { node: id, incarnation });
         let Some(running) = self.running(id) else { return };
         running.inbox.push(Input::Tick);
-        let hibernating = running.shards.work().hibernating;
+        let hibernating = running.raft_workers.work().hibernating;
         self.coverage.asleep += u64::try_from(hibernating).unwrap_or(0);
-        self.step_shard(id);
+        self.step_raft_workers(id);
         self.check_isolated_watches(id);
     }
 
@@ -162,12 +162,12 @@ impl Simulation {
         };
         let node = self.node(id);
         let Some(mut running) = node.running.take() else { return };
-        node.life += 1;
+        node.incarnation += 1;
         node.suspended_until = None;
         let buffered: usize = running.replicas.values().map(|local| local.state.buffered_commits()).sum();
         let states_torn = node.disk.crash(tears);
         for local in running.replicas.values() {
-            let loading = matches!(local.work.front(), Some(ApplyInput::Restore(_)));
+            let loading = matches!(local.apply_queue.front(), Some(ApplyInput::Restore(_)));
             if loading && mid_load && local.kind == MachineKind::Store {
                 local.state.crash_while_loading();
             }

@@ -14,7 +14,7 @@ use crate::{
     faults::{FaultKind, Faults},
     history::History,
     network::Network,
-    node::{Node, Running, Transfers},
+    node::{Node, NodeProcess, Transfers},
     placement::Placement,
     plan::Plan,
     random::Randoms,
@@ -112,7 +112,7 @@ impl Simulation {
         }
         let mut ranges = Ranges::new(settings.seed);
         if settings.scenario == Scenario::Ranges {
-            without.extend(ranges.adapt(&mut plan));
+            without.extend(ranges.adapt_plan(&mut plan));
         }
         let faults = Faults::draw(settings.seed, &without);
         plan.backups = plan.backups.filter(|_| faults.is_enabled(FaultKind::Backups));
@@ -139,7 +139,7 @@ impl Simulation {
             trace: Trace::new(settings.keeps_trace),
             coverage: Coverage::default(),
             is_healing: false,
-            may_roll_back: plan.begins_old,
+            may_roll_back: plan.starts_on_old_release,
             in_final_isolation: false,
             last_request_id: 0,
             control_requests: BTreeMap::new(),
@@ -236,12 +236,12 @@ impl Simulation {
     fn handle_event(&mut self, event: Event) {
         match event {
             Event::Tick { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.tick(node),
-            Event::Wake { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.step_shard(node),
+            Event::Wake { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.step_raft_workers(node),
             Event::Deliver { from, message } => self.deliver(from, *message),
             Event::SnapshotArrives { transfer, snapshot, message } => {
                 self.on_snapshot_arrived(transfer, *snapshot, *message);
             }
-            Event::Tell { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => self.tell(node, [*input]),
+            Event::Tell { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => self.notify_raft(node, [*input]),
             Event::LogWritten { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.on_log_written(node),
             Event::Fetch { node, incarnation, group, first, last, bytes_max } if self.is_current_incarnation(node, incarnation) => {
                 self.fetch_log_entries(node, group, first, last, bytes_max);
@@ -306,14 +306,14 @@ impl Simulation {
     }
 
     fn is_current_incarnation(&self, node: NodeId, incarnation: u64) -> bool {
-        self.nodes[&node].life == incarnation
+        self.nodes[&node].incarnation == incarnation
     }
 
     pub(crate) fn node(&mut self, id: NodeId) -> &mut Node {
         self.nodes.get_mut(&id).expect("a node of the cluster")
     }
 
-    pub(crate) fn running(&mut self, id: NodeId) -> Option<&mut Running> {
+    pub(crate) fn running(&mut self, id: NodeId) -> Option<&mut NodeProcess> {
         self.node(id).running.as_mut()
     }
 
@@ -325,7 +325,7 @@ impl Simulation {
 
     /// Like `register_request`, but optionally records the client read for which the request is an attempt.
     pub(crate) fn register_request_for(&mut self, id: NodeId, read: Option<RequestId>) -> RequestId {
-        let (request, incarnation) = (self.next_request_id(), self.node(id).life);
+        let (request, incarnation) = (self.next_request_id(), self.node(id).incarnation);
         self.pending.register(request, RequestOrigin { node: id, incarnation, read });
         request
     }
@@ -367,7 +367,7 @@ impl Simulation {
     /// Returns the node whose replica leads the group in the highest term.
     pub(crate) fn leader_of(&self, group: GroupId) -> Option<NodeId> {
         let local = |node: &Node| {
-            node.running.as_ref()?.replicas.get(&group).map(|local| (local.leads(), local.term))
+            node.running.as_ref()?.replicas.get(&group).map(|local| (local.is_leader(), local.term))
         };
         let leads = |node: &Node| local(node).filter(|(leads, _)| *leads).map(|(_, term)| (term, node.id));
         self.nodes.values().filter_map(leads).max().map(|(_, id)| id)

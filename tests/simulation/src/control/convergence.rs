@@ -7,7 +7,7 @@ use quorate_types::GroupId;
 impl Simulation {
     /// Describes how a group's members differ from those in the catalog, if they do.
     pub(crate) fn membership_mismatch(&mut self, group: GroupId) -> Option<String> {
-        if !self.plan.members_by_catalog {
+        if !self.plan.catalog_manages_members {
             return None;
         }
         let catalog = self.catalog();
@@ -34,7 +34,7 @@ impl Simulation {
             return Some(format!("an upgrade is under way: {upgrade:?}"));
         }
         for id in self.member_nodes(group) {
-            let Some(replica) = self.local(id, group).map(|local| local.replica()) else { continue };
+            let Some(replica) = self.local_replica(id, group).map(|local| local.replica()) else { continue };
             if replica.code() != record.code() {
                 return Some(format!(
                     "node {id} runs {}, and the catalog has {}",

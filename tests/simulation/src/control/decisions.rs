@@ -19,7 +19,7 @@ impl Simulation {
         };
         let voters = || record.members.iter().filter(|member| member.role.is_voting());
         let is_ready = |member: &&Member| {
-            member.role.is_witness() || self.nodes[&member.node].has_compiled.contains(&plugin)
+            member.role.is_witness() || self.nodes[&member.node].ever_compiled.contains(&plugin)
         };
         let ready = voters().filter(is_ready).count();
         if ready * 2 <= voters().count() {

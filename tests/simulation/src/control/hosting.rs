@@ -32,12 +32,12 @@ impl Simulation {
         self.learn_cluster_id(id);
         self.limit_holds(id);
         let Some(interval) = self.run_controller(id, false) else { return };
-        let incarnation = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         self.schedule(interval, Event::Look { node: id, incarnation });
         if self.random.work.chance(100) {
             self.trigger_digest_comparisons(id);
         }
-        if !self.plan.members_by_catalog {
+        if !self.plan.catalog_manages_members {
             self.open_uncataloged_replicas(id);
         }
     }
@@ -50,7 +50,7 @@ impl Simulation {
             let is_idle = self.running(id).is_some_and(|running| {
                 let is_running =
                     running.replicas.contains_key(&group) || running.witnesses.contains_key(&group);
-                !is_running && !running.failed.contains(&group)
+                !is_running && !running.failed_groups.contains(&group)
             });
             if record.replica_on(id) != Some(replica) && is_idle {
                 self.schedule_replica_operation(id, record.clone(), replica, ReplicaOperation::Open(None));
@@ -62,8 +62,8 @@ impl Simulation {
     /// progress.
     pub(crate) fn schedule_replica_operation(&mut self, id: NodeId, group: Group, replica: ReplicaId, operation: ReplicaOperation) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 2);
-        let incarnation = self.node(id).life;
-        if self.running(id).is_some_and(|running| running.busy.insert(group.id)) {
+        let incarnation = self.node(id).incarnation;
+        if self.running(id).is_some_and(|running| running.busy_groups.insert(group.id)) {
             self.schedule(after, Event::Host { node: id, incarnation, group: Box::new(group), replica, operation });
         } else {
             let (group, reason) = (group.id, "something is being done about its group");
@@ -84,7 +84,7 @@ impl Simulation {
     /// Creates or opens the replica, and reports the result to the controller.
     pub(crate) fn run_replica_operation(&mut self, id: NodeId, group: &Group, replica: ReplicaId, operation: ReplicaOperation) {
         if let Some(running) = self.running(id) {
-            running.busy.remove(&group.id);
+            running.busy_groups.remove(&group.id);
         }
         let answer = match operation {
             ReplicaOperation::Create => {
@@ -129,15 +129,15 @@ impl Simulation {
         // The node may not know the ID of a damaged replica.
         let replica = self.node(id).disk.damaged().get(&group).copied().unwrap_or(replica);
         let Some(running) = self.running(id) else { return false };
-        if !running.busy.insert(group) {
+        if !running.busy_groups.insert(group) {
             return false;
         }
-        running.failed.remove(&group);
-        running.retiring.push((group, replica));
+        running.failed_groups.remove(&group);
+        running.pending_removals.push((group, replica));
         self.close_replica(id, group);
         self.coverage.replicas_removed += 1;
         self.checks.forget_corrupted(group, replica);
-        self.tell(id, [Input::Close { group }]);
+        self.notify_raft(id, [Input::Close { group }]);
         true
     }
 
@@ -146,14 +146,14 @@ impl Simulation {
         self.coverage.states_replaced += u64::from(self.nodes[&id].disk.has_lost_state(group));
         self.node(id).disk.remove_directory(group);
         if let Some(running) = self.running(id) {
-            running.busy.remove(&group);
+            running.busy_groups.remove(&group);
         }
         self.notify_controller(id, ControlInput::Removed { group, result: Ok(()) });
     }
 
     pub(super) fn fetch_plugin(&mut self, id: NodeId, plugin: PluginDigest, from: Vec<NodeId>) {
         let after = delay(&mut self.random.network, self.faults.message_delay_us_max * 10);
-        let incarnation = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         self.schedule(after, Event::Fetched { node: id, incarnation, plugin, from });
     }
 
@@ -171,13 +171,13 @@ impl Simulation {
 
     pub(super) fn compile(&mut self, id: NodeId, plugin: CodeId) {
         let (now, retry_delay) = (self.clocks(id).monotonic, self.plan.control.retry_delay);
-        let last_failure = self.running(id).and_then(|running| running.not_compiled.remove(&plugin));
+        let last_failure = self.running(id).and_then(|running| running.compile_failures.remove(&plugin));
         if last_failure.is_some_and(|failed| now < failed + retry_delay) {
             let description = format!("node {id} compiles {plugin:?} again at once, which it could not");
             self.checks.violate(Invariant::RetryBackoff, description);
         }
         let after = Duration::from_micros(1 + self.random.versions.below(COMPILE_US_MAX));
-        let incarnation = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         self.schedule(after, Event::Compiled { node: id, incarnation, plugin });
     }
 
@@ -187,7 +187,7 @@ impl Simulation {
         let result = if fails && self.random.versions.chance(500) {
             let now = self.clocks(id).monotonic;
             if let Some(running) = self.running(id) {
-                running.not_compiled.insert(plugin, now);
+                running.compile_failures.insert(plugin, now);
             }
             Err(CompileError::Unreadable)
         } else if fails {
@@ -201,7 +201,7 @@ impl Simulation {
 
     fn record_compiled(&mut self, id: NodeId, plugin: CodeId) {
         let node = self.node(id);
-        node.has_compiled.insert(plugin);
+        node.ever_compiled.insert(plugin);
         if let Some(running) = &node.running {
             lock(&running.compiled).insert(plugin);
         }

@@ -34,7 +34,7 @@ impl Simulation {
     pub(crate) fn run_controller(&mut self, id: NodeId, is_fresh: bool) -> Option<Duration> {
         let (catalog, mut leading) = (self.node_catalog(id), self.leading_replicas(id));
         let reachable = self.reachable(id);
-        let supported_levels = reachable.iter().map(|other| (*other, self.nodes[other].reads)).collect();
+        let supported_levels = reachable.iter().map(|other| (*other, self.nodes[other].supported_level)).collect();
         let statuses = leading.iter().filter(|_| is_fresh);
         let statuses: BTreeMap<GroupId, ReplicaStatus> =
             statuses.filter_map(|replica| Some((replica.group, self.status(id, replica.group)?))).collect();
@@ -105,14 +105,14 @@ impl Simulation {
                 }
                 self.coverage.transfers += u64::from(matches!(proposed, Request::TransferLeader { .. }));
                 let request = self.register_request(id);
-                self.tell(id, [Input::request(group, request, proposed)]);
+                self.notify_raft(id, [Input::request(group, request, proposed)]);
             }
             ControlEffect::ProposeMembers { group, change_number, members, replacing } => {
                 self.coverage.member_steps += 1;
                 self.check_promotion(id, group, &members);
                 let request = self.register_request(id);
                 let change = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
-                self.tell(id, [Input::request(group, request, change)]);
+                self.notify_raft(id, [Input::request(group, request, change)]);
                 self.track_control_request(id, Some(request), ControlRequestKind::Members { group, change_number });
             }
             ControlEffect::StoreClusterId(cluster) => {
@@ -161,7 +161,7 @@ impl Simulation {
 
     /// Stops the node's replica, and reports it to the controller as broken.
     pub(crate) fn discard_replica(&mut self, id: NodeId, group: GroupId, reason: String) {
-        let Some(replica) = self.local(id, group).map(|local| local.replica_id) else { return };
+        let Some(replica) = self.local_replica(id, group).map(|local| local.replica_id) else { return };
         self.coverage.given_up += 1;
         let broken = BrokenReplica { group, replica: Some(replica), reason, has_evidence: true };
         self.notify_controller(id, ControlInput::ReplicaBroken(broken));
@@ -170,9 +170,9 @@ impl Simulation {
 
     /// Returns the node's replicas that lead their groups.
     fn leading_replicas(&mut self, id: NodeId) -> Vec<LeadingReplica> {
-        let (catalog, by_catalog) = (self.node_catalog(id), self.plan.members_by_catalog);
+        let (catalog, by_catalog) = (self.node_catalog(id), self.plan.catalog_manages_members);
         let Some(running) = self.running(id) else { return Vec::new() };
-        let leading = running.replicas.iter().filter(|(_, local)| local.leads());
+        let leading = running.replicas.iter().filter(|(_, local)| local.is_leader());
         let facts = leading.map(|(group, local)| {
             let applied = local.replica().applied_point();
             let applied = if by_catalog { applied } else { with_catalog_members(&catalog, *group, applied) };
@@ -194,7 +194,7 @@ impl Simulation {
     }
 
     pub(crate) fn status(&mut self, id: NodeId, group: GroupId) -> Option<ReplicaStatus> {
-        let status = self.running(id)?.shards.status(group)?;
+        let status = self.running(id)?.raft_workers.status(group)?;
         status.failure.is_none().then_some(status)
     }
 }

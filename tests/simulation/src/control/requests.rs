@@ -46,7 +46,7 @@ impl Simulation {
         let leader = self.leader_of(GroupId::CATALOG)?;
         let command = CatalogCommand { actor: "simulation".into(), change, requester: None }.encode();
         let request = self.register_request(leader);
-        self.tell(leader, [Input::command(GroupId::CATALOG, request, Command::new(command))]);
+        self.notify_raft(leader, [Input::command(GroupId::CATALOG, request, Command::new(command))]);
         Some(request)
     }
 
@@ -61,7 +61,7 @@ impl Simulation {
             running.refresh = Some(CatalogRefresh { request, started });
         }
         let (group, mode) = (GroupId::CATALOG, ReadMode::Linearizable);
-        self.tell(id, [Input::request(group, request, Request::Read(mode))]);
+        self.notify_raft(id, [Input::request(group, request, Request::Read(mode))]);
     }
 
     /// Returns whether `request` is the node's pending read of the catalog.
@@ -97,7 +97,7 @@ impl Simulation {
     /// Registers a controller's request, and arms its timeout. `request` is `None` if it could not be sent.
     pub(super) fn track_control_request(&mut self, id: NodeId, request: Option<RequestId>, kind: ControlRequestKind) {
         let request = request.unwrap_or_else(|| self.register_request(id));
-        let incarnation = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         self.control_requests.insert(request, ControlRequest { node: id, incarnation, kind, has_succeeded: false });
         self.schedule(REQUEST_TIMEOUT, Event::Answer { node: id, request });
     }
@@ -122,7 +122,7 @@ impl Simulation {
     /// Delivers the result of a request to its controller, unless it has already been delivered.
     pub(crate) fn deliver_control_result(&mut self, request: RequestId) {
         let Some(ControlRequest { node, incarnation, kind, has_succeeded }) = self.control_requests.remove(&request) else { return };
-        if self.node(node).life != incarnation {
+        if self.node(node).incarnation != incarnation {
             return;
         }
         let answer = match kind {

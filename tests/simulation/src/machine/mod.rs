@@ -9,7 +9,7 @@ mod versions;
 
 pub(crate) use versions::{CompiledPlugins, VERSIONS, PluginVersions, digest, reference, state_version, find_by_digest};
 
-use crate::{disk::lock, random::mix, ranges::FLAW, trace::fingerprint};
+use crate::{disk::lock, random::mix, ranges::PLUGIN_FLAW, trace::fingerprint};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -53,7 +53,7 @@ impl SimulatedPlugin {
     fn new(kind: MachineKind, version: u32, execution: ExecutionVersion, versions: &PluginVersions) -> Self {
         Self {
             plugin: NativePlugin::new(kind).on(execution),
-            counters: versions.uses_counter_plugin.then(|| CounterPlugin { flaw: Some(FLAW), ..CounterPlugin::new(kind) }),
+            counters: versions.uses_counter_plugin.then(|| CounterPlugin { flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(kind) }),
             cost_version: versions.forced_execution.unwrap_or(execution),
             version,
             is_at_capacity: versions.is_at_capacity.clone(),

@@ -1,6 +1,6 @@
 //! Drives each replica's applier, which is the same code that the server runs, and executes its effects.
 
-use super::{ApplyInput, Caller, ObserveWork};
+use super::{ApplyInput, Waiter, ObserveWork};
 use crate::{
     checks::{Invariant, parse_number, pairs_fingerprint},
     cluster::Simulation,
@@ -25,7 +25,7 @@ use quorate_types::{Attestation, GroupId, MachineKind, NodeId};
 use std::time::Duration;
 
 /// The effects that an applier produces in the simulator.
-type Effects = Vec<ApplyEffect<Caller>>;
+type Effects = Vec<ApplyEffect<Waiter>>;
 
 /// Changes a command so that a correct replica behaves like one with the bug.
 fn distort(command: &mut Command, bug: Bug) {
@@ -50,20 +50,20 @@ impl Simulation {
 
     /// Processes the next queued input of a replica's applier.
     pub(crate) fn apply_next(&mut self, id: NodeId, group: GroupId) {
-        let Some(mut input) = self.local(id, group).and_then(|local| local.work.pop_front()) else { return };
+        let Some(mut input) = self.local_replica(id, group).and_then(|local| local.apply_queue.pop_front()) else { return };
         if let ApplyInput::Entries(entries) = &mut input {
             self.prepare_entries(id, group, entries);
         }
         let now = self.clocks(id);
         let mut effects = Effects::new();
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         local.applier.handle(now, input, &mut effects);
         self.execute_apply_effects(id, group, &mut effects);
         loop {
             let fails = self.faults.is_enabled(FaultKind::Disk)
                 && self.random.disk.below(20_000) < self.faults.disk_errors_per_mille;
             let flushes = self.random.work.chance(self.plan.state_flushes_per_mille);
-            let Some(local) = self.local(id, group) else { return };
+            let Some(local) = self.local_replica(id, group) else { return };
             if fails && local.kind == MachineKind::Store {
                 local.state.start_failing();
             }
@@ -86,7 +86,7 @@ impl Simulation {
     /// entries before they are applied.
     fn prepare_entries(&mut self, id: NodeId, group: GroupId, entries: &mut [(CommittedEntry, Vec<RequestId>)]) {
         let (bug, clocks) = (self.settings.bug, self.clocks(id));
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         if let Some((last, _)) = entries.last() {
             local.history.commit_index(last.index);
         }
@@ -114,41 +114,41 @@ impl Simulation {
             }
         }
         // A discarded replica has already been closed.
-        if let Some(reason) = stopped.filter(|_| self.local(id, group).is_some()) {
+        if let Some(reason) = stopped.filter(|_| self.local_replica(id, group).is_some()) {
             self.on_replica_stopped(id, group, &reason);
         }
     }
 
-    fn execute_apply_effect(&mut self, id: NodeId, group: GroupId, effect: ApplyEffect<Caller>) {
+    fn execute_apply_effect(&mut self, id: NodeId, group: GroupId, effect: ApplyEffect<Waiter>) {
         match effect {
             ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(EntryBody::VerifyDigest { .. }))
                 if self.settings.bug == Some(Bug::VerdictUnheard) => {}
-            ApplyEffect::NotifyRaft(event) => self.tell(id, [Input::group(group, event)]),
-            ApplyEffect::CloseRaft => self.tell(id, [Input::Close { group }]),
+            ApplyEffect::NotifyRaft(event) => self.notify_raft(id, [Input::group(group, event)]),
+            ApplyEffect::CloseRaft => self.notify_raft(id, [Input::Close { group }]),
             ApplyEffect::Applied(applied) => self.on_entry_applied(id, group, applied),
             ApplyEffect::Answered(answers) => {
                 answers.into_iter().for_each(|(request, answer)| self.answer_request(group, request, answer));
             }
-            ApplyEffect::Query { point, waiter: Caller::Client(request) } => {
+            ApplyEffect::Query { point, waiter: Waiter::Client(request) } => {
                 let Some(pending) = self.history.pending(request) else { return };
                 let query = format!("get k{}", pending.key).into();
                 self.enqueue_observe(id, group, ObserveWork::Query { point, request: Some(request), query });
             }
-            ApplyEffect::Query { point, waiter: Caller::Range(request) } => {
+            ApplyEffect::Query { point, waiter: Waiter::Range(request) } => {
                 self.serve_range_read(request, &point);
             }
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
             ApplyEffect::IndexReached(_) => self.on_catalog_refreshed(id),
-            ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.record_refused(request),
-            ApplyEffect::Refused { waiter: Caller::Transfer { transfer, .. }, .. } => {
+            ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => self.history.record_refused(request),
+            ApplyEffect::Refused { waiter: Waiter::Transfer { transfer, .. }, .. } => {
                 self.end_transfer(transfer, false);
             }
-            ApplyEffect::State { waiter: Caller::Transfer { transfer, message }, state } => {
+            ApplyEffect::State { waiter: Waiter::Transfer { transfer, message }, state } => {
                 self.send_state(id, group, transfer, *message, state);
             }
             ApplyEffect::Callback { point, event } => {
-                if let Some(local) = self.local(id, group) {
-                    local.to_tell.push_back(event.clone());
+                if let Some(local) = self.local_replica(id, group) {
+                    local.expected_callbacks.push_back(event.clone());
                 }
                 self.enqueue_observe(id, group, ObserveWork::Callback { point, event });
             }
@@ -162,7 +162,7 @@ impl Simulation {
             ApplyEffect::Measure(state) => self.begin_measurement(id, group, state),
             ApplyEffect::SnapshotSaved(info) => self.check_snapshot(id, group, info.header.point.index),
             ApplyEffect::RemoveSnapshot { index } => {
-                let is_removed = self.local(id, group).is_some_and(|local| local.snapshots.remove_unused(index));
+                let is_removed = self.local_replica(id, group).is_some_and(|local| local.snapshots.remove_unused(index));
                 self.coverage.snapshots_unused += u64::from(is_removed);
             }
             ApplyEffect::PrepareCheckpoint(work) => self.prepare_checkpoint(id, group, work),
@@ -185,7 +185,7 @@ impl Simulation {
 
     /// Checks an applied entry against the other replicas and the model, and answers its requests.
     fn on_entry_applied(&mut self, id: NodeId, group: GroupId, applied: AppliedEntry) {
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let (point, limits) = (local.applied().clone(), local.replica().limits().clone());
         self.coverage.entries_applied += 1;
         let digest = u64::from_le_bytes(*point.digest.0.first_chunk().unwrap_or(&[0; 8]));
@@ -247,7 +247,7 @@ impl Simulation {
         let Some(running) = self.running(id) else { return };
         running.witnesses.remove(&group);
         let Some(mut local) = running.replicas.remove(&group) else { return };
-        let waiting: Vec<RequestId> = local.work.drain(..).flat_map(waiting_requests).collect();
+        let waiting: Vec<RequestId> = local.apply_queue.drain(..).flat_map(waiting_requests).collect();
         let mut effects = Effects::new();
         local.applier.handle(now, ApplyInput::Close, &mut effects);
         for effect in effects {
@@ -255,7 +255,7 @@ impl Simulation {
                 ApplyEffect::Answered(answers) => {
                     answers.into_iter().for_each(|(request, answer)| self.answer_request(group, request, answer));
                 }
-                ApplyEffect::Refused { waiter: Caller::Client(request), .. } => self.history.record_refused(request),
+                ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => self.history.record_refused(request),
                 _ => {}
             }
         }
@@ -289,7 +289,7 @@ impl Simulation {
     /// disk.
     pub(crate) fn reply_early(&mut self, id: NodeId, group: GroupId, entries: &[LogEntry]) {
         if self.settings.bug != Some(Bug::ReplyBeforeCommit)
-            || !self.local(id, group).is_some_and(|local| local.leads())
+            || !self.local_replica(id, group).is_some_and(|local| local.is_leader())
         {
             return;
         }
@@ -314,16 +314,16 @@ impl Simulation {
     /// Arms one of the applier's timers. This replaces any earlier timer of the same kind.
     fn arm_applier_timer(&mut self, id: NodeId, group: GroupId, wake: Wake, after: Duration) {
         let node = self.node(id);
-        let (incarnation, after) = (node.life, node.clock.true_time(after));
-        let Some(local) = self.local(id, group) else { return };
-        let generation = local.wakes.entry(wake).or_default();
+        let (incarnation, after) = (node.incarnation, node.clock.true_time(after));
+        let Some(local) = self.local_replica(id, group) else { return };
+        let generation = local.timer_generations.entry(wake).or_default();
         *generation += 1;
         let generation = *generation;
         self.schedule(after, Event::Woken { node: id, incarnation, group, wake, generation });
     }
 
     pub(crate) fn on_applier_timer(&mut self, id: NodeId, group: GroupId, wake: Wake, generation: u64) {
-        if self.local(id, group).is_some_and(|local| local.wakes.get(&wake) == Some(&generation)) {
+        if self.local_replica(id, group).is_some_and(|local| local.timer_generations.get(&wake) == Some(&generation)) {
             self.enqueue_apply(id, group, ApplyInput::Woken(wake));
         }
     }
@@ -367,7 +367,7 @@ impl Simulation {
                 self.coverage.undecided += 1;
                 self.check_divergence_alarm(id, group, *index);
                 self.checks.record_undecided(group);
-                let voters = self.local(id, group).map_or(0, |local| {
+                let voters = self.local_replica(id, group).map_or(0, |local| {
                     let members = &local.applied().configuration.members;
                     members.iter().filter(|member| member.role.is_voting() && !member.role.is_witness()).count()
                 });
@@ -394,7 +394,7 @@ impl Simulation {
     /// Checks a replica that has installed a snapshot from another node.
     fn on_snapshot_installed(&mut self, id: NodeId, group: GroupId) {
         self.coverage.snapshots_installed += 1;
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let (applied, kind, state) = (local.applied().clone(), local.kind, local.state.clone());
         let state_fingerprint = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         if !self.is_exempt_from_checks(id, group) {
@@ -405,7 +405,7 @@ impl Simulation {
     /// Handles a replica that has stopped until its node restarts. This is a violation unless an injected
     /// fault caused it.
     fn on_replica_stopped(&mut self, id: NodeId, group: GroupId, reason: &str) {
-        if self.local(id, group).is_some_and(|local| local.state.has_failed()) {
+        if self.local_replica(id, group).is_some_and(|local| local.state.has_failed()) {
             self.record_disk_error(id, group);
         } else if !self.is_corrupted(id, group) && !self.had_disk_error(id, group) {
             let description = format!("node {id}, group {group}: {reason}");
@@ -417,9 +417,9 @@ impl Simulation {
     /// Appends an input to the queue of a replica's applier.
     pub(crate) fn enqueue_apply(&mut self, id: NodeId, group: GroupId, input: ApplyInput) {
         let delay = delay(&mut self.random.work, self.faults.work_delay_us_max);
-        let incarnation = self.node(id).life;
-        if let Some(local) = self.local(id, group) {
-            local.work.push_back(input);
+        let incarnation = self.node(id).incarnation;
+        if let Some(local) = self.local_replica(id, group) {
+            local.apply_queue.push_back(input);
             self.schedule(delay, Event::Apply { node: id, incarnation, group });
         }
     }

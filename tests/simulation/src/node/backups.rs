@@ -1,6 +1,6 @@
 //! Serves exports, log cursors and uploads, in place of `host/runtime/src/{backups,imports}`.
 
-use super::Local;
+use super::LocalReplica;
 use crate::{
     archive::{State, TIME_SCALE},
     checks::Invariant,
@@ -48,9 +48,9 @@ fn position(point: &AppliedPoint) -> Position {
 impl Simulation {
     /// Returns the replica if it may serve backup clients. The model cannot check a corrupted or fenced
     /// replica.
-    fn backup_source(&mut self, id: NodeId, group: GroupId) -> Option<&mut Local> {
+    fn backup_source(&mut self, id: NodeId, group: GroupId) -> Option<&mut LocalReplica> {
         let responds = self.node(id).suspended_until.is_none() && !self.is_exempt_from_checks(id, group);
-        self.local(id, group).filter(|local| responds && local.applied().index > 0)
+        self.local_replica(id, group).filter(|local| responds && local.applied().index > 0)
     }
 
     /// Exports a replica as it is, like `--local`, so the export may be older than earlier ones.
@@ -87,7 +87,7 @@ impl Simulation {
         let is_current = self.status(id, history.group).is_some_and(|status| status.leader.is_some());
         let local = self.backup_source(id, history.group).ok_or(Gap::NoReplica)?;
         let applied = Cursor::from(local.applied());
-        let is_leader = local.leads() && local.term == applied.term;
+        let is_leader = local.is_leader() && local.term == applied.term;
         let report = PositionReport {
             node: id,
             epoch: applied.epoch,
@@ -165,7 +165,7 @@ impl Simulation {
 
 /// Returns the base for an export: a store machine's current state, or a memory machine's newest snapshot or
 /// the start of its log.
-fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes>)> {
+fn base_of(local: &LocalReplica, group: &Group) -> Option<(SnapshotHeader, Option<Bytes>)> {
     if group.kind == MachineKind::Store {
         let mut pairs = PairReader::new(local.replica().current_state().ok()??.into_stream());
         let mut bytes = Vec::new();

@@ -40,7 +40,7 @@ impl Simulation {
         };
         // A node of an older release would misinterpret an entry that it cannot read, and diverge
         // permanently.
-        let supported_level = self.nodes[&id].reads;
+        let supported_level = self.nodes[&id].supported_level;
         if needed > supported_level {
             let description =
                 format!("node {id}, group {group}: it reads level {supported_level}, and {body:?} is of {needed}");

@@ -12,22 +12,22 @@ impl Simulation {
     pub(crate) fn record_disk_error(&mut self, id: NodeId, group: GroupId) {
         self.coverage.disk_errors += 1;
         if let Some(running) = self.running(id) {
-            running.failed_by_disk.insert(group);
+            running.disk_error_groups.insert(group);
         }
     }
 
     /// Returns whether an injected disk error explains the failure of this replica.
     pub(crate) fn had_disk_error(&mut self, id: NodeId, group: GroupId) -> bool {
-        self.running(id).is_some_and(|running| running.failed_by_disk.contains(&group))
+        self.running(id).is_some_and(|running| running.disk_error_groups.contains(&group))
     }
 
     /// Closes a failed replica, and keeps it from being reopened until its node restarts.
     pub(crate) fn close_failed_replica(&mut self, id: NodeId, group: GroupId) {
         self.close_replica(id, group);
         if let Some(running) = self.running(id) {
-            running.failed.insert(group);
+            running.failed_groups.insert(group);
         }
-        self.tell(id, [Input::Close { group }]);
+        self.notify_raft(id, [Input::Close { group }]);
     }
 
     /// Stops a replica, and schedules a restart of its node.
@@ -35,7 +35,7 @@ impl Simulation {
         self.last_disruption = self.now;
         self.close_failed_replica(id, group);
         let after = delay(&mut self.random.disk, RESTART_US_MAX);
-        let incarnation = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         self.schedule(after, Event::Restart { node: id, incarnation });
     }
 }

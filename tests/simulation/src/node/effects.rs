@@ -1,6 +1,6 @@
 //! Steps a node's Raft workers, and executes their effects in place of the runtime.
 
-use super::{ApplyInput, Caller, Local};
+use super::{ApplyInput, Waiter, LocalReplica};
 use crate::{
     checks::Invariant,
     cluster::{RequestOrigin, Simulation},
@@ -16,58 +16,58 @@ use quorate_types::{GroupId, NodeId};
 
 impl Simulation {
     /// Adds inputs to the inbox of a node's Raft workers, which process them after a short delay.
-    pub(crate) fn tell(&mut self, id: NodeId, inputs: impl IntoIterator<Item = Input>) {
-        let pause = delay(&mut self.random.work, 200);
+    pub(crate) fn notify_raft(&mut self, id: NodeId, inputs: impl IntoIterator<Item = Input>) {
+        let wake_delay = delay(&mut self.random.work, 200);
         let (now, node) = (self.now, self.node(id));
-        let life = node.life;
+        let incarnation = node.incarnation;
         let Some(running) = &mut node.running else { return };
         running.inbox.extend(inputs);
-        if !std::mem::replace(&mut running.wakes, true) {
-            self.queue.push(now + pause, Event::Wake { node: id, incarnation: life });
+        if !std::mem::replace(&mut running.is_step_scheduled, true) {
+            self.queue.push(now + wake_delay, Event::Wake { node: id, incarnation });
         }
     }
 
     /// Lets a node's Raft workers process their inbox, and executes the resulting effects.
-    pub(crate) fn step_shard(&mut self, id: NodeId) {
-        let slept = self.sleeping_leaders(id);
+    pub(crate) fn step_raft_workers(&mut self, id: NodeId) {
+        let hibernating = self.hibernating_leaders(id);
         let now = self.now;
         let node = self.node(id);
         let now = Now { monotonic: node.clock.monotonic(now), wall_ms: node.clock.wall_ms(now) };
         let Some(running) = &mut node.running else { return };
-        running.wakes = false;
-        let inbox = if running.twins.is_some() { running.inbox.clone() } else { Vec::new() };
+        running.is_step_scheduled = false;
+        let inbox = if running.duplicates.is_some() { running.inbox.clone() } else { Vec::new() };
         let mut effects = Vec::new();
-        let by_lease = |input: &Input| match input {
+        let lease_read_id = |input: &Input| match input {
             Input::Group {
                 event: GroupInput::Request { id, request: Request::Read(ReadMode::Lease) },
                 ..
             } => Some(*id),
             _ => None,
         };
-        let asked: Vec<RequestId> = running.inbox.iter().filter_map(by_lease).collect();
-        running.shards.step(now, &mut running.inbox, &mut effects);
-        let retiring = std::mem::take(&mut running.retiring);
+        let lease_reads: Vec<RequestId> = running.inbox.iter().filter_map(lease_read_id).collect();
+        running.raft_workers.step(now, &mut running.inbox, &mut effects);
+        let retiring = std::mem::take(&mut running.pending_removals);
         for effect in effects {
             // A read that is ready in the same step was served from the lease, without contacting a quorum.
-            if matches!(&effect, Effect::ReadReady { request, .. } if asked.contains(request)) {
+            if matches!(&effect, Effect::ReadReady { request, .. } if lease_reads.contains(request)) {
                 self.coverage.lease_reads += 1;
             }
-            self.carry_out(id, effect);
+            self.execute_raft_effect(id, effect);
         }
-        for effect in self.step_twins(id, now, &inbox) {
-            self.carry_out(id, effect);
+        for effect in self.step_duplicates(id, now, &inbox) {
+            self.execute_raft_effect(id, effect);
         }
-        self.wake_again(id, now, slept);
+        self.create_duplicates(id, now, hibernating);
         for (group, replica) in retiring {
             self.enqueue_log_work(id, LogWork::Remove { group, replica, waiter: () });
         }
     }
 
-    pub(super) fn carry_out(&mut self, id: NodeId, effect: Effect) {
+    pub(super) fn execute_raft_effect(&mut self, id: NodeId, effect: Effect) {
         if self.trace.keeps_lines() {
             self.trace.say(format_args!("    node {id}: {effect:?}"));
         }
-        let life = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         match effect {
             Effect::Persist(persist) => self.persist(id, persist),
             Effect::Send(message) => self.send(id, &message),
@@ -79,20 +79,20 @@ impl Simulation {
                 self.replication_stalled(id, group, is_stalled);
             }
             Effect::Apply { group, entries } => {
-                self.check_no_witness(id, group, "is asked to apply entries");
+                self.check_not_witness(id, group, "is asked to apply entries");
                 self.trace.add(&[3, id.0, group.0, entries.len() as u64]);
-                let Some(local) = self.local(id, group) else {
+                let Some(local) = self.local_replica(id, group) else {
                     for request in waiting_requests(ApplyInput::Entries(entries)) {
                         self.complete_request(request);
                         self.answer_request(group, request, Answer::OutcomeUnknown);
                     }
                     return;
                 };
-                let (term, told) = (local.term, local.told);
-                local.told = entries.last().map_or(told, |(last, _)| last.index);
-                if entries.first().is_some_and(|(first, _)| first.index != told + 1) {
-                    let what = format!("node {id}, group {group}: the applier receives {entries:?} after entry {told}");
-                    self.checks.violate(Invariant::AppliedOnce, what);
+                let (term, dispatched_index) = (local.term, local.dispatched_index);
+                local.dispatched_index = entries.last().map_or(dispatched_index, |(last, _)| last.index);
+                if entries.first().is_some_and(|(first, _)| first.index != dispatched_index + 1) {
+                    let description = format!("node {id}, group {group}: the applier receives {entries:?} after entry {dispatched_index}");
+                    self.checks.violate(Invariant::AppliedOnce, description);
                 }
                 if !self.is_fenced(id, group) {
                     self.checks.check_committed(group, term, &entries);
@@ -106,9 +106,9 @@ impl Simulation {
                 self.enqueue_apply(id, group, ApplyInput::Entries(entries));
             }
             Effect::Restore { group, point, .. } => {
-                self.check_no_witness(id, group, "is asked to load a snapshot");
-                if let Some(local) = self.local(id, group) {
-                    local.told = local.told.max(point.index);
+                self.check_not_witness(id, group, "is asked to load a snapshot");
+                if let Some(local) = self.local_replica(id, group) {
+                    local.dispatched_index = local.dispatched_index.max(point.index);
                 }
                 self.enqueue_apply(id, group, ApplyInput::Restore(point));
             }
@@ -117,7 +117,7 @@ impl Simulation {
             }
             Effect::CompactLog { group, truncated, configuration } => {
                 self.coverage.logs_cut += 1;
-                self.check_cut(id, group, truncated.index);
+                self.check_compaction_honors_holds(id, group, truncated.index);
                 if self.check_durable(id, group, truncated.index) {
                     self.on_compaction_without_snapshot(id, group);
                 }
@@ -126,7 +126,7 @@ impl Simulation {
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.coverage.fetches += 1;
                 let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
-                self.schedule(delay, Event::Fetch { node: id, incarnation: life, group, first, last, bytes_max });
+                self.schedule(delay, Event::Fetch { node: id, incarnation, group, first, last, bytes_max });
             }
             Effect::Refused { group: _, request, reason } => {
                 self.coverage.refused += 1;
@@ -144,30 +144,30 @@ impl Simulation {
                 }
             }
             Effect::ReadReady { group, request, index } => {
-                let asker = self.complete_request(request);
+                let origin = self.complete_request(request);
                 self.confirm_range_read(request, index);
                 if self.is_refresh(id, request) {
-                    let who = Caller::Client(request);
-                    self.enqueue_apply(id, group, ApplyInput::Read { index, waiter: who, runs_query: false });
-                } else if let Some(read) = asker.and_then(|asker| asker.read) {
+                    let waiter = Waiter::Client(request);
+                    self.enqueue_apply(id, group, ApplyInput::Read { index, waiter, runs_query: false });
+                } else if let Some(read) = origin.and_then(|origin| origin.read) {
                     self.on_read_index(read, request, index);
                 }
             }
             Effect::RoleChanged { group, role, term, leader } => {
                 self.check_witness_role(id, group, role);
                 self.trace.add(&[4, id.0, group.0, role as u64, term]);
-                self.role_changed(id, group, role, term);
+                self.on_role_changed(id, group, role, term);
                 self.enqueue_apply(id, group, ApplyInput::Role(RoleChange { role, term, leader }));
             }
             Effect::SetLogTime { group, time_ms, at } => {
-                if let Some(local) = self.local(id, group) {
-                    local.time = (time_ms, at);
+                if let Some(local) = self.local_replica(id, group) {
+                    local.log_time = (time_ms, at);
                 }
                 self.enqueue_apply(id, group, ApplyInput::TimeSet { time_ms, at });
             }
             Effect::LeaderEstablished { group, term } => {
-                if let Some(local) = self.local(id, group) {
-                    local.established = true;
+                if let Some(local) = self.local_replica(id, group) {
+                    local.is_established = true;
                 }
                 self.enqueue_apply(id, group, ApplyInput::LeaderEstablished { term });
             }
@@ -189,7 +189,7 @@ impl Simulation {
             Effect::ClockReportChanged(report) => {
                 self.coverage.clocks_wrong += u64::from(report.is_wrong(id));
                 if let Some(running) = self.running(id) {
-                    running.clocks = report;
+                    running.clock_report = report;
                 }
             }
             Effect::ReplicaFailed { group, .. } if self.had_disk_error(id, group) => {
@@ -200,19 +200,19 @@ impl Simulation {
                 self.close_failed_replica(id, group);
             }
             Effect::ReplicaFailed { group, cause } => {
-                let what = format!("node {id}, group {group}: {cause}");
-                self.checks.violate(Invariant::ReplicasRun, what);
+                let description = format!("node {id}, group {group}: {cause}");
+                self.checks.violate(Invariant::ReplicasRun, description);
             }
         }
     }
 
-    fn role_changed(&mut self, id: NodeId, group: GroupId, role: Role, term: u64) {
-        let Some(local) = self.local(id, group) else { return };
-        (local.role, local.term, local.established) = (role, term, false);
+    fn on_role_changed(&mut self, id: NodeId, group: GroupId, role: Role, term: u64) {
+        let Some(local) = self.local_replica(id, group) else { return };
+        (local.role, local.term, local.is_established) = (role, term, false);
         self.check_fenced(id, group, role);
         if role == Role::Leader {
             self.branch_if_recovering(id, group);
-            let Some(local) = self.local(id, group) else { return };
+            let Some(local) = self.local_replica(id, group) else { return };
             let (replica, log_terms) = (local.replica_id, local.log_terms.clone());
             self.coverage.elections += 1;
             self.checks.check_new_leader(group, replica, term, |index| log_terms.term_at(index));
@@ -229,14 +229,14 @@ impl Simulation {
             message.term,
             message.index,
         ]);
-        let message = self.without_time(message.clone());
+        let message = self.distort_message(message.clone());
         for after in delivery_delays(&mut self.random.network, &self.faults) {
             self.schedule(after, Event::Deliver { from, message: Box::new(message.clone()) });
         }
     }
 
     /// Applies the planted bugs that strip the log time or the wall clock reading from a message.
-    fn without_time(&self, mut message: RaftMessage) -> RaftMessage {
+    fn distort_message(&self, mut message: RaftMessage) -> RaftMessage {
         match self.settings.bug {
             Some(Bug::TimeUnsaid) => {
                 message.group_ms = 0;
@@ -249,7 +249,7 @@ impl Simulation {
     }
 
     /// Returns the group's running data replica on a node.
-    pub(crate) fn local(&mut self, id: NodeId, group: GroupId) -> Option<&mut Local> {
+    pub(crate) fn local_replica(&mut self, id: NodeId, group: GroupId) -> Option<&mut LocalReplica> {
         self.running(id)?.replicas.get_mut(&group)
     }
 }

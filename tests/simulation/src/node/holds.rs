@@ -13,41 +13,41 @@ const TIME_SCALE: u32 = 600;
 pub(crate) struct Holds {
     table: LogHolds,
     /// The unexpired requests, by group and client.
-    requests: BTreeMap<(GroupId, u64), Request>,
+    requests: BTreeMap<(GroupId, u64), HoldRequest>,
 }
 
 #[derive(Debug)]
-struct Request {
+struct HoldRequest {
     /// The index after which the log is held. `None` while the node need not honor the request.
     after: Option<u64>,
-    renewed: Duration,
+    renewed_at: Duration,
 }
 
 impl Holds {
-    fn of(&mut self, group: GroupId) -> impl Iterator<Item = &mut Request> {
+    fn requests_for(&mut self, group: GroupId) -> impl Iterator<Item = &mut HoldRequest> {
         self.requests.range_mut((group, 0)..=(group, u64::MAX)).map(|(_, request)| request)
     }
 
     fn allow_revocation(&mut self, group: GroupId) {
-        self.of(group).for_each(|request| request.after = None);
+        self.requests_for(group).for_each(|request| request.after = None);
     }
 }
 
 impl Simulation {
     /// Sets or renews a client's hold on the entries after the index `after`.
     pub(crate) fn hold_log(&mut self, id: NodeId, group: GroupId, client: u64, after: u64) {
-        let renewed = self.clocks(id).monotonic * TIME_SCALE;
+        let renewed_at = self.clocks(id).monotonic * TIME_SCALE;
         self.change_holds(id, |holds| {
             holds.requests.remove(&(group, client));
-            if holds.of(group).count() >= FOLLOWERS_PER_GROUP_MAX {
+            if holds.requests_for(group).count() >= FOLLOWERS_PER_GROUP_MAX {
                 holds.allow_revocation(group);
             }
-            holds.table.hold(renewed, group, Holder::Follower(client.to_string().into()), after)
+            holds.table.hold(renewed_at, group, Holder::Follower(client.to_string().into()), after)
         });
         // A snapshot that was ahead of the hold in the Raft worker's inbox was still allowed to compact the
         // log.
         if let Some(running) = self.running(id) {
-            running.holds.requests.insert((group, client), Request { after: Some(after), renewed });
+            running.holds.requests.insert((group, client), HoldRequest { after: Some(after), renewed_at });
         }
     }
 
@@ -57,7 +57,7 @@ impl Simulation {
         let Some(bytes_max) = self.plan.backups.map(|plan| plan.log_hold_bytes_max) else { return };
         let now = self.clocks(id).monotonic * TIME_SCALE;
         self.coverage.holds_expired += self.change_holds(id, |holds| {
-            holds.requests.retain(|_, request| now < request.renewed + HOLD_TIMEOUT);
+            holds.requests.retain(|_, request| now < request.renewed_at + HOLD_TIMEOUT);
             holds.table.expire(now)
         });
         // Each call revokes only the holders that are furthest behind.
@@ -80,7 +80,7 @@ impl Simulation {
     fn check_holds_requested(&mut self, id: NodeId) {
         for (group, _) in self.held_logs(id) {
             self.coverage.compactions_delayed += 1;
-            if self.running(id).is_some_and(|running| running.holds.of(group).next().is_none()) {
+            if self.running(id).is_some_and(|running| running.holds.requests_for(group).next().is_none()) {
                 self.checks.violate(
                     Invariant::Holds,
                     format!("node {id}, group {group}: an expired hold retains the log"),
@@ -90,23 +90,23 @@ impl Simulation {
     }
 
     /// Checks that compacting the log up to the index `through` removes no held entry.
-    pub(super) fn check_cut(&mut self, id: NodeId, group: GroupId, through: u64) {
+    pub(super) fn check_compaction_honors_holds(&mut self, id: NodeId, group: GroupId, through: u64) {
         let Some(running) = self.running(id).filter(|running| running.replicas.contains_key(&group)) else {
             return;
         };
         let violated =
-            running.holds.of(group).filter_map(|request| request.after).find(|after| *after < through);
+            running.holds.requests_for(group).filter_map(|request| request.after).find(|after| *after < through);
         if let Some(after) = violated {
-            let what =
+            let description =
                 format!("node {id}, group {group}: the log is cut through {through}, but held after {after}");
-            self.checks.violate(Invariant::Holds, what);
+            self.checks.violate(Invariant::Holds, description);
         }
     }
 
     /// Returns the node's held logs, except for those of replicas that are loading a snapshot, which replaces
     /// their log.
     fn held_logs(&mut self, id: NodeId) -> Vec<(GroupId, u64)> {
-        let mut held = self.running(id).map(|running| running.shards.held_logs()).unwrap_or_default();
+        let mut held = self.running(id).map(|running| running.raft_workers.held_logs()).unwrap_or_default();
         held.retain(|(group, _)| {
             self.status(id, *group).is_some_and(|status| status.applied >= status.truncated.index)
         });
@@ -124,7 +124,7 @@ impl Simulation {
         running.inbox.extend(change(&mut running.holds));
         let groups = running.inbox.len() - queued;
         if groups > 0 {
-            self.step_shard(id);
+            self.step_raft_workers(id);
         }
         groups as u64
     }

@@ -23,7 +23,7 @@ impl Simulation {
         let (group, sequence) = (persist.group, persist.sequence);
         self.trace.add(&[1, id.0, group.0, sequence, persist.entries.len() as u64]);
         self.check_timestamps(id, &persist);
-        if let Some(local) = self.local(id, group) {
+        if let Some(local) = self.local_replica(id, group) {
             if let Some(restored) = &persist.restored {
                 local.log_terms.restore(restored.truncated);
             }
@@ -36,20 +36,20 @@ impl Simulation {
         }
         self.enqueue_log_work(id, LogWork::Persist(persist));
         if self.settings.bug == Some(Bug::AcknowledgeBeforeSync) {
-            self.tell(id, [Input::group(group, GroupInput::Persisted { sequence })]);
+            self.notify_raft(id, [Input::group(group, GroupInput::Persisted { sequence })]);
         }
     }
 
     /// Checks the timestamps of the entries that a leader is about to write.
     fn check_timestamps(&mut self, id: NodeId, persist: &Persist) {
         let monotonic = self.clocks(id).monotonic;
-        let Some(local) = self.local(id, persist.group).filter(|local| local.leads()) else { return };
+        let Some(local) = self.local_replica(id, persist.group).filter(|local| local.is_leader()) else { return };
         // By then, the leader has made any correction to the log time, and has sent the time to its
         // followers.
-        let (_, set_at) = local.time;
-        let is_time_synced = local.established && monotonic > set_at + TIME_PROPAGATION_DELAY && self.is_stable();
+        let (_, set_at) = local.log_time;
+        let is_time_synced = local.is_established && monotonic > set_at + TIME_PROPAGATION_DELAY && self.is_stable();
         let opened = self.coverage.replicas_opened + self.coverage.witnesses_opened;
-        let restarts: u64 = self.nodes.values().map(|node| node.life).sum();
+        let restarts: u64 = self.nodes.values().map(|node| node.incarnation).sum();
         let resets = restarts + opened + self.coverage.suspensions;
         let timestamps = persist
             .entries
@@ -71,7 +71,7 @@ impl Simulation {
     fn begin_write(&mut self, id: NodeId) {
         let items = usize::try_from(self.random.disk.between(1, 12)).unwrap_or(1);
         let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
-        let incarnation = self.node(id).life;
+        let incarnation = self.node(id).incarnation;
         if self.running(id).is_some_and(|running| running.log.begin(items)) {
             self.schedule(delay, Event::LogWritten { node: id, incarnation });
         }
@@ -79,7 +79,7 @@ impl Simulation {
 
     /// Completes the write in flight, or fails it with an injected disk error.
     pub(crate) fn on_log_written(&mut self, id: NodeId) {
-        let (incarnation, stalled_until) = (self.node(id).life, self.node(id).stalled_until);
+        let (incarnation, stalled_until) = (self.node(id).incarnation, self.node(id).stalled_until);
         if self.now < stalled_until {
             return self.schedule(STALL_POLL_INTERVAL, Event::LogWritten { node: id, incarnation });
         }
@@ -97,7 +97,7 @@ impl Simulation {
             self.reply_early(id, *group, entries);
         }
         if self.settings.bug != Some(Bug::AcknowledgeBeforeSync) {
-            self.tell(id, outcome.inputs);
+            self.notify_raft(id, outcome.inputs);
         }
         for (group, _) in outcome.stopped {
             self.stop_replica(id, group);
@@ -127,7 +127,7 @@ impl Simulation {
         let groups: Vec<GroupId> = running.replicas.keys().chain(running.witnesses.keys()).copied().collect();
         let inputs = running.log.fail(groups.iter().copied());
         self.check_written(id, written);
-        self.tell(id, inputs);
+        self.notify_raft(id, inputs);
         for group in groups {
             self.stop_replica(id, group);
         }
@@ -159,6 +159,6 @@ impl Simulation {
             self.record_disk_error(id, group);
             entries.clear();
         }
-        self.tell(id, [Input::group(group, GroupInput::Fetched { first, entries })]);
+        self.notify_raft(id, [Input::group(group, GroupInput::Fetched { first, entries })]);
     }
 }

@@ -14,7 +14,7 @@ mod raft_workers;
 mod snapshots;
 mod syncing;
 mod transfers;
-mod twins;
+mod duplicate_leaders;
 mod witness;
 
 pub(crate) use backups::Export;
@@ -23,7 +23,7 @@ pub(crate) use observing::ObserveWork;
 pub(crate) use raft_workers::RaftWorkers;
 pub(crate) use syncing::draw_snapshot_settings;
 pub(crate) use transfers::Transfers;
-pub(crate) use twins::Twins;
+pub(crate) use duplicate_leaders::DuplicateReplicas;
 pub(crate) use witness::LocalWitness;
 
 use crate::{
@@ -58,7 +58,7 @@ use std::{
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     /// Increases with every crash, so that the events of an earlier process can be dropped.
-    pub(crate) life: u64,
+    pub(crate) incarnation: u64,
     pub(crate) clock: Clock,
     /// The time until which the machine is suspended.
     pub(crate) suspended_until: Option<Duration>,
@@ -68,7 +68,7 @@ pub(crate) struct Node {
     /// The cluster ID that is stored on the node's disk.
     pub(crate) cluster: Option<ClusterId>,
     /// The highest level that the node's release supports.
-    pub(crate) reads: Level,
+    pub(crate) supported_level: Level,
     /// The level that a release must support to open the node's data directory.
     pub(crate) stored_level: Level,
     /// The node's configuration for local snapshots, without the level.
@@ -76,30 +76,30 @@ pub(crate) struct Node {
     /// The plugins whose files are on the node's disk.
     pub(crate) plugins: BTreeSet<PluginDigest>,
     /// The plugins that the node has compiled in any incarnation.
-    pub(crate) has_compiled: BTreeSet<CodeId>,
+    pub(crate) ever_compiled: BTreeSet<CodeId>,
     /// The node's process. `None` while the node is down.
-    pub(crate) running: Option<Running>,
+    pub(crate) running: Option<NodeProcess>,
 }
 
 /// The in-memory state of a running node, which a crash loses.
-pub(crate) struct Running {
-    pub(crate) shards: RaftWorkers,
+pub(crate) struct NodeProcess {
+    pub(crate) raft_workers: RaftWorkers,
     pub(crate) inbox: Vec<Input>,
     /// The duplicate replicas that `Bug::WokenTwice` has created.
-    pub(crate) twins: Option<Twins>,
+    pub(crate) duplicates: Option<DuplicateReplicas>,
     /// Whether a step of the Raft workers is already scheduled.
-    pub(crate) wakes: bool,
+    pub(crate) is_step_scheduled: bool,
     pub(crate) log: LogQueue,
     pub(crate) holds: holds::Holds,
     pub(crate) catalog: CatalogHandle,
-    pub(crate) replicas: BTreeMap<GroupId, Local>,
+    pub(crate) replicas: BTreeMap<GroupId, LocalReplica>,
     pub(crate) witnesses: BTreeMap<GroupId, LocalWitness>,
     /// Closed replicas whose logs must be removed after their pending writes.
-    pub(crate) retiring: Vec<(GroupId, ReplicaId)>,
+    pub(crate) pending_removals: Vec<(GroupId, ReplicaId)>,
     /// The groups whose replica is being created, opened or removed.
-    pub(crate) busy: BTreeSet<GroupId>,
+    pub(crate) busy_groups: BTreeSet<GroupId>,
     /// The groups whose replicas have failed, and are not reopened by this process.
-    pub(crate) failed: BTreeSet<GroupId>,
+    pub(crate) failed_groups: BTreeSet<GroupId>,
     pub(crate) controller: Controller,
     pub(crate) reporter: Reporter,
     /// The placement driver, while the node leads the catalog in the placement scenario.
@@ -109,22 +109,22 @@ pub(crate) struct Running {
     /// The pending linearizable read of the catalog.
     pub(crate) refresh: Option<CatalogRefresh>,
     /// The node's latest assessment of which wall clocks are wrong.
-    pub(crate) clocks: ClockReport,
+    pub(crate) clock_report: ClockReport,
     /// The time of each plugin's last transient compilation failure, on the node's monotonic clock.
-    pub(crate) not_compiled: BTreeMap<CodeId, Duration>,
+    pub(crate) compile_failures: BTreeMap<CodeId, Duration>,
     /// The plugins that this process has compiled.
     pub(crate) compiled: CompiledPlugins,
     /// Whether the node has no capacity for more plugin instances.
-    pub(crate) is_full: Arc<AtomicBool>,
+    pub(crate) is_at_capacity: Arc<AtomicBool>,
     /// The groups whose replicas have had an injected disk error.
-    pub(crate) failed_by_disk: BTreeSet<GroupId>,
+    pub(crate) disk_error_groups: BTreeSet<GroupId>,
 }
 
 /// An input to a replica's applier.
-pub(crate) type ApplyInput = quorate_node::applying::ApplyInput<Caller>;
+pub(crate) type ApplyInput = quorate_node::applying::ApplyInput<Waiter>;
 
 /// The party that waits for a result from a replica's applier.
-pub(crate) enum Caller {
+pub(crate) enum Waiter {
     /// A client's read, or the node's own read of the catalog.
     Client(RequestId),
     /// A query or a barrier of the ranges scenario.
@@ -136,41 +136,41 @@ pub(crate) enum Caller {
 }
 
 /// A data replica that runs on a node.
-pub(crate) struct Local {
+pub(crate) struct LocalReplica {
     pub(crate) replica_id: ReplicaId,
     pub(crate) kind: MachineKind,
     /// The replica's plugin. `None` for the catalog.
     pub(crate) plugin: Option<SimulatedPlugin>,
-    pub(crate) applier: Applier<Caller>,
+    pub(crate) applier: Applier<Waiter>,
     pub(crate) observer: ObserverDriver,
     pub(crate) feed: Feed,
-    pub(crate) work: VecDeque<ApplyInput>,
-    pub(crate) observing: VecDeque<ObserveWork>,
+    pub(crate) apply_queue: VecDeque<ApplyInput>,
+    pub(crate) observe_queue: VecDeque<ObserveWork>,
     /// The lifecycle events that the plugin must receive, in order.
-    pub(crate) to_tell: VecDeque<LifecycleEvent>,
+    pub(crate) expected_callbacks: VecDeque<LifecycleEvent>,
     /// The generation of each applier timer. Only the newest generation fires.
-    pub(crate) wakes: BTreeMap<Wake, u64>,
+    pub(crate) timer_generations: BTreeMap<Wake, u64>,
     /// The role that Raft last reported.
     pub(crate) role: Role,
     pub(crate) term: u64,
-    pub(crate) established: bool,
+    pub(crate) is_established: bool,
     /// Tracks how recently the state was confirmed to be current, for bounded-staleness reads.
     pub(crate) freshness: Freshness,
     /// On a leader: the group's log time in milliseconds, and the monotonic time at which it was set.
-    pub(crate) time: (u64, Duration),
-    pub(crate) writing: Option<StoreSnapshot>,
-    pub(crate) syncing: Option<StateSync>,
-    pub(crate) measuring: Option<StoreSnapshot>,
-    pub(crate) preparing: Option<BackgroundCheckpoint>,
+    pub(crate) log_time: (u64, Duration),
+    pub(crate) pending_snapshot: Option<StoreSnapshot>,
+    pub(crate) pending_sync: Option<StateSync>,
+    pub(crate) pending_measurement: Option<StoreSnapshot>,
+    pub(crate) pending_checkpoint: Option<BackgroundCheckpoint>,
     /// The index of the last entry that was passed to the applier.
-    pub(crate) told: u64,
+    pub(crate) dispatched_index: u64,
     pub(crate) log_terms: LogTerms,
     pub(crate) history: Arc<LogHistory>,
     pub(crate) state: StateDatabase,
     pub(crate) snapshots: SnapshotStore,
 }
 
-impl Local {
+impl LocalReplica {
     pub(crate) fn replica(&self) -> &Replica {
         self.applier.replica().expect("a stopped replica has been removed from the running node")
     }
@@ -179,7 +179,7 @@ impl Local {
         self.replica().applied()
     }
 
-    pub(crate) fn leads(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.role == Role::Leader
     }
 }

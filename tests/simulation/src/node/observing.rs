@@ -1,6 +1,6 @@
 //! Drives each replica's observer, which runs queries and lifecycle callbacks.
 
-use super::{ApplyInput, Caller};
+use super::{ApplyInput, Waiter};
 use crate::{
     checks::{Invariant, parse_number},
     cluster::Simulation,
@@ -44,16 +44,16 @@ impl Simulation {
     /// Appends a work item to the queue of a replica's observer.
     pub(crate) fn enqueue_observe(&mut self, id: NodeId, group: GroupId, work: ObserveWork) {
         let delay = delay(&mut self.random.work, self.faults.work_delay_us_max);
-        let incarnation = self.node(id).life;
-        if let Some(local) = self.local(id, group).filter(|local| local.plugin.is_some()) {
-            local.observing.push_back(work);
+        let incarnation = self.node(id).incarnation;
+        if let Some(local) = self.local_replica(id, group).filter(|local| local.plugin.is_some()) {
+            local.observe_queue.push_back(work);
             self.schedule(delay, Event::Observe { node: id, incarnation, group });
         }
     }
 
     /// Processes the next queued work item of a replica's observer.
     pub(crate) fn observe_next(&mut self, id: NodeId, group: GroupId) {
-        let Some(work) = self.local(id, group).and_then(|local| local.observing.pop_front()) else { return };
+        let Some(work) = self.local_replica(id, group).and_then(|local| local.observe_queue.pop_front()) else { return };
         match work {
             ObserveWork::Query { point, request, query } => self.run_query(id, group, &point, request, &query),
             ObserveWork::Callback { point, event } => {
@@ -69,12 +69,12 @@ impl Simulation {
                 self.run_callbacks(id, group, |driver, effects| driver.replace_observer(observer, effects));
             }
             ObserveWork::Release => {
-                if let Some(local) = self.local(id, group) {
+                if let Some(local) = self.local_replica(id, group) {
                     local.observer.release();
                 }
             }
         }
-        if let Some(local) = self.local(id, group).filter(|local| local.observing.is_empty()) {
+        if let Some(local) = self.local_replica(id, group).filter(|local| local.observe_queue.is_empty()) {
             local.observer.end_sharing();
         }
     }
@@ -88,7 +88,7 @@ impl Simulation {
         call: impl FnOnce(&mut dyn quorate_replica::ports::Instance),
     ) {
         let planted = self.settings.bug == Some(bug);
-        let plugin = self.local(id, group).and_then(|local| local.plugin.clone()).filter(|_| planted);
+        let plugin = self.local_replica(id, group).and_then(|local| local.plugin.clone()).filter(|_| planted);
         if let Some(instance) = plugin.and_then(|plugin| plugin.apply_instance()) {
             call(lock(&instance).as_mut());
         }
@@ -105,7 +105,7 @@ impl Simulation {
         self.call_on_apply_instance(id, group, Bug::QueryOnApplyInstance, |instance| {
             let _ = instance.query(point.applied().position(), query, Arc::new(EmptyView));
         });
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let Some(plugin) = local.plugin.clone() else { return };
         match plugin.as_observer(|| local.observer.query(point, query, None, None)) {
             QueryOutcome::Answered(call) => {
@@ -124,7 +124,7 @@ impl Simulation {
             QueryOutcome::ReadPointMissed => {
                 self.coverage.observers_behind += 1;
                 if let Some(request) = request {
-                    let waiter = Caller::Client(request);
+                    let waiter = Waiter::Client(request);
                     self.enqueue_apply(id, group, ApplyInput::Read { index: 0, waiter, runs_query: true });
                 }
             }
@@ -141,14 +141,14 @@ impl Simulation {
     /// Makes an observer fail. The applier replaces it once it learns of the failure, which takes a while if
     /// it is busy.
     pub(crate) fn fail_observer(&mut self, id: NodeId, group: GroupId) {
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let (Some(plugin), Ok(point)) = (local.plugin.clone(), local.replica().read_point()) else { return };
         // Otherwise, the observer would reuse its instance instead of starting a new instance.
         local.observer.release();
         let outcome = plugin.with_start_failure(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
         if matches!(outcome, QueryOutcome::Failed(_)) {
             self.coverage.observers_renewed += 1;
-            let (incarnation, after) = (self.node(id).life, self.random.work.below(FAILURE_NOTICE_MS_MAX));
+            let (incarnation, after) = (self.node(id).incarnation, self.random.work.below(FAILURE_NOTICE_MS_MAX));
             self.schedule(Duration::from_millis(after), Event::ObserverFailed { node: id, incarnation, group });
         }
     }
@@ -171,8 +171,8 @@ impl Simulation {
     /// Checks the order of callbacks. A failed callback may be skipped, but none may be delivered after the
     /// callback of a later event.
     fn check_callback_order(&mut self, id: NodeId, group: GroupId, event: &LifecycleEvent) {
-        let Some(local) = self.local(id, group) else { return };
-        while let Some(next) = local.to_tell.pop_front() {
+        let Some(local) = self.local_replica(id, group) else { return };
+        while let Some(next) = local.expected_callbacks.pop_front() {
             if next == *event {
                 return;
             }
@@ -187,11 +187,11 @@ impl Simulation {
         group: GroupId,
         run: impl FnOnce(&mut ObserverDriver, &mut Vec<ObserveEffect>),
     ) {
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let Some(plugin) = local.plugin.clone() else { return };
         let mut effects = Vec::new();
         plugin.as_observer(|| run(&mut local.observer, &mut effects));
-        let is_leader = local.leads();
+        let is_leader = local.is_leader();
         for effect in effects {
             match effect {
                 ObserveEffect::Called { event, callback, .. } => {
@@ -200,7 +200,7 @@ impl Simulation {
                     for command in callback.proposals.into_iter().filter(|_| is_leader) {
                         let request = self.register_request(id);
                         let command = Command::new(command);
-                        self.tell(id, [Input::command(group, request, command)]);
+                        self.notify_raft(id, [Input::command(group, request, command)]);
                     }
                 }
                 ObserveEffect::CallbackReadPointMissed => self.enqueue_apply(id, group, ApplyInput::CallbackReadPointMissed),

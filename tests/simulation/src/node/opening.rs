@@ -1,6 +1,6 @@
 //! Opens the replicas on a node's disk.
 
-use super::{ApplyInput, Local, LogTerms};
+use super::{ApplyInput, LocalReplica, LogTerms};
 use crate::{
     checks::{Invariant, pairs_fingerprint},
     cluster::Simulation,
@@ -33,7 +33,7 @@ impl Simulation {
     pub(crate) fn open_catalog(&mut self, id: NodeId) {
         let group = GroupId::CATALOG;
         let member = |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
-        let members: Vec<Member> = self.plan.founder_ids().map(member).collect();
+        let members: Vec<Member> = self.plan.initial_node_ids().map(member).collect();
         let is_initial_node = members.iter().any(|member| member.node == id);
         let start = if is_initial_node {
             RaftState::bootstrap(group, ReplicaId(id.0), members)
@@ -71,7 +71,7 @@ impl Simulation {
         let has_ranges = self.has_ranges();
         let Some(running) = self.running(id) else { return Ok(()) };
         let mut versions =
-            PluginVersions::new(running.compiled.clone(), running.is_full.clone(), forced_version, forced_execution);
+            PluginVersions::new(running.compiled.clone(), running.is_at_capacity.clone(), forced_version, forced_execution);
         versions.uses_counter_plugin = has_ranges;
         let Some(plugin) = versions.plugin_for(code) else { return Ok(()) };
         let spec = ReplicaSpec {
@@ -112,37 +112,37 @@ impl Simulation {
         let state_fingerprint = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         let observer = ObserverDriver::new(replica.observer());
         let location = ReplicaLocation { group, replica: replica_id, node: id };
-        let local = Local {
+        let local = LocalReplica {
             replica_id,
             kind,
             plugin,
-            applier: Applier::new(location, self.plan.applying(), replica),
+            applier: Applier::new(location, self.plan.apply_policy(), replica),
             observer,
             feed: Default::default(),
-            work: VecDeque::from([
+            apply_queue: VecDeque::from([
                 ApplyInput::CheckpointMode(checkpoint_mode),
                 ApplyInput::LocalSnapshots(self.nodes[&id].snapshot_policy()),
             ]),
-            observing: VecDeque::new(),
-            to_tell: VecDeque::new(),
-            wakes: BTreeMap::new(),
+            observe_queue: VecDeque::new(),
+            expected_callbacks: VecDeque::new(),
+            timer_generations: BTreeMap::new(),
             role: Role::Follower,
             term: 0,
-            established: false,
+            is_established: false,
             freshness: Default::default(),
-            time: (0, Duration::ZERO),
-            writing: None,
-            syncing: None,
-            measuring: None,
-            preparing: None,
-            told: applied.index.max(truncated.index),
+            log_time: (0, Duration::ZERO),
+            pending_snapshot: None,
+            pending_sync: None,
+            pending_measurement: None,
+            pending_checkpoint: None,
+            dispatched_index: applied.index.max(truncated.index),
             log_terms,
             history,
             state,
             snapshots,
         };
-        let incarnation = self.node(id).life;
-        for _ in &local.work {
+        let incarnation = self.node(id).incarnation;
+        for _ in &local.apply_queue {
             self.schedule(Duration::ZERO, Event::Apply { node: id, incarnation, group });
         }
         self.coverage.opened_without_snapshot += u64::from(!self.nodes[&id].disk.can_rebuild_state(group));
@@ -152,7 +152,7 @@ impl Simulation {
         if !self.is_exempt_from_checks(id, group) {
             self.checks.check_loaded_state(group, &format!("node {id}"), &applied, state_fingerprint);
         }
-        self.tell(id, inputs);
+        self.notify_raft(id, inputs);
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl Simulation {
         }
         self.coverage.given_up += 1;
         if let Some(running) = self.running(id) {
-            running.failed.insert(group);
+            running.failed_groups.insert(group);
         }
     }
 }

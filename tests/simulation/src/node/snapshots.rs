@@ -1,6 +1,6 @@
 //! Writes and sends snapshots, and prepares checkpoints, when the applier or Raft requests it.
 
-use super::{ApplyInput, Caller};
+use super::{ApplyInput, Waiter};
 use crate::{
     cluster::Simulation,
     disk::{WrittenSnapshot, lock},
@@ -32,15 +32,15 @@ impl Simulation {
     /// Starts writing a snapshot of a store machine, which completes after a delay.
     pub(super) fn save_snapshot(&mut self, id: NodeId, group: GroupId, snapshot: StoreSnapshot) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 4);
-        let incarnation = self.node(id).life;
-        if let Some(local) = self.local(id, group) {
-            local.writing = Some(snapshot);
+        let incarnation = self.node(id).incarnation;
+        if let Some(local) = self.local_replica(id, group) {
+            local.pending_snapshot = Some(snapshot);
             self.schedule(after, Event::SnapshotWritten { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_snapshot_written(&mut self, id: NodeId, group: GroupId) {
-        let Some(snapshot) = self.local(id, group).and_then(|local| local.writing.take()) else { return };
+        let Some(snapshot) = self.local_replica(id, group).and_then(|local| local.pending_snapshot.take()) else { return };
         self.coverage.store_snapshots += 1;
         let written = snapshot.write().map(Box::new).map_err(|fault| fault.to_string());
         self.enqueue_apply(id, group, ApplyInput::SnapshotWritten(written));
@@ -49,15 +49,15 @@ impl Simulation {
     /// Starts preparing a background checkpoint, as another thread would.
     pub(super) fn prepare_checkpoint(&mut self, id: NodeId, group: GroupId, work: BackgroundCheckpoint) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 8);
-        let incarnation = self.node(id).life;
-        if let Some(local) = self.local(id, group) {
-            local.preparing = Some(work);
+        let incarnation = self.node(id).incarnation;
+        if let Some(local) = self.local_replica(id, group) {
+            local.pending_checkpoint = Some(work);
             self.schedule(after, Event::CheckpointPrepared { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_checkpoint_prepared(&mut self, id: NodeId, group: GroupId) {
-        let Some(work) = self.local(id, group).and_then(|local| local.preparing.take()) else { return };
+        let Some(work) = self.local_replica(id, group).and_then(|local| local.pending_checkpoint.take()) else { return };
         self.coverage.checkpoints_prepared += 1;
         let (index, prepared) = (work.index(), work.run());
         self.enqueue_apply(id, group, ApplyInput::CheckpointPrepared { index, prepared });
@@ -69,11 +69,11 @@ impl Simulation {
         self.coverage.snapshots_sent += 1;
         let index = message.snapshot.as_ref().map_or(0, |point| point.index);
         let (group, transfer) = (id.group, self.begin_transfer(from, id));
-        let Some(local) = self.local(from, group) else {
+        let Some(local) = self.local_replica(from, group) else {
             return self.end_transfer(transfer, false);
         };
         if local.kind == MachineKind::Store {
-            let waiter = Caller::Transfer { transfer, message: Box::new(message) };
+            let waiter = Waiter::Transfer { transfer, message: Box::new(message) };
             return self.enqueue_apply(from, group, ApplyInput::StateRequested(waiter));
         }
         match local.snapshots.get(index) {
@@ -90,7 +90,7 @@ impl Simulation {
         message: RaftMessage,
         state: StoreSnapshot,
     ) {
-        let Some(snapshots) = self.local(from, group).map(|local| local.snapshots.clone()) else { return };
+        let Some(snapshots) = self.local_replica(from, group).map(|local| local.snapshots.clone()) else { return };
         let mut stream = state.into_stream();
         let mut content = Vec::new();
         while let Ok(chunk) = stream.read_at(content.len() as u64, CHUNK_BYTES_MAX) {
@@ -147,7 +147,7 @@ impl Simulation {
 
     /// Checks that a replica's new snapshot equals the state at its index.
     pub(super) fn check_snapshot(&mut self, id: NodeId, group: GroupId, index: u64) {
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let (kind, snapshot) = (local.kind, local.snapshots.get(index));
         if let Some(snapshot) = snapshot
             && !self.is_exempt_from_checks(id, group)
@@ -161,7 +161,7 @@ impl Simulation {
         if self.settings.bug != Some(Bug::SnapshotOutsideCheckpoint) || !self.random.work.chance(100) {
             return;
         }
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let Some(instance) = local.plugin.as_ref().and_then(super::SimulatedPlugin::apply_instance) else { return };
         let point = local.applied().clone();
         let position = point.position();

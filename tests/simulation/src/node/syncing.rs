@@ -47,7 +47,7 @@ impl Simulation {
     }
 
     pub(super) fn set_buffering(&mut self, id: NodeId, group: GroupId, buffers: bool) {
-        let Some(local) = self.local(id, group) else { return };
+        let Some(local) = self.local_replica(id, group) else { return };
         let commits = local.state.buffered_commits() as u64;
         local.state.set_buffering(buffers);
         self.coverage.buffered_commits_written += commits;
@@ -55,18 +55,18 @@ impl Simulation {
 
     pub(super) fn begin_sync(&mut self, id: NodeId, group: GroupId, sync: StateSync) {
         let after = delay(&mut self.random.states, self.faults.disk_delay_us_max * 4);
-        let (incarnation, bug) = (self.node(id).life, self.settings.bug);
-        if let Some(local) = self.local(id, group) {
+        let (incarnation, bug) = (self.node(id).incarnation, self.settings.bug);
+        if let Some(local) = self.local_replica(id, group) {
             if bug == Some(Bug::DiscardBeforeSync) {
                 drop(local.snapshots.discard_through(sync.index()));
             }
-            assert!(local.syncing.replace(sync).is_none(), "a replica runs one sync at a time");
+            assert!(local.pending_sync.replace(sync).is_none(), "a replica runs one sync at a time");
             self.schedule(after, Event::StateSynced { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_state_synced(&mut self, id: NodeId, group: GroupId) {
-        let Some(sync) = self.local(id, group).and_then(|local| local.syncing.take()) else { return };
+        let Some(sync) = self.local_replica(id, group).and_then(|local| local.pending_sync.take()) else { return };
         let outcome = if self.faults.is_enabled(FaultKind::Disk) && self.random.states.chance(FAILED_SYNCS_PER_MILLE)
         {
             self.coverage.syncs_failed += 1;
@@ -77,7 +77,7 @@ impl Simulation {
             }
         } else {
             self.coverage.state_syncs += 1;
-            self.coverage.syncs_after_finalization += u64::from(self.plan.begins_old);
+            self.coverage.syncs_after_finalization += u64::from(self.plan.starts_on_old_release);
             sync.run().map_err(|fault| fault.to_string())
         };
         // The sync has deleted snapshots, on which earlier compactions relied.
@@ -90,15 +90,15 @@ impl Simulation {
     pub(super) fn begin_measurement(&mut self, id: NodeId, group: GroupId, state: StoreSnapshot) {
         // The measurement is slow, so that syncs and received snapshots overtake it.
         let after = delay(&mut self.random.states, self.faults.disk_delay_us_max * 100);
-        let incarnation = self.node(id).life;
-        if let Some(local) = self.local(id, group) {
-            assert!(local.measuring.replace(state).is_none(), "a replica runs one measurement at a time");
+        let incarnation = self.node(id).incarnation;
+        if let Some(local) = self.local_replica(id, group) {
+            assert!(local.pending_measurement.replace(state).is_none(), "a replica runs one measurement at a time");
             self.schedule(after, Event::StateMeasured { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_state_measured(&mut self, id: NodeId, group: GroupId) {
-        let Some(state) = self.local(id, group).and_then(|local| local.measuring.take()) else { return };
+        let Some(state) = self.local_replica(id, group).and_then(|local| local.pending_measurement.take()) else { return };
         self.coverage.states_measured += 1;
         self.enqueue_apply(
             id,
@@ -110,7 +110,7 @@ impl Simulation {
     /// Checks that the entries up to `through` would survive a power failure without the log. Returns whether only the
     /// state holds them.
     pub(super) fn check_durable(&mut self, id: NodeId, group: GroupId, through: u64) -> bool {
-        let Some(local) = self.local(id, group) else { return false };
+        let Some(local) = self.local_replica(id, group) else { return false };
         let synced = local.state.durable_index();
         let node = &self.nodes[&id];
         let saved = node.disk.usable_snapshot(group).unwrap_or(RaftState::BOOTSTRAP.index);

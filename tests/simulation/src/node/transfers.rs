@@ -42,7 +42,7 @@ impl Simulation {
             self.coverage.transfers_displaced += 1;
             self.end_transfer(older, false);
         }
-        let incarnation = self.node(from).life;
+        let incarnation = self.node(from).incarnation;
         self.transfers.started += 1;
         self.transfers.in_flight.insert(self.transfers.started, Transfer { id, from, incarnation });
         self.transfers.started
@@ -64,7 +64,7 @@ impl Simulation {
         match self.settings.bug {
             Some(Bug::IgnoreLostSnapshot) if !delivered => return,
             Some(Bug::StaleTransferReport) => {
-                id.term = self.local(from, id.group).map_or(id.term, |local| local.term);
+                id.term = self.local_replica(from, id.group).map_or(id.term, |local| local.term);
             }
             _ => {}
         }

@@ -26,7 +26,7 @@ impl Simulation {
         if let Some(running) = self.running(id) {
             running.witnesses.insert(group, witness);
         }
-        self.tell(id, [open_witness(start)]);
+        self.notify_raft(id, [open_witness(start)]);
     }
 
     /// Returns the group's running witness on a node.
@@ -36,15 +36,15 @@ impl Simulation {
 
     /// Reports a violation if the node's replica is a witness. `action` describes something that only a data
     /// replica may do.
-    pub(crate) fn check_no_witness(&mut self, id: NodeId, group: GroupId, what: &str) {
+    pub(crate) fn check_not_witness(&mut self, id: NodeId, group: GroupId, action: &str) {
         if self.witness(id, group).is_some() {
-            self.checks.violate(Invariant::Witness, format!("node {id}, group {group}: a witness {what}"));
+            self.checks.violate(Invariant::Witness, format!("node {id}, group {group}: a witness {action}"));
         }
     }
 
     pub(crate) fn check_witness_role(&mut self, id: NodeId, group: GroupId, role: Role) {
         if role != Role::Follower {
-            self.check_no_witness(id, group, "tries to become the leader");
+            self.check_not_witness(id, group, "tries to become the leader");
         }
     }
 }

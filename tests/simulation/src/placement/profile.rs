@@ -70,11 +70,11 @@ impl Profile {
     /// Turns the general scenario's cluster into a finalized one with more groups and fewer requests.
     pub(crate) fn adapt(&self, plan: &mut Plan) {
         let mut random = Random::new(mix(&[self.seed, 86]), Stream::Plan);
-        (plan.founders, plan.nodes, plan.groups) = (3, random.between(3, 6), random.between(6, 12));
-        (plan.members_by_catalog, plan.control.finalizes_upgrades) = (true, true);
-        (plan.lists_all, plan.begins_old, plan.removes_nodes, plan.backups) = (false, false, false, None);
-        plan.pause_us_max = random.between(100_000, 600_000);
-        plan.calm_us_max = random.between(1_000_000, 6_000_000);
+        (plan.initial_nodes, plan.nodes, plan.groups) = (3, random.between(3, 6), random.between(6, 12));
+        (plan.catalog_manages_members, plan.control.finalizes_upgrades) = (true, true);
+        (plan.lists_all_nodes, plan.starts_on_old_release, plan.removes_nodes, plan.backups) = (false, false, false, None);
+        plan.action_interval_us_max = random.between(100_000, 600_000);
+        plan.fault_interval_us_max = random.between(1_000_000, 6_000_000);
     }
 
     /// Returns the faults that would require a manual recovery, alone or together with the death of a node.

@@ -33,7 +33,7 @@ impl Simulation {
             disk_used_bytes: (external_disk_bytes + self.state_bytes(id)).min(DISK_BYTES),
             is_failed: running.is_disk_stalled,
             is_ready: running.catalog.state().node(id).is_some(),
-            is_clock_wrong: running.clocks.is_wrong(id),
+            is_clock_wrong: running.clock_report.is_wrong(id),
             reachable_peers: self.reachable(id).into_iter().filter(is_in_contact).collect(),
         })
     }
@@ -56,7 +56,7 @@ impl Simulation {
         let profile = &self.placement.profile;
         let cpu_time = |load: u64| uptime.mul_f64(Duration::from_micros(load).as_secs_f64());
         let replicas = self.nodes[&id].running.iter().flat_map(|running| &running.replicas);
-        let led = replicas.filter(|(group, local)| !group.is_catalog() && local.leads());
+        let led = replicas.filter(|(group, local)| !group.is_catalog() && local.is_leader());
         led.map(|(&group, local)| GroupSample {
             group,
             term: local.term,
@@ -70,12 +70,12 @@ impl Simulation {
     }
 
     fn start_transfer(&mut self, id: NodeId, LeaderTransfer { group, term, to }: LeaderTransfer) {
-        let Some(local) = self.local(id, group).filter(|local| local.leads() && local.term == term) else {
+        let Some(local) = self.local_replica(id, group).filter(|local| local.is_leader() && local.term == term) else {
             return;
         };
         let members = &local.applied().configuration.members;
         let Some(target) = members.iter().find(|member| member.node == to).copied() else { return };
         let request = self.register_request(id);
-        self.tell(id, [Input::request(group, request, Request::TransferLeader { to: Some(target.replica) })]);
+        self.notify_raft(id, [Input::request(group, request, Request::TransferLeader { to: Some(target.replica) })]);
     }
 }

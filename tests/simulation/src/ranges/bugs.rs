@@ -2,7 +2,7 @@
 //! wrong result, and only the checks across ranges can detect them.
 
 use super::{
-    FLAW,
+    PLUGIN_FLAW,
     calls::{Call, Payload, RangeEvent, Reply},
     route,
 };
@@ -18,9 +18,9 @@ use std::{sync::Arc, time::Duration};
 
 impl Simulation {
     /// Applies the planted bug to a call. Returns a reply if the bug answers it without the log.
-    pub(super) fn distort_call(&mut self, call: &mut Call) -> Option<Reply> {
+    pub(super) fn apply_bug_to_call(&mut self, call: &mut Call) -> Option<Reply> {
         let bug = self.settings.bug?;
-        let range = self.local(call.node, call.group)?.applied().range.clone()?;
+        let range = self.local_replica(call.node, call.group)?.applied().range.clone()?;
         let owns = |route: &Route| range.bounds.contains_location(&range.partitioning.locate(route));
         let redirect =
             Some(Reply::Outcome(Outcome::Range(RangeRefusal::WrongRange(Box::new(range.redirect())))));
@@ -50,10 +50,10 @@ impl Simulation {
                 release.slice = range.next_slice(range.closed_through + 1)?;
             }
             (Bug::AdoptUncommitted, Payload::Order(release @ RangeOrder::Release(_))) => {
-                let part = self.speculate(call.group, release.clone())?;
+                let part = self.speculate_release(call.group, release.clone())?;
                 self.push_range_event(
                     Duration::ZERO,
-                    RangeEvent::Repeat(part.slice.target, Payload::Order(RangeOrder::Adopt(part))),
+                    RangeEvent::Duplicate(part.slice.target, Payload::Order(RangeOrder::Adopt(part))),
                 );
             }
             _ => {}
@@ -62,9 +62,9 @@ impl Simulation {
     }
 
     /// Returns the slice that `release` would cut from the range if it were the next entry.
-    fn speculate(&self, range: GroupId, release: RangeOrder) -> Option<SlicePart> {
+    fn speculate_release(&self, range: GroupId, release: RangeOrder) -> Option<SlicePart> {
         let (group, disk) = (self.ranges.catalog.group(range)?, MemoryDisk::default());
-        let plugin = CounterPlugin { state_version: 1, flaw: Some(FLAW), ..CounterPlugin::new(group.kind) };
+        let plugin = CounterPlugin { state_version: 1, flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(group.kind) };
         let mut start = disk.start(Arc::new(plugin), group.initial_plugin, group.settings().limits);
         (start.group, start.initial.range) = (group.info(), self.checks.points(range).next()?.range.clone());
         let mut copy = InMemoryReplica::open_on(start, disk).ok()?;

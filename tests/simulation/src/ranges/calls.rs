@@ -8,7 +8,7 @@ use crate::{
     events::Event,
     faults::FaultKind,
     network::delay,
-    node::{ApplyInput, Caller},
+    node::{ApplyInput, Waiter},
 };
 use quorate_consensus::{Command, Input, ReadMode, Request, RequestId};
 use quorate_node::{QueryOutcome, applying::Answer};
@@ -16,10 +16,10 @@ use quorate_replica::{RangeOrder, ReadPoint, ports::Outcome};
 use quorate_types::{GroupId, NodeId, RangeState};
 use std::{sync::Arc, time::Duration};
 
-const TIMEOUT: Duration = Duration::from_millis(500);
+const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// The share of proposals that the network delivers a second time.
-const REPEATED_PER_MILLE: u64 = 200;
-const REPEAT_DELAY_MS_MAX: u64 = 3_000;
+const DUPLICATED_PER_MILLE: u64 = 200;
+const DUPLICATE_DELAY_MS_MAX: u64 = 3_000;
 
 /// An event of the ranges scenario.
 #[derive(Debug)]
@@ -29,8 +29,8 @@ pub(crate) enum RangeEvent {
     /// A call reaches its node.
     Arrive(Call),
     /// A duplicate of a proposal reaches the group's current leader.
-    Repeat(GroupId, Payload),
-    Return(Origin, Reply),
+    Duplicate(GroupId, Payload),
+    Return(CallOrigin, Reply),
     Expire(RequestId),
     LoseMajority(GroupId),
 }
@@ -38,14 +38,14 @@ pub(crate) enum RangeEvent {
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     /// The caller that waits for the reply, or `None` for a duplicate.
-    origin: Option<Origin>,
+    origin: Option<CallOrigin>,
     pub(super) node: NodeId,
     pub(super) group: GroupId,
     pub(super) payload: Payload,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Origin {
+pub(crate) enum CallOrigin {
     Client(usize),
     Resharder(Leader),
     /// The first half of a resharder's refresh: a read barrier on the catalog.
@@ -79,17 +79,17 @@ impl Simulation {
             RangeEvent::Tick => self.tick_ranges(),
             RangeEvent::Step(leader) => self.step_resharder(leader),
             RangeEvent::Arrive(call) => self.receive_call(call),
-            RangeEvent::Repeat(group, payload) => {
+            RangeEvent::Duplicate(group, payload) => {
                 if let Some(node) = self.leader_of(group) {
                     self.receive_call(Call { origin: None, node, group, payload });
                 }
             }
-            RangeEvent::Return(Origin::Client(client), reply) => self.handle_client_reply(client, reply),
-            RangeEvent::Return(Origin::CatalogBarrier(leader), Reply::State(_)) => {
-                self.call(Origin::Resharder(leader), Some(leader.node), leader.group, Payload::Barrier);
+            RangeEvent::Return(CallOrigin::Client(client), reply) => self.handle_client_reply(client, reply),
+            RangeEvent::Return(CallOrigin::CatalogBarrier(leader), Reply::State(_)) => {
+                self.call(CallOrigin::Resharder(leader), Some(leader.node), leader.group, Payload::Barrier);
             }
-            RangeEvent::Return(Origin::Resharder(leader) | Origin::CatalogBarrier(leader), reply) => {
-                self.resharder_answered(leader, reply);
+            RangeEvent::Return(CallOrigin::Resharder(leader) | CallOrigin::CatalogBarrier(leader), reply) => {
+                self.handle_resharder_reply(leader, reply);
             }
             RangeEvent::Expire(request) => self.end_range_call(request, Reply::Failed),
             RangeEvent::LoseMajority(group) => self.lose_majority(group),
@@ -97,14 +97,14 @@ impl Simulation {
     }
 
     /// Starts a call whose reply reaches `origin` exactly once. The call fails if `node` is `None`.
-    pub(super) fn call(&mut self, origin: Origin, node: Option<NodeId>, group: GroupId, payload: Payload) {
+    pub(super) fn call(&mut self, origin: CallOrigin, node: Option<NodeId>, group: GroupId, payload: Payload) {
         let is_proposal = matches!(payload, Payload::Command(_) | Payload::Order(_));
         if is_proposal
             && self.faults.is_enabled(FaultKind::Duplicate)
-            && self.ranges.random.chance(REPEATED_PER_MILLE)
+            && self.ranges.random.chance(DUPLICATED_PER_MILLE)
         {
-            let after = Duration::from_millis(self.ranges.random.below(REPEAT_DELAY_MS_MAX));
-            self.push_range_event(after, RangeEvent::Repeat(group, payload.clone()));
+            let after = Duration::from_millis(self.ranges.random.below(DUPLICATE_DELAY_MS_MAX));
+            self.push_range_event(after, RangeEvent::Duplicate(group, payload.clone()));
         }
         match node {
             Some(node) => {
@@ -117,16 +117,16 @@ impl Simulation {
         }
     }
 
-    fn transmit(&mut self, origin: Origin, event: RangeEvent) {
+    fn transmit(&mut self, origin: CallOrigin, event: RangeEvent) {
         if self.ranges.random.chance(self.faults.drop_per_mille) {
-            return self.push_range_event(TIMEOUT, RangeEvent::Return(origin, Reply::Failed));
+            return self.push_range_event(CALL_TIMEOUT, RangeEvent::Return(origin, Reply::Failed));
         }
         let after = delay(&mut self.ranges.random, self.faults.message_delay_us_max);
         self.push_range_event(after, event);
     }
 
     fn receive_call(&mut self, mut call: Call) {
-        let early_reply = self.distort_call(&mut call);
+        let early_reply = self.apply_bug_to_call(&mut call);
         let (request, Call { node, group, payload, .. }) = (self.register_request(call.node), call.clone());
         self.ranges.calls.insert(request, call);
         if let Some(reply) = early_reply {
@@ -138,8 +138,8 @@ impl Simulation {
             Payload::Query(_, mode) => Input::request(group, request, Request::Read(mode)),
             Payload::Barrier => Input::request(group, request, Request::Read(ReadMode::Linearizable)),
         };
-        self.tell(node, [input]);
-        self.push_range_event(TIMEOUT, RangeEvent::Expire(request));
+        self.notify_raft(node, [input]);
+        self.push_range_event(CALL_TIMEOUT, RangeEvent::Expire(request));
     }
 
     /// Sends `reply` to the caller, if `request` is a call of this scenario that is still in flight.
@@ -174,7 +174,7 @@ impl Simulation {
             self.enqueue_apply(
                 node,
                 group,
-                ApplyInput::Read { index, waiter: Caller::Range(request), runs_query: true },
+                ApplyInput::Read { index, waiter: Waiter::Range(request), runs_query: true },
             );
         }
     }
@@ -197,7 +197,7 @@ impl Simulation {
         key: &str,
     ) -> Option<Outcome> {
         let route = (self.settings.bug != Some(Bug::BoundsBeforeReadIndex)).then(|| route(key));
-        match self.local(node, group)?.observer.query(point, &format!("@{key}").into(), None, route.as_ref())
+        match self.local_replica(node, group)?.observer.query(point, &format!("@{key}").into(), None, route.as_ref())
         {
             QueryOutcome::Answered(call) => Some(call.outcome),
             QueryOutcome::Failed(fault) => {

@@ -3,7 +3,7 @@
 
 use super::{
     KEYS,
-    calls::{Origin, Payload, Reply},
+    calls::{CallOrigin, Payload, Reply},
     key, route,
 };
 use crate::{
@@ -98,11 +98,11 @@ impl Simulation {
             Payload::Query(..) => self.ranges.random.pick(&Vec::from_iter(self.replica_nodes(range))),
             _ => self.leader_of(range),
         };
-        self.call(Origin::Client(index), node, range, payload);
+        self.call(CallOrigin::Client(index), node, range, payload);
     }
 
     fn draw_operation(&mut self, sharded: &ShardedGroup) -> Option<Operation> {
-        let (id, key) = (self.next_request_id().0, self.ranges.some_key());
+        let (id, key) = (self.next_request_id().0, self.ranges.random_key());
         let random = &mut self.ranges.random;
         let verb = if random.chance(200) {
             format!("arm {}", random.between(1, DEADLINE_MS_MAX))
@@ -113,7 +113,7 @@ impl Simulation {
         let kind = random.pick(&[read, Kind::Keyed, Kind::InSession(None), Kind::InSession(None)])?;
         let range =
             random.pick(&Vec::from_iter(sharded.groups())).filter(|_| random.chance(MISROUTED_PER_MILLE));
-        let min_count = self.ranges.model.seen(&key);
+        let min_count = self.ranges.model.max_seen(&key);
         Some(Operation { command: format!("{verb} #{id} @{key}"), key, kind, range, min_count })
     }
 
@@ -147,7 +147,7 @@ impl Simulation {
                 let command =
                     (!matches!(operation.kind, Kind::Read(_))).then_some(operation.command.as_str());
                 let count = parse_number(&reply).expect("a count");
-                if !self.ranges.model.explains(&operation.key, command, operation.min_count, count) {
+                if !self.ranges.model.check_reply(&operation.key, command, operation.min_count, count) {
                     self.checks.violate(Invariant::Linearizable, format!("{operation:?} returns {count}"));
                 }
                 client.operation = None;
@@ -162,7 +162,7 @@ impl Simulation {
             let range = sharded.range_of(&sharded.partitioning.locate(&route(&key))).group;
             let expected = self.ranges.model.count(&key)?;
             let found = self.leader_of(range).and_then(|node| {
-                let point = self.local(node, range)?.replica().read_point().ok()?;
+                let point = self.local_replica(node, range)?.replica().read_point().ok()?;
                 self.read_counter(node, range, &point, &key)
             });
             (found != Some(Outcome::Reply(expected.to_string().into())))

@@ -35,7 +35,7 @@ const KEYS: u64 = 16;
 const TICK: Duration = Duration::from_millis(50);
 /// A plugin flaw that makes target ranges refuse some slices, and source ranges fail to take some of those
 /// back.
-pub(crate) const FLAW: Flaw = Flaw::AdoptFails(11);
+pub(crate) const PLUGIN_FLAW: Flaw = Flaw::AdoptFails(11);
 
 /// The state of the scenario. Other scenarios leave it unused.
 pub(crate) struct Ranges {
@@ -44,7 +44,7 @@ pub(crate) struct Ranges {
     catalog: Arc<CatalogState>,
     model: model::Model,
     /// The entries of all ranges, in the order in which they were first applied.
-    entries: Vec<restore::Recorded>,
+    entries: Vec<restore::RecordedEntry>,
     calls: BTreeMap<RequestId, calls::Call>,
     resharders: BTreeMap<resharding::Leader, Resharder>,
     clients: [clients::Client; clients::CLIENTS],
@@ -70,16 +70,16 @@ impl Ranges {
 
     /// Adapts the general scenario's plan so that the cluster starts finalized, and returns the fault kinds
     /// to disable.
-    pub(crate) fn adapt(&mut self, plan: &mut Plan) -> &'static [FaultKind] {
+    pub(crate) fn adapt_plan(&mut self, plan: &mut Plan) -> &'static [FaultKind] {
         use FaultKind::{Corrupt, Damage, QuorumLoss};
-        (plan.members_by_catalog, plan.control.finalizes_upgrades) = (true, true);
-        (plan.begins_old, plan.removes_nodes, plan.uses_retention, plan.backups) =
+        (plan.catalog_manages_members, plan.control.finalizes_upgrades) = (true, true);
+        (plan.starts_on_old_release, plan.removes_nodes, plan.uses_retention, plan.backups) =
             (false, false, false, None);
         // Leaves time for a few slices between two faults.
-        plan.calm_us_max = self.random.between(2_000_000, 8_000_000);
+        plan.fault_interval_us_max = self.random.between(2_000_000, 8_000_000);
         // A recovery may lose commands, which exempts their keys from most checks.
         if self.random.chance(400) {
-            (plan.nodes, plan.founders) = (5, 5);
+            (plan.nodes, plan.initial_nodes) = (5, 5);
             return &[Corrupt, Damage];
         }
         &[Corrupt, Damage, QuorumLoss]
@@ -89,7 +89,7 @@ impl Ranges {
         self.catalog.sharded_groups().next().cloned()
     }
 
-    fn some_key(&mut self) -> String {
+    fn random_key(&mut self) -> String {
         key(self.random.below(KEYS))
     }
 }
@@ -132,24 +132,24 @@ impl Simulation {
         } else {
             let events = applied.result.commands.iter().flat_map(|call| &call.events);
             let keys = events.map(|event| event.topic.to_string()).collect();
-            self.ranges.entries.push(restore::Recorded { range: group, index: point.index, keys });
+            self.ranges.entries.push(restore::RecordedEntry { range: group, index: point.index, keys });
             self.maybe_lose_step(&applied.entry.body);
             self.ranges.model.apply(&self.ranges.catalog, group, applied, point, &mut self.coverage)
         };
-        if let Err((invariant, what)) = checked {
-            self.checks.violate(invariant, format!("group {group}, entry {}: {what}", point.index));
+        if let Err((invariant, detail)) = checked {
+            self.checks.violate(invariant, format!("group {group}, entry {}: {detail}", point.index));
         }
     }
 
     /// Records that a range was recovered from a survivor's log, which may lack committed entries.
-    pub(crate) fn range_recovered(&mut self, group: GroupId, old_epoch: u64, has_lost: bool) {
-        self.ranges.model.recovered(group, old_epoch, has_lost);
+    pub(crate) fn record_range_recovery(&mut self, group: GroupId, old_epoch: u64, has_lost_entries: bool) {
+        self.ranges.model.record_recovery(group, old_epoch, has_lost_entries);
         self.ranges.watcher = None;
     }
 
     /// Describes the work that remains after the faults have ended. Once none remains, compares all keys with
     /// the model.
-    pub(crate) fn unsettled_ranges(&mut self) -> Option<String> {
+    pub(crate) fn pending_range_work(&mut self) -> Option<String> {
         let sharded = self.ranges.sharded()?;
         let Ranges { model, clients, watcher, .. } = &self.ranges;
         if !sharded.reshardings.is_empty()
@@ -158,7 +158,7 @@ impl Simulation {
         {
             return Some(format!("the sharded group is still changing: {sharded:?}\n{}", model.describe()));
         }
-        let unsettled = model.unsettled(&sharded);
+        let unsettled = model.describe_unsettled(&sharded);
         unsettled
             .or_else(|| clients.iter().find_map(clients::Client::describe_pending))
             .or_else(|| watcher.as_ref()?.lag(model))

@@ -7,7 +7,7 @@ use crate::{
     disk::lock,
     faults::FaultKind,
     machine::{VERSIONS, reference},
-    node::{ApplyInput, Caller},
+    node::{ApplyInput, Waiter},
     plan::Plan,
 };
 use quorate_catalog::{
@@ -94,7 +94,7 @@ impl Simulation {
         let (entry, name) = (self.ranges.random.pick(&sharded.ranges)?, sharded.record.name.clone());
         let (range, may_split) = (name.range(entry.group), sharded.owners().count() < RANGES_MAX);
         let goal = match self.ranges.random.below(100) {
-            0..30 if may_split => ReshardingGoal::At(sharded.partitioning.position(self.ranges.some_key().as_bytes())),
+            0..30 if may_split => ReshardingGoal::At(sharded.partitioning.position(self.ranges.random_key().as_bytes())),
             30..45 if may_split => ReshardingGoal::Bytes(self.ranges.random.between(30, 200)),
             45..70 => ReshardingGoal::Merge,
             70..72 => return Some(Change::Ranges(RangeChange::Stop(range))),
@@ -109,7 +109,7 @@ impl Simulation {
                 self.enqueue_apply(
                     self.leader_of(entry.group)?,
                     entry.group,
-                    ApplyInput::SnapshotRequested(Caller::Operator),
+                    ApplyInput::SnapshotRequested(Waiter::Operator),
                 );
                 return None;
             }
@@ -126,7 +126,7 @@ impl Simulation {
         let other =
             self.partner_range(body).filter(|_| self.faults.is_enabled(FaultKind::QuorumLoss) && !self.in_final_isolation);
         let Some((other, index)) =
-            other.and_then(|other| Some((other, self.ranges.model.changed_at(other)?)))
+            other.and_then(|other| Some((other, self.ranges.model.bounds_changed_at(other)?)))
         else {
             return;
         };

@@ -1,6 +1,6 @@
 //! Runs a resharder at the leader of each range that has work, in place of the runtime.
 
-use super::calls::{Origin, Payload, RangeEvent, Reply};
+use super::calls::{CallOrigin, Payload, RangeEvent, Reply};
 use crate::{Bug, cluster::Simulation, random::mix};
 use quorate_catalog::CatalogCommand;
 use quorate_consensus::Command;
@@ -18,7 +18,7 @@ const HALVED_PER_MILLE: u64 = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Leader {
     pub(super) node: NodeId,
-    life: u64,
+    incarnation: u64,
     pub(super) group: GroupId,
 }
 
@@ -30,21 +30,21 @@ impl Simulation {
         leader: Leader,
         decide: impl FnOnce(&mut Self, &Facts<'_>) -> T,
     ) -> Option<T> {
-        let Leader { node, life, group } = leader;
-        let is_alive = self.nodes[&node].life == life;
+        let Leader { node, incarnation, group } = leader;
+        let is_alive = self.nodes[&node].incarnation == incarnation;
         let applied =
-            self.local(node, group).filter(|local| is_alive && local.leads())?.replica().applied_point();
+            self.local_replica(node, group).filter(|local| is_alive && local.is_leader())?.replica().applied_point();
         let (catalog, wall_ms) = (self.node_catalog(node), self.clocks(node).wall_ms);
         let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
-        let pace = MoveRate { slice_bytes, time_percent: 80 };
-        Some(decide(self, &Facts { catalog: &catalog, group, applied: &applied, wall_ms, move_rate: pace }))
+        let move_rate = MoveRate { slice_bytes, time_percent: 80 };
+        Some(decide(self, &Facts { catalog: &catalog, group, applied: &applied, wall_ms, move_rate }))
     }
 
     pub(super) fn start_resharders(&mut self) {
         let leaders = self.nodes.values().flat_map(|node| {
             let led =
-                node.running.iter().flat_map(|running| &running.replicas).filter(|(_, local)| local.leads());
-            led.map(|(&group, _)| Leader { node: node.id, life: node.life, group })
+                node.running.iter().flat_map(|running| &running.replicas).filter(|(_, local)| local.is_leader());
+            led.map(|(&group, _)| Leader { node: node.id, incarnation: node.incarnation, group })
         });
         for leader in
             leaders.filter(|leader| !self.ranges.resharders.contains_key(leader)).collect::<Vec<_>>()
@@ -66,12 +66,12 @@ impl Simulation {
         }
         let (group, payload) = match step.unwrap_or(Step::Done) {
             Step::Done => return drop(self.ranges.resharders.remove(&leader)),
-            Step::Wait(pause) => {
-                return self.push_range_event(pause + Duration::from_millis(1), RangeEvent::Step(leader));
+            Step::Wait(delay) => {
+                return self.push_range_event(delay + Duration::from_millis(1), RangeEvent::Step(leader));
             }
             Step::Refresh => {
                 return self.call(
-                    Origin::CatalogBarrier(leader),
+                    CallOrigin::CatalogBarrier(leader),
                     Some(leader.node),
                     GroupId::CATALOG,
                     Payload::Barrier,
@@ -96,10 +96,10 @@ impl Simulation {
         };
         let node = if group == leader.group { Some(leader.node) } else { self.leader_of(group) };
         let node = node.filter(|node| *node == leader.node || self.can_deliver(leader.node, *node));
-        self.call(Origin::Resharder(leader), node, group, payload);
+        self.call(CallOrigin::Resharder(leader), node, group, payload);
     }
 
-    pub(super) fn resharder_answered(&mut self, leader: Leader, reply: Reply) {
+    pub(super) fn handle_resharder_reply(&mut self, leader: Leader, reply: Reply) {
         let outcome = match reply {
             Reply::State(Some(range)) => StepOutcome::Range(range),
             Reply::Outcome(_) => StepOutcome::Done,

@@ -12,7 +12,7 @@ const RESTORES: u64 = 100;
 const LAG_ENTRIES_MAX: u64 = 150;
 
 /// An entry of a range, and the keys that it incremented.
-pub(super) struct Recorded {
+pub(super) struct RecordedEntry {
     pub(super) range: GroupId,
     pub(super) index: u64,
     pub(super) keys: Vec<String>,
@@ -61,7 +61,7 @@ impl Simulation {
     /// Returns whether each key is in exactly one restored range, and the restored entries form a prefix of
     /// the key's history.
     fn is_consistent(&self, cut: &Cut, partitioning: Partitioning) -> bool {
-        let is_omitted = |entry: &Recorded| {
+        let is_omitted = |entry: &RecordedEntry| {
             !cut.ranges.iter().any(|piece| piece.group == entry.range && entry.index <= piece.index)
         };
         (0..KEYS).map(key).all(|key| {

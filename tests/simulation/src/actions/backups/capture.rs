@@ -248,7 +248,7 @@ impl Simulation {
 
     fn prune(&mut self, process: &mut BackupProcess, plan: BackupPlan, catalog: &CatalogState) {
         let (archive, now_ms) = (&self.backups.archive, self.archive_ms());
-        let (inventory, cutoff_ms) = (archive.inventory(), now_ms - plan.keep_ms);
+        let (inventory, cutoff_ms) = (archive.inventory(), now_ms - plan.retention_ms);
         for (id, history) in &inventory.histories {
             let mut steps = inventory.plan_expiry(history, catalog.group(id.group).is_some(), cutoff_ms, now_ms);
             if self.settings.bug == Some(Bug::PruneNeededBase) {

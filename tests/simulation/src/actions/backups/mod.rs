@@ -11,7 +11,7 @@ use crate::{
     cluster::Simulation,
     events::Event,
     faults::FaultKind,
-    node::{ApplyInput, Caller},
+    node::{ApplyInput, Waiter},
     plan::BackupPlan,
 };
 use capture::BackupProcess;
@@ -85,7 +85,7 @@ impl Simulation {
         if self.random.backups.chance(DRAWS_PER_MILLE) {
             // A command during a background checkpoint becomes part of the snapshot's tail.
             if self.backup_fault(FaultKind::Snapshots, SNAPSHOTS_PER_MILLE) {
-                self.enqueue_apply(leader, id, ApplyInput::SnapshotRequested(Caller::Operator));
+                self.enqueue_apply(leader, id, ApplyInput::SnapshotRequested(Waiter::Operator));
             }
             self.submit_command(leader, id, Command::new("draw"));
         }

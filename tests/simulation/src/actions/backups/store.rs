@@ -74,7 +74,7 @@ impl Simulation {
         if let Some(span) = after.missing_spans().first().filter(|_| !self.backups.backfilled.contains(&after.id)) {
             return Some(format!("indexes {span:?} are reported as lost"));
         }
-        let (remaining, cutoff_ms) = (after.ranges(), self.archive_ms() - self.plan.backups?.keep_ms);
+        let (remaining, cutoff_ms) = (after.ranges(), self.archive_ms() - self.plan.backups?.retention_ms);
         let expired_below =
             remaining.iter().rfind(|range| range.from_ms <= cutoff_ms).map_or(0, |range| range.first);
         let mut needed = before.ranges().into_iter().map(|range| range.first.max(expired_below)..=range.last);

@@ -8,63 +8,63 @@ use quorate_types::{GroupId, Member, NodeId};
 use std::collections::BTreeSet;
 
 /// The duplicate replicas on a node, and the Raft worker that runs them.
-pub(crate) struct Twins {
-    shard: RaftWorker,
+pub(crate) struct DuplicateReplicas {
+    raft_worker: RaftWorker,
     groups: BTreeSet<GroupId>,
 }
 
 impl Simulation {
     /// Returns the hibernating groups that this node leads. The result is empty unless the bug is planted.
-    pub(super) fn sleeping_leaders(&mut self, id: NodeId) -> Vec<GroupId> {
+    pub(super) fn hibernating_leaders(&mut self, id: NodeId) -> Vec<GroupId> {
         if self.settings.bug != Some(Bug::WokenTwice) {
             return Vec::new();
         }
         let Some(running) = self.running(id) else { return Vec::new() };
-        let led = running.replicas.iter().filter(|(_, local)| local.leads()).map(|(group, _)| *group);
-        let asleep =
-            led.filter(|group| running.shards.status(*group).is_some_and(|status| status.is_hibernating));
-        asleep.collect()
+        let led = running.replicas.iter().filter(|(_, local)| local.is_leader()).map(|(group, _)| *group);
+        let hibernating =
+            led.filter(|group| running.raft_workers.status(*group).is_some_and(|status| status.is_hibernating));
+        hibernating.collect()
     }
 
     /// Passes the relevant inputs to the duplicate replicas, and returns their effects.
-    pub(super) fn step_twins(&mut self, id: NodeId, now: Now, inbox: &[Input]) -> Vec<Effect> {
-        let Some(twins) = self.running(id).and_then(|running| running.twins.as_mut()) else {
+    pub(super) fn step_duplicates(&mut self, id: NodeId, now: Now, inbox: &[Input]) -> Vec<Effect> {
+        let Some(duplicates) = self.running(id).and_then(|running| running.duplicates.as_mut()) else {
             return Vec::new();
         };
-        let is_for = |input: &&Input| match input {
+        let is_relevant = |input: &&Input| match input {
             Input::Tick => true,
-            Input::Message(message) => twins.groups.contains(&GroupId(message.group)),
-            Input::Group { group, event: GroupInput::Persisted { .. } } => twins.groups.contains(group),
+            Input::Message(message) => duplicates.groups.contains(&GroupId(message.group)),
+            Input::Group { group, event: GroupInput::Persisted { .. } } => duplicates.groups.contains(group),
             _ => false,
         };
-        let mut inputs: Vec<Input> = inbox.iter().filter(is_for).cloned().collect();
+        let mut inputs: Vec<Input> = inbox.iter().filter(is_relevant).cloned().collect();
         let mut effects = Vec::new();
-        twins.shard.step(now, &mut inputs, &mut effects);
+        duplicates.raft_worker.step(now, &mut inputs, &mut effects);
         effects
     }
 
     /// Creates a duplicate replica for each group in `hibernating` that has woken.
-    pub(super) fn wake_again(&mut self, id: NodeId, now: Now, slept: Vec<GroupId>) {
-        for group in slept {
+    pub(super) fn create_duplicates(&mut self, id: NodeId, now: Now, hibernating: Vec<GroupId>) {
+        for group in hibernating {
             let status = self.status(id, group).filter(|status| !status.is_hibernating);
             let log = self.node(id).disk.log(group).cloned();
             let (Some(status), Some(log)) = (status, log) else { continue };
-            let config = self.plan.shard(id, self.nodes[&id].life);
+            let config = self.plan.raft_worker(id, self.nodes[&id].incarnation);
             let Some(running) = self.running(id) else { return };
-            if running.twins.is_none() {
-                let Ok(shard) = RaftWorker::new(config) else { return };
-                running.twins = Some(Twins { shard, groups: BTreeSet::new() });
+            if running.duplicates.is_none() {
+                let Ok(raft_worker) = RaftWorker::new(config) else { return };
+                running.duplicates = Some(DuplicateReplicas { raft_worker, groups: BTreeSet::new() });
             }
-            let Some(twins) = running.twins.as_mut().filter(|twins| !twins.groups.contains(&group)) else {
+            let Some(duplicates) = running.duplicates.as_mut().filter(|duplicates| !duplicates.groups.contains(&group)) else {
                 continue;
             };
-            twins.groups.insert(group);
+            duplicates.groups.insert(group);
             let applied = status.applied;
             let start = RaftState { applied, ..lock(&log).load(group, applied, None) };
             let term = start.hard_state.term.max(status.last.term);
             let others = status.configuration.members.iter().filter(|member| member.node != id);
             let voters: Vec<Member> = others.filter(|member| member.role.is_voting()).copied().collect();
-            let said = |from: &Member, kind: RaftMessageType, term: u64| {
+            let forge_message = |from: &Member, kind: RaftMessageType, term: u64| {
                 let mut message = RaftMessage {
                     group: group.0,
                     from_replica: from.replica.0,
@@ -79,14 +79,14 @@ impl Simulation {
                 Input::Message(message)
             };
             let mut inputs = vec![Input::Open(Box::new(start))];
-            inputs.extend(voters.first().map(|voter| said(voter, RaftMessageType::TimeoutNow, term)));
+            inputs.extend(voters.first().map(|voter| forge_message(voter, RaftMessageType::TimeoutNow, term)));
             let votes =
-                voters.iter().map(|voter| said(voter, RaftMessageType::RequestVoteResponse, term + 1));
+                voters.iter().map(|voter| forge_message(voter, RaftMessageType::RequestVoteResponse, term + 1));
             inputs.extend(votes);
             let mut effects = Vec::new();
-            twins.shard.step(now, &mut inputs, &mut effects);
+            duplicates.raft_worker.step(now, &mut inputs, &mut effects);
             for effect in effects {
-                self.carry_out(id, effect);
+                self.execute_raft_effect(id, effect);
             }
         }
     }
