@@ -48,7 +48,7 @@ impl Campaign {
     #[must_use]
     pub fn unreached_counters(&self, scenario: Scenario) -> Vec<&'static str> {
         let counters =
-            self.coverage.counters().into_iter().filter(|(name, _)| Scenario::of_counter(name) == scenario);
+            self.coverage.counters().into_iter().filter(|(name, _)| Scenario::for_counter(name) == scenario);
         counters.filter(|(name, count)| *count == 0 && !RARE_COUNTERS.contains(name)).map(|(name, _)| name).collect()
     }
 }
@@ -130,13 +130,13 @@ fn known_seed(bug: Bug) -> Option<u64> {
         Bug::AnySuccessor => Some(1_269),
         Bug::ImportWithoutEvents => Some(283),
         Bug::FollowAcrossRecovery => Some(262),
-        Bug::JointByHalf => Some(198),
+        Bug::IgnoreOutgoingVoters => Some(198),
         Bug::RemovedReplicaAgain => Some(181),
         Bug::ForgetWaiting => Some(145),
         Bug::StaleIndex => Some(84),
-        Bug::TimeUnsaid => Some(82),
+        Bug::OmitLogTime => Some(82),
         Bug::StaleTransferReport | Bug::RecoverAsUnsharded | Bug::RecoveredKeepsBounds => Some(77),
-        Bug::MonotonicIsSet => Some(76),
+        Bug::MonotonicClockJumps => Some(76),
         Bug::ForgetWrongRange => Some(19),
         Bug::BoundsBeforeSession => Some(15),
         Bug::AdoptBeforeStamp => Some(7),

@@ -1,6 +1,6 @@
 //! Defines the kinds of faults, and draws their rates for each run.
 
-use crate::random::{Random, Stream, mix};
+use crate::random::{Random, RandomStream, mix};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 macro_rules! fault_kinds {
@@ -136,7 +136,7 @@ pub(crate) struct Faults {
 
 impl Faults {
     pub(crate) fn draw(seed: u64, disabled: &BTreeSet<FaultKind>) -> Self {
-        let mut random = Random::new(seed, Stream::Plan);
+        let mut random = Random::new(seed, RandomStream::Plan);
         let mut faults = Self {
             disabled: disabled.clone(),
             drop_per_mille: random.below(60),
@@ -149,7 +149,7 @@ impl Faults {
             disk_errors_per_mille: random.below(3),
         };
         // Some clusters get accurate clocks, so that a correct wall clock stays correct.
-        if Random::new(mix(&[seed, 80]), Stream::Plan).chance(300) {
+        if Random::new(mix(&[seed, 80]), RandomStream::Plan).chance(300) {
             faults.drift_ppm_max /= 100;
         }
         let baseline = Self::none();

@@ -50,7 +50,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// Runs one seed.
 #[must_use]
 pub fn run(settings: &Settings) -> Outcome {
-    quorate_node::planted::plant(settings.bug.and_then(Bug::in_node));
+    quorate_node::planted::plant(settings.bug.and_then(Bug::node_bug));
     let result = catch_unwind(AssertUnwindSafe(|| cluster::Simulation::new(settings.clone()).run()));
     result.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();

@@ -67,7 +67,7 @@ impl Arguments {
         let mut settings = Settings::new(self.seed.unwrap_or(self.first), self.steps);
         settings.bug = self.bug;
         settings.scenario = self.scenario.or(self.bug.map(Bug::scenario)).unwrap_or_default();
-        settings.without = self.without.iter().copied().collect();
+        settings.disabled_faults = self.without.iter().copied().collect();
         settings
     }
 

@@ -34,7 +34,7 @@ pub(crate) struct BackupPlan {
 
 impl BackupPlan {
     fn draw(seed: u64) -> Option<Self> {
-        let mut random = Random::new(mix(&[seed, 83]), crate::random::Stream::Plan);
+        let mut random = Random::new(mix(&[seed, 83]), crate::random::RandomStream::Plan);
         random.chance(BACKUPS_PER_MILLE).then(|| Self {
             interval_ms: random.between(400, 3_000) * TIME_SCALE,
             retention_ms: random.between(200, 3_000) * TIME_SCALE,
@@ -83,7 +83,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn draw(seed: u64) -> Self {
-        let mut random = Random::new(mix(&[seed, 77]), crate::random::Stream::Plan);
+        let mut random = Random::new(mix(&[seed, 77]), crate::random::RandomStream::Plan);
         let mut raft_worker = RaftWorkerConfig::new(NodeId(0), seed);
         let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         raft_worker.heartbeat_interval = Duration::from_millis(100);
@@ -94,13 +94,13 @@ impl Plan {
         let hibernates = random.chance(700);
         raft_worker.hibernate_after = hibernates.then(|| Duration::from_millis(random.between(300, 4_000)));
         // Some clusters get very few requests, so that their groups hibernate most of the time.
-        let is_quiet = Random::new(mix(&[seed, 78]), crate::random::Stream::Plan).chance(200);
+        let is_quiet = Random::new(mix(&[seed, 78]), crate::random::RandomStream::Plan).chance(200);
         if is_quiet {
             raft_worker.hibernate_after = Some(raft_worker.election_timeout.max(Duration::from_millis(500)));
         }
         raft_worker.wakes_per_tick_max = bytes(random.between(1, 4));
         raft_worker.replicas_per_tick =
-            bytes(Random::new(mix(&[seed, 82]), crate::random::Stream::Plan).between(1, 4));
+            bytes(Random::new(mix(&[seed, 82]), crate::random::RandomStream::Plan).between(1, 4));
         raft_worker.promotion_lag_entries_max = random.between(1, 30);
         raft_worker.entry_commands_max = bytes(random.between(1, 8));
         raft_worker.entry_bytes_max = 512;
@@ -114,10 +114,10 @@ impl Plan {
         // This is longer than any write to a working disk takes.
         raft_worker.disk_stall_timeout = Duration::from_secs(2);
         let nodes = random.between(3, 5);
-        let mut membership = Random::new(mix(&[seed, 79]), crate::random::Stream::Plan);
+        let mut membership = Random::new(mix(&[seed, 79]), crate::random::RandomStream::Plan);
         let catalog_manages_members = membership.chance(600);
-        let mut control = Random::new(mix(&[seed, 80]), crate::random::Stream::Plan);
-        let mut cluster = Random::new(mix(&[seed, 81]), crate::random::Stream::Plan);
+        let mut control = Random::new(mix(&[seed, 80]), crate::random::RandomStream::Plan);
+        let mut cluster = Random::new(mix(&[seed, 81]), crate::random::RandomStream::Plan);
         let lists_all_nodes = catalog_manages_members && cluster.chance(300);
         let starts_on_old_release = cluster.chance(300);
         Self {
@@ -153,7 +153,7 @@ impl Plan {
             snapshots_retained: bytes(random.between(2, 3)),
             state_flushes_per_mille: if cluster.chance(500) { 300 } else { 0 },
             backups: BackupPlan::draw(seed).filter(|_| catalog_manages_members && !starts_on_old_release),
-            uses_retention: Random::new(mix(&[seed, 84]), crate::random::Stream::Plan)
+            uses_retention: Random::new(mix(&[seed, 84]), crate::random::RandomStream::Plan)
                 .chance(RETENTION_PER_MILLE),
             raft_worker,
         }

@@ -14,7 +14,7 @@ pub(crate) fn mix(parts: &[u64]) -> u64 {
 /// The purpose of a random stream. Each purpose has its own stream, so that disabling one fault does not
 /// change the draws of the others.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Stream {
+pub(crate) enum RandomStream {
     Plan = 1,
     Network,
     Disk,
@@ -22,7 +22,7 @@ pub(crate) enum Stream {
     Actions,
     Clients,
     Clocks,
-    Upsets,
+    Disruptions,
     Sessions,
     Versions,
     Suspensions,
@@ -30,8 +30,8 @@ pub(crate) enum Stream {
     Operators,
     Quotas,
     Stalls,
-    Tears,
-    GivingWay,
+    TornWrites,
+    Throttling,
     Settings,
     Watches,
     Transfers,
@@ -48,7 +48,7 @@ pub(crate) enum Stream {
 pub(crate) struct Random(u64);
 
 impl Random {
-    pub(crate) fn new(seed: u64, stream: Stream) -> Self {
+    pub(crate) fn new(seed: u64, stream: RandomStream) -> Self {
         Self(mix(&[seed, stream as u64]))
     }
 
@@ -72,31 +72,31 @@ impl Random {
     }
 
     pub(crate) fn pick<T: Clone>(&mut self, choices: &[T]) -> Option<T> {
-        let place = self.below(u64::try_from(choices.len()).unwrap_or(u64::MAX));
-        choices.get(usize::try_from(place).ok()?).cloned()
+        let index = self.below(u64::try_from(choices.len()).unwrap_or(u64::MAX));
+        choices.get(usize::try_from(index).ok()?).cloned()
     }
 }
 
 /// The random generators of a run, one per purpose.
 #[derive(Clone, Debug)]
-pub(crate) struct Randoms {
+pub(crate) struct RandomStreams {
     pub(crate) network: Random,
     pub(crate) disk: Random,
     pub(crate) work: Random,
     pub(crate) actions: Random,
     pub(crate) clients: Random,
     pub(crate) clocks: Random,
-    pub(crate) upsets: Random,
+    pub(crate) disruptions: Random,
     pub(crate) sessions: Random,
     pub(crate) versions: Random,
     pub(crate) suspensions: Random,
-    pub(crate) giving_way: Random,
+    pub(crate) throttling: Random,
     pub(crate) levels: Random,
     pub(crate) settings: Random,
     pub(crate) operators: Random,
     pub(crate) quotas: Random,
     pub(crate) stalls: Random,
-    pub(crate) tears: Random,
+    pub(crate) torn_writes: Random,
     pub(crate) watches: Random,
     pub(crate) transfers: Random,
     pub(crate) recreation: Random,
@@ -106,33 +106,33 @@ pub(crate) struct Randoms {
     pub(crate) placement: Random,
 }
 
-impl Randoms {
+impl RandomStreams {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            network: Random::new(seed, Stream::Network),
-            disk: Random::new(seed, Stream::Disk),
-            work: Random::new(seed, Stream::Work),
-            actions: Random::new(seed, Stream::Actions),
-            clients: Random::new(seed, Stream::Clients),
-            clocks: Random::new(seed, Stream::Clocks),
-            upsets: Random::new(seed, Stream::Upsets),
-            sessions: Random::new(seed, Stream::Sessions),
-            versions: Random::new(seed, Stream::Versions),
-            giving_way: Random::new(seed, Stream::GivingWay),
-            suspensions: Random::new(seed, Stream::Suspensions),
-            levels: Random::new(seed, Stream::Levels),
-            settings: Random::new(seed, Stream::Settings),
-            operators: Random::new(seed, Stream::Operators),
-            quotas: Random::new(seed, Stream::Quotas),
-            stalls: Random::new(seed, Stream::Stalls),
-            tears: Random::new(seed, Stream::Tears),
-            watches: Random::new(seed, Stream::Watches),
-            transfers: Random::new(seed, Stream::Transfers),
-            recreation: Random::new(seed, Stream::Recreation),
-            backups: Random::new(seed, Stream::Backups),
-            retention: Random::new(seed, Stream::Retention),
-            states: Random::new(seed, Stream::States),
-            placement: Random::new(seed, Stream::Placement),
+            network: Random::new(seed, RandomStream::Network),
+            disk: Random::new(seed, RandomStream::Disk),
+            work: Random::new(seed, RandomStream::Work),
+            actions: Random::new(seed, RandomStream::Actions),
+            clients: Random::new(seed, RandomStream::Clients),
+            clocks: Random::new(seed, RandomStream::Clocks),
+            disruptions: Random::new(seed, RandomStream::Disruptions),
+            sessions: Random::new(seed, RandomStream::Sessions),
+            versions: Random::new(seed, RandomStream::Versions),
+            throttling: Random::new(seed, RandomStream::Throttling),
+            suspensions: Random::new(seed, RandomStream::Suspensions),
+            levels: Random::new(seed, RandomStream::Levels),
+            settings: Random::new(seed, RandomStream::Settings),
+            operators: Random::new(seed, RandomStream::Operators),
+            quotas: Random::new(seed, RandomStream::Quotas),
+            stalls: Random::new(seed, RandomStream::Stalls),
+            torn_writes: Random::new(seed, RandomStream::TornWrites),
+            watches: Random::new(seed, RandomStream::Watches),
+            transfers: Random::new(seed, RandomStream::Transfers),
+            recreation: Random::new(seed, RandomStream::Recreation),
+            backups: Random::new(seed, RandomStream::Backups),
+            retention: Random::new(seed, RandomStream::Retention),
+            states: Random::new(seed, RandomStream::States),
+            placement: Random::new(seed, RandomStream::Placement),
         }
     }
 }
@@ -142,19 +142,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_are_the_same_for_a_seed_and_differ_between_each_other() {
+    fn stream_depends_on_seed_and_purpose() {
         let draw = |seed, stream| {
             let mut random = Random::new(seed, stream);
             (0..10).map(|_| random.below(1_000)).collect::<Vec<_>>()
         };
-        assert_eq!(draw(1, Stream::Disk), draw(1, Stream::Disk));
-        assert_ne!(draw(1, Stream::Disk), draw(1, Stream::Network));
-        assert_ne!(draw(1, Stream::Disk), draw(2, Stream::Disk));
+        assert_eq!(draw(1, RandomStream::Disk), draw(1, RandomStream::Disk));
+        assert_ne!(draw(1, RandomStream::Disk), draw(1, RandomStream::Network));
+        assert_ne!(draw(1, RandomStream::Disk), draw(2, RandomStream::Disk));
     }
 
     #[test]
-    fn what_is_drawn_lies_where_it_should() {
-        let mut random = Random::new(1, Stream::Plan);
+    fn draws_stay_within_bounds() {
+        let mut random = Random::new(1, RandomStream::Plan);
         assert!((0..100).all(|_| (3..=5).contains(&random.between(3, 5))));
         assert_eq!(random.pick::<u8>(&[]), None);
     }

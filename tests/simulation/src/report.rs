@@ -14,7 +14,7 @@ pub struct Settings {
     /// The bug to plant in the host, if any.
     pub bug: Option<Bug>,
     /// The fault kinds that are disabled.
-    pub without: BTreeSet<FaultKind>,
+    pub disabled_faults: BTreeSet<FaultKind>,
     /// Whether to record a human-readable trace.
     pub keeps_trace: bool,
 }
@@ -28,7 +28,7 @@ impl Settings {
             scenario: Scenario::General,
             steps,
             bug: None,
-            without: BTreeSet::new(),
+            disabled_faults: BTreeSet::new(),
             keeps_trace: false,
         }
     }
@@ -38,14 +38,14 @@ impl Settings {
     pub fn command(&self) -> String {
         let mut command = format!("cargo xtask sim --seed {} --steps {}", self.seed, self.steps);
         if self.scenario != Scenario::General {
-            command += &format!(" --scenario {}", self.scenario.word());
+            command += &format!(" --scenario {}", self.scenario.name());
         }
         if let Some(bug) = self.bug {
             command += &format!(" --bug {bug}");
         }
-        if !self.without.is_empty() {
-            let words: Vec<&str> = self.without.iter().map(|kind| kind.word()).collect();
-            command += &format!(" --without {}", words.join(","));
+        if !self.disabled_faults.is_empty() {
+            let names: Vec<&str> = self.disabled_faults.iter().map(|kind| kind.word()).collect();
+            command += &format!(" --without {}", names.join(","));
         }
         command
     }
@@ -90,9 +90,9 @@ coverage! {
     /// Network partitions.
     partitions = "partitions";
     /// Network partitions in one direction only.
-    one_way = "one-way partitions";
+    one_way_partitions = "one-way partitions";
     /// Messages that a partition dropped.
-    messages_cut = "messages cut";
+    messages_partitioned = "messages cut";
     /// Wall clock jumps.
     clock_jumps = "clock jumps";
     /// Nodes that started with a newer version.
@@ -106,9 +106,9 @@ coverage! {
     /// Node removals, counted once at each node that learned of the removal.
     nodes_removed = "nodes removed";
     /// Times that a node had no capacity for more plugin instances.
-    filled = "nodes at instance capacity";
+    nodes_at_capacity = "nodes at instance capacity";
     /// Graceful shutdowns of nodes.
-    stops = "planned stops";
+    planned_stops = "planned stops";
     /// Nodes that learned that their own clock is wrong.
     clocks_wrong = "clocks found wrong";
     /// Simulated suspensions of a node's machine.
@@ -116,7 +116,7 @@ coverage! {
     /// Disks that completed no I/O for a while.
     disks_stalled = "disks stalled";
     /// Disk stalls that the node detected.
-    stalls_seen = "stalls noticed";
+    stalls_detected = "stalls noticed";
     /// Commands whose clients received an answer.
     commands_done = "commands done";
     /// Client sessions that were opened.
@@ -124,18 +124,18 @@ coverage! {
     /// Sessions that expired while their clients were using them.
     sessions_expired = "sessions expired";
     /// Session commands whose clients received an answer.
-    commands_once = "session commands done";
+    session_commands_done = "session commands done";
     /// Session commands that were retried.
-    commands_repeated = "session commands retried";
+    session_commands_retried = "session commands retried";
     /// Requests that were refused or lost.
-    refused = "requests refused";
+    requests_refused = "requests refused";
     /// Linearizable reads that were answered.
     reads_done = "reads done";
     /// Reads that were retried.
-    reads_again = "reads retried";
+    reads_retried = "reads retried";
     /// Bounded-staleness reads that were served without confirmation, because the local state was known to be
     /// recent enough.
-    reads_unconfirmed = "reads within their staleness";
+    reads_within_staleness = "reads within their staleness";
     /// Reads that a leader served under its lease.
     lease_reads = "reads by lease";
     /// Plugin queries that ran on an observer instance.
@@ -175,7 +175,7 @@ coverage! {
     /// State scans that measured a state in place of a snapshot.
     states_measured = "states measured";
     /// Compactions that no snapshot covered.
-    logs_cut_behind_state = "logs cut without a snapshot";
+    compactions_without_snapshot = "logs cut without a snapshot";
     /// Restarts at which only the state held the compacted entries.
     opened_without_snapshot = "replicas opened without a snapshot";
     /// Damaged states that the local snapshots and log covered.
@@ -223,29 +223,29 @@ coverage! {
     /// Snapshots that were installed in place of a replica's state.
     snapshots_installed = "snapshots installed";
     /// Log compactions.
-    logs_cut = "logs compacted";
+    logs_compacted = "logs compacted";
     /// Disk reads of log entries that were no longer in memory.
-    fetches = "fetches";
+    log_fetches = "fetches";
     /// Membership configurations that were applied.
     configurations = "configurations";
     /// Hibernating replicas, counted at every tick of their Raft workers.
-    asleep = "ticks hibernating";
+    hibernating_ticks = "ticks hibernating";
     /// Leadership transfers that were requested.
-    transfers = "transfers requested";
+    leader_transfers_requested = "transfers requested";
     /// Leadership transfers that completed.
-    transferred = "transfers done";
+    leader_transfers_done = "transfers done";
     /// Membership changes that were requested.
     member_changes = "member changes requested";
     /// Proposed membership steps toward the members that the catalog specifies.
     member_steps = "steps of member changes";
     /// Membership changes that completed.
-    changes_completed = "member changes completed";
+    member_changes_completed = "member changes completed";
     /// Requested changes of the catalog's own voters.
-    own_changes = "catalog voter changes requested";
+    catalog_voter_changes = "catalog voter changes requested";
     /// Times that a group permanently lost a majority of its voters.
     majorities_lost = "majorities lost";
     /// Recoveries that an operator requested after a quorum loss.
-    recoveries_asked = "recoveries asked for";
+    recoveries_requested = "recoveries asked for";
     /// Recovery requests that were refused.
     recoveries_refused = "recoveries refused";
     /// Groups that were recovered from their surviving replicas.
@@ -253,38 +253,38 @@ coverage! {
     /// Committed entries that only the lost replicas had.
     entries_lost = "entries lost with majorities";
     /// Lost replicas that returned after a recovery, and were notified that they had been superseded.
-    superseded = "lost replicas set aside";
+    replicas_superseded = "lost replicas set aside";
     /// Groups whose healthy replicas were no longer a majority, because the others were corrupted or damaged.
-    majorities_hurt = "majorities lost to corruption";
+    majorities_corrupted = "majorities lost to corruption";
     /// Recoveries that were requested for a healthy group.
     recoveries_needless = "needless recoveries asked for";
     /// Replica states that were deliberately corrupted.
     corruptions = "states corrupted";
     /// Digest comparisons in which all replicas agreed.
-    agreements = "comparisons agreed";
+    digest_agreements = "comparisons agreed";
     /// Digest comparisons that identified a diverged replica.
-    verdicts = "verdicts";
+    divergence_verdicts = "verdicts";
     /// Diverged replicas that a verdict stopped.
-    outvoted = "replicas outvoted";
+    replicas_outvoted = "replicas outvoted";
     /// Digest comparisons in which replicas differed, but the leader could not determine which one had
     /// diverged.
-    undecided = "comparisons undecided";
+    comparisons_undecided = "comparisons undecided";
     /// Diverged replicas that an operator removed after an undecided comparison.
-    decided = "replicas an operator removed";
+    divergences_resolved_by_operator = "replicas an operator removed";
     /// Replicas that their nodes abandoned as unusable.
-    given_up = "replicas given up";
+    replicas_abandoned = "replicas given up";
     /// Logs that were deliberately damaged.
-    damages = "logs damaged";
+    logs_damaged = "logs damaged";
     /// Replacements that were requested for broken replicas.
-    replaced = "replacements asked for";
+    replacements_requested = "replacements asked for";
     /// Replacements of broken replicas that were not members yet.
     newcomers_replaced = "newcomers replaced";
     /// Membership changes that were reverted to replace a broken member that they depended on.
-    changes_taken_back = "changes of members taken back";
+    member_changes_reverted = "changes of members taken back";
     /// Groups that were created.
     groups_created = "groups created";
     /// Requests to change a group's plugin version.
-    versions_wanted = "versions requested";
+    versions_requested = "versions requested";
     /// Reconfigurations that were applied, on any replica.
     reconfigurations = "reconfigurations";
     /// Reconfigurations that failed, so that the group kept its settings.
@@ -294,9 +294,9 @@ coverage! {
     /// Activations that failed, so that the previous plugin version kept running.
     activations_failed = "activations failed";
     /// Replicas that were blocked until they had compiled a plugin version.
-    stood_still = "replicas that lacked a version";
+    replicas_blocked_on_plugin = "replicas that lacked a version";
     /// Frozen groups that an operator asked to unfreeze.
-    frozen = "groups frozen";
+    groups_frozen = "groups frozen";
     /// Groups that were marked full because their tenant reached its storage quota.
     groups_full = "groups full";
     /// Groups that were deleted.
@@ -344,7 +344,7 @@ coverage! {
     /// Log writes in which the disk refused one group's part.
     writes_refused = "writes refused";
     /// Responses that a node sent on behalf of a stopped replica.
-    stopped_answered = "answers for stopped replicas";
+    stopped_replica_responses = "answers for stopped replicas";
     /// Snapshots received from other nodes that were removed unused.
     snapshots_unused = "snapshots unused";
     /// Plugins that nodes fetched from others.
@@ -352,7 +352,7 @@ coverage! {
     /// Witness replicas that were opened.
     witnesses_opened = "witnesses opened";
     /// Changes of leader priorities that were requested.
-    priorities = "priority changes requested";
+    priority_changes = "priority changes requested";
     /// Replicas that were opened.
     replicas_opened = "replicas opened";
     /// Replicas that were removed.

@@ -23,7 +23,7 @@ impl Scenario {
     }
 
     /// Returns the scenario's name on the command line.
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::General => "general",
             Self::Placement => "placement",
@@ -33,7 +33,7 @@ impl Scenario {
 
     /// Returns the scenario that must reach the coverage counter `name`: the scenario in its prefix, or else
     /// the general scenario.
-    pub(crate) fn of_counter(name: &str) -> Self {
+    pub(crate) fn for_counter(name: &str) -> Self {
         let named =
             name.split_once(": ").and_then(|(prefix, _)| clap::ValueEnum::from_str(prefix, false).ok());
         named.unwrap_or_default()

@@ -8,35 +8,35 @@ const RUNS_MAX: u32 = 66;
 /// Returns the settings and the violation of the smallest run found that violates the same invariant.
 #[must_use]
 pub fn shrink(settings: &Settings, violation: &Violation) -> (Settings, Violation) {
-    let mut search = Search { best: (settings.clone(), violation.clone()), runs: 0 };
+    let mut search = ShrinkSearch { best: (settings.clone(), violation.clone()), runs: 0 };
     search.best.0.keeps_trace = false;
     // If the violation occurred while faults were active, the steps after it are unnecessary.
-    search.cut();
+    search.minimize_steps();
     for kind in FaultKind::ALL {
-        let mut fewer = search.best.0.clone();
-        if fewer.without.insert(*kind) {
+        let mut candidate = search.best.0.clone();
+        if candidate.disabled_faults.insert(*kind) {
             // Disabling this kind changes the course of the run, so all the original steps may be needed
             // again.
-            fewer.steps = fewer.steps.max(settings.steps);
-            if !search.fails(fewer) {
-                let mut fewer = search.best.0.clone();
-                fewer.without.insert(*kind);
-                search.fails(fewer);
+            candidate.steps = candidate.steps.max(settings.steps);
+            if !search.try_candidate(candidate) {
+                let mut candidate = search.best.0.clone();
+                candidate.disabled_faults.insert(*kind);
+                search.try_candidate(candidate);
             }
         }
     }
-    search.cut();
+    search.minimize_steps();
     search.best
 }
 
-struct Search {
+struct ShrinkSearch {
     best: (Settings, Violation),
     runs: u32,
 }
 
-impl Search {
+impl ShrinkSearch {
     /// Runs `settings`, and returns whether it violates the same invariant. If so, it becomes the best run.
-    fn fails(&mut self, settings: Settings) -> bool {
+    fn try_candidate(&mut self, settings: Settings) -> bool {
         if self.runs >= RUNS_MAX {
             return false;
         }
@@ -51,13 +51,13 @@ impl Search {
 
     /// Reduces the number of steps: first to the step of the violation, if that occurred before the faults
     /// stopped, and then by bisection.
-    fn cut(&mut self) {
+    fn minimize_steps(&mut self) {
         let steps = self.best.0.steps.min(self.best.1.step);
         self.best.0.steps = steps;
         let (mut good, mut bad) = (0, steps);
         while bad - good > 1 && self.runs < RUNS_MAX {
             let middle = good + (bad - good) / 2;
-            if self.fails(Settings { steps: middle, ..self.best.0.clone() }) {
+            if self.try_candidate(Settings { steps: middle, ..self.best.0.clone() }) {
                 bad = middle;
             } else {
                 good = middle;

@@ -21,7 +21,7 @@ impl Trace {
     }
 
     /// Appends a human-readable line, if lines are recorded.
-    pub(crate) fn say(&mut self, text: Arguments<'_>) {
+    pub(crate) fn log(&mut self, text: Arguments<'_>) {
         if let Some(lines) = &mut self.lines {
             lines.push(text.to_string());
         }

@@ -51,7 +51,7 @@ fn shrunk_run_violates_same_invariant() {
     let violation = outcome.violation.expect("the failing run has a violation");
     let (smaller, smaller_violation) = shrink(&settings, &violation);
     assert_eq!(smaller_violation.invariant, violation.invariant);
-    assert!(smaller.steps <= settings.steps && smaller.without.len() > 3, "{}", smaller.command());
+    assert!(smaller.steps <= settings.steps && smaller.disabled_faults.len() > 3, "{}", smaller.command());
     assert_eq!(run(&smaller).violation.as_ref(), Some(&smaller_violation));
 }
 

@@ -59,7 +59,7 @@ impl Simulation {
         let Some(current) = self.healthy_configuration(group) else { return };
         let voters: Vec<Member> =
             current.members.iter().filter(|member| member.role == MemberRole::Voter).copied().collect();
-        let Some(member) = self.random.upsets.pick(&voters).filter(|_| voters.len() >= DATA_VOTERS_MIN) else {
+        let Some(member) = self.random.disruptions.pick(&voters).filter(|_| voters.len() >= DATA_VOTERS_MIN) else {
             return;
         };
         let Some(local) = self.local_replica(member.node, group) else { return };
@@ -73,7 +73,7 @@ impl Simulation {
     /// Makes the on-disk data of a random member unreadable.
     pub(super) fn damage_random_member(&mut self, group: GroupId) {
         let Some(current) = self.healthy_configuration(group) else { return };
-        let Some(member) = self.random.upsets.pick(&current.members) else { return };
+        let Some(member) = self.random.disruptions.pick(&current.members) else { return };
         // Losing any other replica would require a manual recovery.
         if tolerates_loss_of(&current.members, member.replica) {
             self.damage_member(group, member);
@@ -85,10 +85,10 @@ impl Simulation {
         if self.node(node).disk.replicas().get(&group) != Some(&member.replica) {
             return;
         }
-        self.coverage.damages += 1;
+        self.coverage.logs_damaged += 1;
         self.crash_node(node);
         self.node(node).disk.damage(group, member.replica);
-        let (incarnation, downtime_ms) = (self.node(node).incarnation, self.random.upsets.below(1_000));
+        let (incarnation, downtime_ms) = (self.node(node).incarnation, self.random.disruptions.below(1_000));
         self.schedule(Duration::from_millis(downtime_ms), Event::Start { node, incarnation });
     }
 
@@ -101,7 +101,7 @@ impl Simulation {
         let Some(record) = catalog.group(group).filter(|group| is_eligible && group.pending_change.is_some()) else {
             return;
         };
-        if self.random.upsets.chance(500) {
+        if self.random.disruptions.chance(500) {
             return self.if_enabled(FaultKind::Damage, |simulation| simulation.damage_remaining_member(record, &current));
         }
         let is_member = |member: &Member| record.members.iter().any(|existing| existing.replica == member.replica);
@@ -110,8 +110,8 @@ impl Simulation {
         let newcomers = record.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
         let newcomers: Vec<Member> =
             newcomers.filter(|member| tolerates_loss_of(record.desired_members(), member.replica)).copied().collect();
-        let Some(newcomer) = self.random.upsets.pick(&newcomers) else { return };
-        if self.faults.is_enabled(FaultKind::Damage) && self.random.upsets.chance(600) {
+        let Some(newcomer) = self.random.disruptions.pick(&newcomers) else { return };
+        if self.faults.is_enabled(FaultKind::Damage) && self.random.disruptions.chance(600) {
             self.damage_member(group, newcomer);
         } else if self.faults.is_enabled(FaultKind::Corrupt)
             && current.members.iter().filter(|member| member.role == MemberRole::Voter).count() >= DATA_VOTERS_MIN
@@ -130,7 +130,7 @@ impl Simulation {
         let all = [&current.members[..], &group.members, group.desired_members()];
         let is_expendable = |member: &&Member| all.iter().all(|members| tolerates_loss_of(members, member.replica));
         let staying: Vec<Member> = current.members.iter().filter(is_expendable).copied().collect();
-        if let Some(member) = self.random.upsets.pick(&staying) {
+        if let Some(member) = self.random.disruptions.pick(&staying) {
             self.damage_member(group.id, member);
         }
     }
@@ -141,7 +141,7 @@ impl Simulation {
         let replica = self.local_replica(id, group).map(|local| local.replica_id);
         if replica.is_some_and(|replica| self.checks.is_corrupted(group, replica)) {
             if matches!(fault, ReplicaFault::Outvoted { .. }) {
-                self.coverage.outvoted += 1;
+                self.coverage.replicas_outvoted += 1;
             }
             return self.discard_replica(id, group, fault.to_string());
         }
@@ -228,7 +228,7 @@ impl Simulation {
         if votes(&survivors) > votes(&current.members) / 2 || !has_data {
             return;
         }
-        self.coverage.majorities_hurt += 1;
+        self.coverage.majorities_corrupted += 1;
         let lost = lost.iter().map(|member| member.replica).collect();
         self.begin_quorum_loss(QuorumLoss::new((group, current.epoch), survivors, lost, BTreeSet::new()));
     }
@@ -244,7 +244,7 @@ impl Simulation {
         };
         let healthy: Vec<_> =
             group.members.iter().filter(is_healthy).map(|member| (member.node, member.role)).collect();
-        self.coverage.decided += 1;
+        self.coverage.divergences_resolved_by_operator += 1;
         let name = group.name.clone();
         self.change_catalog(Change::ChangeMembers { name, edit: MembersEdit::Full(healthy) });
     }

@@ -20,7 +20,7 @@ impl Simulation {
     pub(crate) fn unfreeze(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group) else { return };
         if self.local_replica(leader, group).is_some_and(|local| local.applied().poison.is_frozen()) {
-            self.coverage.frozen += 1;
+            self.coverage.groups_frozen += 1;
             let request = self.register_request(leader);
             let order = Request::ProposeOrder(Order::Unfreeze);
             self.notify_raft(leader, [Input::request(group, request, order)]);

@@ -19,14 +19,14 @@ impl Simulation {
         let Some(leader) = self.leader_of(group).filter(|_| !group.is_catalog()) else { return };
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
         let mut members = Vec::new();
-        let promote_when_caught_up = self.random.upsets.chance(600);
+        let promote_when_caught_up = self.random.disruptions.chance(600);
         for node in self.plan.node_ids() {
-            let is_chosen = self.random.upsets.chance(650);
-            let votes = self.random.upsets.chance(800);
+            let is_chosen = self.random.disruptions.chance(650);
+            let votes = self.random.disruptions.chance(800);
             if !is_chosen {
                 continue;
             }
-            let as_witness = self.random.upsets.chance(250);
+            let as_witness = self.random.disruptions.chance(250);
             if let Some((replica, is_witness)) = self.find_or_create_replica(node, group, &current, as_witness) {
                 // A new voter with an empty log could keep its group from committing the entries that the
                 // voter needs to catch up.
@@ -100,16 +100,16 @@ impl Simulation {
                 return;
             }
             let nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).collect();
-            let voters: Vec<NodeId> = nodes.into_iter().filter(|_| self.random.upsets.chance(750)).collect();
+            let voters: Vec<NodeId> = nodes.into_iter().filter(|_| self.random.disruptions.chance(750)).collect();
             let changes = catalog.catalog_members().changes;
-            self.coverage.own_changes += 1;
+            self.coverage.catalog_voter_changes += 1;
             return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
         }
         let Some(group) = catalog.group(group).filter(|_| !self.has_broken_replica(group)) else { return };
         let mut all = Vec::new();
         for node in self.plan.node_ids() {
-            let (is_chosen, votes) = (self.random.upsets.chance(700), self.random.upsets.chance(800));
-            let as_witness = self.random.upsets.chance(200);
+            let (is_chosen, votes) = (self.random.disruptions.chance(700), self.random.disruptions.chance(800));
+            let as_witness = self.random.disruptions.chance(200);
             let existing = group.placed_members().find(|member| member.node == node);
             let is_witness = existing.map_or(as_witness, |member| member.role.is_witness());
             let role = match (is_witness, votes) {
@@ -122,7 +122,7 @@ impl Simulation {
             }
         }
         self.coverage.member_changes += 1;
-        let edit = match (all.as_slice(), self.random.upsets.chance(300)) {
+        let edit = match (all.as_slice(), self.random.disruptions.chance(300)) {
             ([first, ..], true) if group.replica_on(first.0).is_none() => {
                 MembersEdit::Partial { add: vec![*first], remove: Vec::new(), promote: Vec::new() }
             }
@@ -132,8 +132,8 @@ impl Simulation {
             _ => MembersEdit::Full(all),
         };
         self.change_catalog(Change::ChangeMembers { name: group.name.clone(), edit });
-        if self.random.upsets.chance(400) {
-            let after = Duration::from_millis(self.random.upsets.between(20, 800));
+        if self.random.disruptions.chance(400) {
+            let after = Duration::from_millis(self.random.disruptions.between(20, 800));
             self.schedule(after, Event::HurtAmidChange { group: group.id });
         }
     }
@@ -159,12 +159,12 @@ impl Simulation {
         };
         let mut priorities = BTreeMap::new();
         for member in &current.members {
-            if self.random.upsets.chance(500) {
-                let priority = self.random.upsets.pick(&[0, 1, 50, 100, 200]).unwrap_or(0);
+            if self.random.disruptions.chance(500) {
+                let priority = self.random.disruptions.pick(&[0, 1, 50, 100, 200]).unwrap_or(0);
                 priorities.insert(member.replica, priority);
             }
         }
-        self.coverage.priorities += 1;
+        self.coverage.priority_changes += 1;
         let request = self.register_request(leader);
         self.notify_raft(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
     }

@@ -130,8 +130,8 @@ impl Simulation {
         }
         // Sometimes the next fault follows quickly, because faults do the most harm to operations that are
         // half done.
-        let divisor = if self.random.upsets.chance(300) { 20 } else { 1 };
-        let delay_us = 1 + self.random.upsets.below(self.plan.fault_interval_us_max) / divisor;
+        let divisor = if self.random.disruptions.chance(300) { 20 } else { 1 };
+        let delay_us = 1 + self.random.disruptions.below(self.plan.fault_interval_us_max) / divisor;
         self.schedule(Duration::from_micros(delay_us), Event::Upset);
         if self.random.operators.chance(CAPACITY_FAULTS_PER_MILLE) {
             self.if_enabled(FaultKind::InstanceCapacity, Self::exhaust_random_node);
@@ -142,11 +142,11 @@ impl Simulation {
         if self.random.suspensions.chance(SUSPENSIONS_PER_MILLE) {
             self.if_enabled(FaultKind::Suspend, Self::suspend);
         }
-        if self.random.giving_way.chance(THROTTLING_PER_MILLE) {
+        if self.random.throttling.chance(THROTTLING_PER_MILLE) {
             self.toggle_throttling();
         }
         self.if_enabled(FaultKind::Damage, Self::maybe_damage_states);
-        let (roll, node) = (self.random.upsets.below(100), self.random.upsets.between(1, self.plan.nodes));
+        let (roll, node) = (self.random.disruptions.below(100), self.random.disruptions.between(1, self.plan.nodes));
         let (node, group) = (NodeId(node), self.random_group());
         match roll {
             0..26 => self.if_enabled(FaultKind::Crash, |simulation| {
@@ -200,8 +200,8 @@ impl Simulation {
     /// Throttles all groups on a random node as if they belonged to one busy tenant, or stops throttling
     /// them.
     fn toggle_throttling(&mut self) {
-        let node = NodeId(self.random.giving_way.between(1, self.plan.nodes));
-        let is_throttled = self.random.giving_way.chance(700);
+        let node = NodeId(self.random.throttling.between(1, self.plan.nodes));
+        let is_throttled = self.random.throttling.chance(700);
         let groups =
             self.catalog().groups().filter(|_| is_throttled).map(|group| (group.id, "busy".into())).collect();
         self.notify_raft(node, [Input::Throttle(groups)]);
@@ -228,7 +228,7 @@ impl Simulation {
         self.last_disruption = now;
         let node = self.node(id);
         node.suspended_until = None;
-        if bug == Some(Bug::SuspensionUnseen) {
+        if bug == Some(Bug::SuspensionUndetected) {
             node.clock.skip_interval(since, now);
         }
         // Waiting clients immediately read from the groups that the node led, which may have other leaders by
@@ -261,7 +261,7 @@ impl Simulation {
         let clock = &mut self.node(node).clock;
         let before = clock.wall_ms(now);
         clock.jump(&mut random);
-        if bug == Some(Bug::MonotonicIsSet) {
+        if bug == Some(Bug::MonotonicClockJumps) {
             clock.set_ahead(now, clock.wall_ms(now).saturating_sub(before));
         }
         self.random.clocks = random;
@@ -287,9 +287,9 @@ impl Simulation {
 
     /// Sometimes schedules node crashes that interrupt a membership change.
     fn crash_during_change(&mut self) {
-        let crashes = self.random.upsets.chance(500);
+        let crashes = self.random.disruptions.chance(500);
         for node in self.plan.node_ids() {
-            let (is_chosen, after) = (self.random.upsets.chance(400), self.random.upsets.between(5, 400));
+            let (is_chosen, after) = (self.random.disruptions.chance(400), self.random.disruptions.between(5, 400));
             let incarnation = self.node(node).incarnation;
             if crashes && is_chosen {
                 self.schedule(Duration::from_millis(after), Event::Crash { node, incarnation });
@@ -300,15 +300,15 @@ impl Simulation {
     pub(crate) fn crash_and_restart(&mut self, node: NodeId) {
         self.crash_node(node);
         let incarnation = self.node(node).incarnation;
-        let downtime_ms = 1 + self.random.upsets.below(2_000);
+        let downtime_ms = 1 + self.random.disruptions.below(2_000);
         self.schedule(Duration::from_millis(downtime_ms), Event::Start { node, incarnation });
     }
 
     fn partition_network(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
-        let side: BTreeSet<NodeId> = all.iter().copied().filter(|_| self.random.upsets.chance(400)).collect();
+        let side: BTreeSet<NodeId> = all.iter().copied().filter(|_| self.random.disruptions.chance(400)).collect();
         self.network.partition(&side, &all);
-        if self.random.upsets.chance(TOTAL_PARTITIONS_PER_MILLE) {
+        if self.random.disruptions.chance(TOTAL_PARTITIONS_PER_MILLE) {
             self.isolate_all_nodes();
         }
         self.coverage.partitions += 1;
@@ -324,12 +324,12 @@ impl Simulation {
     fn partition_one_way(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
         let (node, other) = (self.random_node(), self.random_node());
-        match self.random.upsets.below(3) {
+        match self.random.disruptions.below(3) {
             0 => self.network.cut(node, other),
             1 => self.network.partition_one_way(node, &all, true),
             _ => self.network.partition_one_way(node, &all, false),
         }
-        self.coverage.one_way += 1;
+        self.coverage.one_way_partitions += 1;
         self.slow_leader_clocks(true);
     }
 
@@ -337,13 +337,13 @@ impl Simulation {
         let Some(leader) = self.leader_of(group) else { return };
         let Some(local) = self.local_replica(leader, group) else { return };
         let voters: Vec<_> = local.applied().configuration.voters().collect();
-        let to = self.random.upsets.pick(&voters);
+        let to = self.random.disruptions.pick(&voters);
         self.move_leader(group, to);
     }
 
     pub(crate) fn move_leader(&mut self, group: GroupId, to: Option<ReplicaId>) {
         let Some(leader) = self.leader_of(group) else { return };
-        self.coverage.transfers += 1;
+        self.coverage.leader_transfers_requested += 1;
         let now = self.clocks(leader).monotonic;
         if let Some(running) = self.running(leader) {
             running.reporter.record_manual_transfer(now, group);

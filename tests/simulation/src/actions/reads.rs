@@ -141,7 +141,7 @@ impl Simulation {
                 AttemptState::Requested(request, now)
             }
             None => {
-                self.coverage.reads_unconfirmed += 1;
+                self.coverage.reads_within_staleness += 1;
                 self.read_state(node, group, read, 0);
                 AttemptState::Confirmed
             }
@@ -193,7 +193,7 @@ impl Simulation {
         match self.plan.read_retry_policy().next_step(remaining, failure) {
             ReadStep::Wait => self.arm_read_timer(read, attempt, remaining),
             ReadStep::Retry(delay) => {
-                self.coverage.reads_again += 1;
+                self.coverage.reads_retried += 1;
                 self.arm_read_timer(read, AttemptState::BackingOff, delay);
             }
             ReadStep::Fail(_) => {

@@ -89,13 +89,13 @@ impl Simulation {
             current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
         let candidates = |member: &&Member| member.role == MemberRole::Voter && self.has_committed_configuration(member, group, &current);
         let candidates: Vec<Member> = voters.iter().filter(candidates).copied().collect();
-        let Some(first) = self.random.upsets.pick(&candidates) else { return };
+        let Some(first) = self.random.disruptions.pick(&candidates) else { return };
         let half = voters.len() / 2;
         let mut survivors = vec![first];
         voters.retain(|voter| voter.replica != first.replica);
         let mut lost = Vec::new();
         for voter in voters {
-            let spared = self.random.upsets.chance(400);
+            let spared = self.random.disruptions.chance(400);
             if spared && survivors.len() < half && self.has_committed_configuration(&voter, group, &current) {
                 survivors.push(voter);
             } else {
@@ -106,12 +106,12 @@ impl Simulation {
             return;
         }
         for learner in current.members.iter().filter(|member| !member.role.is_voting()) {
-            let spared = self.random.upsets.chance(500);
+            let spared = self.random.disruptions.chance(500);
             if spared && self.has_committed_configuration(learner, group, &current) {
                 survivors.push(*learner);
             }
         }
-        let returning = self.random.upsets.chance(500).then(|| self.random.upsets.pick(&lost)).flatten();
+        let returning = self.random.disruptions.chance(500).then(|| self.random.disruptions.pick(&lost)).flatten();
         // A returning replica with an outdated configuration could consider itself a quorum.
         let returning = returning.filter(|candidate| {
             current.voters().count() > 2 && candidate.role.is_voting() && self.has_committed_configuration(candidate, group, &current)
@@ -177,7 +177,7 @@ impl Simulation {
                 return self.end_quorum_loss();
             }
         }
-        let delay_ms = self.random.upsets.between(100, POLL_INTERVAL_MS_MAX);
+        let delay_ms = self.random.disruptions.between(100, POLL_INTERVAL_MS_MAX);
         self.schedule(Duration::from_millis(delay_ms), Event::Operate);
         if is_waiting {
             return;
@@ -193,7 +193,7 @@ impl Simulation {
         if let Some(loss) = &mut self.quorum_loss {
             loss.pending_request = Some((node, request));
         }
-        self.coverage.recoveries_asked += 1;
+        self.coverage.recoveries_requested += 1;
         let survivors = survivors.iter().map(|member| member.replica).collect();
         let is_range = self.catalog().group(group).is_some_and(|group| group.range.is_some())
             && self.settings.bug != Some(Bug::RecoverAsUnsharded);
@@ -214,7 +214,7 @@ impl Simulation {
         };
         let is_stable = self.is_stable() && self.quorum_loss.is_none();
         if is_stable && voters.len() > 1 && voters.iter().all(|voter| healthy(voter).is_some()) {
-            let target = self.random.upsets.pick(&voters).map_or(leader, |voter| voter.node);
+            let target = self.random.disruptions.pick(&voters).map_or(leader, |voter| voter.node);
             let Some(target_replica) = voters.iter().find(|voter| voter.node == target).map(|voter| voter.replica) else {
                 return;
             };
@@ -303,7 +303,7 @@ impl Simulation {
     fn end_quorum_loss(&mut self) {
         let Some(loss) = self.quorum_loss.take() else { return };
         for node in loss.down {
-            let (incarnation, after) = (self.node(node).incarnation, self.random.upsets.below(RESTART_DELAY_MS_MAX));
+            let (incarnation, after) = (self.node(node).incarnation, self.random.disruptions.below(RESTART_DELAY_MS_MAX));
             self.schedule(Duration::from_millis(after), Event::Start { node, incarnation });
         }
     }

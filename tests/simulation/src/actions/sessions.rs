@@ -205,7 +205,7 @@ impl Simulation {
             return;
         };
         let answered_below = if is_delayed { 0 } else { session.answered_below().min(sequence) };
-        self.coverage.commands_repeated += 1;
+        self.coverage.session_commands_retried += 1;
         self.send_attempt(node, group, Ticket { session: id, sequence, answered_below }, command);
     }
 
@@ -277,7 +277,7 @@ impl Simulation {
         (sent.value, sent.position) = (Some(value), Some(applied_at));
         let (operation, floor_index, command) = (sent.operation, sent.floor_index, sent.command.clone());
         self.history.complete_retried(operation, value);
-        self.coverage.commands_once += 1;
+        self.coverage.session_commands_done += 1;
         self.checks.check_acknowledged(group, applied_at, &command);
         self.checks.check_completed(group, floor_index, applied_at.0, false);
     }

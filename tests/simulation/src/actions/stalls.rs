@@ -29,7 +29,7 @@ impl Simulation {
     /// In some runs, stalls a leader's disk after the cluster has healed, and checks that other nodes take
     /// over its groups. Returns whether a disk was stalled.
     pub(crate) fn run_final_disk_stall(&mut self) -> bool {
-        if self.settings.without.contains(&FaultKind::Stall)
+        if self.settings.disabled_faults.contains(&FaultKind::Stall)
             || !self.random.stalls.chance(FINAL_STALLS_PER_MILLE)
         {
             return false;

@@ -41,7 +41,7 @@ impl Simulation {
     /// Called when a node compacts a log without a snapshot. May inject a fault right away, because randomly
     /// timed faults would rarely hit that moment.
     pub(crate) fn on_compaction_without_snapshot(&mut self, id: NodeId, group: GroupId) {
-        self.coverage.logs_cut_behind_state += 1;
+        self.coverage.compactions_without_snapshot += 1;
         let incarnation = self.node(id).incarnation;
         let after = Duration::from_micros(self.random.states.below(self.faults.disk_delay_us_max * 4));
         if self.faults.is_enabled(FaultKind::Damage)

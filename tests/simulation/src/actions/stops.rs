@@ -17,7 +17,7 @@ impl Simulation {
     pub(super) fn exhaust_random_node(&mut self) {
         let id = NodeId(self.random.operators.between(1, self.plan.nodes));
         let (incarnation, after) = (self.node(id).incarnation, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
-        self.coverage.filled += 1;
+        self.coverage.nodes_at_capacity += 1;
         self.set_at_capacity(id, true);
         self.schedule(Duration::from_millis(after), Event::RoomAgain { node: id, incarnation });
     }
@@ -36,7 +36,7 @@ impl Simulation {
         let leading = running.replicas.iter().filter(|(_, local)| local.is_leader());
         let led: Vec<(GroupId, Configuration)> =
             leading.map(|(group, local)| (*group, local.applied().configuration.clone())).collect();
-        self.coverage.stops += 1;
+        self.coverage.planned_stops += 1;
         for (group, configuration) in led {
             let successor = successor_on_shutdown(&configuration, id, &clocks, |node| reachable.contains(&node));
             let Some(successor) = successor else { continue };

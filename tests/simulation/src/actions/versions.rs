@@ -18,7 +18,7 @@ impl Simulation {
         let (roll, version) =
             (self.random.versions.below(100), self.random.versions.between(1, VERSIONS.into()));
         let version = u32::try_from(version).unwrap_or(1);
-        self.coverage.versions_wanted += 1;
+        self.coverage.versions_requested += 1;
         self.change_catalog(match roll {
             0..70 => Change::UpgradeGroup { name, plugin: Some(reference(group.kind, version)) },
             70..90 => Change::UpgradeGroup { name, plugin: None },

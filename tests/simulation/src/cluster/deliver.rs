@@ -39,7 +39,7 @@ impl Simulation {
     pub(super) fn deliver(&mut self, from: NodeId, message: RaftMessage) {
         let to = NodeId(message.to_node);
         if !self.can_deliver(from, to) {
-            self.coverage.messages_cut += 1;
+            self.coverage.messages_partitioned += 1;
             let is_connected = self.network.can_reach(from, to) && self.network.can_reach(to, from);
             if is_connected && self.handshake_result(to, from) == Admission::Removed {
                 self.shut_down_removed_node(from);
@@ -61,7 +61,7 @@ impl Simulation {
         match delivery {
             Delivery::RaftWorker { message, .. } => self.notify_raft(to, [Input::Message(message)]),
             Delivery::Reply(answer) => {
-                self.coverage.stopped_answered += 1;
+                self.coverage.stopped_replica_responses += 1;
                 self.send(to, &answer);
             }
             Delivery::Discard => {}

@@ -42,7 +42,7 @@ impl Simulation {
     /// In some runs, isolates every node for a while as the last fault. No later fault or leader change can
     /// then hide what a leader lost when it stepped down. No other fault is injected in the meantime.
     pub(super) fn run_final_isolation(&mut self) {
-        if !self.faults.is_enabled(FaultKind::Partition) || !self.random.upsets.chance(FINAL_ISOLATIONS_PER_MILLE) {
+        if !self.faults.is_enabled(FaultKind::Partition) || !self.random.disruptions.chance(FINAL_ISOLATIONS_PER_MILLE) {
             return;
         }
         self.isolate_all_nodes();

@@ -79,7 +79,7 @@ impl Simulation {
         self.last_disruption = now;
         self.choose_release(id);
         let (incarnation, mut config) = (self.node(id).incarnation, self.plan.raft_worker(id, self.nodes[&id].incarnation));
-        if self.settings.bug == Some(Bug::StallUnseen) {
+        if self.settings.bug == Some(Bug::StallUndetected) {
             config.disk_stall_timeout = Duration::MAX;
         }
         let raft_workers = match RaftWorkers::new(config, self.plan.partition(id, incarnation)) {
@@ -143,7 +143,7 @@ impl Simulation {
         let Some(running) = self.running(id) else { return };
         running.inbox.push(Input::Tick);
         let hibernating = running.raft_workers.work().hibernating;
-        self.coverage.asleep += u64::try_from(hibernating).unwrap_or(0);
+        self.coverage.hibernating_ticks += u64::try_from(hibernating).unwrap_or(0);
         self.step_raft_workers(id);
         self.check_isolated_watches(id);
     }
@@ -153,8 +153,8 @@ impl Simulation {
         self.last_disruption = self.now;
         let survives = self.random.disk.chance(500);
         let mid_load = self.random.disk.chance(500);
-        let is_torn = self.faults.is_enabled(FaultKind::Tear) && self.random.tears.chance(TORN_PER_MILLE);
-        let tears = is_torn.then(|| self.random.tears.next());
+        let is_torn = self.faults.is_enabled(FaultKind::Tear) && self.random.torn_writes.chance(TORN_PER_MILLE);
+        let tears = is_torn.then(|| self.random.torn_writes.next());
         let write_fate = match (survives, is_torn) {
             (true, _) => WriteFate::Complete,
             (false, true) => WriteFate::Torn,

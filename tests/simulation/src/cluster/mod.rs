@@ -17,7 +17,7 @@ use crate::{
     node::{Node, NodeProcess, Transfers},
     placement::Placement,
     plan::Plan,
-    random::Randoms,
+    random::RandomStreams,
     ranges::Ranges,
     report::{Coverage, Outcome, Settings},
     trace::Trace,
@@ -56,7 +56,7 @@ pub(crate) struct Simulation {
     pub(crate) queue: EventQueue,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
     pub(crate) network: Network,
-    pub(crate) random: Randoms,
+    pub(crate) random: RandomStreams,
     pub(crate) checks: Checks,
     pub(crate) history: History,
     pub(crate) sessions: Sessions,
@@ -105,7 +105,7 @@ impl Simulation {
     pub(crate) fn new(settings: Settings) -> Self {
         let mut plan = Plan::draw(settings.seed);
         let placement = Placement::new(settings.seed);
-        let mut without = settings.without.clone();
+        let mut without = settings.disabled_faults.clone();
         if settings.scenario == Scenario::Placement {
             placement.profile.adapt(&mut plan);
             without.extend(placement.profile.excluded_faults());
@@ -123,7 +123,7 @@ impl Simulation {
             queue: EventQueue::default(),
             nodes: BTreeMap::new(),
             network: Network::default(),
-            random: Randoms::new(settings.seed),
+            random: RandomStreams::new(settings.seed),
             checks: Checks::default(),
             history: History::default(),
             sessions: Sessions::default(),
@@ -224,7 +224,7 @@ impl Simulation {
         self.trace.add(&[u64::try_from(self.now.as_nanos()).unwrap_or(u64::MAX)]);
         if self.trace.keeps_lines() {
             let (step, now) = (self.checks.step, self.now);
-            self.trace.say(format_args!("{step:>6} {:>12.6}s {event:?}", now.as_secs_f64()));
+            self.trace.log(format_args!("{step:>6} {:>12.6}s {event:?}", now.as_secs_f64()));
         }
         match event.target_node().and_then(|node| self.nodes[&node].suspended_until) {
             Some(until) => self.queue.push(until, event),

@@ -79,13 +79,13 @@ impl Simulation {
 
     fn execute_control_effect(&mut self, id: NodeId, effect: ControlEffect) {
         if self.trace.keeps_lines() {
-            self.trace.say(format_args!("    node {id}: {effect:?}"));
+            self.trace.log(format_args!("    node {id}: {effect:?}"));
         }
         match effect {
             ControlEffect::Refresh { .. } => self.refresh_catalog(id),
             ControlEffect::Change { id: change, change: proposed } => {
-                self.coverage.changes_completed += u64::from(matches!(change, ChangeId::Members(_)));
-                self.coverage.replaced += u64::from(matches!(proposed, Change::RecordBrokenReplica { .. }));
+                self.coverage.member_changes_completed += u64::from(matches!(change, ChangeId::Members(_)));
+                self.coverage.replacements_requested += u64::from(matches!(proposed, Change::RecordBrokenReplica { .. }));
                 if let ChangeId::Members(group) = change {
                     self.check_completion(id, group);
                 }
@@ -103,7 +103,7 @@ impl Simulation {
                 if let Request::ProposeOrder(order) = &proposed {
                     self.check_activation(id, group, order);
                 }
-                self.coverage.transfers += u64::from(matches!(proposed, Request::TransferLeader { .. }));
+                self.coverage.leader_transfers_requested += u64::from(matches!(proposed, Request::TransferLeader { .. }));
                 let request = self.register_request(id);
                 self.notify_raft(id, [Input::request(group, request, proposed)]);
             }
@@ -151,7 +151,7 @@ impl Simulation {
                 let is_changing = catalog.group(group).is_some_and(|group| group.pending_change.is_some());
                 match renewal {
                     ReplacementPlan::ReplaceJoining => self.coverage.newcomers_replaced += 1,
-                    ReplacementPlan::ReplaceMember if is_changing => self.coverage.changes_taken_back += 1,
+                    ReplacementPlan::ReplaceMember if is_changing => self.coverage.member_changes_reverted += 1,
                     _ => {}
                 }
             }
@@ -162,7 +162,7 @@ impl Simulation {
     /// Stops the node's replica, and reports it to the controller as broken.
     pub(crate) fn discard_replica(&mut self, id: NodeId, group: GroupId, reason: String) {
         let Some(replica) = self.local_replica(id, group).map(|local| local.replica_id) else { return };
-        self.coverage.given_up += 1;
+        self.coverage.replicas_abandoned += 1;
         let broken = BrokenReplica { group, replica: Some(replica), reason, has_evidence: true };
         self.notify_controller(id, ControlInput::ReplicaBroken(broken));
         self.close_failed_replica(id, group);

@@ -119,7 +119,7 @@ impl GroupLog {
             let commit = self.hard_state.commit.max(applied);
             self.entries.split_off(&(commit + 1));
         }
-        let drops_outgoing = bug == Some(Bug::JointByHalf);
+        let drops_outgoing = bug == Some(Bug::IgnoreOutgoingVoters);
         let skipped = self.entries.len().saturating_sub(ENTRIES_ON_START_MAX);
         let log = if drops_outgoing {
             LogIndex::from_entries(&self.entries.values().map(without_outgoing).collect::<Vec<_>>())

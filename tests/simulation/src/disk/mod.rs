@@ -21,7 +21,7 @@ pub(crate) use state::StateDatabase;
 
 use crate::{
     planted::Bug,
-    random::{Random, Stream},
+    random::{Random, RandomStream},
 };
 use quorate_consensus::{LogPoint, RaftState};
 use quorate_node::opening::ReplicaDisk;
@@ -234,7 +234,7 @@ impl Disk {
     /// Simulates a power failure. States lose all unflushed commits or, with a `tear_seed`, a random suffix
     /// of them. Returns the number of states that end at a torn commit.
     pub(crate) fn crash(&mut self, tear_seed: Option<u64>) -> u64 {
-        let mut random = tear_seed.map(|seed| Random::new(seed, Stream::Tears));
+        let mut random = tear_seed.map(|seed| Random::new(seed, RandomStream::TornWrites));
         let mut torn = 0;
         for directory in self.directories.values() {
             torn += u64::from(directory.state.crash(random.as_mut()));

@@ -238,7 +238,7 @@ impl StateLoader for Loader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::Stream;
+    use crate::random::RandomStream;
     use quorate_replica::Configuration;
     use std::collections::BTreeSet;
 
@@ -254,7 +254,7 @@ mod tests {
                 state.flush();
             }
         }
-        state.crash(tears.map(|seed| Random::new(seed, Stream::Tears)).as_mut());
+        state.crash(tears.map(|seed| Random::new(seed, RandomStream::TornWrites)).as_mut());
         state.pairs().keys().map(|key| key[0]).collect()
     }
 

@@ -6,7 +6,7 @@ use crate::{
     control::ENGINE,
     machine::reference,
     plan::Plan,
-    random::{Random, Stream, mix},
+    random::{Random, RandomStream, mix},
 };
 use quorate_catalog::{CatalogCommand, CatalogState, Change, NewGroup, PlacementChange};
 use quorate_node::{
@@ -142,7 +142,7 @@ impl Cluster {
 }
 
 fn sample(group: GroupId, now: Duration) -> GroupSample {
-    let mut random = Random::new(group.0, Stream::Placement);
+    let mut random = Random::new(group.0, RandomStream::Placement);
     let mut around = |mean: u64| random.between(mean - mean / 4, mean + mean / 4);
     GroupSample {
         group,

@@ -122,7 +122,7 @@ impl Simulation {
     fn execute_apply_effect(&mut self, id: NodeId, group: GroupId, effect: ApplyEffect<Waiter>) {
         match effect {
             ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(EntryBody::VerifyDigest { .. }))
-                if self.settings.bug == Some(Bug::VerdictUnheard) => {}
+                if self.settings.bug == Some(Bug::DropVerdict) => {}
             ApplyEffect::NotifyRaft(event) => self.notify_raft(id, [Input::group(group, event)]),
             ApplyEffect::CloseRaft => self.notify_raft(id, [Input::Close { group }]),
             ApplyEffect::Applied(applied) => self.on_entry_applied(id, group, applied),
@@ -356,15 +356,15 @@ impl Simulation {
 
     fn on_apply_notice(&mut self, id: NodeId, group: GroupId, notice: &Notice) {
         match notice {
-            Notice::DigestsMatch { .. } => self.coverage.agreements += 1,
-            Notice::Blocked(BlockedOn::Plugin(_)) => self.coverage.stood_still += 1,
+            Notice::DigestsMatch { .. } => self.coverage.digest_agreements += 1,
+            Notice::Blocked(BlockedOn::Plugin(_)) => self.coverage.replicas_blocked_on_plugin += 1,
             Notice::Restored { .. } => self.on_snapshot_installed(id, group),
             Notice::Diverged { index, .. } => {
-                self.coverage.verdicts += 1;
+                self.coverage.divergence_verdicts += 1;
                 self.check_divergence_alarm(id, group, *index);
             }
             Notice::DivergedWithoutMajority { index, .. } => {
-                self.coverage.undecided += 1;
+                self.coverage.comparisons_undecided += 1;
                 self.check_divergence_alarm(id, group, *index);
                 self.checks.record_undecided(group);
                 let voters = self.local_replica(id, group).map_or(0, |local| {

@@ -65,7 +65,7 @@ impl Simulation {
 
     pub(super) fn execute_raft_effect(&mut self, id: NodeId, effect: Effect) {
         if self.trace.keeps_lines() {
-            self.trace.say(format_args!("    node {id}: {effect:?}"));
+            self.trace.log(format_args!("    node {id}: {effect:?}"));
         }
         let incarnation = self.node(id).incarnation;
         match effect {
@@ -116,7 +116,7 @@ impl Simulation {
                 self.enqueue_apply(id, group, ApplyInput::SnapshotUnused { index: point.index });
             }
             Effect::CompactLog { group, truncated, configuration } => {
-                self.coverage.logs_cut += 1;
+                self.coverage.logs_compacted += 1;
                 self.check_compaction_honors_holds(id, group, truncated.index);
                 if self.check_durable(id, group, truncated.index) {
                     self.on_compaction_without_snapshot(id, group);
@@ -124,12 +124,12 @@ impl Simulation {
                 self.enqueue_log_work(id, LogWork::Compact { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {
-                self.coverage.fetches += 1;
+                self.coverage.log_fetches += 1;
                 let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
                 self.schedule(delay, Event::Fetch { node: id, incarnation, group, first, last, bytes_max });
             }
             Effect::Refused { group: _, request, reason } => {
-                self.coverage.refused += 1;
+                self.coverage.requests_refused += 1;
                 self.sessions.forget_request(request);
                 self.end_range_call(request, Reply::Failed);
                 self.on_refresh_refused(id, request);
@@ -172,7 +172,7 @@ impl Simulation {
                 self.enqueue_apply(id, group, ApplyInput::LeaderEstablished { term });
             }
             Effect::LeaderTransferred { request, .. } => {
-                self.coverage.transferred += 1;
+                self.coverage.leader_transfers_done += 1;
                 self.complete_request(request);
             }
             Effect::HibernationImminent { group } => self.enqueue_apply(id, group, ApplyInput::ComparisonDue),
@@ -181,7 +181,7 @@ impl Simulation {
                 self.enqueue_apply(id, group, ApplyInput::FollowerNeedsSnapshot { index_min });
             }
             Effect::DiskStalled(is_stalled) => {
-                self.coverage.stalls_seen += u64::from(is_stalled);
+                self.coverage.stalls_detected += u64::from(is_stalled);
                 if let Some(running) = self.running(id) {
                     running.is_disk_stalled = is_stalled;
                 }
@@ -196,7 +196,7 @@ impl Simulation {
                 self.stop_replica(id, group);
             }
             Effect::ReplicaFailed { group, cause } if self.is_superseded(id, group, &cause) => {
-                self.coverage.superseded += 1;
+                self.coverage.replicas_superseded += 1;
                 self.close_failed_replica(id, group);
             }
             Effect::ReplicaFailed { group, cause } => {
@@ -238,11 +238,11 @@ impl Simulation {
     /// Applies the planted bugs that strip the log time or the wall clock reading from a message.
     fn distort_message(&self, mut message: RaftMessage) -> RaftMessage {
         match self.settings.bug {
-            Some(Bug::TimeUnsaid) => {
+            Some(Bug::OmitLogTime) => {
                 message.group_ms = 0;
                 message.merged.iter_mut().for_each(|heartbeat| heartbeat.group_ms = 0);
             }
-            Some(Bug::ClockUnsaid) => message.wall_ms = 0,
+            Some(Bug::OmitWallClock) => message.wall_ms = 0,
             _ => {}
         }
         message

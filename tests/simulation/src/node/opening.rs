@@ -65,9 +65,9 @@ impl Simulation {
     /// Opens a replica that is on disk, and whose group is in the catalog.
     pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), ReplicaOpenError> {
         let wanted = find_by_digest(code.plugin).map(|(_, version)| version);
-        let forced_version = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
+        let forced_version = wanted.filter(|_| self.settings.bug == Some(Bug::VersionFromCatalog));
         let forced_execution =
-            (self.settings.bug == Some(Bug::ExecutionOfCatalog)).then_some(group.execution);
+            (self.settings.bug == Some(Bug::ExecutionFromCatalog)).then_some(group.execution);
         let has_ranges = self.has_ranges();
         let Some(running) = self.running(id) else { return Ok(()) };
         let mut versions =
@@ -163,7 +163,7 @@ impl Simulation {
             let description = format!("node {id}, group {group}, opening: {fault}");
             return self.checks.violate(Invariant::ReplicasRun, description);
         }
-        self.coverage.given_up += 1;
+        self.coverage.replicas_abandoned += 1;
         if let Some(running) = self.running(id) {
             running.failed_groups.insert(group);
         }

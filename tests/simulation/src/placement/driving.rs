@@ -110,7 +110,7 @@ impl Simulation {
     }
 
     fn execute_driver_effect(&mut self, id: NodeId, effect: DriverEffect) {
-        self.trace.say(format_args!("    driver {id}: {effect:?}"));
+        self.trace.log(format_args!("    driver {id}: {effect:?}"));
         match effect {
             DriverEffect::Survey { node, survey } => {
                 let call = self.next_request_id();

@@ -101,7 +101,7 @@ impl Simulation {
     }
 
     fn change_placement(&mut self, change: PlacementChange) {
-        self.trace.say(format_args!("    operator: {change:?}"));
+        self.trace.log(format_args!("    operator: {change:?}"));
         self.change_catalog(Change::Placement(change));
     }
 
@@ -143,7 +143,7 @@ impl Simulation {
         let is_repaired =
             self.is_catalog_current() && self.removed_nodes.iter().all(|dead| self.dependent_group(catalog, *dead).is_none());
         if self.expects_deaths() && is_eligible && is_repaired {
-            self.trace.say(format_args!("    operator: node {node} dies"));
+            self.trace.log(format_args!("    operator: node {node} dies"));
             self.coverage.nodes_killed += 1;
             self.shut_down_removed_node(node);
         }

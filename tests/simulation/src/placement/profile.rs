@@ -3,7 +3,7 @@
 use crate::{
     faults::FaultKind,
     plan::Plan,
-    random::{Random, Stream, mix},
+    random::{Random, RandomStream, mix},
 };
 use quorate_node::placement::DriverPolicy;
 use quorate_types::{GroupId, Labels, NodeId, PlacementMode, PlacementSettings};
@@ -46,7 +46,7 @@ pub(super) struct Workload {
 
 impl Profile {
     pub(super) fn draw(seed: u64) -> Self {
-        let mut random = Random::new(mix(&[seed, 85]), Stream::Plan);
+        let mut random = Random::new(mix(&[seed, 85]), RandomStream::Plan);
         let settings = PlacementSettings {
             mode: PlacementMode::Act,
             dead_after_ms: random.between(3_000, 5_000),
@@ -69,7 +69,7 @@ impl Profile {
 
     /// Turns the general scenario's cluster into a finalized one with more groups and fewer requests.
     pub(crate) fn adapt(&self, plan: &mut Plan) {
-        let mut random = Random::new(mix(&[self.seed, 86]), Stream::Plan);
+        let mut random = Random::new(mix(&[self.seed, 86]), RandomStream::Plan);
         (plan.initial_nodes, plan.nodes, plan.groups) = (3, random.between(3, 6), random.between(6, 12));
         (plan.catalog_manages_members, plan.control.finalizes_upgrades) = (true, true);
         (plan.lists_all_nodes, plan.starts_on_old_release, plan.removes_nodes, plan.backups) = (false, false, false, None);
@@ -91,7 +91,7 @@ impl Profile {
 
     pub(super) fn workload(&self, group: GroupId) -> Workload {
         let kind = if self.is_uniform { 0 } else { group.0 };
-        let mut random = Random::new(mix(&[self.seed, 87, kind]), Stream::Plan);
+        let mut random = Random::new(mix(&[self.seed, 87, kind]), RandomStream::Plan);
         let load_max = if self.has_load { LOAD_MICROS_PER_SECOND_MAX } else { 0 };
         Workload {
             bytes: random.between(GROUP_BYTES_MAX / 16, GROUP_BYTES_MAX),

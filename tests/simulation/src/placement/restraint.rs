@@ -30,7 +30,7 @@ impl Simulation {
             let disturbance =
                 self.random.placement.pick(&[RollingRestart, ShortPartition, OneWayPartition, DriverStall]);
             let Some(disturbance) = disturbance.filter(|_| self.checks.violation().is_none()) else { return };
-            self.trace.say(format_args!("    operator: {disturbance:?}"));
+            self.trace.log(format_args!("    operator: {disturbance:?}"));
             self.placement.disturbance = Some(disturbance);
             self.disturb(disturbance);
             self.network.heal();
@@ -65,7 +65,7 @@ impl Simulation {
                 self.run_under_load(dead_after - MARGIN);
             }
             Disturbance::OneWayPartition => {
-                self.coverage.one_way += 1;
+                self.coverage.one_way_partitions += 1;
                 self.network.cut(first, second);
                 self.run_under_load(dead_after + MARGIN);
             }

@@ -91,17 +91,17 @@ bugs! {
     /// election timeout.
     LeaseOutlives = "lease-outlives";
     /// The clock that measures leases stops while the machine is suspended.
-    SuspensionUnseen = "suspension-unseen";
+    SuspensionUndetected = "suspension-unseen";
     /// A node never detects that its disk has stalled.
-    StallUnseen = "stall-unseen";
+    StallUndetected = "stall-unseen";
     /// Raft messages omit the group's log time.
-    TimeUnsaid = "time-unsaid";
+    OmitLogTime = "time-unsaid";
     /// The monotonic clock jumps forward whenever the wall clock does.
-    MonotonicIsSet = "monotonic-is-set";
+    MonotonicClockJumps = "monotonic-is-set";
     /// Raft messages omit the sender's wall clock reading.
-    ClockUnsaid = "clock-unsaid";
+    OmitWallClock = "clock-unsaid";
     /// A restarted node treats a joint configuration as if it were already the target configuration.
-    JointByHalf = "joint-by-half";
+    IgnoreOutgoingVoters = "joint-by-half";
     /// Queries run on the apply instance.
     QueryOnApplyInstance = "query-on-apply-instance";
     /// Lifecycle callbacks run on the apply instance.
@@ -122,11 +122,11 @@ bugs! {
     /// The digest that a replica reports to its leader depends on its node's ID.
     OwnDigest = "own-digest";
     /// The verdict of a digest comparison is never proposed, so a diverged replica keeps running.
-    VerdictUnheard = "verdict-unheard";
+    DropVerdict = "verdict-unheard";
     /// A restarted replica runs the plugin version in the catalog, not the version that its state belongs to.
-    VersionOfCatalog = "version-of-catalog";
+    VersionFromCatalog = "version-of-catalog";
     /// A replica that restarts replays its log under the execution version in the catalog, not the one in its state.
-    ExecutionOfCatalog = "execution-of-catalog";
+    ExecutionFromCatalog = "execution-of-catalog";
     /// A replica that regains the leadership never fires a timer whose entry was in flight when it lost the
     /// leadership.
     WakeUpNotReset = "wake-up-not-reset";
@@ -277,7 +277,7 @@ impl Bug {
     }
 
     /// Returns the corresponding bug in `host/node`, if this bug is planted there.
-    pub(crate) fn in_node(self) -> Option<PlantedBug> {
+    pub(crate) fn node_bug(self) -> Option<PlantedBug> {
         match self {
             Self::WakeUpNotReset => Some(PlantedBug::WakeUpNotReset),
             Self::RefusedWriteAcknowledged => Some(PlantedBug::RefusedWriteAcknowledged),
@@ -336,8 +336,8 @@ impl FromStr for Bug {
     type Err = String;
 
     fn from_str(word: &str) -> Result<Self, String> {
-        let known = Self::ALL.iter().copied().find(|bug| bug.word() == word);
-        known.ok_or_else(|| {
+        let found = Self::ALL.iter().copied().find(|bug| bug.word() == word);
+        found.ok_or_else(|| {
             let words: Vec<&str> = Self::ALL.iter().map(|bug| bug.word()).collect();
             format!("no such bug is planted; there are {}", words.join(", "))
         })

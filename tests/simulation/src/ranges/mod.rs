@@ -20,7 +20,7 @@ use crate::{
     cluster::Simulation,
     faults::FaultKind,
     plan::Plan,
-    random::{Random, Stream},
+    random::{Random, RandomStream},
 };
 use quorate_catalog::{CatalogState, ShardedGroup};
 use quorate_consensus::RequestId;
@@ -56,7 +56,7 @@ pub(crate) struct Ranges {
 impl Ranges {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            random: Random::new(seed, Stream::Ranges),
+            random: Random::new(seed, RandomStream::Ranges),
             catalog: Arc::default(),
             model: model::Model::default(),
             entries: Vec::new(),
@@ -161,7 +161,7 @@ impl Simulation {
         let unsettled = model.describe_unsettled(&sharded);
         unsettled
             .or_else(|| clients.iter().find_map(clients::Client::describe_pending))
-            .or_else(|| watcher.as_ref()?.lag(model))
+            .or_else(|| watcher.as_ref()?.describe_lag(model))
             .or_else(|| self.compare_counters(&sharded))
     }
 }

@@ -62,7 +62,7 @@ impl Simulation {
             this.ranges.resharders.entry(leader).or_default().next(now, facts)
         });
         if self.trace.keeps_lines() {
-            self.trace.say(format_args!("    resharder {leader:?}: {step:?}"));
+            self.trace.log(format_args!("    resharder {leader:?}: {step:?}"));
         }
         let (group, payload) = match step.unwrap_or(Step::Done) {
             Step::Done => return drop(self.ranges.resharders.remove(&leader)),

@@ -117,7 +117,7 @@ impl Watcher {
     }
 
     /// Describes a key whose last event has not arrived.
-    pub(super) fn lag(&self, model: &Model) -> Option<String> {
+    pub(super) fn describe_lag(&self, model: &Model) -> Option<String> {
         let (key, count) = self.counts.iter().find(|(key, count)| model.count(key) > Some(**count))?;
         Some(format!("the watcher has {key} only up to {count}: {:?}", self.merge))
     }

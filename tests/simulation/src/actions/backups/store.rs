@@ -32,7 +32,7 @@ impl Simulation {
         let (name, before) = (id.object(part), self.backups.archive.history(id));
         if self.trace.keeps_lines() {
             self.trace
-                .say(format_args!("    archive: {} {name}", if is_deletion { "delete" } else { "put" }));
+                .log(format_args!("    archive: {} {name}", if is_deletion { "delete" } else { "put" }));
         }
         if !is_deletion && ObjectName::parse(&name.to_string()).as_ref() != Some(&name) {
             self.checks.violate(Invariant::Restorable, format!("a listing would not recognize {name}"));
