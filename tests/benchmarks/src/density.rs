@@ -1,7 +1,7 @@
 //! Benchmarks idle groups: creation time, CPU and memory while they hibernate, and wake-up latency.
 
 use crate::{
-    figures::{line, milliseconds, percentile, ratio, say},
+    figures::{print_line, milliseconds, percentile, ratio, log_progress},
     groups, process,
 };
 use clap::{Args, ValueEnum};
@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 /// The client's deadline for one request, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
 /// The maximum number of groups whose wake-up latency is measured.
-const WOKEN: u64 = 300;
+const WAKE_SAMPLES_MAX: u64 = 300;
 /// The interval between polls of the replica counts.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for all replicas to start, or to hibernate.
-const SLEEP_PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The kind of plugin that the groups run.
 #[derive(Clone, Copy, Default, ValueEnum)]
@@ -69,102 +69,102 @@ pub(crate) async fn run(arguments: &Arguments) {
     let processes: Vec<u32> = cluster.nodes().iter().filter_map(quorate_end_to_end::Node::process).collect();
     let resident = || processes.iter().map(|process| process::resident_bytes(*process)).collect::<Vec<_>>();
     let cpu = || processes.iter().map(|process| process::cpu_time(*process)).collect::<Vec<_>>();
-    let empty = resident();
+    let baseline_bytes = resident();
 
-    say(&format!("creating {} groups", arguments.groups));
-    let (begun, cpu_before) = (Instant::now(), cpu());
+    log_progress(&format!("creating {} groups", arguments.groups));
+    let (start, cpu_before) = (Instant::now(), cpu());
     let names = (0..arguments.groups).map(|number| format!("test/idle-{number}"));
     groups::create(&client, &format!("test/{}@1", machine.plugin()), names).await;
-    let created = begun.elapsed();
-    let all = usize::try_from(arguments.groups).expect("the group count fits in usize");
-    let running = until(&client, &cluster, "replicas are running", |counts| counts.running >= all).await;
-    let ready = begun.elapsed();
-    let spent: Vec<String> =
-        cpu().iter().zip(&cpu_before).map(|(now, then)| cores(*now - *then, ready)).collect();
-    line(&format!(
+    let created = start.elapsed();
+    let group_count = usize::try_from(arguments.groups).expect("the group count fits in usize");
+    let all_running = wait_for_counts(&client, &cluster, "replicas are running", |counts| counts.running >= group_count).await;
+    let ready = start.elapsed();
+    let creation_cores: Vec<String> =
+        cpu().iter().zip(&cpu_before).map(|(now, before)| cores(*now - *before, ready)).collect();
+    print_line(&format!(
         "creating {} groups: {:.1} s until the last response, {:.1} s until all replicas were running; \
          cores used: {}",
         arguments.groups,
         created.as_secs_f64(),
         ready.as_secs_f64(),
-        spent.join(", ")
+        creation_cores.join(", ")
     ));
-    if !running {
-        return line("not all replicas started; skipping the remaining measurements");
+    if !all_running {
+        return print_line("not all replicas started; skipping the remaining measurements");
     }
-    let asleep = until(&client, &cluster, "replicas are hibernating", |counts| counts.asleep >= all).await;
-    if !asleep {
-        line("not all replicas are hibernating; the following results include active ones");
+    let all_hibernating = wait_for_counts(&client, &cluster, "replicas are hibernating", |counts| counts.hibernating >= group_count).await;
+    if !all_hibernating {
+        print_line("not all replicas are hibernating; the following results include active ones");
     }
 
-    let (watched, cpu_before) = (Instant::now(), cpu());
+    let (idle_time, cpu_before) = (Instant::now(), cpu());
     tokio::time::sleep(Duration::from_secs(arguments.idle_seconds)).await;
-    let watched = watched.elapsed();
+    let idle_time = idle_time.elapsed();
     let idle: Vec<String> =
-        cpu().iter().zip(&cpu_before).map(|(now, then)| cores(*now - *then, watched)).collect();
-    line(&format!("cores used per node while all groups hibernate: {} (goal: 0.020)", idle.join(", ")));
-    let held: Vec<String> = resident()
+        cpu().iter().zip(&cpu_before).map(|(now, before)| cores(*now - *before, idle_time)).collect();
+    print_line(&format!("cores used per node while all groups hibernate: {} (goal: 0.020)", idle.join(", ")));
+    let kib_per_replica: Vec<String> = resident()
         .iter()
-        .zip(&empty)
-        .map(|(now, then)| format!("{:.1}", now.saturating_sub(*then) as f64 / 1024.0 / all as f64))
+        .zip(&baseline_bytes)
+        .map(|(now, before)| format!("{:.1}", now.saturating_sub(*before) as f64 / 1024.0 / group_count as f64))
         .collect();
-    line(&format!("memory per hibernating replica on each node, in KiB: {} (goal: 16)", held.join(", ")));
-    replies(&client, machine, arguments.groups).await;
+    print_line(&format!("memory per hibernating replica on each node, in KiB: {} (goal: 16)", kib_per_replica.join(", ")));
+    measure_wake_latency(&client, machine, arguments.groups).await;
 }
 
 /// Formats the CPU time `used` during `elapsed` as a number of cores.
-fn cores(used: Duration, of: Duration) -> String {
-    format!("{:.3}", ratio(used, of))
+fn cores(used: Duration, elapsed: Duration) -> String {
+    format!("{:.3}", ratio(used, elapsed))
 }
 
 /// Replica counts, each the minimum over all nodes.
-pub(crate) struct Counts {
+pub(crate) struct ReplicaCounts {
     running: usize,
-    pub(crate) asleep: usize,
+    pub(crate) hibernating: usize,
 }
 
 /// Counts the replicas of the groups named `test/idle-*`.
-pub(crate) async fn counts(client: &Client, cluster: &Cluster) -> Counts {
-    let mut counts = Counts { running: usize::MAX, asleep: usize::MAX };
+pub(crate) async fn counts(client: &Client, cluster: &Cluster) -> ReplicaCounts {
+    let mut counts = ReplicaCounts { running: usize::MAX, hibernating: usize::MAX };
     for address in cluster.addresses() {
         let status = client.node_status_at(&address).await.expect("the node answers");
         let idle = || status.replicas.iter().filter(|replica| replica.group_name.starts_with("test/idle-"));
         let running = idle().filter(|replica| replica.applied > 0).count();
-        let asleep = idle().filter(|replica| replica.asleep).count();
-        counts = Counts { running: counts.running.min(running), asleep: counts.asleep.min(asleep) };
+        let hibernating = idle().filter(|replica| replica.asleep).count();
+        counts = ReplicaCounts { running: counts.running.min(running), hibernating: counts.hibernating.min(hibernating) };
     }
     counts
 }
 
 /// Polls the replica counts until `is_done` accepts them. Returns `false` after `WAIT_TIMEOUT`.
-async fn until(client: &Client, cluster: &Cluster, what: &str, is_done: impl Fn(&Counts) -> bool) -> bool {
-    let begun = Instant::now();
+async fn wait_for_counts(client: &Client, cluster: &Cluster, description: &str, is_done: impl Fn(&ReplicaCounts) -> bool) -> bool {
+    let start = Instant::now();
     loop {
         let counts = counts(client, cluster).await;
         if is_done(&counts) {
             return true;
         }
-        say(&format!("waiting until all {what}: {} running, {} hibernating", counts.running, counts.asleep));
-        if begun.elapsed() > SLEEP_PATIENCE {
+        log_progress(&format!("waiting until all {description}: {} running, {} hibernating", counts.running, counts.hibernating));
+        if start.elapsed() > WAIT_TIMEOUT {
             return false;
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Measures the latency of the first request to hibernating groups, and compares it with that of the second.
-async fn replies(client: &Client, machine: Machine, groups: u64) {
+async fn measure_wake_latency(client: &Client, machine: Machine, groups: u64) {
     let (mut first, mut second) = (Vec::new(), Vec::new());
-    let step = groups.div_ceil(WOKEN).max(1);
+    let step = groups.div_ceil(WAKE_SAMPLES_MAX).max(1);
     for number in (0..groups).step_by(usize::try_from(step).expect("the step fits in usize")) {
         for times in [&mut first, &mut second] {
-            let asked = Instant::now();
+            let sent_at = Instant::now();
             client.submit(&format!("test/idle-{number}"), machine.command()).await.expect("a reply");
-            times.push(asked.elapsed());
+            times.push(sent_at.elapsed());
         }
     }
     let [p50, p99] = [50, 99].map(|percent| percentile(&first, percent));
-    line(&format!(
+    print_line(&format!(
         "latency of the first request to {} hibernating groups: p50 {:.1} ms, p99 {:.1} ms (goal: 20); \
          {:.2} and {:.2} times that of the second",
         first.len(),

@@ -3,7 +3,7 @@
 //! All measured work runs in the program that `QUORATE_BINARY` names, so this benchmark may be a debug build.
 
 use crate::{
-    figures::{percentile, say},
+    figures::{percentile, log_progress},
     table::Table,
 };
 use clap::Args;
@@ -69,7 +69,7 @@ async fn measure(language: &str, saves: u16) -> (Sample, Vec<Sample>) {
     for number in 1..=saves {
         let (started, marker) = (Instant::now(), save(&source, &template, number));
         let sample = first_answer(&mut dev, started, &marker).await;
-        say(&format!("{language}, save {number} of {saves}: {:.2?}", sample[0]));
+        log_progress(&format!("{language}, save {number} of {saves}: {:.2?}", sample[0]));
         samples.push(sample);
     }
     dev.interrupt().await;

@@ -1,6 +1,6 @@
 //! Benchmarks failover: the time from killing a node to the next acknowledged command.
 
-use crate::figures::{line, percentile, ratio, say};
+use crate::figures::{print_line, percentile, ratio, log_progress};
 use clap::Args;
 use quorate_end_to_end::kills::{self, ELECTION_TIMEOUT, Kill};
 use std::time::Duration;
@@ -20,27 +20,27 @@ pub(crate) async fn run(arguments: &Arguments) {
     let kills = kills::rounds(arguments.rounds, arguments.seed, |kill| {
         round += 1;
         let role = if kill.led { "leader" } else { "follower" };
-        let times = ratio(kill.pause, ELECTION_TIMEOUT);
-        say(&format!(
-            "{round} of {}: node {}, {role}: {times:.2} election timeouts",
+        let timeouts = ratio(kill.pause, ELECTION_TIMEOUT);
+        log_progress(&format!(
+            "{round} of {}: node {}, {role}: {timeouts:.2} election timeouts",
             arguments.rounds, kill.node
         ));
     })
     .await;
-    line(&format!(
+    print_line(&format!(
         "{} kills; {} commands acknowledged, none lost; {} with unknown outcome; replicas identical; all \
          nodes recovered",
         kills.kills.len(),
         kills.acknowledged,
         kills.unknown
     ));
-    line("time from a kill to the next acknowledged command, in election timeouts:");
+    print_line("time from a kill to the next acknowledged command, in election timeouts:");
     report("leader killed", &kills.kills, true);
     report("follower killed", &kills.kills, false);
 }
 
-fn report(name: &str, kills: &[Kill], led: bool) {
-    let pauses: Vec<Duration> = kills.iter().filter(|kill| kill.led == led).map(|kill| kill.pause).collect();
+fn report(name: &str, kills: &[Kill], was_leader: bool) {
+    let pauses: Vec<Duration> = kills.iter().filter(|kill| kill.led == was_leader).map(|kill| kill.pause).collect();
     let [median, worst] = [50, 100].map(|percent| ratio(percentile(&pauses, percent), ELECTION_TIMEOUT));
-    line(&format!("  {name}: {} times, median {median:.2}, worst {worst:.2}", pauses.len()));
+    print_line(&format!("  {name}: {} times, median {median:.2}, worst {worst:.2}", pauses.len()));
 }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 /// Prints a line of the report.
 #[expect(clippy::print_stdout, reason = "the report is what this program is for")]
-pub(crate) fn line(text: &str) {
+pub(crate) fn print_line(text: &str) {
     println!("{text}");
 }
 
 /// Prints a progress message to stderr.
 #[expect(clippy::print_stderr, reason = "this program speaks to the person who started it")]
-pub(crate) fn say(text: &str) {
+pub(crate) fn log_progress(text: &str) {
     eprintln!("bench: {text}");
 }
 
@@ -23,8 +23,8 @@ pub(crate) fn percentile(durations: &[Duration], percent: usize) -> Duration {
 }
 
 /// Returns `numerator / denominator`. A zero denominator is replaced with the smallest positive number.
-pub(crate) fn ratio(of: Duration, to: Duration) -> f64 {
-    of.as_secs_f64() / to.as_secs_f64().max(f64::MIN_POSITIVE)
+pub(crate) fn ratio(numerator: Duration, denominator: Duration) -> f64 {
+    numerator.as_secs_f64() / denominator.as_secs_f64().max(f64::MIN_POSITIVE)
 }
 
 pub(crate) fn milliseconds(duration: Duration) -> f64 {
@@ -35,17 +35,17 @@ pub(crate) fn milliseconds(duration: Duration) -> f64 {
 pub(crate) fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
-    let at = |place: usize| sorted.get(place).copied().unwrap_or_default();
+    let at = |index: usize| sorted.get(index).copied().unwrap_or_default();
     let last = sorted.len().saturating_sub(1);
     // For an even count, average the two middle values.
     (at(last / 2) + at(last.div_ceil(2))) / 2.0
 }
 
 /// Formats the values as `median (min to max)`, with `digits` decimal places.
-pub(crate) fn spread(values: &[f64], digits: usize) -> String {
-    let end = |of: fn(f64, f64) -> f64| values.iter().copied().reduce(of).unwrap_or_default();
-    let (median, least, most) = (median(values), end(f64::min), end(f64::max));
-    format!("{median:.digits$} ({least:.digits$} to {most:.digits$})")
+pub(crate) fn format_spread(values: &[f64], digits: usize) -> String {
+    let extreme = |select: fn(f64, f64) -> f64| values.iter().copied().reduce(select).unwrap_or_default();
+    let (median, min, max) = (median(values), extreme(f64::min), extreme(f64::max));
+    format!("{median:.digits$} ({min:.digits$} to {max:.digits$})")
 }
 
 #[cfg(test)]
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_of_what_is_there() {
+    fn percentile_uses_nearest_rank() {
         let durations: Vec<Duration> = (1..=200).rev().map(Duration::from_millis).collect();
         assert_eq!(percentile(&durations, 50), Duration::from_millis(100));
         assert_eq!(percentile(&durations, 99), Duration::from_millis(198));
@@ -63,9 +63,9 @@ mod tests {
     }
 
     #[test]
-    fn the_middle_counts_and_the_spread_is_shown() {
-        assert_eq!(spread(&[3.0, 1.0, 2.5], 1), "2.5 (1.0 to 3.0)");
-        assert_eq!(spread(&[3.0, 1.0, 2.5, 2.0], 2), "2.25 (1.00 to 3.00)");
-        assert_eq!(spread(&[], 0), "0 (0 to 0)");
+    fn spread_shows_median_min_and_max() {
+        assert_eq!(format_spread(&[3.0, 1.0, 2.5], 1), "2.5 (1.0 to 3.0)");
+        assert_eq!(format_spread(&[3.0, 1.0, 2.5, 2.0], 2), "2.25 (1.00 to 3.00)");
+        assert_eq!(format_spread(&[], 0), "0 (0 to 0)");
     }
 }

@@ -8,7 +8,7 @@ pub(crate) const VALUE_BYTES: u64 = 256 * 1024;
 const PUTS_IN_FLIGHT: usize = 8;
 
 /// Writes `bytes` bytes of values to a group that runs the `kv` plugin.
-pub(crate) async fn make(client: &Client, group: &str, bytes: u64) {
+pub(crate) async fn fill(client: &Client, group: &str, bytes: u64) {
     let put = |(key, value): (usize, String)| async move {
         client.submit(group, format!("put key-{key:08} {value}")).await.expect("acknowledged");
     };
@@ -22,13 +22,13 @@ pub(crate) fn values(bytes: u64) -> impl Iterator<Item = String> {
 
 /// Returns pseudorandom hex digits, seeded by `key`, so that the value compresses poorly.
 fn value(key: u64) -> String {
-    let mut number = key.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
+    let mut state = key.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
     let mut text = String::with_capacity(usize::try_from(VALUE_BYTES).unwrap_or(0));
     while (text.len() as u64) < VALUE_BYTES {
-        number ^= number << 13;
-        number ^= number >> 7;
-        number ^= number << 17;
-        text.push_str(&format!("{number:016x}"));
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        text.push_str(&format!("{state:016x}"));
     }
     text
 }

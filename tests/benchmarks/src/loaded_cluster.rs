@@ -16,7 +16,7 @@ use std::{
 const GROUP: &str = "bench/pairs";
 const PLUGIN: &str = "bench/kv@1";
 /// The name under which this program's own threads are reported.
-const CLIENT: &str = "(client)";
+const CLIENT_THREADS: &str = "(client)";
 /// The number of distinct keys that the load writes.
 const KEYS: usize = 10_000;
 /// The client's deadline for one request, including retries.
@@ -28,58 +28,58 @@ const PIPELINE_BYTES_MAX: usize = 256 << 20;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Callers {
     /// This many callers, each of which waits for a reply before its next command.
-    Waiting(usize),
+    ClosedLoop(usize),
     /// One caller with this many commands in flight.
     Pipeline(usize),
 }
 
 /// A cluster with one `kv` group, and the client that puts load on it.
-pub(crate) struct Loaded {
+pub(crate) struct LoadedCluster {
     cluster: Cluster,
     client: Client,
     callers: Callers,
     value: String,
     /// The index of the last key that the pipeline wrote.
-    next: usize,
+    key_index: usize,
 }
 
 /// The measurements of one run.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Measured {
-    pub(crate) took: Duration,
+pub(crate) struct Measurement {
+    pub(crate) elapsed: Duration,
     /// The latency of each command.
-    pub(crate) replies: Vec<Duration>,
+    pub(crate) latencies: Vec<Duration>,
     /// The number of log entries applied during the run.
     pub(crate) entries: u64,
     /// The resource usage of all nodes' threads, by thread name. This program's threads are under `(client)`.
     pub(crate) threads: BTreeMap<String, Used>,
 }
 
-impl Measured {
+impl Measurement {
     pub(crate) fn per_second(&self) -> f64 {
-        self.replies.len() as f64 / self.took.as_secs_f64().max(f64::MIN_POSITIVE)
+        self.latencies.len() as f64 / self.elapsed.as_secs_f64().max(f64::MIN_POSITIVE)
     }
 
     /// Returns the nodes' CPU time per command, in microseconds.
-    pub(crate) fn nodes_us(&self) -> f64 {
-        let nodes = self.threads.iter().filter(|(name, _)| *name != CLIENT);
-        let used: Duration = nodes.map(|(_, used)| used.cpu).sum();
-        used.as_secs_f64() * 1e6 / self.replies.len().max(1) as f64
+    pub(crate) fn node_cpu_us_per_command(&self) -> f64 {
+        let nodes = self.threads.iter().filter(|(name, _)| *name != CLIENT_THREADS);
+        let usage: Duration = nodes.map(|(_, usage)| usage.cpu).sum();
+        usage.as_secs_f64() * 1e6 / self.latencies.len().max(1) as f64
     }
 
-    pub(crate) fn add(&mut self, other: Self) {
-        self.took += other.took;
-        self.replies.extend(other.replies);
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.elapsed += other.elapsed;
+        self.latencies.extend(other.latencies);
         self.entries += other.entries;
-        for (name, used) in other.threads {
+        for (name, usage) in other.threads {
             let sum = self.threads.entry(name).or_default();
-            sum.cpu += used.cpu;
-            sum.switches += used.switches;
+            sum.cpu += usage.cpu;
+            sum.switches += usage.switches;
         }
     }
 }
 
-impl Loaded {
+impl LoadedCluster {
     pub(crate) async fn start(binary: &Path, callers: Callers, value_bytes: usize) -> Self {
         Self::start_with(&Settings::default(), binary, callers, value_bytes).await
     }
@@ -94,7 +94,7 @@ impl Loaded {
         cluster.start_initial_nodes().expect("the nodes start");
         cluster.ready().await.expect("the cluster becomes ready");
         let in_flight = match callers {
-            Callers::Waiting(callers) | Callers::Pipeline(callers) => callers,
+            Callers::ClosedLoop(callers) | Callers::Pipeline(callers) => callers,
         };
         let config = ClientConfig {
             deadline: DEADLINE,
@@ -111,44 +111,44 @@ impl Loaded {
             ..CreateGroupRequest::default()
         };
         client.create_group(request).await.expect("a group");
-        Self { cluster, client, callers, value: "v".repeat(value_bytes), next: 0 }
+        Self { cluster, client, callers, value: "v".repeat(value_bytes), key_index: 0 }
     }
 
     /// Runs the load for `time`, and returns its measurements.
-    pub(crate) async fn run(&mut self, time: Duration) -> Measured {
-        let (entries, before, begun) = (self.applied().await, self.threads(), Instant::now());
-        let replies = match self.callers {
-            Callers::Waiting(callers) => self.wait_each(callers, time).await,
-            Callers::Pipeline(_) => self.pipeline(time).await,
+    pub(crate) async fn run(&mut self, time: Duration) -> Measurement {
+        let (entries, before, start) = (self.applied_index().await, self.threads(), Instant::now());
+        let latencies = match self.callers {
+            Callers::ClosedLoop(callers) => self.run_closed_loop(callers, time).await,
+            Callers::Pipeline(_) => self.run_pipeline(time).await,
         };
-        let took = begun.elapsed();
+        let elapsed = start.elapsed();
         let mut threads = self.threads();
-        for (name, used) in &mut threads {
+        for (name, usage) in &mut threads {
             let before = before.get(name).copied().unwrap_or_default();
-            used.cpu = used.cpu.saturating_sub(before.cpu);
-            used.switches = used.switches.saturating_sub(before.switches);
+            usage.cpu = usage.cpu.saturating_sub(before.cpu);
+            usage.switches = usage.switches.saturating_sub(before.switches);
         }
-        Measured { took, replies, entries: self.applied().await.saturating_sub(entries), threads }
+        Measurement { elapsed, latencies, entries: self.applied_index().await.saturating_sub(entries), threads }
     }
 
-    fn command(&mut self) -> String {
-        self.next = (self.next + 1) % KEYS;
-        format!("put key-{} {}", self.next, self.value)
+    fn next_command(&mut self) -> String {
+        self.key_index = (self.key_index + 1) % KEYS;
+        format!("put key-{} {}", self.key_index, self.value)
     }
 
-    async fn wait_each(&mut self, callers: usize, time: Duration) -> Vec<Duration> {
-        let begun = Instant::now();
+    async fn run_closed_loop(&mut self, callers: usize, time: Duration) -> Vec<Duration> {
+        let start = Instant::now();
         let callers = (0..callers).map(|caller| {
             let (client, value) = (self.client.clone(), self.value.clone());
             tokio::spawn(async move {
-                let mut times = Vec::new();
-                while begun.elapsed() < time {
-                    let command = format!("put key-{} {value}", (caller * 31 + times.len()) % KEYS);
+                let mut latencies = Vec::new();
+                while start.elapsed() < time {
+                    let command = format!("put key-{} {value}", (caller * 31 + latencies.len()) % KEYS);
                     let sent = Instant::now();
                     client.submit(GROUP, command).await.expect("a reply");
-                    times.push(sent.elapsed());
+                    latencies.push(sent.elapsed());
                 }
-                times
+                latencies
             })
         });
         let mut all = Vec::new();
@@ -158,31 +158,31 @@ impl Loaded {
         all
     }
 
-    async fn pipeline(&mut self, time: Duration) -> Vec<Duration> {
+    async fn run_pipeline(&mut self, time: Duration) -> Vec<Duration> {
         let mut pipeline = self.client.pipeline(GROUP);
-        let (mut waiting, mut times) = (FuturesUnordered::new(), Vec::new());
-        let begun = Instant::now();
-        while begun.elapsed() < time {
-            let command = self.command();
+        let (mut in_flight, mut latencies) = (FuturesUnordered::new(), Vec::new());
+        let start = Instant::now();
+        while start.elapsed() < time {
+            let command = self.next_command();
             tokio::select! {
                 biased;
-                Some(took) = waiting.next(), if !waiting.is_empty() => times.push(took),
-                given = pipeline.submit(command) => {
-                    let (sent, given) = (Instant::now(), given.expect("the pipeline accepts the command"));
-                    waiting.push(async move {
-                        given.await.expect("a reply");
+                Some(latency) = in_flight.next(), if !in_flight.is_empty() => latencies.push(latency),
+                pending = pipeline.submit(command) => {
+                    let (sent, pending) = (Instant::now(), pending.expect("the pipeline accepts the command"));
+                    in_flight.push(async move {
+                        pending.await.expect("a reply");
                         sent.elapsed()
                     });
                 }
             }
         }
-        times.extend(waiting.collect::<Vec<_>>().await);
+        latencies.extend(in_flight.collect::<Vec<_>>().await);
         pipeline.finish().await;
-        times
+        latencies
     }
 
     /// Returns the group's highest applied index on any node.
-    async fn applied(&self) -> u64 {
+    async fn applied_index(&self) -> u64 {
         let mut applied = 0;
         for address in self.cluster.addresses() {
             let status = self.client.node_status_at(&address).await.expect("the node answers");
@@ -195,12 +195,12 @@ impl Loaded {
     fn threads(&self) -> BTreeMap<String, Used> {
         let mut all = BTreeMap::<String, Used>::new();
         let nodes = self.cluster.nodes().iter().filter_map(Node::process);
-        let of_nodes = nodes.flat_map(process::threads);
-        let own = process::threads(std::process::id()).into_values().map(|used| (CLIENT.to_owned(), used));
-        for (name, used) in of_nodes.chain(own) {
+        let node_threads = nodes.flat_map(process::threads);
+        let own = process::threads(std::process::id()).into_values().map(|usage| (CLIENT_THREADS.to_owned(), usage));
+        for (name, usage) in node_threads.chain(own) {
             let sum = all.entry(name).or_default();
-            sum.cpu += used.cpu;
-            sum.switches += used.switches;
+            sum.cpu += usage.cpu;
+            sum.switches += usage.switches;
         }
         all
     }

@@ -122,7 +122,7 @@ async fn main() -> ExitCode {
         Command::Metrics(arguments) => metrics::run(&arguments).await,
         Command::Protection(arguments) => protection::run(&arguments).await,
         Command::Floor(arguments) => floor::run(&arguments).await,
-        Command::FloorNode(arguments) => floor::node(&arguments),
+        Command::FloorNode(arguments) => floor::run_node(&arguments),
         Command::Machine(arguments) => machine::run(&arguments).await,
     }
     ExitCode::SUCCESS

@@ -1,9 +1,9 @@
 //! Measures the overhead of metrics: CPU time per command, and the cost of scraping a node with many groups.
 
 use crate::{
-    figures::{line, milliseconds, percentile, say, spread},
+    figures::{print_line, milliseconds, percentile, log_progress, format_spread},
     groups,
-    loaded_cluster::{Callers, Loaded},
+    loaded_cluster::{Callers, LoadedCluster},
 };
 use clap::Args;
 use futures::{FutureExt, future};
@@ -22,7 +22,7 @@ const VALUE_BYTES: usize = 256;
 const DEADLINE: Duration = Duration::from_secs(60);
 const SCRAPES: usize = 20;
 /// How long command latency is measured without scrapes.
-const QUIET: Duration = Duration::from_secs(2);
+const BASELINE_DURATION: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -41,9 +41,9 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: &Arguments) {
-    commands(arguments).await;
+    measure_command_overhead(arguments).await;
     if arguments.groups > 0 {
-        scrapes(arguments.groups).await;
+        measure_scrapes(arguments.groups).await;
     }
 }
 
@@ -51,74 +51,74 @@ fn one_node(configuration: &str) -> Settings {
     Settings { nodes: 1, configuration: configuration.to_owned(), ..Settings::default() }
 }
 
-async fn commands(arguments: &Arguments) {
+async fn measure_command_overhead(arguments: &Arguments) {
     let mut nodes = Vec::new();
     for configuration in ["", "[limits]\nmetrics_of_requests = false\n"] {
-        let callers = Callers::Waiting(arguments.callers);
-        let mut loaded = Loaded::start_with(&one_node(configuration), &binary(), callers, VALUE_BYTES).await;
+        let callers = Callers::ClosedLoop(arguments.callers);
+        let mut loaded = LoadedCluster::start_with(&one_node(configuration), &binary(), callers, VALUE_BYTES).await;
         loaded.run(WARM_UP).await;
         nodes.push(loaded);
     }
-    let (mut with, mut without, mut added) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut with, mut without, mut overhead_percent) = (Vec::new(), Vec::new(), Vec::new());
     for round in 0..arguments.rounds.max(1) {
-        say(&format!("round {} of {}", round + 1, arguments.rounds));
-        let mut used = [0.0; 2];
+        log_progress(&format!("round {} of {}", round + 1, arguments.rounds));
+        let mut cpu_us = [0.0; 2];
         // Alternate which node goes first.
         for turn in 0..2 {
-            let which = (round + turn) % 2;
-            used[which] = nodes[which].run(Duration::from_secs(arguments.seconds.max(1))).await.nodes_us();
+            let index = (round + turn) % 2;
+            cpu_us[index] = nodes[index].run(Duration::from_secs(arguments.seconds.max(1))).await.node_cpu_us_per_command();
         }
-        with.push(used[0]);
-        without.push(used[1]);
-        added.push((used[0] / used[1] - 1.0) * 100.0);
+        with.push(cpu_us[0]);
+        without.push(cpu_us[1]);
+        overhead_percent.push((cpu_us[0] / cpu_us[1] - 1.0) * 100.0);
     }
-    line(&format!(
+    print_line(&format!(
         "CPU time per command in µs, median (min to max): with metrics {}, without {}",
-        spread(&with, 1),
-        spread(&without, 1)
+        format_spread(&with, 1),
+        format_spread(&without, 1)
     ));
-    line(&format!("metrics add {} percent (goal: 2)", spread(&added, 1)));
+    print_line(&format!("metrics add {} percent (goal: 2)", format_spread(&overhead_percent, 1)));
 }
 
-async fn scrapes(groups: usize) {
+async fn measure_scrapes(groups: usize) {
     let cluster = Cluster::start_with(one_node("")).await;
     cluster.upload("kv").await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config).expect("valid addresses");
-    say(&format!("creating {groups} groups"));
+    log_progress(&format!("creating {groups} groups"));
     let names = (0..groups).map(|number| format!("test/scraped-{number}"));
     groups::create(&client, "test/kv@1", names).await;
-    let (mut took, mut bytes) = (Vec::new(), 0);
-    let alone = replies_during(&client, sleep(QUIET)).await;
-    let scrapes = async {
+    let (mut scrape_times, mut bytes) = (Vec::new(), 0);
+    let baseline = latencies_during(&client, sleep(BASELINE_DURATION)).await;
+    let scraping = async {
         for _ in 0..SCRAPES {
-            let begun = Instant::now();
-            let told = ask(cluster.node(1).address(), "GET /metrics", "", b"").await;
-            took.push(begun.elapsed());
-            assert_eq!(told.status, 200, "{}", told.head);
-            bytes = told.body.len();
+            let start = Instant::now();
+            let response = ask(cluster.node(1).address(), "GET /metrics", "", b"").await;
+            scrape_times.push(start.elapsed());
+            assert_eq!(response.status, 200, "{}", response.head);
+            bytes = response.body.len();
         }
     };
-    let beside = replies_during(&client, scrapes).await;
-    let [median, most] = [50, 100].map(|percent| milliseconds(percentile(&took, percent)));
-    line(&format!(
-        "a scrape of a node with {groups} groups: {median:.1} ms, at most {most:.1} ms (goal: 100), {bytes} bytes"
+    let during_scrapes = latencies_during(&client, scraping).await;
+    let [median, max] = [50, 100].map(|percent| milliseconds(percentile(&scrape_times, percent)));
+    print_line(&format!(
+        "a scrape of a node with {groups} groups: {median:.1} ms, at most {max:.1} ms (goal: 100), {bytes} bytes"
     ));
-    let [beside, alone] = [beside, alone].map(|replies| milliseconds(percentile(&replies, 99)));
-    line(&format!("p99 command latency: {beside:.1} ms during scrapes, {alone:.1} ms without"));
+    let [during_scrapes, baseline] = [during_scrapes, baseline].map(|latencies| milliseconds(percentile(&latencies, 99)));
+    print_line(&format!("p99 command latency: {during_scrapes:.1} ms during scrapes, {baseline:.1} ms without"));
 }
 
 /// Submits commands from one caller until `work` completes, and returns their latencies.
-async fn replies_during(client: &Client, work: impl Future<Output = ()>) -> Vec<Duration> {
+async fn latencies_during(client: &Client, work: impl Future<Output = ()>) -> Vec<Duration> {
     let is_done = Cell::new(false);
     let calls = async {
-        let mut took = Vec::new();
+        let mut latencies = Vec::new();
         while !is_done.get() {
             let sent = Instant::now();
             client.submit("test/scraped-0", "put key value").await.expect("a reply");
-            took.push(sent.elapsed());
+            latencies.push(sent.elapsed());
         }
-        took
+        latencies
     };
     future::join(work.map(|()| is_done.set(true)), calls).await.1
 }

@@ -1,7 +1,7 @@
 //! Measures whether two tenants that both saturate the nodes share them according to their weights,
 //! regardless of how many groups each has.
 
-use crate::figures::{line, say, spread};
+use crate::figures::{print_line, log_progress, format_spread};
 use clap::Args;
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, CreateGroupRequest, GroupLimits, Quotas};
 use quorate_end_to_end::Cluster;
@@ -22,7 +22,7 @@ const WARM_UP: Duration = Duration::from_secs(2);
 /// weights hold for those only on average.
 const FUEL: u64 = 1_000_000;
 /// The default weight of a tenant.
-const WEIGHT: u32 = 100;
+const DEFAULT_WEIGHT: u32 = 100;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -51,12 +51,12 @@ pub(crate) async fn run(arguments: &Arguments) {
     cluster.upload("faulty").await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::connect_with(cluster.addresses(), config).await.expect("the client connects");
-    let done = [("first", arguments.groups), ("second", arguments.fewer_groups)].map(|(tenant, groups)| {
-        let done = Arc::<AtomicU64>::default();
-        (tenant, groups, done)
+    let completed = [("first", arguments.groups), ("second", arguments.fewer_groups)].map(|(tenant, groups)| {
+        let completed = Arc::<AtomicU64>::default();
+        (tenant, groups, completed)
     });
     let mut callers = JoinSet::new();
-    for (tenant, groups, done) in &done {
+    for (tenant, groups, completed) in &completed {
         client.create_tenant(tenant).await.expect("the tenant is created");
         for number in 0..*groups {
             let group = format!("{tenant}/{number}");
@@ -69,13 +69,13 @@ pub(crate) async fn run(arguments: &Arguments) {
             };
             client.create_group(request).await.expect("the group is created");
             for _ in 0..arguments.callers.div_ceil(*groups) {
-                callers.spawn(burn(client.clone(), group.clone(), done.clone()));
+                callers.spawn(burn(client.clone(), group.clone(), completed.clone()));
             }
         }
     }
-    line("the second tenant's fuel usage relative to its fair share; median (min to max):");
+    print_line("the second tenant's fuel usage relative to its fair share; median (min to max):");
     for weight in &arguments.weights {
-        say(&format!("weights {WEIGHT} and {weight}, {} rounds", arguments.rounds));
+        log_progress(&format!("weights {DEFAULT_WEIGHT} and {weight}, {} rounds", arguments.rounds));
         let quotas = Quotas { weight: Some(*weight), ..Quotas::default() };
         let request = ChangeTenantRequest {
             name: "second".to_owned(),
@@ -84,25 +84,25 @@ pub(crate) async fn run(arguments: &Arguments) {
         };
         client.change_tenant(request).await.expect("the tenant exists");
         sleep(WARM_UP).await;
-        let due = f64::from(*weight) / f64::from(WEIGHT + weight);
-        let mut parts = Vec::new();
+        let fair_share = f64::from(*weight) / f64::from(DEFAULT_WEIGHT + weight);
+        let mut relative_shares = Vec::new();
         for _ in 0..arguments.rounds.max(1) {
-            let before = [&done[0].2, &done[1].2].map(|done| done.load(Ordering::Relaxed));
+            let before = [&completed[0].2, &completed[1].2].map(|completed| completed.load(Ordering::Relaxed));
             sleep(Duration::from_secs(arguments.seconds.max(1))).await;
-            let [first, second] = [0, 1].map(|at| (done[at].2.load(Ordering::Relaxed) - before[at]) as f64);
-            parts.push(second / (first + second).max(1.0) / due);
+            let [first, second] = [0, 1].map(|index| (completed[index].2.load(Ordering::Relaxed) - before[index]) as f64);
+            relative_shares.push(second / (first + second).max(1.0) / fair_share);
         }
-        line(&format!("  weights {WEIGHT} and {weight}: {} (goal: 0.9 to 1.1)", spread(&parts, 2)));
+        print_line(&format!("  weights {DEFAULT_WEIGHT} and {weight}: {} (goal: 0.9 to 1.1)", format_spread(&relative_shares, 2)));
     }
     callers.shutdown().await;
 }
 
 /// Submits commands that use up their whole fuel budget, in a loop, and counts them in `completed`.
-async fn burn(client: Client, group: String, done: Arc<AtomicU64>) {
+async fn burn(client: Client, group: String, completed: Arc<AtomicU64>) {
     loop {
         // The command traps by design, which is an outcome and not an error.
         if client.submit(&group, "spin").await.is_ok() {
-            done.fetch_add(1, Ordering::Relaxed);
+            completed.fetch_add(1, Ordering::Relaxed);
         }
     }
 }

@@ -7,7 +7,7 @@
 pub(crate) mod load;
 
 use crate::{
-    figures::{line, milliseconds, percentile, ratio, say},
+    figures::{print_line, milliseconds, percentile, ratio, log_progress},
     large_state,
 };
 use clap::Args;
@@ -25,11 +25,11 @@ use std::{
 /// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
 /// How long command latency is measured before the replica is added.
-const BEFORE: Duration = Duration::from_secs(5);
+const BASELINE_DURATION: Duration = Duration::from_secs(5);
 /// The number of timed copies of the same bytes. The median is used.
 const COPIES: usize = 3;
 /// The node that receives the new replica.
-const NEWCOMER: u64 = 4;
+const NEW_NODE: u64 = 4;
 const MEBIBYTE: u64 = 1024 * 1024;
 
 #[derive(Args)]
@@ -40,87 +40,87 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: &Arguments) {
-    let cluster = Cluster::start_with(Settings { nodes: NEWCOMER, ..Settings::default() }).await;
+    let cluster = Cluster::start_with(Settings { nodes: NEW_NODE, ..Settings::default() }).await;
     cluster.upload("kv").await;
     cluster.create_on("pairs", "kv", &[1, 2, 3]).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config).expect("valid addresses");
-    say(&format!("creating a state of {} MiB", arguments.mebibytes));
+    log_progress(&format!("creating a state of {} MiB", arguments.mebibytes));
     let state_bytes = arguments.mebibytes * MEBIBYTE;
-    large_state::make(&client, "test/pairs", state_bytes).await;
+    large_state::fill(&client, "test/pairs", state_bytes).await;
 
     let original = cluster.directory().join("copy-from");
-    write_original(&original, state_bytes);
-    let copied = median((0..COPIES).map(|_| copy(&original)).collect());
+    write_source_file(&original, state_bytes);
+    let copy_time = median((0..COPIES).map(|_| time_copy(&original)).collect());
     let processes: Vec<u32> = cluster.nodes().iter().filter_map(quorate_end_to_end::Node::process).collect();
     let load = || Load::start(&client, cluster.directory(), &processes);
     let before = load();
-    tokio::time::sleep(BEFORE).await;
+    tokio::time::sleep(BASELINE_DURATION).await;
     let before = before.end().await;
 
-    say("copying");
+    log_progress("copying");
     let while_copying = load();
     let from = original.clone();
-    let copying = tokio::task::spawn_blocking(move || (0..COPIES).map(|_| copy(&from)).sum::<Duration>());
+    let copying = tokio::task::spawn_blocking(move || (0..COPIES).map(|_| time_copy(&from)).sum::<Duration>());
     copying.await.expect("the copy task does not panic");
     let while_copying = while_copying.end().await;
     fs::remove_file(&original).expect("the source file is removed");
 
-    say("adding a replica");
+    log_progress("adding a replica");
     let during = load();
-    let begun = Instant::now();
-    let node = NEWCOMER.to_string();
+    let start = Instant::now();
+    let node = NEW_NODE.to_string();
     let added = cluster.quorate(&["group", "members", "add", "test/pairs", "--node", &node, "--no-wait"]);
     assert_eq!(added.code, 0, "{added:?}");
-    let ordered = begun.elapsed();
-    wait::until("the new replica exists", || cluster.replica(NEWCOMER, "pairs")).await;
-    let made = begun.elapsed();
+    let catalog_updated = start.elapsed();
+    wait::until("the new replica exists", || cluster.replica(NEW_NODE, "pairs")).await;
+    let replica_created = start.elapsed();
     let bytes = wait::until("the new replica has the state", || async {
-        let replica = cluster.replica(NEWCOMER, "pairs").await?;
-        let has_it =
+        let replica = cluster.replica(NEW_NODE, "pairs").await?;
+        let has_state =
             replica.state() == ReplicaState::Running && replica.snapshot_bytes > 0 && replica.applied > 1;
-        if has_it { Ok(replica.snapshot_bytes) } else { Err(format!("{replica:?}")) }
+        if has_state { Ok(replica.snapshot_bytes) } else { Err(format!("{replica:?}")) }
     })
     .await;
-    let took = begun.elapsed();
+    let elapsed = start.elapsed();
     let during = during.end().await;
     cluster.replicas_are_equal("pairs").await;
 
-    line(&format!(
+    print_line(&format!(
         "a snapshot of {:.0} MiB to a new replica took {:.1} times as long as copying {} MiB with a sync ({:.1} s, {:.1} s)",
         bytes as f64 / MEBIBYTE as f64,
-        ratio(took, copied),
+        ratio(elapsed, copy_time),
         arguments.mebibytes,
-        took.as_secs_f64(),
-        copied.as_secs_f64()
+        elapsed.as_secs_f64(),
+        copy_time.as_secs_f64()
     ));
-    line(&format!(
+    print_line(&format!(
         "breakdown: {:.2} s to update the catalog, {:.2} s to create the replica, {:.2} s to transfer the \
          state",
-        ordered.as_secs_f64(),
-        (made - ordered).as_secs_f64(),
-        (took - made).as_secs_f64()
+        catalog_updated.as_secs_f64(),
+        (replica_created - catalog_updated).as_secs_f64(),
+        (elapsed - replica_created).as_secs_f64()
     ));
-    line(&format!(
+    print_line(&format!(
         "p99 command latency relative to the baseline: {:.1} during the transfer (goal: 2), {:.1} during \
          a plain file copy",
         ratio(during.p99(), before.p99()),
         ratio(while_copying.p99(), before.p99())
     ));
-    print("before", &before);
-    print("while copying", &while_copying);
-    print("during the transfer", &during);
+    print_phase("before", &before);
+    print_phase("while copying", &while_copying);
+    print_phase("during the transfer", &during);
 }
 
-fn print(when: &str, measured: &Measured) {
+fn print_phase(label: &str, measured: &Measured) {
     let [p50, p99, worst] =
         [50, 99, 100].map(|percent| milliseconds(percentile(&measured.commands, percent)));
     let [sync_p50, sync_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.syncs, percent)));
-    let [late_p50, late_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.late, percent)));
-    line(&format!(
-        "{when}: {} commands, p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms; concurrent small \
+    let [wake_p50, wake_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.late, percent)));
+    print_line(&format!(
+        "{label}: {} commands, p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms; concurrent small \
          write with fsync: p50 {sync_p50:.1} ms, p99 {sync_p99:.1} ms; thread wake-up delay: p50 \
-         {late_p50:.1} ms, p99 {late_p99:.1} ms; cores used per node: {}",
+         {wake_p50:.1} ms, p99 {wake_p99:.1} ms; cores used per node: {}",
         measured.commands.len(),
         measured.cores.join(", ")
     ));
@@ -132,7 +132,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
 }
 
 /// Writes the state's values to a file and syncs it, as the source for timed copies.
-pub(crate) fn write_original(path: &Path, state_bytes: u64) {
+pub(crate) fn write_source_file(path: &Path, state_bytes: u64) {
     let mut file = File::create(path).expect("the source file is created");
     for value in large_state::values(state_bytes) {
         file.write_all(value.as_bytes()).expect("the value is written");
@@ -141,12 +141,12 @@ pub(crate) fn write_original(path: &Path, state_bytes: u64) {
 }
 
 /// Returns the time to copy this file and sync the copy.
-fn copy(from: &Path) -> Duration {
+fn time_copy(from: &Path) -> Duration {
     let to = from.with_extension("copy");
-    let begun = Instant::now();
+    let start = Instant::now();
     fs::copy(from, &to).expect("the file is copied");
     File::open(&to).and_then(|file| file.sync_all()).expect("synced");
-    let took = begun.elapsed();
+    let elapsed = start.elapsed();
     fs::remove_file(to).expect("the copy is removed");
-    took
+    elapsed
 }

@@ -1,13 +1,13 @@
 //! Prints benchmark results and their goals as human-readable tables.
 
-use crate::figures::line;
+use crate::figures::print_line;
 use comfy_table::{CellAlignment, ContentArrangement, presets::UTF8_FULL_CONDENSED};
 use std::time::Duration;
 
 /// A table of benchmark results, which counts the goals that were missed.
 pub(crate) struct Table {
     title: String,
-    head: Vec<&'static str>,
+    header: Vec<&'static str>,
     rows: Vec<Vec<String>>,
     missed: usize,
 }
@@ -26,8 +26,8 @@ pub(crate) enum Goal {
 }
 
 impl Table {
-    pub(crate) fn new(title: &str, head: &[&'static str]) -> Self {
-        Self { title: title.to_owned(), head: head.to_vec(), rows: Vec::new(), missed: 0 }
+    pub(crate) fn new(title: &str, header: &[&'static str]) -> Self {
+        Self { title: title.to_owned(), header: header.to_vec(), rows: Vec::new(), missed: 0 }
     }
 
     /// Adds a row that has no goal.
@@ -36,18 +36,18 @@ impl Table {
     }
 
     /// Adds a row whose last two cells are the formatted value and its goal, marked as met or missed.
-    pub(crate) fn row_with(
+    pub(crate) fn row_with_goal(
         &mut self,
         cells: impl IntoIterator<Item = String>,
-        figure: f64,
-        shown: String,
+        value: f64,
+        formatted: String,
         goal: Goal,
     ) {
         let (goal, met) = match goal {
             Goal::None => (String::new(), None),
-            Goal::MicrosecondsAtMost(most) => (format!("≤ {most} µs"), Some(figure <= most)),
-            Goal::RatioAtLeast(least) => (format!("≥ {least}"), Some(figure >= least)),
-            Goal::RatioAtMost(most) => (format!("≤ {most}"), Some(figure <= most)),
+            Goal::MicrosecondsAtMost(max) => (format!("≤ {max} µs"), Some(value <= max)),
+            Goal::RatioAtLeast(min) => (format!("≥ {min}"), Some(value >= min)),
+            Goal::RatioAtMost(max) => (format!("≤ {max}"), Some(value <= max)),
         };
         let verdict = match met {
             None => String::new(),
@@ -57,18 +57,18 @@ impl Table {
                 format!("{goal} ✗")
             }
         };
-        self.row(cells.into_iter().chain([shown, verdict]));
+        self.row(cells.into_iter().chain([formatted, verdict]));
     }
 
     /// Prints the table, and returns the number of missed goals.
     pub(crate) fn print(self) -> usize {
         let mut table = comfy_table::Table::new();
         table.load_style(UTF8_FULL_CONDENSED).set_content_arrangement(ContentArrangement::Disabled);
-        table.set_header(self.head.clone()).add_rows(self.rows);
+        table.set_header(self.header.clone()).add_rows(self.rows);
         for column in table.column_iter_mut().skip(1) {
             column.set_cell_alignment(CellAlignment::Right);
         }
-        line(&format!("\n{}\n{table}", self.title));
+        print_line(&format!("\n{}\n{table}", self.title));
         self.missed
     }
 }
@@ -79,7 +79,7 @@ pub(crate) fn microseconds(duration: Duration) -> f64 {
 }
 
 /// Formats a number of microseconds with a suitable unit: µs, ms or s.
-pub(crate) fn shown(microseconds: f64) -> String {
+pub(crate) fn format_microseconds(microseconds: f64) -> String {
     match microseconds.abs() {
         small if small < 10.0 => format!("{microseconds:.3} µs"),
         medium if medium < 1_000.0 => format!("{microseconds:.1} µs"),

@@ -4,8 +4,8 @@
 //! be compared with the current build, in alternating rounds.
 
 use crate::{
-    figures::{line, milliseconds, percentile, say},
-    loaded_cluster::{Callers, Loaded, Measured},
+    figures::{print_line, milliseconds, percentile, log_progress},
+    loaded_cluster::{Callers, LoadedCluster, Measurement},
 };
 use clap::Args;
 use quorate_end_to_end::binary;
@@ -37,46 +37,46 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: &Arguments) {
-    let callers = arguments.pipeline.map_or(Callers::Waiting(arguments.callers), Callers::Pipeline);
+    let callers = arguments.pipeline.map_or(Callers::ClosedLoop(arguments.callers), Callers::Pipeline);
     let mut clusters = Vec::new();
     for binary in std::iter::once(binary()).chain(arguments.against.iter().cloned()) {
-        say(&format!("starting three nodes of {}", binary.display()));
-        let mut loaded = Loaded::start(&binary, callers, arguments.value_bytes).await;
+        log_progress(&format!("starting three nodes of {}", binary.display()));
+        let mut loaded = LoadedCluster::start(&binary, callers, arguments.value_bytes).await;
         loaded.run(WARM_UP).await;
-        clusters.push((binary, loaded, Measured::default()));
+        clusters.push((binary, loaded, Measurement::default()));
     }
     for round in 0..arguments.rounds {
-        say(&format!("round {} of {}", round + 1, arguments.rounds));
+        log_progress(&format!("round {} of {}", round + 1, arguments.rounds));
         // Rotate the order, so that each binary runs first equally often.
         let first = round as usize % clusters.len();
         clusters.rotate_left(first);
         for (_, loaded, measured) in &mut clusters {
-            measured.add(loaded.run(Duration::from_secs(arguments.seconds)).await);
+            measured.merge(loaded.run(Duration::from_secs(arguments.seconds)).await);
         }
         clusters.rotate_right(first);
     }
     for (binary, _, measured) in &clusters {
-        line(&format!("\n{}, {callers:?}, values of {} bytes", binary.display(), arguments.value_bytes));
+        print_line(&format!("\n{}, {callers:?}, values of {} bytes", binary.display(), arguments.value_bytes));
         report(measured);
     }
 }
 
-fn report(measured: &Measured) {
-    let commands = measured.replies.len().max(1) as f64;
-    let [median, slow] = [50, 99].map(|percent| milliseconds(percentile(&measured.replies, percent)));
-    line(&format!(
-        "  {:.0} commands/s, p50 {median:.2} ms, p99 {slow:.2} ms; {:.1} commands per entry",
+fn report(measured: &Measurement) {
+    let commands = measured.latencies.len().max(1) as f64;
+    let [median, p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.latencies, percent)));
+    print_line(&format!(
+        "  {:.0} commands/s, p50 {median:.2} ms, p99 {p99:.2} ms; {:.1} commands per entry",
         measured.per_second(),
         commands / measured.entries.max(1) as f64
     ));
-    line("  per command: CPU time in µs, and context switches");
+    print_line("  per command: CPU time in µs, and context switches");
     let (mut cpu, mut switches) = (0.0, 0.0);
     for (name, used) in &measured.threads {
         let (time, count) = (used.cpu.as_secs_f64() * 1e6 / commands, used.switches as f64 / commands);
         (cpu, switches) = (cpu + time, switches + count);
         if time >= 0.05 {
-            line(&format!("  {name:>16} {time:>8.1} {count:>8.2}"));
+            print_line(&format!("  {name:>16} {time:>8.1} {count:>8.2}"));
         }
     }
-    line(&format!("  {:>16} {cpu:>8.1} {switches:>8.2}", "all"));
+    print_line(&format!("  {:>16} {cpu:>8.1} {switches:>8.2}", "all"));
 }

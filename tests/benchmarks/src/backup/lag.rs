@@ -1,7 +1,7 @@
 //! Measures the lag of log archiving, by comparing acknowledged commands with `backup list`.
 
 use super::setup::{GROUP, Setup};
-use crate::figures::say;
+use crate::figures::log_progress;
 use quorate_end_to_end::memory;
 use std::{
     cell::RefCell,
@@ -25,7 +25,7 @@ pub(super) async fn measure(setup: &Setup) -> Lag {
     // The interval makes a base backup run during the measurement, to check that it does not delay log
     // archiving.
     let arguments = format!("run archive {GROUP} --continuous --every 15s");
-    say(&format!("quorate backup {arguments}"));
+    log_progress(&format!("quorate backup {arguments}"));
     let mut run = setup.spawn(&arguments);
     let acknowledged = RefCell::new(Vec::new());
     let started = Instant::now();

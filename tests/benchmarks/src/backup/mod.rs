@@ -7,8 +7,8 @@ mod lag;
 mod setup;
 
 use crate::{
-    figures::{percentile, ratio, say},
-    snapshot::{load::Load, write_original},
+    figures::{percentile, ratio, log_progress},
+    snapshot::{load::Load, write_source_file},
     table::{Goal, Table},
 };
 use clap::{Args, ValueEnum, value_parser};
@@ -61,9 +61,9 @@ enum Part {
 
 /// Fails if a goal is missed.
 pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
-    let wants = |part| arguments.only.is_empty() || arguments.only.contains(&part);
+    let is_selected = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     let Arguments { mebibytes, value_bytes, .. } = *arguments;
-    say(&format!("writing a state of {mebibytes} MiB"));
+    log_progress(&format!("writing a state of {mebibytes} MiB"));
     let mut setup = Setup::start(mebibytes * MEBIBYTE, value_bytes as usize).await;
     setup.restart(RateLimit::Off).await;
     let title = format!("Backup of {mebibytes} MiB in values of {value_bytes} bytes");
@@ -72,27 +72,27 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
 
     let create = format!("create archive {GROUP}");
     report.usage("backup", &setup.measure(&create).await, Goal::RatioAtMost(TIME_TO_COPY_MAX));
-    if wants(Part::Restore) {
+    if is_selected(Part::Restore) {
         report.usage("restore", &setup.restore("").await, Goal::RatioAtMost(TIME_TO_COPY_MAX));
     }
-    if wants(Part::Incremental) {
+    if is_selected(Part::Incremental) {
         let full = setup.archive_bytes();
         setup.change_one_percent().await;
         setup.measure(&create).await;
         let uploaded = setup.archive_bytes() - full;
         report.bytes("upload after 1% of changes", uploaded, ("first backup", full), INCREMENT_TO_FULL_MAX);
     }
-    if wants(Part::Lag) || wants(Part::Replay) {
+    if is_selected(Part::Lag) || is_selected(Part::Replay) {
         setup.restart(RateLimit::Default).await;
         let lag = lag::measure(&setup).await;
         report.time("oldest unarchived command", lag.worst, ("limit", LAG_MAX), Goal::RatioAtMost(1.0));
         report.memory("log archiving: client memory", lag.client_bytes);
-        if wants(Part::Replay) {
+        if is_selected(Part::Replay) {
             let usage = setup.restore(&format!("--index {}", lag.archived_index)).await;
             report.usage("restore with replay", &usage, Goal::None);
         }
     }
-    if wants(Part::Latency) {
+    if is_selected(Part::Latency) {
         setup.restart(RateLimit::Default).await;
         latency(&setup, &mut report).await;
     }
@@ -101,9 +101,9 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
 
 /// Returns the median time to `cp` and sync a file that contains the state's values.
 fn copy_time(setup: &Setup) -> Duration {
-    say("copying the same bytes");
+    log_progress("copying the same bytes");
     let [from, to] = ["original", "copy"].map(|name| setup.cluster.directory().join(name));
-    write_original(&from, setup.state_bytes);
+    write_source_file(&from, setup.state_bytes);
     let times = [(); COPIES].map(|()| {
         let started = Instant::now();
         let copied = Command::new("cp").arg("--reflink=never").args([&from, &to]).status();
@@ -114,7 +114,7 @@ fn copy_time(setup: &Setup) -> Duration {
         time
     });
     fs::remove_file(from).expect("the original exists");
-    say(&format!("the copies took {times:.2?}"));
+    log_progress(&format!("the copies took {times:.2?}"));
     percentile(&times, 50)
 }
 
@@ -162,7 +162,7 @@ impl Report {
     }
 
     fn row(&mut self, cells: [String; 3], ratio: f64, goal: Goal) {
-        say(&cells.join(", "));
-        self.table.row_with(cells, ratio, format!("{ratio:.3}"), goal);
+        log_progress(&cells.join(", "));
+        self.table.row_with_goal(cells, ratio, format!("{ratio:.3}"), goal);
     }
 }

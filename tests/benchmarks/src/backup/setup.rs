@@ -1,6 +1,6 @@
 //! Sets up the node, its state and the archive, and runs and measures `quorate backup`.
 
-use crate::{figures::say, large_state, process};
+use crate::{figures::log_progress, large_state, process};
 use futures::{StreamExt, stream};
 use quorate_client::{Client, ClientConfig, Outcome};
 use quorate_end_to_end::{Background, Cluster, Settings, binary, memory, quorate_in, wait};
@@ -108,7 +108,7 @@ impl Setup {
 
     /// Runs `quorate backup`, which must succeed.
     pub(super) async fn measure(&self, arguments: &str) -> Usage {
-        say(&format!("quorate backup {arguments}"));
+        log_progress(&format!("quorate backup {arguments}"));
         let before = memory::resident_bytes(self.node());
         let (mut node_peak, mut client_bytes) = (before, 0);
         let started = Instant::now();

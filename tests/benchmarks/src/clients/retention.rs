@@ -7,7 +7,7 @@ use super::{
     order, ratios, retained,
 };
 use crate::{
-    figures::{median, say, spread},
+    figures::{median, log_progress, format_spread},
     process::cpu_time,
     table::{Goal, Table, microseconds},
 };
@@ -63,7 +63,7 @@ pub(super) async fn run(arguments: &Arguments) {
             Side::start(&driver, plugin, Some(u64::from(seconds) * 1_000)).await,
         ];
         for callers in [1, CALLERS] {
-            say(&format!("retention: plugin {plugin}, callers: {callers}"));
+            log_progress(&format!("retention: plugin {plugin}, callers: {callers}"));
             // Without a session a command is cheapest, so retention has its largest share.
             let load = Load::new(&commands, callers, false);
             let events = warm_up(&mut sides, &load, seconds).await;
@@ -78,10 +78,10 @@ pub(super) async fn run(arguments: &Arguments) {
                 plugin.to_owned(),
                 callers.to_string(),
                 events.to_string(),
-                spread(&without, 1),
-                spread(&with, 1),
+                format_spread(&without, 1),
+                format_spread(&with, 1),
             ];
-            table.row_with(cells, median(&relative), spread(&relative, 2), GOAL);
+            table.row_with_goal(cells, median(&relative), format_spread(&relative, 2), GOAL);
         }
     }
     table.print();

@@ -7,7 +7,7 @@ use super::{
     order, ratios,
 };
 use crate::{
-    figures::{line, median, say, spread},
+    figures::{print_line, median, log_progress, format_spread},
     table::{Goal, Table},
 };
 use quorate_client_conformance::Client;
@@ -80,10 +80,10 @@ pub(super) async fn run(arguments: &Arguments) {
     let mut all = Vec::new();
     for variant in VARIANTS {
         let Some(driver) = drivers::start(variant.driver).await else {
-            line(&format!("{}: skipped, because QUORATE_DRIVER_{} is not set", variant.name, variant.driver));
+            print_line(&format!("{}: skipped, because QUORATE_DRIVER_{} is not set", variant.name, variant.driver));
             continue;
         };
-        say(&format!("warming up {}", variant.name));
+        log_progress(&format!("warming up {}", variant.name));
         let options = json!({"batch": variant.batch});
         let client = Client::connect(&driver, &cluster.addresses(), "test/counter", options).await;
         let running = Running { variant, client, rates: Vec::new() };
@@ -93,7 +93,7 @@ pub(super) async fn run(arguments: &Arguments) {
         all.push(running);
     }
     for round in 0..arguments.rounds {
-        say(&format!("throughput: round {} of {}", round + 1, arguments.rounds));
+        log_progress(&format!("throughput: round {} of {}", round + 1, arguments.rounds));
         for index in order(round, all.len()) {
             let rate = all[index].turn(arguments.duration()).await;
             all[index].rates.push(rate);
@@ -111,13 +111,13 @@ fn report(all: &[Running]) {
     );
     for Running { variant, rates, .. } in all {
         let relative = ratios(rates, rust);
-        let cells = [variant.name.to_owned(), spread(rates, 0)];
-        table.row_with(cells, median(&relative), spread(&relative, 2), variant.goal);
+        let cells = [variant.name.to_owned(), format_spread(rates, 0)];
+        table.row_with_goal(cells, median(&relative), format_spread(&relative, 2), variant.goal);
     }
     table.print();
     if let Some((batched, unary)) = rates(ASYNCIO).zip(rates(ASYNCIO_UNARY)) {
-        let speedup = spread(&ratios(batched, unary), 1);
-        line(&format!(
+        let speedup = format_spread(&ratios(batched, unary), 1);
+        print_line(&format!(
             "{ASYNCIO}, batched relative to unary: {speedup} (goal: at least {BATCH_SPEEDUP_MIN})"
         ));
     }

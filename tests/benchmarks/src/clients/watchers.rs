@@ -2,7 +2,7 @@
 
 use super::{Arguments, CALLERS, order, ratios, retained};
 use crate::{
-    figures::{milliseconds, say, spread},
+    figures::{milliseconds, log_progress, format_spread},
     load::{Loop, Round, Subject},
     table::Table,
 };
@@ -48,7 +48,7 @@ pub(super) async fn run(arguments: &Arguments) {
     subject.round(load, true, arguments.duration()).await;
     let mut turns = VARIANTS.map(|_| Vec::new());
     for round in 0..arguments.rounds {
-        say(&format!("watchers: round {} of {}", round + 1, arguments.rounds));
+        log_progress(&format!("watchers: round {} of {}", round + 1, arguments.rounds));
         for index in order(round, VARIANTS.len()) {
             let leader = cluster.node(cluster.leader("watched").await).address().to_owned();
             let ((started, has_started), stop) = (oneshot::channel(), CancellationToken::new());
@@ -68,7 +68,7 @@ pub(super) async fn run(arguments: &Arguments) {
 }
 
 async fn start(backlog: u64) -> (Cluster, Subject) {
-    say(&format!("watchers: emitting {backlog} events"));
+    log_progress(&format!("watchers: emitting {backlog} events"));
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     let limits = GroupLimits {
@@ -160,9 +160,9 @@ fn report(arguments: &Arguments, turns: &[Vec<Turn>; 3]) {
         let cells = latencies.into_iter().flat_map(|latency| {
             let [figures, baseline] =
                 [measured, &turns[0]].map(|turns| turns.iter().map(latency).collect::<Vec<_>>());
-            [spread(&figures, 2), spread(&ratios(&figures, &baseline), 2)]
+            [format_spread(&figures, 2), format_spread(&ratios(&figures, &baseline), 2)]
         });
-        table.row([(*name).to_owned(), spread(&read, 0)].into_iter().chain(cells));
+        table.row([(*name).to_owned(), format_spread(&read, 0)].into_iter().chain(cells));
     }
     table.print();
 }

@@ -12,7 +12,7 @@ const GROUPS: [(&str, &str, &str, &str, usize); 3] = [
     ("visits", "counter", "add 1", "get", 2),
 ];
 /// Each caller's delay between rounds of requests, which keeps the load from saturating the machine.
-const PAUSE: Duration = Duration::from_millis(10);
+const REQUEST_DELAY: Duration = Duration::from_millis(10);
 
 /// Starts the load. Dropping the returned set stops it.
 pub(super) async fn start(cluster: &Cluster) -> JoinSet<()> {
@@ -29,17 +29,17 @@ pub(super) async fn start(cluster: &Cluster) -> JoinSet<()> {
     for (group, plugin, command, query, count) in GROUPS {
         cluster.create(group, plugin).await;
         for _ in 0..count {
-            callers.spawn(call(client.clone(), format!("test/{group}"), command, query));
+            callers.spawn(run_caller(client.clone(), format!("test/{group}"), command, query));
         }
     }
     callers
 }
 
-async fn call(client: Client, group: String, command: &'static str, query: &'static str) {
+async fn run_caller(client: Client, group: String, command: &'static str, query: &'static str) {
     loop {
         // Errors are expected while a node is down, and should show in the dashboard.
         let _ = client.submit(&group, command).await;
         let _ = client.query(&group, query, Consistency::Linearizable).await;
-        sleep(PAUSE).await;
+        sleep(REQUEST_DELAY).await;
     }
 }

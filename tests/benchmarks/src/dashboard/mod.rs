@@ -5,7 +5,7 @@ mod load;
 mod panels;
 mod prometheus;
 
-use crate::figures::{line, say};
+use crate::figures::{print_line, log_progress};
 use prometheus::Prometheus;
 use quorate_end_to_end::{Cluster, wait};
 use std::{
@@ -15,15 +15,15 @@ use std::{
 };
 use tokio::time::sleep;
 
-const DASHBOARD: &str = "observability/dashboard.json";
-const PICTURE: &str = "docs/operate/dashboard.svg";
+const DASHBOARD_PATH: &str = "observability/dashboard.json";
+const PICTURE_PATH: &str = "docs/operate/dashboard.svg";
 /// The duration of each phase: all nodes up, one node down, and all nodes up again.
-const PART: Duration = Duration::from_secs(40);
-const KILLED: u64 = 2;
+const PHASE_DURATION: Duration = Duration::from_secs(40);
+const KILLED_NODE: u64 = 2;
 
 pub(crate) async fn run() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let dashboard = fs::read(repository.join(DASHBOARD)).expect("the dashboard can be read");
+    let dashboard = fs::read(repository.join(DASHBOARD_PATH)).expect("the dashboard can be read");
     let mut cluster = Cluster::start().await;
     let _callers = load::start(&cluster).await;
     let prometheus = Prometheus::start(&cluster);
@@ -33,20 +33,20 @@ pub(crate) async fn run() {
     })
     .await;
 
-    let begun = now();
-    say(&format!("node {KILLED} will be killed and restarted; running for {} s", 3 * PART.as_secs()));
-    sleep(PART).await;
-    cluster.node_mut(KILLED).kill();
-    sleep(PART).await;
-    cluster.node_mut(KILLED).start();
-    sleep(PART).await;
-    let ended = now();
-    let svg = panels::draw(&dashboard, begun, ended, |expression| {
-        let series = prometheus.query(expression, begun, ended);
+    let start = now();
+    log_progress(&format!("node {KILLED_NODE} will be killed and restarted; running for {} s", 3 * PHASE_DURATION.as_secs()));
+    sleep(PHASE_DURATION).await;
+    cluster.node_mut(KILLED_NODE).kill();
+    sleep(PHASE_DURATION).await;
+    cluster.node_mut(KILLED_NODE).start();
+    sleep(PHASE_DURATION).await;
+    let end = now();
+    let svg = panels::draw(&dashboard, start, end, |expression| {
+        let series = prometheus.query(expression, start, end);
         series.unwrap_or_else(|error| panic!("{expression}: {error}"))
     });
-    fs::write(repository.join(PICTURE), svg).expect("the picture can be written");
-    line(&format!("wrote {PICTURE} from {DASHBOARD}"));
+    fs::write(repository.join(PICTURE_PATH), svg).expect("the picture can be written");
+    print_line(&format!("wrote {PICTURE_PATH} from {DASHBOARD_PATH}"));
 }
 
 /// Returns the seconds since the Unix epoch.

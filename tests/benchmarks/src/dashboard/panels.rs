@@ -9,24 +9,24 @@ const ROW_HEIGHT: u32 = 30;
 /// The value of `$__rate_interval`. Grafana uses four times the scrape interval.
 const RATE_INTERVAL: &str = "4s";
 /// The interval between two samples of a series.
-const STEP: f64 = 1.0;
+const STEP_SECONDS: f64 = 1.0;
 
 /// Draws a dashboard's panels for the period from `start` to `end`, in seconds since the Unix epoch. `query`
 /// returns the series of a PromQL expression.
-pub(super) fn draw(dashboard: &[u8], begun: u64, ended: u64, ask: impl Fn(&str) -> Vec<Value>) -> String {
+pub(super) fn draw(dashboard: &[u8], start: u64, end: u64, query: impl Fn(&str) -> Vec<Value>) -> String {
     let dashboard: Value = serde_json::from_slice(dashboard).expect("a dashboard is JSON");
     let panels = dashboard["panels"].as_array().expect("a dashboard has panels").iter();
     let chart = |panel: &Value| {
         let targets = panel["targets"].as_array().expect("a panel has expressions").iter();
         Chart {
             title: text(&panel["title"]).to_owned(),
-            x: Axis { unit: Unit::Seconds, shows: vec![0.0, (ended - begun) as f64], ..Axis::default() },
+            x: Axis { unit: Unit::Seconds, shows: vec![0.0, (end - start) as f64], ..Axis::default() },
             y: Axis { unit: unit(panel), shows: vec![0.0], ..Axis::default() },
-            curves: targets.flat_map(|target| curves(target, begun as f64, &ask)).collect(),
+            curves: targets.flat_map(|target| curves(target, start as f64, &query)).collect(),
         }
     };
     // Rows are only headings, so their space stays empty.
-    let charts = panels.filter(|panel| panel["type"] != "row").map(|panel| (place(panel), chart(panel)));
+    let charts = panels.filter(|panel| panel["type"] != "row").map(|panel| (panel_bounds(panel), chart(panel)));
     quorate_charts::draw(&charts.collect::<Vec<_>>())
 }
 
@@ -34,10 +34,10 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }
 
-fn place(panel: &Value) -> Place {
+fn panel_bounds(panel: &Value) -> Place {
     let pixels = |side: &str, size: u32| {
-        let fields = panel["gridPos"][side].as_u64().expect("a panel has a grid position");
-        i32::try_from(fields * u64::from(size)).expect("the position fits in i32")
+        let cells = panel["gridPos"][side].as_u64().expect("a panel has a grid position");
+        i32::try_from(cells * u64::from(size)).expect("the position fits in i32")
     };
     Place {
         left: pixels("x", COLUMN_WIDTH),
@@ -58,9 +58,9 @@ fn unit(panel: &Value) -> Unit {
     }
 }
 
-fn curves(target: &Value, begun: f64, ask: &impl Fn(&str) -> Vec<Value>) -> Vec<Curve> {
+fn curves(target: &Value, start: f64, query: &impl Fn(&str) -> Vec<Value>) -> Vec<Curve> {
     let expression = text(&target["expr"]).replace("$instance", ".*");
-    let series = ask(&expression.replace("$__rate_interval", RATE_INTERVAL));
+    let series = query(&expression.replace("$__rate_interval", RATE_INTERVAL));
     let name = |labels: &Value| {
         let labels = labels.as_object().into_iter().flatten();
         labels.fold(text(&target["legendFormat"]).to_owned(), |name, (label, value)| {
@@ -69,7 +69,7 @@ fn curves(target: &Value, begun: f64, ask: &impl Fn(&str) -> Vec<Value>) -> Vec<
     };
     let curve = |series: &Value| Curve {
         name: name(&series["metric"]),
-        points: points(&series["values"], begun),
+        points: points(&series["values"], start),
         ..Curve::default()
     };
     series.iter().map(curve).collect()
@@ -77,11 +77,11 @@ fn curves(target: &Value, begun: f64, ask: &impl Fn(&str) -> Vec<Value>) -> Vec<
 
 /// Converts a series to `(seconds since start, value)` points. Inserts a NaN point where samples are missing,
 /// to break the line.
-fn points(values: &Value, begun: f64) -> Vec<(f64, f64)> {
+fn points(values: &Value, start: f64) -> Vec<(f64, f64)> {
     let mut points: Vec<(f64, f64)> = Vec::new();
     for value in values.as_array().into_iter().flatten() {
-        let second = value[0].as_f64().expect("a sample has a timestamp") - begun;
-        if points.last().is_some_and(|(last, _)| second - last > 1.5 * STEP) {
+        let second = value[0].as_f64().expect("a sample has a timestamp") - start;
+        if points.last().is_some_and(|(last, _)| second - last > 1.5 * STEP_SECONDS) {
             points.push((second, f64::NAN));
         }
         points.push((second, text(&value[1]).parse().expect("a value is a number")));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_is_interrupted_where_values_are_missing() {
+    fn series_has_gap_where_samples_are_missing() {
         let found = points(&json!([[100, "1"], [101, "2"], [105, "0.5"]]), 100.0);
         assert_eq!((found[0], found[1], found[3]), ((0.0, 1.0), (1.0, 2.0), (5.0, 0.5)));
         assert!(found[2].1.is_nan());

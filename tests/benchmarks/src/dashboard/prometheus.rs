@@ -30,9 +30,9 @@ impl Prometheus {
             )
         };
         let targets: String = cluster.nodes().iter().map(target).collect();
-        let folder = cluster.directory().join("prometheus");
-        fs::create_dir(&folder).expect("the directory is created");
-        let file = folder.join("prometheus.yml");
+        let directory = cluster.directory().join("prometheus");
+        fs::create_dir(&directory).expect("the directory is created");
+        let file = directory.join("prometheus.yml");
         let configuration = format!(
             "global: {{ scrape_interval: 1s }}\nscrape_configs:\n  - job_name: quorate\n    static_configs:\n{targets}"
         );
@@ -41,7 +41,7 @@ impl Prometheus {
         let address = ports.address(1);
         let process = program("prometheus")
             .arg(format!("--config.file={}", file.display()))
-            .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))
+            .arg(format!("--storage.tsdb.path={}", directory.join("data").display()))
             .arg(format!("--web.listen-address={address}"))
             .arg("--log.level=warn")
             .spawn();

@@ -5,7 +5,7 @@
 //! reason, the measure is the node's CPU time, and each figure is a median.
 
 use crate::{
-    figures::{line, percentile, ratio, say},
+    figures::{print_line, percentile, ratio, log_progress},
     process::cpu_time,
 };
 use clap::{Args, ValueEnum};
@@ -13,16 +13,16 @@ use quorate_end_to_end::long_life::{Life, LongLife};
 use std::time::{Duration, Instant};
 
 /// The number of rounds in one measured block.
-const BLOCK: u64 = 10_000;
+const BLOCK_ROUNDS: u64 = 10_000;
 /// The number of the old group's last blocks that are compared with the new group's first blocks.
-const COMPARED: u64 = 5;
+const COMPARED_BLOCKS: u64 = 5;
 /// The largest allowed ratios of final to initial values, for the CPU time per block and for the size of the
 /// data directory.
-const TIME_MAX: f64 = 1.2;
-const FOLDER_MAX: f64 = 2.0;
+const CPU_RATIO_MAX: f64 = 1.2;
+const DIRECTORY_MAX: f64 = 2.0;
 /// Sizes below this are rounded up to it, because tables that await compaction take a few MiB however little
 /// is stored. A leak of 16 bytes per round still shows after a million rounds.
-const TABLES_BYTES: u64 = 8 << 20;
+const SIZE_FLOOR_BYTES: u64 = 8 << 20;
 
 #[derive(Args)]
 #[group(id = "life")]
@@ -32,11 +32,11 @@ pub(super) struct Arguments {
     rounds: u64,
     /// Run only this workload instead of all in sequence
     #[arg(long)]
-    only: Option<Kind>,
+    only: Option<Workload>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Kind {
+enum Workload {
     /// Messages that are enqueued, delivered and acknowledged
     Queue,
     /// Locks that are released, and locks that expire
@@ -48,13 +48,13 @@ enum Kind {
 /// The time that one block of rounds took.
 #[derive(Clone, Copy, Debug)]
 struct Block {
-    processor: Duration,
-    clock: Duration,
+    cpu: Duration,
+    elapsed: Duration,
 }
 
 /// The measurements of one workload.
 #[derive(Clone, Debug, Default)]
-struct Lived {
+struct Measurements {
     rounds: u64,
     /// The last blocks of the old group. `first` has the first blocks of a new group.
     last: Vec<Block>,
@@ -65,49 +65,49 @@ struct Lived {
 
 /// Returns `false` if a group has slowed down or grown too much.
 pub(super) async fn run(arguments: &Arguments) -> bool {
-    let kinds = arguments.only.map_or(vec![Kind::Queue, Kind::Lock, Kind::Sessions], |kind| vec![kind]);
-    let mut is_well = true;
-    for kind in kinds {
-        let (name, life) = match kind {
-            Kind::Queue => ("queue", Life::Queue),
-            Kind::Lock => ("lock", Life::Lock),
-            Kind::Sessions => ("sessions", Life::Sessions),
+    let workloads = arguments.only.map_or(vec![Workload::Queue, Workload::Lock, Workload::Sessions], |workload| vec![workload]);
+    let mut passed = true;
+    for workload in workloads {
+        let (name, life) = match workload {
+            Workload::Queue => ("queue", Life::Queue),
+            Workload::Lock => ("lock", Life::Lock),
+            Workload::Sessions => ("sessions", Life::Sessions),
         };
-        is_well &= judge(name, &live(name, life, arguments.rounds.div_ceil(BLOCK)).await);
+        passed &= check_limits(name, &soak(name, life, arguments.rounds.div_ceil(BLOCK_ROUNDS)).await);
     }
-    is_well
+    passed
 }
 
-async fn live(name: &str, life: Life, blocks: u64) -> Lived {
+async fn soak(name: &str, life: Life, blocks: u64) -> Measurements {
     let mut group = LongLife::start(life, "").await;
-    let mut lived = Lived { rounds: blocks * BLOCK, ..Lived::default() };
-    let compared = COMPARED.min(blocks);
+    let mut measurements = Measurements { rounds: blocks * BLOCK_ROUNDS, ..Measurements::default() };
+    let compared = COMPARED_BLOCKS.min(blocks);
     for number in 1..=blocks - compared {
-        work_off(&mut group, name).await;
-        if number == COMPARED {
+        run_block(&mut group, name).await;
+        if number == COMPARED_BLOCKS {
             group.restart().await;
-            lived.stored_bytes[0] = group.stored_bytes();
+            measurements.stored_bytes[0] = group.stored_bytes();
         }
     }
     let mut new = LongLife::start(life, "").await;
     for _ in 0..compared {
-        lived.last.push(work_off(&mut group, name).await);
-        lived.first.push(work_off(&mut new, "a new group").await);
+        measurements.last.push(run_block(&mut group, name).await);
+        measurements.first.push(run_block(&mut new, "a new group").await);
     }
     group.restart().await;
-    lived.stored_bytes[1] = group.stored_bytes();
-    lived
+    measurements.stored_bytes[1] = group.stored_bytes();
+    measurements
 }
 
-async fn work_off(group: &mut LongLife, name: &str) -> Block {
-    let (begun, before) = (Instant::now(), cpu_time(group.process()));
-    group.work_off(BLOCK).await;
-    let block = Block { processor: cpu_time(group.process()) - before, clock: begun.elapsed() };
-    say(&format!(
+async fn run_block(group: &mut LongLife, name: &str) -> Block {
+    let (start, before) = (Instant::now(), cpu_time(group.process()));
+    group.work_off(BLOCK_ROUNDS).await;
+    let block = Block { cpu: cpu_time(group.process()) - before, elapsed: start.elapsed() };
+    log_progress(&format!(
         "{name}, {} rounds: {:.1} s elapsed, {:.1} s of node CPU time; {:.1} MiB on disk",
         group.rounds(),
-        block.clock.as_secs_f64(),
-        block.processor.as_secs_f64(),
+        block.elapsed.as_secs_f64(),
+        block.cpu.as_secs_f64(),
         mebibytes(group.folder_bytes())
     ));
     block
@@ -118,40 +118,40 @@ fn mebibytes(bytes: u64) -> f64 {
 }
 
 /// Prints how the old group compares with a new one, and returns whether it is within the limits.
-fn judge(name: &str, lived: &Lived) -> bool {
-    let Lived { rounds, last, first, stored_bytes: [early, late] } = lived;
-    let median = |blocks: &[Block], of: fn(&Block) -> Duration| {
-        percentile(&blocks.iter().map(of).collect::<Vec<_>>(), 50)
+fn check_limits(name: &str, measurements: &Measurements) -> bool {
+    let Measurements { rounds, last, first, stored_bytes: [initial_bytes, final_bytes] } = measurements;
+    let median = |blocks: &[Block], metric: fn(&Block) -> Duration| {
+        percentile(&blocks.iter().map(metric).collect::<Vec<_>>(), 50)
     };
-    let times = |of: fn(&Block) -> Duration| ratio(median(last, of), median(first, of));
-    let (processor, clock) = (times(|block| block.processor), times(|block| block.clock));
+    let relative = |metric: fn(&Block) -> Duration| ratio(median(last, metric), median(first, metric));
+    let (cpu, elapsed) = (relative(|block| block.cpu), relative(|block| block.elapsed));
     // A run that is too short has no early size to compare with.
-    let [before, after] = [early, late].map(|bytes| TABLES_BYTES.max(*bytes) as f64);
-    let folder = if *early == 0 { 1.0 } else { after / before };
-    line(&format!("{name}, {rounds} rounds:"));
-    line(&format!(
-        "  last blocks of {BLOCK} rounds, relative to a new group's first: CPU time {processor:.2} \
-         (limit: {TIME_MAX}), elapsed time {clock:.2}"
+    let [before, after] = [initial_bytes, final_bytes].map(|bytes| SIZE_FLOOR_BYTES.max(*bytes) as f64);
+    let directory = if *initial_bytes == 0 { 1.0 } else { after / before };
+    print_line(&format!("{name}, {rounds} rounds:"));
+    print_line(&format!(
+        "  last blocks of {BLOCK_ROUNDS} rounds, relative to a new group's first: CPU time {cpu:.2} \
+         (limit: {CPU_RATIO_MAX}), elapsed time {elapsed:.2}"
     ));
-    line(&format!(
+    print_line(&format!(
         "  disk usage after a restart: {:.1} MiB, compared with {:.1} MiB after {} rounds; adjusted ratio \
-         {folder:.2} (limit: {FOLDER_MAX})",
-        mebibytes(*late),
-        mebibytes(*early),
-        COMPARED * BLOCK
+         {directory:.2} (limit: {DIRECTORY_MAX})",
+        mebibytes(*final_bytes),
+        mebibytes(*initial_bytes),
+        COMPARED_BLOCKS * BLOCK_ROUNDS
     ));
-    processor <= TIME_MAX && folder <= FOLDER_MAX
+    cpu <= CPU_RATIO_MAX && directory <= DIRECTORY_MAX
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn lived([first, last]: [u64; 2], stored_bytes: [u64; 2]) -> Lived {
+    fn measurements([first, last]: [u64; 2], stored_bytes: [u64; 2]) -> Measurements {
         let block =
-            |seconds| Block { processor: Duration::from_secs(seconds), clock: Duration::from_secs(1) };
-        Lived {
-            rounds: 100 * BLOCK,
+            |seconds| Block { cpu: Duration::from_secs(seconds), elapsed: Duration::from_secs(1) };
+        Measurements {
+            rounds: 100 * BLOCK_ROUNDS,
             first: vec![block(first); 5],
             // One outlier in five blocks must not affect the median.
             last: [vec![block(last); 4], vec![block(1000)]].concat(),
@@ -160,12 +160,12 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_well_if_it_ends_as_it_began() {
-        assert!(judge("a", &lived([10, 12], [10, 20])));
-        assert!(judge("small", &lived([10, 10], [1, 16])));
-        assert!(!judge("grown", &lived([10, 10], [1, 17])));
-        assert!(!judge("slow", &lived([10, 13], [10, 10])));
-        assert!(!judge("large", &lived([10, 10], [10, 21])));
-        assert!(judge("short", &lived([10, 10], [0, 100])));
+    fn check_passes_only_within_time_and_size_limits() {
+        assert!(check_limits("a", &measurements([10, 12], [10, 20])));
+        assert!(check_limits("small", &measurements([10, 10], [1, 16])));
+        assert!(!check_limits("grown", &measurements([10, 10], [1, 17])));
+        assert!(!check_limits("slow", &measurements([10, 13], [10, 10])));
+        assert!(!check_limits("large", &measurements([10, 10], [10, 21])));
+        assert!(check_limits("short", &measurements([10, 10], [0, 100])));
     }
 }

@@ -1,7 +1,7 @@
 //! Runs the mixed workload, which checks all features against a model under random faults, for a range of
 //! seeds.
 
-use crate::figures::line;
+use crate::figures::print_line;
 use clap::Args;
 use quorate_end_to_end::mixed;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) async fn run(arguments: &Arguments) {
     for seed in (arguments.seed..).take(usize::try_from(arguments.seeds).unwrap_or(usize::MAX)) {
         let totals = mixed::run(seed, Duration::from_secs(arguments.seconds)).await;
         let actions: Vec<_> = totals.actions.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
-        line(&format!(
+        print_line(&format!(
             "seed {seed}: {} commands and {} events match the model; {}",
             totals.commands,
             totals.events,

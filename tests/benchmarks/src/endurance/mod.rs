@@ -31,7 +31,7 @@ enum Part {
 
 /// Fails if a group has slowed down or grown too much, or if this machine cannot simulate power cuts.
 pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
-    let is_well = match &arguments.part {
+    let passed = match &arguments.part {
         Some(Part::Power(power)) => power::run(power).await,
         Some(Part::Life(life)) => life::run(life).await,
         Some(Part::Mixed(mixed)) => {
@@ -39,10 +39,10 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
             true
         }
         None => {
-            let is_well = power::run(&arguments.power).await & life::run(&arguments.life).await;
+            let passed = power::run(&arguments.power).await & life::run(&arguments.life).await;
             mixed::run(&mixed::Arguments::default()).await;
-            is_well
+            passed
         }
     };
-    ExitCode::from(u8::from(!is_well))
+    ExitCode::from(u8::from(!passed))
 }

@@ -1,6 +1,6 @@
 //! Simulates many power cuts under load, and checks that no acknowledged command is lost.
 
-use crate::figures::{line, say};
+use crate::figures::{print_line, log_progress};
 use clap::Args;
 use quorate_end_to_end::power_cuts;
 use std::time::Instant;
@@ -22,32 +22,32 @@ pub(super) struct Arguments {
 /// Returns `false` if this machine cannot simulate power cuts.
 pub(super) async fn run(arguments: &Arguments) -> bool {
     for (nodes, cuts) in [(1, arguments.cuts.div_ceil(2)), (3, arguments.cuts / 2)] {
-        let begun = Instant::now();
-        let heard = |cut: u64| {
+        let start = Instant::now();
+        let on_cut = |cut: u64| {
             if cut.is_multiple_of(CUTS_PER_LINE) {
-                say(&format!("{nodes} nodes: {cut} power cuts in {} s", begun.elapsed().as_secs()));
+                log_progress(&format!("{nodes} nodes: {cut} power cuts in {} s", start.elapsed().as_secs()));
             }
         };
-        let done = match power_cuts::rounds(nodes, cuts, arguments.seed, heard).await {
-            Ok(done) => done,
+        let stats = match power_cuts::rounds(nodes, cuts, arguments.seed, on_cut).await {
+            Ok(stats) => stats,
             Err(error) => {
-                say(&format!(
+                log_progress(&format!(
                     "failed to mount the file system that simulates power cuts: {error}\ntry `unshare \
                      --map-root-user --mount cargo xtask endurance power`"
                 ));
                 return false;
             }
         };
-        line(&format!(
+        print_line(&format!(
             "{nodes} nodes, {cuts} power cuts in {} s: lost {} unsynced pages, {} unsynced directory \
              entries, and none of {} acknowledged commands; {} cuts followed a log compaction without a snapshot; \
              {} more cuts reordered the write-ahead files during a flush",
-            begun.elapsed().as_secs(),
-            done.lost.pages,
-            done.lost.names,
-            done.acknowledged,
-            done.after_state_sync,
-            done.during_flush
+            start.elapsed().as_secs(),
+            stats.lost.pages,
+            stats.lost.names,
+            stats.acknowledged,
+            stats.after_state_sync,
+            stats.during_flush
         ));
     }
     true

@@ -6,15 +6,15 @@
 
 mod node;
 
-pub(crate) use node::{NodeArguments, node};
+pub(crate) use node::{NodeArguments, run_node};
 
 use crate::{
-    figures::{self, line, milliseconds, percentile, say},
-    loaded_cluster::{Callers, Loaded},
+    figures::{self, print_line, milliseconds, percentile, log_progress},
+    loaded_cluster::{Callers, LoadedCluster},
     process,
 };
 use clap::Args;
-use node::{Leader, Nodes};
+use node::{LeaderConnection, BaselineNodes};
 use quorate_end_to_end::binary;
 use std::time::{Duration, Instant};
 
@@ -39,66 +39,66 @@ pub(crate) struct Arguments {
 }
 
 /// The results of one round of one system.
-struct Turn {
+struct RoundResult {
     per_second: f64,
-    median: Duration,
+    median_latency: Duration,
     /// The three processes' CPU time per command, in microseconds.
-    cpu: f64,
+    cpu_us: f64,
 }
 
 pub(crate) async fn run(arguments: &Arguments) {
     let callers = arguments.callers.max(1);
-    let mut cluster = Loaded::start(&binary(), Callers::Waiting(callers), arguments.value_bytes).await;
+    let mut cluster = LoadedCluster::start(&binary(), Callers::ClosedLoop(callers), arguments.value_bytes).await;
     cluster.run(WARM_UP).await;
-    let nodes = Nodes::start();
+    let nodes = BaselineNodes::start();
     let mut leader = nodes.connect();
     let message = vec![7; callers * (arguments.value_bytes + COMMAND_FRAME_BYTES)];
     let time = Duration::from_secs(arguments.seconds);
     let (mut floor, mut quorate) = (Vec::new(), Vec::new());
     for round in 0..arguments.rounds {
-        say(&format!("round {} of {}", round + 1, arguments.rounds));
-        floor.push(tokio::task::block_in_place(|| alone(&nodes, &mut leader, &message, callers, time)));
+        log_progress(&format!("round {} of {}", round + 1, arguments.rounds));
+        floor.push(tokio::task::block_in_place(|| measure_baseline(&nodes, &mut leader, &message, callers, time)));
         let measured = cluster.run(time).await;
-        let of_nodes = measured.threads.iter().filter(|(name, _)| *name != "(client)");
-        let cpu = of_nodes.map(|(_, used)| used.cpu).sum::<Duration>();
-        quorate.push(Turn {
+        let node_threads = measured.threads.iter().filter(|(name, _)| *name != "(client)");
+        let cpu = node_threads.map(|(_, used)| used.cpu).sum::<Duration>();
+        quorate.push(RoundResult {
             per_second: measured.per_second(),
-            median: percentile(&measured.replies, 50),
-            cpu: cpu.as_secs_f64() * 1e6 / measured.replies.len().max(1) as f64,
+            median_latency: percentile(&measured.latencies, 50),
+            cpu_us: cpu.as_secs_f64() * 1e6 / measured.latencies.len().max(1) as f64,
         });
     }
-    line(&format!("{callers} callers, values of {} bytes; medians of all rounds", arguments.value_bytes));
+    print_line(&format!("{callers} callers, values of {} bytes; medians of all rounds", arguments.value_bytes));
     let floor = report("baseline (messages and fsyncs only)", &floor);
     let quorate = report("Quorate", &quorate);
-    line(&format!("Quorate reaches {:.2} of the baseline's throughput", quorate / floor));
+    print_line(&format!("Quorate reaches {:.2} of the baseline's throughput", quorate / floor));
 }
 
 /// Measures the baseline for `time`. Sends the commands of all callers as one message, and the next when it
 /// is acknowledged.
-fn alone(nodes: &Nodes, leader: &mut Leader, message: &[u8], callers: usize, time: Duration) -> Turn {
+fn measure_baseline(nodes: &BaselineNodes, leader: &mut LeaderConnection, message: &[u8], callers: usize, time: Duration) -> RoundResult {
     let cpu = || nodes.processes().map(process::cpu_time).sum::<Duration>();
-    let (before, begun, mut times) = (cpu(), Instant::now(), Vec::new());
-    while begun.elapsed() < time {
+    let (before, start, mut latencies) = (cpu(), Instant::now(), Vec::new());
+    while start.elapsed() < time {
         let sent = Instant::now();
         leader.commit(message);
-        times.push(sent.elapsed());
+        latencies.push(sent.elapsed());
     }
-    let commands = (times.len() * callers) as f64;
-    Turn {
-        per_second: commands / begun.elapsed().as_secs_f64(),
-        median: percentile(&times, 50),
-        cpu: cpu().saturating_sub(before).as_secs_f64() * 1e6 / commands,
+    let commands = (latencies.len() * callers) as f64;
+    RoundResult {
+        per_second: commands / start.elapsed().as_secs_f64(),
+        median_latency: percentile(&latencies, 50),
+        cpu_us: cpu().saturating_sub(before).as_secs_f64() * 1e6 / commands,
     }
 }
 
 /// Prints the medians over all rounds, and returns the median throughput in commands per second.
-fn report(what: &str, turns: &[Turn]) -> f64 {
-    let median = |figure: fn(&Turn) -> f64| figures::median(&turns.iter().map(figure).collect::<Vec<_>>());
-    let per_second = median(|turn| turn.per_second);
-    line(&format!(
-        "  {what}: {per_second:.0} commands/s, p50 {:.2} ms, {:.1} µs of node CPU time per command",
-        median(|turn| milliseconds(turn.median)),
-        median(|turn| turn.cpu)
+fn report(label: &str, rounds: &[RoundResult]) -> f64 {
+    let median = |figure: fn(&RoundResult) -> f64| figures::median(&rounds.iter().map(figure).collect::<Vec<_>>());
+    let per_second = median(|round| round.per_second);
+    print_line(&format!(
+        "  {label}: {per_second:.0} commands/s, p50 {:.2} ms, {:.1} µs of node CPU time per command",
+        median(|round| milliseconds(round.median_latency)),
+        median(|round| round.cpu_us)
     ));
     per_second
 }

@@ -3,9 +3,9 @@
 use quorate_charts::Unit;
 
 /// The initial state sizes, in bytes. The last is measured only on request.
-const STATES: [u64; 4] = [10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000];
+const STATE_SIZES: [u64; 4] = [10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000];
 /// The values of the parameters that a dimension does not vary.
-const STEADY: Setting = Setting { nodes: 3, callers: 100, groups: 1, value_bytes: 250, state_bytes: 0 };
+const BASE_SETTING: Setting = Setting { nodes: 3, callers: 100, groups: 1, value_bytes: 250, state_bytes: 0 };
 
 /// The cluster size and workload of one measurement.
 #[derive(Clone, Copy)]
@@ -26,67 +26,67 @@ pub(super) struct Dimension {
     pub(super) title: String,
     pub(super) unit: Unit,
     /// Returns the parameter's value in a setting.
-    pub(super) of: fn(&Setting) -> f64,
+    pub(super) value_of: fn(&Setting) -> f64,
     /// The settings to measure. The parameter grows tenfold from each to the next.
     pub(super) settings: Vec<Setting>,
 }
 
 impl Dimension {
     /// Formats the parameter's value in `setting`, with its unit.
-    pub(super) fn written(&self, setting: &Setting) -> String {
-        self.unit.write((self.of)(setting))
+    pub(super) fn format_value(&self, setting: &Setting) -> String {
+        self.unit.write((self.value_of)(setting))
     }
 }
 
 /// Returns the state size dimension including the largest size, on `nodes` nodes.
 pub(super) fn largest_state(nodes: u64) -> Dimension {
     let title = if nodes == 1 { "State size, one node".into() } else { format!("State size, {nodes} nodes") };
-    states(title, &STATES, nodes)
+    state_size_dimension(title, &STATE_SIZES, nodes)
 }
 
-fn states(title: String, states: &[u64], nodes: u64) -> Dimension {
-    let settings = states.iter().map(|state_bytes| Setting { nodes, state_bytes: *state_bytes, ..STEADY });
+fn state_size_dimension(title: String, sizes: &[u64], nodes: u64) -> Dimension {
+    let settings = sizes.iter().map(|state_bytes| Setting { nodes, state_bytes: *state_bytes, ..BASE_SETTING });
     Dimension {
         title,
         unit: Unit::Bytes,
-        of: |setting| setting.state_bytes as f64,
+        value_of: |setting| setting.state_bytes as f64,
         settings: settings.collect(),
     }
 }
 
 /// Returns the dimensions that are always measured.
-pub(super) fn usual() -> [Dimension; 5] {
+pub(super) fn defaults() -> [Dimension; 5] {
     [
         Dimension {
             title: "Callers".into(),
             unit: Unit::Pieces,
-            of: |setting| setting.callers as f64,
-            settings: [1, 10, 100, 1_000].map(|callers| Setting { callers, ..STEADY }).to_vec(),
+            value_of: |setting| setting.callers as f64,
+            settings: [1, 10, 100, 1_000].map(|callers| Setting { callers, ..BASE_SETTING }).to_vec(),
         },
         Dimension {
             title: "Groups, one caller each".into(),
             unit: Unit::Pieces,
-            of: |setting| setting.groups as f64,
+            value_of: |setting| setting.groups as f64,
             settings: [1, 10, 100, 1_000]
-                .map(|groups| Setting { callers: groups, groups, ..STEADY })
+                .map(|groups| Setting { callers: groups, groups, ..BASE_SETTING })
                 .to_vec(),
         },
         Dimension {
             title: "Groups, 1,000 callers".into(),
             unit: Unit::Pieces,
-            of: |setting| setting.groups as f64,
+            value_of: |setting| setting.groups as f64,
             // 1,000 callers keep all groups busy. At each step, the callers per group drop to a tenth.
-            settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..STEADY }).to_vec(),
+            settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..BASE_SETTING }).to_vec(),
         },
         Dimension {
             title: "Value size".into(),
             unit: Unit::Bytes,
-            of: |setting| setting.value_bytes as f64,
+            value_of: |setting| setting.value_bytes as f64,
             settings: [25, 250, 2_500, 25_000, 250_000]
-                .map(|value_bytes| Setting { value_bytes, ..STEADY })
+                .map(|value_bytes| Setting { value_bytes, ..BASE_SETTING })
                 .to_vec(),
         },
-        states("State size".into(), &STATES[..STATES.len() - 1], STEADY.nodes),
+        state_size_dimension("State size".into(), &STATE_SIZES[..STATE_SIZES.len() - 1], BASE_SETTING.nodes),
     ]
 }
 
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_thing_grows_tenfold_while_the_others_stay_but_callers_that_come_with_their_groups() {
+    fn each_dimension_scales_only_its_parameters_tenfold() {
         let sizes = |setting: &Setting| {
             [
                 setting.callers as f64,
@@ -104,12 +104,12 @@ mod tests {
                 setting.state_bytes as f64,
             ]
         };
-        let times = [[10, 1, 1, 1], [10, 10, 1, 1], [1, 10, 1, 1], [1, 1, 10, 1], [1, 1, 1, 10]];
-        for (dimension, times) in usual().iter().zip(times) {
+        let factors = [[10, 1, 1, 1], [10, 10, 1, 1], [1, 10, 1, 1], [1, 1, 10, 1], [1, 1, 1, 10]];
+        for (dimension, factors) in defaults().iter().zip(factors) {
             for pair in dimension.settings.windows(2) {
-                assert_eq!((dimension.of)(&pair[1]), (dimension.of)(&pair[0]) * 10.0, "{}", dimension.title);
-                for ((before, after), times) in sizes(&pair[0]).into_iter().zip(sizes(&pair[1])).zip(times) {
-                    assert_eq!(after, before * f64::from(times), "{}", dimension.title);
+                assert_eq!((dimension.value_of)(&pair[1]), (dimension.value_of)(&pair[0]) * 10.0, "{}", dimension.title);
+                for ((before, after), factors) in sizes(&pair[0]).into_iter().zip(sizes(&pair[1])).zip(factors) {
+                    assert_eq!(after, before * f64::from(factors), "{}", dimension.title);
                 }
             }
         }

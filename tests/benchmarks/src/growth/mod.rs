@@ -7,7 +7,7 @@ mod dimension;
 mod picture;
 
 use crate::{
-    figures::{line, median, say, spread},
+    figures::{print_line, median, log_progress, format_spread},
     large_state,
     load::{self, Loop, Shape},
     process,
@@ -20,16 +20,16 @@ use rustix::fs::{statvfs, sync};
 use std::{env, fs, path::Path, process::ExitCode, time::Duration};
 use tokio::time::sleep;
 
-const PICTURE: &str = "docs/growth.svg";
+const PICTURE_PATH: &str = "docs/growth.svg";
 /// The nodes count as idle when together they use at most this much CPU time per second.
 /// `SETTLING_SECONDS_MAX` limits the wait for that.
-const IDLE_TIME_MAX: Duration = Duration::from_millis(50);
+const IDLE_CPU_TIME_MAX: Duration = Duration::from_millis(50);
 const SETTLING_SECONDS_MAX: u32 = 900;
 /// The duration of the warm-up round, which is not plotted.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// A node's disk usage as a multiple of the state size: the state, a snapshot being written, the earlier
 /// snapshots, and the log since those.
-const STATES_ON_DISK: u64 = 4;
+const DISK_USAGE_FACTOR: u64 = 4;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -46,9 +46,9 @@ pub(crate) struct Arguments {
 }
 
 /// The measurements of one setting.
-struct Figures {
+struct SettingResults {
     /// Commands per second in the warm-up round, right after the state was filled.
-    at_first: f64,
+    warm_up_per_second: f64,
     /// Commands per second, in each round.
     per_second: Vec<f64>,
     /// Commands per log entry, in each round.
@@ -60,37 +60,37 @@ struct Figures {
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
-    let mut dimensions = Vec::from(dimension::usual());
+    let mut dimensions = Vec::from(dimension::defaults());
     dimensions.extend(arguments.largest_state.map(dimension::largest_state));
-    if let Err(why) = check_room(&dimensions) {
-        say(&why);
+    if let Err(error) = check_disk_space(&dimensions) {
+        log_progress(&error);
         return ExitCode::FAILURE;
     }
     let mut measured = Vec::new();
     for dimension in dimensions {
         let mut figures = Vec::new();
         for setting in &dimension.settings {
-            say(&format!("{}: {}", dimension.title, dimension.written(setting)));
+            log_progress(&format!("{}: {}", dimension.title, dimension.format_value(setting)));
             figures.push(measure(setting, arguments).await);
             // Flush dirty pages, so that one cluster's writes do not slow down the next.
             sync();
         }
-        print(&dimension, &figures);
+        print_table(&dimension, &figures);
         measured.push((dimension, figures));
     }
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    fs::write(repository.join(PICTURE), picture::draw(&measured)).expect("the picture can be written");
-    line(&format!("plotted the medians in {PICTURE}"));
+    fs::write(repository.join(PICTURE_PATH), picture::draw(&measured)).expect("the picture can be written");
+    print_line(&format!("plotted the medians in {PICTURE_PATH}"));
     ExitCode::SUCCESS
 }
 
 /// Returns an error with a remedy if the largest state does not fit in the temporary directory.
-fn check_room(dimensions: &[Dimension]) -> Result<(), String> {
+fn check_disk_space(dimensions: &[Dimension]) -> Result<(), String> {
     let settings = dimensions.iter().flat_map(|dimension| &dimension.settings);
     let states = settings.map(|setting| setting.nodes * setting.state_bytes);
-    let needed = STATES_ON_DISK * states.max().unwrap_or_default();
-    let folder = env::temp_dir();
-    let disk = statvfs(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+    let needed = DISK_USAGE_FACTOR * states.max().unwrap_or_default();
+    let directory = env::temp_dir();
+    let disk = statvfs(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     if free >= needed {
         return Ok(());
@@ -99,24 +99,24 @@ fn check_room(dimensions: &[Dimension]) -> Result<(), String> {
     Err(format!(
         "{} has {:.1} GB free, but the largest state needs {:.1} GB: free disk space, or set TMPDIR to \
          another directory",
-        folder.display(),
+        directory.display(),
         gigabytes(free),
         gigabytes(needed)
     ))
 }
 
-async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
+async fn measure(setting: &Setting, arguments: &Arguments) -> SettingResults {
     let shape = Shape { clients: 1, groups: setting.groups, value_bytes: setting.value_bytes };
     let (cluster, mut subject) =
         load::start_with(&shape, Settings { nodes: setting.nodes, ..Settings::default() }).await;
     // Each caller overwrites a single key, so that the load does not grow the state.
     subject.keys = 1;
     let first = &subject.groups[0];
-    large_state::make(&subject.clients[0], first, setting.state_bytes).await;
+    large_state::fill(&subject.clients[0], first, setting.state_bytes).await;
     let load = Loop::Closed { callers: setting.callers };
-    let at_first = subject.round(load, true, WARM_UP).await.per_second;
+    let warm_up_per_second = subject.round(load, true, WARM_UP).await.per_second;
     if setting.state_bytes > 0 {
-        settle(&cluster.nodes().iter().filter_map(Node::process).collect::<Vec<_>>()).await;
+        wait_until_idle(&cluster.nodes().iter().filter_map(Node::process).collect::<Vec<_>>()).await;
         subject.round(load, true, WARM_UP).await;
     }
     let leader = cluster.leader(first.trim_start_matches("test/")).await;
@@ -129,8 +129,8 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
         per_entry.push(round.per_entry);
         resident_bytes.push(process::resident_bytes(leader) as f64);
     }
-    Figures {
-        at_first,
+    SettingResults {
+        warm_up_per_second,
         per_second,
         per_entry,
         resident_bytes,
@@ -139,29 +139,29 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
 }
 
 /// Waits until these processes have finished the compactions and snapshots that filling the state caused.
-async fn settle(nodes: &[u32]) {
+async fn wait_until_idle(nodes: &[u32]) {
     let used = || nodes.iter().map(|node| process::cpu_time(*node)).sum::<Duration>();
     for _ in 0..SETTLING_SECONDS_MAX {
         let before = used();
         sleep(Duration::from_secs(1)).await;
-        if used().saturating_sub(before) <= IDLE_TIME_MAX {
+        if used().saturating_sub(before) <= IDLE_CPU_TIME_MAX {
             return;
         }
     }
-    say("the nodes are still busy; measuring anyway");
+    log_progress("the nodes are still busy; measuring anyway");
 }
 
-fn print(dimension: &Dimension, figures: &[Figures]) {
+fn print_table(dimension: &Dimension, figures: &[SettingResults]) {
     let columns = ["", "commands/s", "first second", "per entry", "memory, MB", "peak, MB"];
     let mut table = Table::new(&dimension.title, &columns);
     for (setting, figures) in dimension.settings.iter().zip(figures) {
         let megabytes: Vec<f64> = figures.resident_bytes.iter().map(|bytes| bytes / 1e6).collect();
         table.row([
-            dimension.written(setting),
-            spread(&figures.per_second, 0),
-            format!("{:.0}", figures.at_first),
+            dimension.format_value(setting),
+            format_spread(&figures.per_second, 0),
+            format!("{:.0}", figures.warm_up_per_second),
             format!("{:.1}", median(&figures.per_entry)),
-            spread(&megabytes, 0),
+            format_spread(&megabytes, 0),
             format!("{:.0}", figures.peak_bytes / 1e6),
         ]);
     }

@@ -1,6 +1,6 @@
 //! Draws the growth benchmark's results for the manual, with one column of charts per dimension.
 
-use super::{Dimension, Figures};
+use super::{Dimension, SettingResults};
 use crate::figures::median;
 use quorate_charts::{Axis, Chart, Curve, Place, Unit};
 
@@ -11,23 +11,23 @@ const HEIGHT: i32 = 210;
 const COLUMNS_MAX: i32 = 3;
 
 /// Extracts the value that a row of charts plots.
-type Shown = fn(&Figures) -> f64;
+type Metric = fn(&SettingResults) -> f64;
 
 /// Draws the throughput and memory of each setting, as SVG.
-pub(super) fn draw(measured: &[(Dimension, Vec<Figures>)]) -> String {
-    let speed = Axis { name: "commands/s".to_owned(), is_logarithmic: true, ..Axis::default() };
+pub(super) fn draw(measured: &[(Dimension, Vec<SettingResults>)]) -> String {
+    let throughput = Axis { name: "commands/s".to_owned(), is_logarithmic: true, ..Axis::default() };
     let memory = Axis { name: "memory".to_owned(), unit: Unit::Bytes, shows: vec![0.0], ..Axis::default() };
-    let rows: [(Axis, Shown); 2] =
-        [(speed, |figures| median(&figures.per_second)), (memory, |figures| median(&figures.resident_bytes))];
+    let rows: [(Axis, Metric); 2] =
+        [(throughput, |figures| median(&figures.per_second)), (memory, |figures| median(&figures.resident_bytes))];
     let mut charts = Vec::new();
-    for (row, (mut y, of)) in (0..).zip(rows) {
+    for (row, (mut y, metric)) in (0..).zip(rows) {
         // All charts of a metric share the same y-axis, so that they can be compared.
-        y.shows.extend(measured.iter().flat_map(|(_, figures)| figures).map(of));
+        y.shows.extend(measured.iter().flat_map(|(_, figures)| figures).map(metric));
         for (column, (dimension, figures)) in (0..).zip(measured) {
             let (left, top) = (column % COLUMNS_MAX * WIDTH, (column / COLUMNS_MAX * 2 + row) * HEIGHT);
             let place = Place { left, top, width: WIDTH, height: HEIGHT };
-            let x = dimension.settings.iter().map(dimension.of);
-            let points = x.zip(figures.iter().map(of)).collect();
+            let x = dimension.settings.iter().map(dimension.value_of);
+            let points = x.zip(figures.iter().map(metric)).collect();
             let chart = Chart {
                 title: dimension.title.clone(),
                 x: Axis { unit: dimension.unit, is_logarithmic: true, ..Axis::default() },
@@ -46,17 +46,17 @@ mod tests {
     use crate::growth::dimension;
 
     #[test]
-    fn every_setting_has_its_place_in_both_rows() {
-        let figures = |number: usize| Figures {
-            at_first: 10.0,
+    fn every_setting_is_plotted_in_both_rows() {
+        let figures = |number: usize| SettingResults {
+            warm_up_per_second: 10.0,
             per_second: vec![30.0, 20_000.0 / (number + 1) as f64, 1e6],
             per_entry: vec![1.0],
             resident_bytes: vec![1e8],
             peak_bytes: 2e8,
         };
-        let [callers, groups, _, values, _] = dimension::usual();
+        let [callers, groups, _, values, _] = dimension::defaults();
         let measured = [callers, groups, values, dimension::largest_state(1)].map(|dimension| {
-            let figures: Vec<Figures> = (0..dimension.settings.len()).map(figures).collect();
+            let figures: Vec<SettingResults> = (0..dimension.settings.len()).map(figures).collect();
             (dimension, figures)
         });
         let svg = draw(&measured);

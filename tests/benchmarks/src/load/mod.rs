@@ -8,7 +8,7 @@ mod round;
 mod turns;
 
 use crate::{
-    figures::{line, spread},
+    figures::{print_line, format_spread},
     groups,
 };
 use clap::Args;
@@ -16,7 +16,7 @@ use quorate_client::ClientConfig;
 use quorate_end_to_end::{Cluster, Node, Settings, component};
 pub(crate) use round::{Loop, Round, Subject};
 use std::{fmt, fs, time::Duration};
-pub(crate) use turns::{Side, print_rounds, ratios, take_turns};
+pub(crate) use turns::{Side, print_rounds, ratios, run_alternating};
 
 /// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -68,8 +68,8 @@ impl fmt::Display for Shape {
 pub(crate) async fn run(arguments: &Arguments) {
     let (_cluster, subject) = start(&arguments.shape, false).await;
     let sides = [
-        Side { name: "unbatched", subject: &subject, together: false },
-        Side { name: "batched", subject: &subject, together: true },
+        Side { name: "unbatched", subject: &subject, batched: false },
+        Side { name: "batched", subject: &subject, batched: true },
     ];
     let closed = arguments.callers.iter().map(|callers| Loop::Closed { callers: *callers });
     let open = arguments.rate.iter().map(|rate| Loop::Open { rate: *rate });
@@ -88,11 +88,11 @@ pub(crate) async fn start_with(shape: &Shape, settings: Settings) -> (Cluster, S
     let cluster = Cluster::start_with(settings).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = || cluster.client(config).expect("valid addresses");
-    let (owner, plugin) = (client(), "test/kv@1");
+    let (admin, plugin) = (client(), "test/kv@1");
     let kv = fs::read(component("kv")).expect("the component can be read");
-    owner.upload_plugin(plugin, kv, |_| {}).await.expect("uploaded");
+    admin.upload_plugin(plugin, kv, |_| {}).await.expect("uploaded");
     let groups: Vec<String> = (0..shape.groups.max(1)).map(|group| format!("test/pairs-{group}")).collect();
-    groups::create(&owner, plugin, groups.iter().cloned()).await;
+    groups::create(&admin, plugin, groups.iter().cloned()).await;
     let subject = Subject {
         clients: (0..shape.clients.max(1)).map(|_| client()).collect(),
         groups,
@@ -105,11 +105,11 @@ pub(crate) async fn start_with(shape: &Shape, settings: Settings) -> (Cluster, S
 
 async fn measure(sides: &[Side<'_>; 2], kind: Loop, arguments: &Arguments) {
     let time = Duration::from_secs(arguments.seconds.max(1));
-    let rounds = take_turns(sides, kind, arguments.rounds.max(1), time).await;
-    line(&format!("{kind}, {}; median (min to max):", arguments.shape));
+    let rounds = run_alternating(sides, kind, arguments.rounds.max(1), time).await;
+    print_line(&format!("{kind}, {}; median (min to max):", arguments.shape));
     print_rounds(sides, &rounds);
-    let ratio = |of: fn(&Round) -> f64| spread(&ratios(&rounds, of), 2);
-    line(&format!(
+    let ratio = |metric: fn(&Round) -> f64| format_spread(&ratios(&rounds, metric), 2);
+    print_line(&format!(
         "  {} relative to {}: throughput {}; client CPU time {}, node CPU time {}",
         sides[1].name,
         sides[0].name,

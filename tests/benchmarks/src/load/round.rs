@@ -11,7 +11,7 @@ use std::{
 use tokio::task::JoinSet;
 
 /// The significant digits of the latency histogram.
-const DIGITS: u8 = 3;
+const HISTOGRAM_DIGITS: u8 = 3;
 /// The interval at which an open loop submits the commands that are due.
 const TICK: Duration = Duration::from_millis(1);
 
@@ -59,9 +59,9 @@ pub(crate) struct Round {
 
 impl Round {
     /// Combines parts of equal duration into one round. Its latency percentiles are the means of theirs.
-    pub(crate) fn of_parts(parts: &[Self]) -> Self {
+    pub(crate) fn from_parts(parts: &[Self]) -> Self {
         let count = parts.len() as f64;
-        let sum = |of: &dyn Fn(&Self) -> f64| parts.iter().map(of).sum::<f64>();
+        let sum = |metric: &dyn Fn(&Self) -> f64| parts.iter().map(metric).sum::<f64>();
         let commands = sum(&|part| part.per_second);
         Self {
             per_second: commands / count,
@@ -75,21 +75,21 @@ impl Round {
 }
 
 /// The latencies and log indexes of acknowledged commands.
-struct Told {
-    microseconds: Histogram<u64>,
+struct RoundSamples {
+    latencies_us: Histogram<u64>,
     /// The lowest and highest log index seen in each group.
     entries: BTreeMap<String, (u64, u64)>,
 }
 
-impl Told {
+impl RoundSamples {
     fn new() -> Self {
-        let microseconds = Histogram::new(DIGITS).expect("the precision is valid");
-        Self { microseconds, entries: BTreeMap::new() }
+        let latencies_us = Histogram::new(HISTOGRAM_DIGITS).expect("the precision is valid");
+        Self { latencies_us, entries: BTreeMap::new() }
     }
 
-    fn note(&mut self, group: &str, index: u64, took: Duration) {
-        let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        self.microseconds.record(took).expect("the histogram resizes automatically");
+    fn record(&mut self, group: &str, index: u64, latency: Duration) {
+        let latency = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
+        self.latencies_us.record(latency).expect("the histogram resizes automatically");
         if let Some((first, last)) = self.entries.get_mut(group) {
             (*first, *last) = ((*first).min(index), (*last).max(index));
         } else {
@@ -97,8 +97,8 @@ impl Told {
         }
     }
 
-    fn add(&mut self, other: &Self) {
-        self.microseconds.add(&other.microseconds).expect("the histogram resizes automatically");
+    fn merge(&mut self, other: &Self) {
+        self.latencies_us.add(&other.latencies_us).expect("the histogram resizes automatically");
         for (group, (first, last)) in &other.entries {
             let entries = self.entries.entry(group.clone()).or_insert((*first, *last));
             *entries = (entries.0.min(*first), entries.1.max(*last));
@@ -107,81 +107,81 @@ impl Told {
 }
 
 impl Subject {
-    pub(crate) async fn round(&self, kind: Loop, together: bool, time: Duration) -> Round {
-        let clients: Vec<Client> = self.clients.iter().map(|client| with(client, together)).collect();
-        let own = std::process::id();
+    pub(crate) async fn round(&self, kind: Loop, batched: bool, time: Duration) -> Round {
+        let clients: Vec<Client> = self.clients.iter().map(|client| with_batching(client, batched)).collect();
+        let own_pid = std::process::id();
         let nodes = || self.nodes.iter().map(|node| process::cpu_time(*node)).sum::<Duration>();
-        let (begun, client_before, nodes_before) = (Instant::now(), process::cpu_time(own), nodes());
-        let told = match kind {
-            Loop::Closed { callers } => self.closed(&clients, callers, time).await,
-            Loop::Open { rate } => self.open(&clients, rate, time).await,
+        let (start, client_before, nodes_before) = (Instant::now(), process::cpu_time(own_pid), nodes());
+        let samples = match kind {
+            Loop::Closed { callers } => self.run_closed_loop(&clients, callers, time).await,
+            Loop::Open { rate } => self.run_open_loop(&clients, rate, time).await,
         };
-        let commands = told.microseconds.len() as f64;
-        let a_command = |used: Duration| used.as_secs_f64() * 1_000_000.0 / commands;
-        let entries: u64 = told.entries.values().map(|(first, last)| last - first + 1).sum();
-        let quantile = |part| Duration::from_micros(told.microseconds.value_at_quantile(part));
+        let commands = samples.latencies_us.len() as f64;
+        let per_command_us = |used: Duration| used.as_secs_f64() * 1_000_000.0 / commands;
+        let entries: u64 = samples.entries.values().map(|(first, last)| last - first + 1).sum();
+        let quantile = |part| Duration::from_micros(samples.latencies_us.value_at_quantile(part));
         Round {
-            per_second: commands / begun.elapsed().as_secs_f64(),
+            per_second: commands / start.elapsed().as_secs_f64(),
             p50: quantile(0.5),
             p99: quantile(0.99),
-            client_us: a_command(process::cpu_time(own).saturating_sub(client_before)),
-            nodes_us: a_command(nodes().saturating_sub(nodes_before)),
+            client_us: per_command_us(process::cpu_time(own_pid).saturating_sub(client_before)),
+            nodes_us: per_command_us(nodes().saturating_sub(nodes_before)),
             per_entry: commands / entries as f64,
         }
     }
 
-    async fn closed(&self, clients: &[Client], callers: usize, time: Duration) -> Told {
+    async fn run_closed_loop(&self, clients: &[Client], callers: usize, time: Duration) -> RoundSamples {
         let end = Instant::now() + time;
         let mut running = JoinSet::new();
         for caller in 0..callers {
             let (client, group) = (clients[caller % clients.len()].clone(), self.group(caller));
             let (keys, value) = (self.keys, self.value.clone());
             running.spawn(async move {
-                let mut told = Told::new();
+                let mut samples = RoundSamples::new();
                 for number in 0.. {
-                    let begun = Instant::now();
-                    if begun >= end {
+                    let start = Instant::now();
+                    if start >= end {
                         break;
                     }
                     let command = format!("put key-{caller}-{} {value}", number % keys);
                     let index = submit(&client, &group, command).await;
-                    told.note(&group, index, begun.elapsed());
+                    samples.record(&group, index, start.elapsed());
                 }
-                told
+                samples
             });
         }
-        all(running).await
+        join_samples(running).await
     }
 
     /// Measures each command's latency from the time it was due, which avoids coordinated omission.
-    async fn open(&self, clients: &[Client], rate: u32, time: Duration) -> Told {
-        let (begun, mut running) = (Instant::now(), JoinSet::new());
-        let mut told = Told::new();
+    async fn run_open_loop(&self, clients: &[Client], rate: u32, time: Duration) -> RoundSamples {
+        let (start, mut running) = (Instant::now(), JoinSet::new());
+        let mut samples = RoundSamples::new();
         let mut ticks = tokio::time::interval(TICK);
-        let pause = Duration::from_secs(1) / rate.max(1);
+        let interval = Duration::from_secs(1) / rate.max(1);
         for number in 0_u32.. {
-            let due = begun + pause * number;
-            if due >= begun + time {
+            let due = start + interval * number;
+            if due >= start + time {
                 break;
             }
             while Instant::now() < due {
                 ticks.tick().await;
             }
-            while let Some(ended) = running.try_join_next() {
-                told.add(&ended.expect("no caller panics"));
+            while let Some(finished) = running.try_join_next() {
+                samples.merge(&finished.expect("no caller panics"));
             }
-            let place = usize::try_from(number).unwrap_or_default();
-            let (client, group) = (clients[place % clients.len()].clone(), self.group(place));
+            let slot = usize::try_from(number).unwrap_or_default();
+            let (client, group) = (clients[slot % clients.len()].clone(), self.group(slot));
             let command = format!("put key-{} {}", u64::from(number) % self.keys, self.value);
             running.spawn(async move {
                 let index = submit(&client, &group, command).await;
-                let mut told = Told::new();
-                told.note(&group, index, due.elapsed());
-                told
+                let mut samples = RoundSamples::new();
+                samples.record(&group, index, due.elapsed());
+                samples
             });
         }
-        told.add(&all(running).await);
-        told
+        samples.merge(&join_samples(running).await);
+        samples
     }
 
     fn group(&self, number: usize) -> String {
@@ -189,16 +189,16 @@ impl Subject {
     }
 }
 
-fn with(client: &Client, together: bool) -> Client {
-    client.with_config(ClientConfig { batches: together, ..*client.config() })
+fn with_batching(client: &Client, batched: bool) -> Client {
+    client.with_config(ClientConfig { batches: batched, ..*client.config() })
 }
 
-async fn all(mut running: JoinSet<Told>) -> Told {
-    let mut all = Told::new();
-    while let Some(told) = running.join_next().await {
-        all.add(&told.expect("no caller panics"));
+async fn join_samples(mut running: JoinSet<RoundSamples>) -> RoundSamples {
+    let mut merged = RoundSamples::new();
+    while let Some(samples) = running.join_next().await {
+        merged.merge(&samples.expect("no caller panics"));
     }
-    all
+    merged
 }
 
 /// Submits a command, and returns the index of its entry.

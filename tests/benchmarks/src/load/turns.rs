@@ -1,7 +1,7 @@
 //! Runs the same load on two variants in alternating rounds, so that noise on the machine affects both.
 
 use super::round::{Loop, Round, Subject};
-use crate::figures::{line, milliseconds, say, spread};
+use crate::figures::{print_line, milliseconds, log_progress, format_spread};
 use std::time::Duration;
 
 /// The duration of the warm-up rounds, which are not measured.
@@ -12,49 +12,49 @@ pub(crate) struct Side<'a> {
     pub(crate) name: &'static str,
     pub(crate) subject: &'a Subject,
     /// Whether the client batches the commands.
-    pub(crate) together: bool,
+    pub(crate) batched: bool,
 }
 
 /// Runs `rounds` rounds of duration `time` on each side, alternately. Returns the results of both sides.
-pub(crate) async fn take_turns(
+pub(crate) async fn run_alternating(
     sides: &[Side<'_>; 2],
     kind: Loop,
     rounds: usize,
     time: Duration,
 ) -> [Vec<Round>; 2] {
-    say(&format!("{kind}, {rounds} rounds per variant"));
+    log_progress(&format!("{kind}, {rounds} rounds per variant"));
     for side in sides {
-        side.subject.round(kind, side.together, WARM_UP).await;
+        side.subject.round(kind, side.batched, WARM_UP).await;
     }
-    let mut taken = [Vec::new(), Vec::new()];
+    let mut results = [Vec::new(), Vec::new()];
     for number in 0..rounds {
         // Alternate which side goes first.
         for turn in 0..2 {
-            let which = (number + turn) % 2;
-            let side = &sides[which];
-            taken[which].push(side.subject.round(kind, side.together, time).await);
+            let index = (number + turn) % 2;
+            let side = &sides[index];
+            results[index].push(side.subject.round(kind, side.batched, time).await);
         }
     }
-    taken
+    results
 }
 
 /// Returns, for each round, the second side's `metric` divided by the first side's.
-pub(crate) fn ratios(rounds: &[Vec<Round>; 2], of: fn(&Round) -> f64) -> Vec<f64> {
+pub(crate) fn ratios(rounds: &[Vec<Round>; 2], metric: fn(&Round) -> f64) -> Vec<f64> {
     let [first, second] = rounds;
-    second.iter().zip(first).map(|(one, other)| of(one) / of(other)).collect()
+    second.iter().zip(first).map(|(round, baseline)| metric(round) / metric(baseline)).collect()
 }
 
 /// Prints the results of both sides.
 pub(crate) fn print_rounds(sides: &[Side<'_>; 2], rounds: &[Vec<Round>; 2]) {
     for (side, rounds) in sides.iter().zip(rounds) {
-        print(side.name, rounds);
+        print_side(side.name, rounds);
     }
 }
 
-fn print(what: &str, rounds: &[Round]) {
-    let figure = |of: fn(&Round) -> f64, digits| spread(&rounds.iter().map(of).collect::<Vec<_>>(), digits);
-    line(&format!(
-        "  {what}: {} commands/s; p50 {} ms, p99 {} ms; CPU time per command: client {} µs, nodes {} µs; \
+fn print_side(label: &str, rounds: &[Round]) {
+    let figure = |metric: fn(&Round) -> f64, digits| format_spread(&rounds.iter().map(metric).collect::<Vec<_>>(), digits);
+    print_line(&format!(
+        "  {label}: {} commands/s; p50 {} ms, p99 {} ms; CPU time per command: client {} µs, nodes {} µs; \
          commands per entry: {}",
         figure(|round| round.per_second, 0),
         figure(|round| milliseconds(round.p50), 1),

@@ -4,14 +4,14 @@ use super::{
     Subjects,
     driver::{Driver, commands},
 };
-use crate::table::{Goal, Table, microseconds, shown};
+use crate::table::{Goal, Table, microseconds, format_microseconds};
 use std::time::Duration;
 
 /// The commands per sample. A sample is usually short enough to run without preemption.
-const COMMANDS: usize = 500;
+const COMMANDS_PER_SAMPLE: usize = 500;
 /// The commands per sample when each entry holds one command, which is slower.
-const COMMANDS_ALONE: usize = 100;
-const TIMES: u32 = 50;
+const UNBATCHED_COMMANDS_PER_SAMPLE: usize = 100;
+const SAMPLES_PER_ROUND: u32 = 50;
 
 pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
     let head = ["one command", "native", "component", "vs. native", "goal"];
@@ -27,21 +27,21 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
         (&subjects.store, 64, 1, Goal::MicrosecondsAtMost(8.0)),
         (&subjects.store, 1024, 1, Goal::None),
     ];
-    for (subject, bytes, in_entry, goal) in cases {
+    for (subject, bytes, per_entry, goal) in cases {
         let mut component = Driver::new(subject.component.clone());
         let mut native = Driver::new(subject.native.clone());
-        let all = if in_entry == 1 { COMMANDS_ALONE } else { COMMANDS };
-        let commands = commands(in_entry, bytes);
+        let total = if per_entry == 1 { UNBATCHED_COMMANDS_PER_SAMPLE } else { COMMANDS_PER_SAMPLE };
+        let commands = commands(per_entry, bytes);
         let mut best = [Duration::MAX; 2];
-        for _ in 0..rounds * TIMES {
-            let took =
-                [&mut native, &mut component].map(|driver| driver.per_command(all / in_entry, &commands));
-            best = [best[0].min(took[0]), best[1].min(took[1])];
+        for _ in 0..rounds * SAMPLES_PER_ROUND {
+            let times =
+                [&mut native, &mut component].map(|driver| driver.time_per_command(total / per_entry, &commands));
+            best = [best[0].min(times[0]), best[1].min(times[1])];
         }
         let [native, component] = best.map(microseconds);
-        let over = component - native;
-        let what = format!("{}, {bytes} B, {in_entry} per entry", subject.name);
-        table.row_with([what, shown(native), shown(component)], over, shown(over), goal);
+        let overhead = component - native;
+        let label = format!("{}, {bytes} B, {per_entry} per entry", subject.name);
+        table.row_with_goal([label, format_microseconds(native), format_microseconds(component)], overhead, format_microseconds(overhead), goal);
     }
     table
 }

@@ -4,11 +4,11 @@
 use super::{
     component, config,
     driver::Driver,
-    languages::{LANGUAGES, is_there},
+    languages::{LANGUAGES, plugin_file_exists},
 };
 use crate::{
     figures::ratio,
-    table::{Goal, Table, microseconds, shown},
+    table::{Goal, Table, microseconds, format_microseconds},
 };
 use bytes::Bytes;
 use quorate_machine::Engine;
@@ -27,7 +27,7 @@ pub(super) fn measure(rounds: u32) -> Table {
     let mut table = Table::new("Counted call depth", &head);
     let engine = Engine::new(&config()).expect("the engine starts");
     for (language, prefix) in LANGUAGES {
-        if is_there(&format!("{prefix}.skipped")) {
+        if plugin_file_exists(&format!("{prefix}.skipped")) {
             table.row([language.into(), "skipped".into()]);
             continue;
         }
@@ -39,12 +39,12 @@ pub(super) fn measure(rounds: u32) -> Table {
             let mut best = [Duration::MAX; 2];
             for _ in 0..rounds * ENTRIES_PER_ROUND {
                 for (driver, best) in drivers.iter_mut().zip(&mut best) {
-                    *best = driver.per_command(1, &commands).min(*best);
+                    *best = driver.time_per_command(1, &commands).min(*best);
                 }
             }
             let ([first, second], cost) =
-                (best.map(|best| shown(microseconds(best))), ratio(best[1], best[0]));
-            table.row_with(
+                (best.map(|best| format_microseconds(microseconds(best))), ratio(best[1], best[0]));
+            table.row_with_goal(
                 [format!("{language}, {example}"), first, second],
                 cost,
                 format!("{cost:.3}"),

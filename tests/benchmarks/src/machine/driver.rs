@@ -18,7 +18,7 @@ const KEYS: usize = 1_000;
 
 pub(super) struct Driver {
     memory: InMemoryReplica,
-    next: u64,
+    next_index: u64,
 }
 
 /// Returns the group that all drivers use.
@@ -32,13 +32,13 @@ impl Driver {
         let start = disk.start(plugin, PluginDigest::of(b"bench"), GroupLimits::default());
         let memory = InMemoryReplica::open_on(ReplicaStart { group: group(), ..start }, disk);
         let memory = memory.expect("the replica opens");
-        let next = memory.index() + 1;
-        Self { memory, next }
+        let next_index = memory.index() + 1;
+        Self { memory, next_index }
     }
 
     fn entry(&mut self, body: EntryBody) -> CommittedEntry {
-        let entry = CommittedEntry { index: self.next, term: 1, body };
-        self.next += 1;
+        let entry = CommittedEntry { index: self.next_index, term: 1, body };
+        self.next_index += 1;
         entry
     }
 
@@ -49,16 +49,16 @@ impl Driver {
     }
 
     /// Applies `entries` entries that each contain `commands`, and returns the mean time per command.
-    pub(super) fn per_command(&mut self, entries: usize, commands: &[Bytes]) -> Duration {
+    pub(super) fn time_per_command(&mut self, entries: usize, commands: &[Bytes]) -> Duration {
         let bodies = || EntryBody::commands(1_000, commands.to_vec());
         let entries: Vec<_> = (0..entries).map(|_| self.entry(bodies())).collect();
-        let begun = Instant::now();
+        let start = Instant::now();
         for entry in &entries {
             let result = self.memory.replica.apply(entry).expect("no host fault");
-            let replied = |outcome: &Outcome| matches!(outcome, Outcome::Reply(_));
-            assert!(result.commands.iter().all(|call| replied(&call.outcome)), "{:?}", result.commands);
+            let is_reply = |outcome: &Outcome| matches!(outcome, Outcome::Reply(_));
+            assert!(result.commands.iter().all(|call| is_reply(&call.outcome)), "{:?}", result.commands);
         }
-        begun.elapsed() / u32::try_from(entries.len() * commands.len()).expect("the count fits in u32")
+        start.elapsed() / u32::try_from(entries.len() * commands.len()).expect("the count fits in u32")
     }
 }
 
@@ -73,6 +73,6 @@ pub(super) fn commands(count: usize, bytes: usize) -> Vec<Bytes> {
 }
 
 /// Returns an entry body with a single command.
-pub(super) fn one(command: impl Into<Bytes>) -> EntryBody {
+pub(super) fn single_command(command: impl Into<Bytes>) -> EntryBody {
     EntryBody::commands(1_000, [command.into()])
 }

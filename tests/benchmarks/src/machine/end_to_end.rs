@@ -22,13 +22,13 @@ const IN_FLIGHT: usize = 512;
 const COMMAND_BYTES: usize = 64;
 /// The client's deadline for one request, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-const PATIENCE: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// This measurement runs twice as many rounds as the others, so that a disturbed round hardly affects the
 /// median.
-const ROUNDS_PER_ROUND: usize = 2;
+const ROUNDS_FACTOR: usize = 2;
 const ROUNDS_MAX: usize = 40;
 /// The initial rounds, which are not counted.
-const ROUNDS_FIRST: usize = 2;
+const WARM_UP_ROUNDS: usize = 2;
 
 /// Loads native code in place of each plugin, by digest.
 struct NativeLoader(Vec<(PluginDigest, Arc<dyn Plugin>)>);
@@ -42,66 +42,66 @@ impl PluginLoader for NativeLoader {
 }
 
 /// An in-process node that serves the API on a local port, with a client for it.
-struct Served {
+struct InProcessNode {
     client: Client,
     stop: CancellationToken,
-    serving: JoinHandle<()>,
-    _folder: TempDir,
+    server_task: JoinHandle<()>,
+    _directory: TempDir,
 }
 
-impl Served {
+impl InProcessNode {
     async fn start(loader: Option<Arc<dyn PluginLoader>>) -> Self {
         let listener = bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
-        let folder = TempDir::new().expect("a temporary directory");
-        let founders = vec![(NodeId(1), address.clone())];
-        let config = NodeConfig::new("bench", NodeId(1), folder.path().join("data"), founders);
+        let directory = TempDir::new().expect("a temporary directory");
+        let initial_nodes = vec![(NodeId(1), address.clone())];
+        let config = NodeConfig::new("bench", NodeId(1), directory.path().join("data"), initial_nodes);
         let node = RunningNode::start_with(config, loader).await.expect("the node starts");
         let server = ApiServer::new(node.handle()).add_service(node.peer_service());
         let stop = CancellationToken::new();
         let stopped = stop.clone();
-        let serving = tokio::spawn(async move {
-            server.serve(listener, stopped, PATIENCE, node.shut_down()).await;
+        let server_task = tokio::spawn(async move {
+            server.serve(listener, stopped, SHUTDOWN_TIMEOUT, node.shut_down()).await;
         });
         let config =
             ClientConfig { deadline: DEADLINE, pipeline_commands_max: IN_FLIGHT, ..ClientConfig::default() };
         let client = Client::lazy([address], config).expect("an address");
-        Self { client, stop, serving, _folder: folder }
+        Self { client, stop, server_task, _directory: directory }
     }
 
     async fn create(&self, subject: &Subject) {
-        let reference = format!("{}@1", name(subject));
+        let reference = format!("{}@1", group_name(subject));
         let uploaded = self.client.upload_plugin(&reference, subject.bytes.clone(), |_| {}).await;
         uploaded.expect("the plugin is published");
         let request =
-            CreateGroupRequest { name: name(subject), plugin: reference, ..CreateGroupRequest::default() };
+            CreateGroupRequest { name: group_name(subject), plugin: reference, ..CreateGroupRequest::default() };
         self.client.create_group(request).await.expect("a group");
     }
 
     /// Pipelines commands for `time`, and returns the replies per second.
     async fn throughput(&self, subject: &Subject, time: Duration) -> f64 {
         let commands = commands(1_000, COMMAND_BYTES);
-        let mut next = commands.iter().cycle();
-        let mut pipeline = self.client.pipeline(&name(subject));
-        let mut waiting = FuturesUnordered::new();
-        let (begun, mut answered) = (Instant::now(), 0_u32);
-        while begun.elapsed() < time {
-            let command = next.next().expect("the cycle is infinite").clone();
+        let mut cycle = commands.iter().cycle();
+        let mut pipeline = self.client.pipeline(&group_name(subject));
+        let mut in_flight = FuturesUnordered::new();
+        let (start, mut answered) = (Instant::now(), 0_u32);
+        while start.elapsed() < time {
+            let command = cycle.next().expect("the cycle is infinite").clone();
             tokio::select! {
                 biased;
-                given = pipeline.submit(command) => waiting.push(given.expect("the pipeline accepts the command")),
-                Some(answer) = waiting.next() => {
+                pending = pipeline.submit(command) => in_flight.push(pending.expect("the pipeline accepts the command")),
+                Some(answer) = in_flight.next() => {
                     answer.expect("a reply");
                     answered += 1;
                 }
             }
-            while let Some(Some(answer)) = futures::FutureExt::now_or_never(waiting.next()) {
+            while let Some(Some(answer)) = futures::FutureExt::now_or_never(in_flight.next()) {
                 answer.expect("a reply");
                 answered += 1;
             }
         }
-        let per_second = f64::from(answered) / begun.elapsed().as_secs_f64();
-        while let Some(answer) = waiting.next().await {
+        let per_second = f64::from(answered) / start.elapsed().as_secs_f64();
+        while let Some(answer) = in_flight.next().await {
             answer.expect("a reply");
         }
         pipeline.finish().await;
@@ -110,12 +110,12 @@ impl Served {
 
     async fn stop(self) {
         self.stop.cancel();
-        self.serving.await.expect("the server task does not panic");
+        self.server_task.await.expect("the server task does not panic");
     }
 }
 
 /// Returns the name of the subject's plugin and group.
-fn name(subject: &Subject) -> String {
+fn group_name(subject: &Subject) -> String {
     format!("bench/{}", subject.name.replace(' ', "-"))
 }
 
@@ -126,7 +126,7 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
         (&subjects.floor, Goal::None),
     ];
     let natives = cases.map(|(subject, _)| (subject.component.digest(), subject.native.clone())).to_vec();
-    let nodes = [Served::start(Some(Arc::new(NativeLoader(natives)))).await, Served::start(None).await];
+    let nodes = [InProcessNode::start(Some(Arc::new(NativeLoader(natives)))).await, InProcessNode::start(None).await];
     for node in &nodes {
         for (subject, _) in cases {
             node.create(subject).await;
@@ -137,14 +137,14 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
     for (subject, goal) in cases {
         let mut ratios = Vec::new();
         let mut best = [0.0_f64; 2];
-        for number in 0..ROUNDS_FIRST + (rounds as usize * ROUNDS_PER_ROUND).clamp(1, ROUNDS_MAX) {
+        for number in 0..WARM_UP_ROUNDS + (rounds as usize * ROUNDS_FACTOR).clamp(1, ROUNDS_MAX) {
             let mut round = [0.0; 2];
             // Alternate which node goes first.
             for turn in 0..2 {
-                let which = (number + turn) % 2;
-                round[which] = nodes[which].throughput(subject, Duration::from_millis(load_ms)).await;
+                let index = (number + turn) % 2;
+                round[index] = nodes[index].throughput(subject, Duration::from_millis(load_ms)).await;
             }
-            if number < ROUNDS_FIRST {
+            if number < WARM_UP_ROUNDS {
                 continue;
             }
             best = [best[0].max(round[0]), best[1].max(round[1])];
@@ -152,9 +152,9 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
         }
         ratios.sort_by(f64::total_cmp);
         let ratio = ratios[ratios.len() / 2];
-        let what = format!("{}, {COMMAND_BYTES} B, {IN_FLIGHT} in flight", subject.name);
-        let shown = format!("{ratio:.2}");
-        table.row_with([what, format!("{:.0}", best[0]), format!("{:.0}", best[1])], ratio, shown, goal);
+        let label = format!("{}, {COMMAND_BYTES} B, {IN_FLIGHT} in flight", subject.name);
+        let ratio_text = format!("{ratio:.2}");
+        table.row_with_goal([label, format!("{:.0}", best[0]), format!("{:.0}", best[1])], ratio, ratio_text, goal);
     }
     for node in nodes {
         node.stop().await;
@@ -167,10 +167,10 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_node_takes_the_floor_and_answers_its_commands() {
-        let (floor, node) = (Subjects::new().floor, Served::start(None).await);
+    async fn node_runs_floor_component() {
+        let (floor, node) = (Subjects::new().floor, InProcessNode::start(None).await);
         node.create(&floor).await;
-        let submitted = node.client.submit(&name(&floor), commands(1, COMMAND_BYTES).remove(0)).await;
+        let submitted = node.client.submit(&group_name(&floor), commands(1, COMMAND_BYTES).remove(0)).await;
         assert_eq!(submitted.expect("answered").outcome, quorate_client::Outcome::Reply(vec![0; 8].into()));
         node.stop().await;
     }

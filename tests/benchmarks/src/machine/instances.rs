@@ -2,9 +2,9 @@
 
 use super::{
     Subject, Subjects, component, config_with_cache,
-    driver::{Driver, commands, group, one},
+    driver::{Driver, commands, group, single_command},
 };
-use crate::table::{Table, microseconds, shown};
+use crate::table::{Table, microseconds, format_microseconds};
 use quorate_machine::{CodeOrigin, Engine};
 use quorate_replica::ports::{GroupLimits, Outcome, Plugin};
 use std::time::{Duration, Instant};
@@ -12,21 +12,21 @@ use std::time::{Duration, Instant};
 /// The number of instances created per round.
 const INSTANCES: u32 = 500;
 /// The number of commands since the checkpoint, which a memory machine replays after a trap.
-const BEHIND_CHECKPOINT: usize = 1_000;
+const COMMANDS_SINCE_CHECKPOINT: usize = 1_000;
 
 pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
     let mut table = Table::new("Instances and compiled code", &["what", "best"]);
-    let mut row = |what: String, took: Duration| table.row([what, shown(microseconds(took))]);
+    let mut row = |label: String, elapsed: Duration| table.row([label, format_microseconds(microseconds(elapsed))]);
     for subject in [&subjects.store, &subjects.memory] {
-        let what = format!("obtain and release an instance: {} machine", subject.kind);
-        row(what, best(rounds, || fresh(subject)));
+        let label = format!("obtain and release an instance: {} machine", subject.kind);
+        row(label, best_of(rounds, || time_instantiation(subject)));
     }
-    let what = "trap and the next command: store machine".to_owned();
-    row(what, best(rounds, || trap_and_next(&subjects.store, 0)));
-    for commands in [0, BEHIND_CHECKPOINT] {
-        let what =
+    let label = "trap and the next command: store machine".to_owned();
+    row(label, best_of(rounds, || time_trap_recovery(&subjects.store, 0)));
+    for commands in [0, COMMANDS_SINCE_CHECKPOINT] {
+        let label =
             format!("trap and the next command: memory machine, {commands} commands since its checkpoint");
-        row(what, best(rounds, || trap_and_next(&subjects.memory, commands)));
+        row(label, best_of(rounds, || time_trap_recovery(&subjects.memory, commands)));
     }
     for name in ["tally-store", "counter", "kv"] {
         let (compiled, loaded) = compile_and_load(&component(name), rounds.min(5));
@@ -36,53 +36,53 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
     table
 }
 
-fn best(rounds: u32, measure: impl FnMut() -> Duration) -> Duration {
+fn best_of(rounds: u32, measure: impl FnMut() -> Duration) -> Duration {
     std::iter::repeat_with(measure)
         .take(usize::try_from(rounds).unwrap_or(usize::MAX))
         .min()
         .unwrap_or_default()
 }
 
-fn fresh(subject: &Subject) -> Duration {
+fn time_instantiation(subject: &Subject) -> Duration {
     let (group, limits) = (group(), GroupLimits::default());
-    let begun = Instant::now();
+    let start = Instant::now();
     for _ in 0..INSTANCES {
         drop(subject.component.start(&group, &limits).expect("the instance starts"));
     }
-    begun.elapsed() / INSTANCES
+    start.elapsed() / INSTANCES
 }
 
 /// Returns the time to apply a trapping command and the next command. For a memory machine, this includes the
 /// rebuild from its checkpoint.
-fn trap_and_next(subject: &Subject, behind_checkpoint: usize) -> Duration {
+fn time_trap_recovery(subject: &Subject, since_checkpoint: usize) -> Duration {
     let mut driver = Driver::new(subject.component.clone());
     driver.apply(quorate_replica::EntryBody::Checkpoint { time_ms: 1_000 });
-    for command in commands(behind_checkpoint, 64) {
-        driver.apply(one(command));
+    for command in commands(since_checkpoint, 64) {
+        driver.apply(single_command(command));
     }
-    let begun = Instant::now();
-    let result = driver.apply(one(tally::TRAP));
-    driver.apply(one("ready?"));
-    let took = begun.elapsed();
+    let start = Instant::now();
+    let result = driver.apply(single_command(tally::TRAP));
+    driver.apply(single_command("ready?"));
+    let elapsed = start.elapsed();
     assert!(matches!(result.commands[0].outcome, Outcome::Trapped(_)), "{result:?}");
-    took
+    elapsed
 }
 
 /// Returns the best times to compile a component, and to load it from the code cache.
 pub(super) fn compile_and_load(bytes: &[u8], rounds: u32) -> (Duration, Duration) {
     let (mut compiled, mut loaded) = (Duration::MAX, Duration::MAX);
     for _ in 0..rounds {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let engine = Engine::new(&config_with_cache(&folder.path().join("code"))).expect("the engine starts");
-        let take = |origin| {
-            let begun = Instant::now();
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let engine = Engine::new(&config_with_cache(&directory.path().join("code"))).expect("the engine starts");
+        let time_compile = |origin| {
+            let start = Instant::now();
             let plugin = engine.compile(bytes).expect("the component compiles");
-            let took = begun.elapsed();
+            let elapsed = start.elapsed();
             assert_eq!(plugin.origin(), origin);
-            took
+            elapsed
         };
-        compiled = compiled.min(take(CodeOrigin::Compiled));
-        loaded = loaded.min(take(CodeOrigin::Cached));
+        compiled = compiled.min(time_compile(CodeOrigin::Compiled));
+        loaded = loaded.min(time_compile(CodeOrigin::Cached));
     }
     (compiled, loaded)
 }

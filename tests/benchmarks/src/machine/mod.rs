@@ -13,7 +13,7 @@ mod snapshots;
 mod typed;
 
 use crate::{
-    figures::{line, say},
+    figures::{print_line, log_progress},
     table::Table,
 };
 use clap::Args;
@@ -25,7 +25,7 @@ use quorate_types::{ExecutionVersion, MachineKind};
 use std::{fs, sync::Arc};
 
 /// The instance pool size of this program's engines.
-const INSTANCES: u32 = 64;
+const INSTANCES_MAX: u32 = 64;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -85,12 +85,12 @@ impl Subjects {
 }
 
 fn config() -> EngineConfig {
-    EngineConfig { instances_max: INSTANCES, ..EngineConfig::default() }
+    EngineConfig { instances_max: INSTANCES_MAX, ..EngineConfig::default() }
 }
 
 /// Like [`config`], but caches compiled code in this directory.
-fn config_with_cache(folder: &std::path::Path) -> EngineConfig {
-    EngineConfig { code_cache: Some(CodeCacheConfig::shared(folder)), ..config() }
+fn config_with_cache(directory: &std::path::Path) -> EngineConfig {
+    EngineConfig { code_cache: Some(CodeCacheConfig::shared(directory)), ..config() }
 }
 
 fn component(name: &str) -> Vec<u8> {
@@ -99,46 +99,46 @@ fn component(name: &str) -> Vec<u8> {
 
 pub(crate) async fn run(arguments: &Arguments) {
     let subjects = Subjects::new();
-    line(&format!(
+    print_line(&format!(
         "{}; best of {} rounds, alternating between component and native",
         format_args!("wasmtime {WASMTIME_VERSION}, execution version {}", ExecutionVersion::LATEST),
         arguments.rounds
     ));
-    let wanted = |part| arguments.only.is_none_or(|only| only == part);
+    let is_selected = |part| arguments.only.is_none_or(|only| only == part);
     let mut missed = 0;
     let mut print = |table: Table| missed += table.print();
     // Run on a stack that is large enough for a plugin, as a node's apply threads do.
     on_plugin_stack(|| {
-        if wanted(Part::Calls) {
-            say("commands");
+        if is_selected(Part::Calls) {
+            log_progress("commands");
             print(calls::measure(&subjects, arguments.rounds));
         }
-        if wanted(Part::Instances) {
-            say("instances, compiled code and traps");
+        if is_selected(Part::Instances) {
+            log_progress("instances, compiled code and traps");
             print(instances::measure(&subjects, arguments.rounds));
         }
-        if wanted(Part::Snapshots) {
-            say("saving and loading");
+        if is_selected(Part::Snapshots) {
+            log_progress("saving and loading");
             print(snapshots::measure(&subjects, arguments.mebibytes, arguments.rounds));
         }
-        if wanted(Part::Languages) {
-            say("languages");
+        if is_selected(Part::Languages) {
+            log_progress("languages");
             print(languages::measure(arguments.rounds));
         }
-        if wanted(Part::Typed) {
-            say("typed methods");
+        if is_selected(Part::Typed) {
+            log_progress("typed methods");
             print(typed::measure());
         }
-        if wanted(Part::Depth) {
-            say("counted call depth");
+        if is_selected(Part::Depth) {
+            log_progress("counted call depth");
             print(depth::measure(arguments.rounds));
         }
     });
-    if wanted(Part::EndToEnd) {
-        say("end to end");
+    if is_selected(Part::EndToEnd) {
+        log_progress("end to end");
         print(end_to_end::measure(&subjects, arguments.rounds, arguments.load_ms).await);
     }
-    line(&match missed {
+    print_line(&match missed {
         0 => "all goals met".to_owned(),
         1 => "1 goal missed".to_owned(),
         many => format!("{many} goals missed"),

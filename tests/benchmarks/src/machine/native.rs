@@ -18,12 +18,12 @@ use tally::{Cells, Tally};
 
 /// Returns the native plugin of this kind.
 pub(super) fn plugin(kind: MachineKind) -> Arc<dyn Plugin> {
-    Arc::new(Native(kind))
+    Arc::new(NativePlugin(kind))
 }
 
-struct Native(MachineKind);
+struct NativePlugin(MachineKind);
 
-impl Plugin for Native {
+impl Plugin for NativePlugin {
     fn kind(&self) -> MachineKind {
         self.0
     }
@@ -40,7 +40,7 @@ impl Plugin for Native {
     }
 }
 
-fn replied(reply: Vec<u8>) -> Call {
+fn reply_call(reply: Vec<u8>) -> Call {
     Call::from_outcome(Outcome::Reply(reply.into()))
 }
 
@@ -48,11 +48,11 @@ struct NativeMemory(Tally);
 
 impl Instance for NativeMemory {
     fn apply(&mut self, _: Position, command: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        Ok((replied(self.0.apply(command)), store))
+        Ok((reply_call(self.0.apply(command)), store))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        Ok(replied(Vec::new()))
+        Ok(reply_call(Vec::new()))
     }
 
     fn save(
@@ -105,11 +105,11 @@ impl Instance for NativeStore {
     fn apply(&mut self, _: Position, command: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let mut cells = OverlayCells(RefCell::new(store));
         let reply = tally::exchange(&mut cells, command);
-        Ok((replied(reply), cells.0.into_inner()))
+        Ok((reply_call(reply), cells.0.into_inner()))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        Ok(replied(Vec::new()))
+        Ok(reply_call(Vec::new()))
     }
 
     fn save(&mut self, _: Position, _: Box<dyn Write + Send>) -> Result<Result<(), CallFailure>, HostFault> {

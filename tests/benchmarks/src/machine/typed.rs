@@ -1,7 +1,7 @@
 //! Measures the fuel that typed methods consume in each language. Fuel is deterministic, so one round is
 //! enough.
 
-use super::{component, config, languages::is_there};
+use super::{component, config, languages::plugin_file_exists};
 use crate::table::Table;
 use bytes::Bytes;
 use quorate_machine::Engine;
@@ -21,7 +21,7 @@ pub(super) fn measure() -> Table {
     let mut table = Table::new("Fuel of typed methods, in millions", &head);
     let engine = Engine::new(&config()).expect("the engine starts");
     for (language, toolchain) in LANGUAGES {
-        if is_there(&format!("{toolchain}.skipped")) {
+        if plugin_file_exists(&format!("{toolchain}.skipped")) {
             table.row([language.into(), "skipped".into()]);
             continue;
         }

@@ -7,7 +7,7 @@ mod load;
 pub(crate) mod program;
 mod steady;
 
-use crate::figures::{line, milliseconds, ratio, say, spread};
+use crate::figures::{print_line, milliseconds, ratio, log_progress, format_spread};
 use busy::{BusyTenant, Work};
 use clap::Args;
 use load::Load;
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 /// The time that a workload gets to reach full speed.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// How long after the measured tenant stops until the noisy neighbor is no longer throttled.
-const GIVES_WAY_FOR: Duration = Duration::from_millis(3_500);
+const THROTTLE_RELEASE_TIME: Duration = Duration::from_millis(3_500);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -60,85 +60,85 @@ pub(crate) async fn run(arguments: &Arguments) {
     let steady = SteadyTenant::start(cluster.addresses()).await;
     let busy = BusyTenant::start(cluster.addresses(), arguments.groups.max(2)).await;
     let (rate, seconds) = (arguments.rate.max(1), arguments.seconds.max(1));
-    let pace = Pace { rate, seconds: seconds.into(), spare_seconds: arguments.spare_seconds.into() };
+    let schedule = Pace { rate, seconds: seconds.into(), spare_seconds: arguments.spare_seconds.into() };
     steady.measure(Pace { rate, seconds: 1, spare_seconds: 0 }).await;
-    line(&format!(
+    print_line(&format!(
         "p99 latency at {rate} commands/s, in ms: on an idle cluster, with a neighbor that has {} groups, \
          and with an unrelated process that uses as much CPU and disk; median (min to max) (goal: at most \
          twice the first, or the last)",
         arguments.groups
     ));
     for load in &arguments.loads {
-        say(&format!("{load}, {} rounds", arguments.rounds));
-        let (mut alone, mut beside, mut program) = (Vec::new(), Vec::new(), Vec::new());
-        let mut kept = 0.0;
+        log_progress(&format!("{load}, {} rounds", arguments.rounds));
+        let (mut idle, mut with_neighbor, mut program) = (Vec::new(), Vec::new(), Vec::new());
+        let mut throughput_fraction = 0.0;
         for round in 0..arguments.rounds.max(1) {
-            let (measured, quiet) = used_meanwhile(&cluster, steady.measure(pace)).await;
-            alone.push(measured);
+            let (measured, idle_usage) = with_usage_rate(&cluster, steady.measure(schedule)).await;
+            idle.push(measured);
             let work = busy.begin(*load).await;
             sleep(WARM_UP).await;
-            let ((measured, used), calls_beside) =
-                calls_meanwhile(&work, used_meanwhile(&cluster, steady.measure(pace))).await;
-            beside.push(measured);
+            let ((measured, usage), throttled_calls) =
+                with_call_rate(&work, with_usage_rate(&cluster, steady.measure(schedule))).await;
+            with_neighbor.push(measured);
             if round == 0 {
-                sleep(GIVES_WAY_FOR).await;
-                let ((), calls) = calls_meanwhile(&work, sleep(Duration::from_secs(seconds.into()))).await;
-                kept = calls_beside / calls;
+                sleep(THROTTLE_RELEASE_TIME).await;
+                let ((), calls) = with_call_rate(&work, sleep(Duration::from_secs(seconds.into()))).await;
+                throughput_fraction = throttled_calls / calls;
             }
             work.end().await;
             busy.settle().await;
-            let mut programs = used.beyond(quiet).use_as_much(&cluster);
+            let mut programs = usage.beyond(idle_usage).use_as_much(&cluster);
             sleep(WARM_UP).await;
-            program.push(steady.measure(pace).await);
+            program.push(steady.measure(schedule).await);
             for program in &mut programs {
                 program.kill().and_then(|()| program.wait()).expect("the process is running");
             }
         }
-        report(*load, [&alone, &beside, &program], kept);
+        report(*load, [&idle, &with_neighbor, &program], throughput_fraction);
     }
     busy.end();
     steady.end();
 }
 
-fn report(load: Load, all @ [alone, beside, program]: [&[Round]; 3], kept: f64) {
-    let times =
-        |rounds: &[Round]| spread(&rounds.iter().map(|round| milliseconds(round.p99)).collect::<Vec<_>>(), 1);
-    let over = |others: &[Round]| {
-        spread(
-            &beside.iter().zip(others).map(|(one, other)| ratio(one.p99, other.p99)).collect::<Vec<_>>(),
+fn report(load: Load, all @ [idle, with_neighbor, program]: [&[Round]; 3], throughput_fraction: f64) {
+    let p99_spread =
+        |rounds: &[Round]| format_spread(&rounds.iter().map(|round| milliseconds(round.p99)).collect::<Vec<_>>(), 1);
+    let relative_to = |others: &[Round]| {
+        format_spread(
+            &with_neighbor.iter().zip(others).map(|(loaded, reference)| ratio(loaded.p99, reference.p99)).collect::<Vec<_>>(),
             1,
         )
     };
-    line(&format!(
+    print_line(&format!(
         "  {load}: {}, {} and {}: {} relative to idle, {} relative to the process; the neighbor keeps \
-         {kept:.2} of its throughput",
-        times(alone),
-        times(beside),
-        times(program),
-        over(alone),
-        over(program)
+         {throughput_fraction:.2} of its throughput",
+        p99_spread(idle),
+        p99_spread(with_neighbor),
+        p99_spread(program),
+        relative_to(idle),
+        relative_to(program)
     ));
     let medians = all
-        .map(|rounds| spread(&rounds.iter().map(|round| milliseconds(round.median)).collect::<Vec<_>>(), 1));
-    line(&format!("    median latency in ms, in the same order: {}", medians.join(", ")));
-    let seconds = |of: fn(&Round) -> usize| all.map(|rounds| rounds.iter().map(of).sum::<usize>());
-    let (left_out, disturbed) = (seconds(|round| round.left_out), seconds(|round| round.disturbed));
-    if [left_out, disturbed] != [[0; 3]; 2] {
-        line(&format!("    seconds with CPU steal: {left_out:?} excluded, {disturbed:?} included"));
+        .map(|rounds| format_spread(&rounds.iter().map(|round| milliseconds(round.median)).collect::<Vec<_>>(), 1));
+    print_line(&format!("    median latency in ms, in the same order: {}", medians.join(", ")));
+    let seconds = |count: fn(&Round) -> usize| all.map(|rounds| rounds.iter().map(count).sum::<usize>());
+    let (excluded, disturbed) = (seconds(|round| round.left_out), seconds(|round| round.disturbed));
+    if [excluded, disturbed] != [[0; 3]; 2] {
+        print_line(&format!("    seconds with CPU steal: {excluded:?} excluded, {disturbed:?} included"));
     }
 }
 
 /// Awaits `work`, and returns its result and the noisy neighbor's completed calls per second during that
 /// time.
-async fn calls_meanwhile<T>(other: &Work, work: impl Future<Output = T>) -> (T, f64) {
-    let (begun, before) = (Instant::now(), other.ended());
-    let done = work.await;
-    (done, (other.ended() - before).max(1) as f64 / begun.elapsed().as_secs_f64())
+async fn with_call_rate<T>(neighbor: &Work, work: impl Future<Output = T>) -> (T, f64) {
+    let (start, before) = (Instant::now(), neighbor.ended());
+    let result = work.await;
+    (result, (neighbor.ended() - before).max(1) as f64 / start.elapsed().as_secs_f64())
 }
 
 /// Awaits `work`, and returns its result and the nodes' resource usage per second during that time.
-async fn used_meanwhile<T>(cluster: &Cluster, work: impl Future<Output = T>) -> (T, Rate) {
+async fn with_usage_rate<T>(cluster: &Cluster, work: impl Future<Output = T>) -> (T, Rate) {
     let before = Used::now(cluster).await;
-    let done = work.await;
-    (done, Used::now(cluster).await.since(&before))
+    let result = work.await;
+    (result, Used::now(cluster).await.since(&before))
 }

@@ -4,7 +4,7 @@
 use super::{Arguments, Goals};
 use crate::{
     density,
-    figures::{line, milliseconds, ratio, say},
+    figures::{print_line, milliseconds, ratio, log_progress},
     groups, process,
 };
 use quorate_client::ClientConfig;
@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A woken group stays awake at least this long, so counting after each window misses none.
 const WINDOW: Duration = Duration::from_secs(10);
 
-struct Measured {
+struct Measurement {
     creation: Duration,
     /// The CPU usage of the busiest idle node.
     idle_cores: f64,
@@ -30,18 +30,18 @@ struct Measured {
 }
 
 pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
-    line(&format!("Creating {} groups on three nodes", arguments.idle_groups));
+    print_line(&format!("Creating {} groups on three nodes", arguments.idle_groups));
     let measured = measure(arguments, None).await;
-    goals.at_most("seconds until the last response", measured.creation.as_secs_f64(), 30.0, 1);
-    goals.none("replicas awake on an idle node", measured.awake);
+    goals.require_at_most("seconds until the last response", measured.creation.as_secs_f64(), 30.0, 1);
+    goals.require_zero("replicas awake on an idle node", measured.awake);
     let Some(binary) = &arguments.baseline else {
-        return line("  pass --baseline to measure the additional idle cost");
+        return print_line("  pass --baseline to measure the additional idle cost");
     };
-    line("The same measurement with the baseline binary");
+    print_line("The same measurement with the baseline binary");
     let baseline = measure(arguments, Some(binary)).await;
-    line(&format!("  creation takes {:.1} times as long", ratio(baseline.creation, measured.creation)));
-    goals.none("replicas awake on an idle node", baseline.awake);
-    goals.at_most(
+    print_line(&format!("  creation takes {:.1} times as long", ratio(baseline.creation, measured.creation)));
+    goals.require_zero("replicas awake on an idle node", baseline.awake);
+    goals.require_at_most(
         "cores of the busiest idle node above the baseline's",
         measured.idle_cores - baseline.idle_cores,
         0.01,
@@ -49,7 +49,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     );
 }
 
-async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measured {
+async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measurement {
     let settings = Settings { placement_acts: true, ..Settings::default() };
     let mut cluster = Cluster::prepare(&settings);
     if let Some(binary) = binary {
@@ -65,18 +65,18 @@ async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measured {
     let cpu = || cluster.nodes().iter().filter_map(Node::process).map(process::cpu_time).collect::<Vec<_>>();
 
     let count = arguments.idle_groups;
-    let (began, used, stolen) = (Instant::now(), cpu().iter().sum::<Duration>(), process::stolen_time());
+    let (start, used, stolen) = (Instant::now(), cpu().iter().sum::<Duration>(), process::stolen_time());
     groups::create(&client, "test/kv@1", (0..count).map(|number| format!("test/idle-{number}"))).await;
-    let creation = began.elapsed();
-    line(&format!(
+    let creation = start.elapsed();
+    print_line(&format!(
         "  {:.1} s, {:.2} ms of CPU per group on all nodes, {:.2} cores of CPU steal",
         creation.as_secs_f64(),
         milliseconds((cpu().iter().sum::<Duration>() - used) / count),
         ratio(process::stolen_time() - stolen, creation)
     ));
 
-    say("waiting until all groups hibernate");
-    let count_awake = async || count as usize - density::counts(&client, &cluster).await.asleep;
+    log_progress("waiting until all groups hibernate");
+    let count_awake = async || count as usize - density::counts(&client, &cluster).await.hibernating;
     let deadline = Instant::now() + Duration::from_secs(arguments.timeout);
     while count_awake().await > 0 && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
@@ -92,6 +92,6 @@ async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measured {
         awake = awake.max(count_awake().await);
         left = left.saturating_sub(WINDOW);
     }
-    line(&format!("  cores per idle node: {cores:.4?}"));
-    Measured { creation, idle_cores: cores.into_iter().fold(0.0, f64::max), awake }
+    print_line(&format!("  cores per idle node: {cores:.4?}"));
+    Measurement { creation, idle_cores: cores.into_iter().fold(0.0, f64::max), awake }
 }

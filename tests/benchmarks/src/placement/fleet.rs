@@ -2,22 +2,22 @@
 //! started yet.
 
 use super::{Arguments, load::Load};
-use crate::{figures::say, groups};
+use crate::{figures::log_progress, groups};
 use quorate_client::{Client, ClientConfig, ClusterPlan, Group, PlacementSettings};
 use quorate_cluster::Settings;
 use quorate_end_to_end::Cluster;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-pub(super) const SPARE: u64 = 7;
+pub(super) const SPARE_NODE: u64 = 7;
 /// Shortened from the default, like [`SETTLE`]. The limits on moves and transfers keep their defaults.
 pub(super) const DEAD_AFTER: Duration = Duration::from_secs(10);
 const SETTLE: Duration = Duration::from_secs(2);
-const FOUNDERS: u64 = 3;
+const INITIAL_NODES: u64 = 3;
 const DEADLINE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The driver has finished when its plan stays empty for this long. Longer than [`SETTLE`].
-const QUIET: Duration = Duration::from_secs(5);
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
 pub(super) struct Fleet {
     pub(super) cluster: Cluster,
@@ -29,16 +29,16 @@ pub(super) struct Fleet {
 
 impl Fleet {
     pub(super) async fn start(arguments: &Arguments, zones: &[&'static str]) -> Self {
-        say(&format!("starting six nodes with {} groups", arguments.groups));
+        log_progress(&format!("starting six nodes with {} groups", arguments.groups));
         let settings = Settings {
-            nodes: SPARE,
-            initial_nodes: Some(FOUNDERS),
+            nodes: SPARE_NODE,
+            initial_nodes: Some(INITIAL_NODES),
             placement_acts: true,
             zones: zones.to_vec(),
             ..Settings::default()
         };
         let mut cluster = Cluster::start_with(settings).await;
-        (FOUNDERS + 1..SPARE).for_each(|id| cluster.node_mut(id).start());
+        (INITIAL_NODES + 1..SPARE_NODE).for_each(|id| cluster.node_mut(id).start());
         cluster.ready().await;
         cluster.upload("kv").await;
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
@@ -63,19 +63,19 @@ impl Fleet {
             rate: arguments.rate,
             timeout: Duration::from_secs(arguments.timeout),
         };
-        fleet.until_quiet().await.expect("the driver becomes idle in a new cluster");
+        fleet.wait_until_idle().await.expect("the driver becomes idle in a new cluster");
         fleet
     }
 
     /// Starts the load, which appends to `key` in every group, and returns once it has reached each group.
     pub(super) async fn load(&self, key: &'static str) -> Load {
         let load = Load::start(self.client.clone(), self.names.clone(), key, self.rate);
-        sleep(self.round() + POLL_INTERVAL).await;
+        sleep(self.round_duration() + POLL_INTERVAL).await;
         load
     }
 
     /// Returns the time in which the load sends one command to each group.
-    pub(super) fn round(&self) -> Duration {
+    pub(super) fn round_duration(&self) -> Duration {
         Duration::from_secs_f64(self.names.len() as f64 / f64::from(self.rate))
     }
 
@@ -84,7 +84,7 @@ impl Fleet {
     }
 
     /// Polls the driver's plan. Returns whether the condition held before the timeout.
-    pub(super) async fn until(&self, mut condition: impl FnMut(&ClusterPlan) -> bool) -> bool {
+    pub(super) async fn wait_for_plan(&self, mut condition: impl FnMut(&ClusterPlan) -> bool) -> bool {
         let deadline = Instant::now() + self.timeout;
         loop {
             let plan = self.client.placement_plan().await;
@@ -92,7 +92,7 @@ impl Fleet {
                 return true;
             }
             if Instant::now() >= deadline {
-                say(&format!("timed out; the last plan: {plan:?}"));
+                log_progress(&format!("timed out; the last plan: {plan:?}"));
                 return false;
             }
             sleep(POLL_INTERVAL).await;
@@ -100,14 +100,14 @@ impl Fleet {
     }
 
     /// Waits until the driver has nothing to do, and returns when it was last seen working.
-    pub(super) async fn until_quiet(&self) -> Option<Instant> {
-        let mut worked = Instant::now();
+    pub(super) async fn wait_until_idle(&self) -> Option<Instant> {
+        let mut last_active = Instant::now();
         let is_quiet = |plan: &ClusterPlan| {
             if !plan.moves.is_empty() || !plan.decisions.is_empty() {
-                worked = Instant::now();
+                last_active = Instant::now();
             }
-            worked.elapsed() >= QUIET
+            last_active.elapsed() >= QUIET_PERIOD
         };
-        self.until(is_quiet).await.then_some(worked)
+        self.wait_for_plan(is_quiet).await.then_some(last_active)
     }
 }

@@ -3,9 +3,9 @@
 
 use super::{
     Arguments, Goals,
-    fleet::{Fleet, SPARE},
+    fleet::{Fleet, SPARE_NODE},
 };
-use crate::figures::line;
+use crate::figures::print_line;
 use quorate_client::{Group, ReplicaRole};
 use quorate_simulation::large_cluster::deviation_percent;
 use std::time::Instant;
@@ -14,46 +14,46 @@ const TOLERANCE_PERCENT: usize = 10;
 
 pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let mut fleet = Fleet::start(arguments, &[]).await;
-    line(&format!(
+    print_line(&format!(
         "Adding a seventh node, with {} groups and {} commands/s",
         arguments.groups, arguments.rate
     ));
     let before = fleet.groups().await;
     let load = fleet.load("join").await;
-    let began = Instant::now();
-    fleet.cluster.node_mut(SPARE).start();
-    let has_begun =
-        fleet.until(|plan| plan.nodes.iter().any(|node| node.id == SPARE && node.replicas > 0)).await;
-    let ended = if has_begun { fleet.until_quiet().await } else { None };
+    let start = Instant::now();
+    fleet.cluster.node_mut(SPARE_NODE).start();
+    let has_started =
+        fleet.wait_for_plan(|plan| plan.nodes.iter().any(|node| node.id == SPARE_NODE && node.replicas > 0)).await;
+    let ended = if has_started { fleet.wait_until_idle().await } else { None };
     goals.require("the decisions cease", ended.is_some());
     let ended = ended.unwrap_or_else(Instant::now);
-    load.finish(goals).await.report("during the moves", began..ended);
+    load.finish(goals).await.report("during the moves", start..ended);
 
     let after = fleet.groups().await;
-    for (what, counts) in [("replicas", replicas(&after)), ("leaders", leaders(&fleet).await)] {
-        let what = format!("{what} per node {counts:?}, largest deviation from the mean in %");
-        goals.at_most(&what, deviation_percent(&counts, |count| *count as u64), TOLERANCE_PERCENT as f64, 1);
+    for (label, counts) in [("replicas", replicas(&after)), ("leaders", leader_counts(&fleet).await)] {
+        let label = format!("{label} per node {counts:?}, largest deviation from the mean in %");
+        goals.require_at_most(&label, deviation_percent(&counts, |count| *count as u64), TOLERANCE_PERCENT as f64, 1);
     }
     let changes = |groups: &[Group]| groups.iter().map(|group| group.changes).sum::<u64>();
     let (moves, fewest) = (changes(&after) - changes(&before), fewest_moves(&replicas(&before)));
-    let what = format!(
+    let label = format!(
         "{moves} moves in {:.1} s, relative to the fewest possible ({fewest})",
-        (ended - began).as_secs_f64()
+        (ended - start).as_secs_f64()
     );
-    goals.at_most(&what, moves as f64 / fewest as f64, 1.2, 2);
+    goals.require_at_most(&label, moves as f64 / fewest as f64, 1.2, 2);
 }
 
 fn replicas(groups: &[Group]) -> Vec<usize> {
     let on =
         |node| groups.iter().flat_map(|group| &group.members).filter(|member| member.node == node).count();
-    (1..=SPARE).map(on).collect()
+    (1..=SPARE_NODE).map(on).collect()
 }
 
 /// Counts the leaders on each node by querying the nodes themselves, so that the result does not depend on
 /// the driver's view.
-async fn leaders(fleet: &Fleet) -> Vec<usize> {
+async fn leader_counts(fleet: &Fleet) -> Vec<usize> {
     let mut counts = Vec::new();
-    for id in 1..=SPARE {
+    for id in 1..=SPARE_NODE {
         let replicas =
             fleet.client.node_status_at(fleet.cluster.node(id).address()).await.expect("a status").replicas;
         let leading = replicas.iter().filter(|replica| replica.role() == ReplicaRole::Leader);
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fewest_moves_reach_only_the_edge_of_the_tolerance() {
+    fn fewest_moves_stop_at_tolerance_boundary() {
         assert_eq!(fewest_moves(&[500, 500, 500, 500, 500, 500, 0]), 386);
         assert_eq!(fewest_moves(&[130, 90, 90, 90]), 20);
         assert_eq!(fewest_moves(&[110, 90]), 0);

@@ -1,7 +1,7 @@
 //! An open-loop load whose acknowledged commands can be verified afterwards.
 
 use super::Goals;
-use crate::figures::{line, milliseconds, percentile};
+use crate::figures::{print_line, milliseconds, percentile};
 use futures::{StreamExt, stream};
 use quorate_client::{Client, Consistency};
 use std::{
@@ -51,13 +51,13 @@ impl Load {
         let Self { client, names, key, stop, task } = self;
         stop.cancel();
         let samples = task.await.expect("the load does not panic");
-        let reads = stream::iter(&names).map(|name| stored(&client, name, key));
+        let reads = stream::iter(&names).map(|name| read_stored_numbers(&client, name, key));
         let stored: Vec<_> = reads.buffered(READS_IN_FLIGHT).collect().await;
         let acknowledged = || samples.iter().filter(|sample| sample.is_acknowledged);
-        line(&format!("  {} of {} commands were acknowledged", acknowledged().count(), samples.len()));
+        print_line(&format!("  {} of {} commands were acknowledged", acknowledged().count(), samples.len()));
         let lost =
             acknowledged().filter(|sample| !stored[sample.number % names.len()].contains(&sample.number));
-        goals.none("acknowledged commands that are lost or unreadable", lost.count());
+        goals.require_zero("acknowledged commands that are lost or unreadable", lost.count());
         Samples(samples)
     }
 }
@@ -83,7 +83,7 @@ async fn send(
 }
 
 /// Returns the numbers of the commands in a group's state, or an empty set if it cannot be read.
-async fn stored(client: &Client, name: &str, key: &str) -> BTreeSet<usize> {
+async fn read_stored_numbers(client: &Client, name: &str, key: &str) -> BTreeSet<usize> {
     let queried = client.query(name, format!("get {key}"), Consistency::Linearizable).await;
     let Ok(quorate_client::Outcome::Reply(value)) = queried.map(|queried| queried.outcome) else {
         return BTreeSet::new();
@@ -93,13 +93,13 @@ async fn stored(client: &Client, name: &str, key: &str) -> BTreeSet<usize> {
 
 impl Samples {
     /// Prints the latency of the commands that were due in a period, failed ones included, and returns its p99.
-    pub(super) fn report(&self, when: &str, period: Range<Instant>) -> Duration {
+    pub(super) fn report(&self, label: &str, period: Range<Instant>) -> Duration {
         let due = || self.0.iter().filter(|sample| period.contains(&sample.due));
         let latencies: Vec<_> = due().map(|sample| sample.latency).collect();
         let [p50, p99, max] = [50, 99, 100].map(|percent| milliseconds(percentile(&latencies, percent)));
         let failed = due().filter(|sample| !sample.is_acknowledged).count();
-        line(&format!(
-            "  latency {when}: p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.0} ms; {failed} of {} failed",
+        print_line(&format!(
+            "  latency {label}: p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.0} ms; {failed} of {} failed",
             latencies.len()
         ));
         percentile(&latencies, 99)

@@ -7,7 +7,7 @@ mod join;
 mod load;
 mod planning;
 
-use crate::{figures::line, goals::Goals};
+use crate::{figures::print_line, goals::Goals};
 use clap::{Args, ValueEnum, value_parser};
 use std::{path::PathBuf, process::ExitCode};
 
@@ -58,28 +58,28 @@ pub(crate) struct Arguments {
 
 /// Runs the selected parts. Fails if a goal is missed.
 pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
-    let has = |part| arguments.parts.contains(&part);
-    if arguments.baseline.as_ref().is_some_and(|binary| !binary.is_file() || !has(Part::Creation)) {
-        line("--baseline must name a file, and requires the creation part");
+    let is_selected = |part| arguments.parts.contains(&part);
+    if arguments.baseline.as_ref().is_some_and(|binary| !binary.is_file() || !is_selected(Part::Creation)) {
+        print_line("--baseline must name a file, and requires the creation part");
         return ExitCode::FAILURE;
     }
     let mut goals = Goals::default();
-    if has(Part::Planning) {
+    if is_selected(Part::Planning) {
         planning::run(arguments, &mut goals);
     }
-    if has(Part::Repair) || has(Part::Zone) {
+    if is_selected(Part::Repair) || is_selected(Part::Zone) {
         let mut fleet = fleet::Fleet::start(arguments, &failures::ZONES).await;
-        if has(Part::Repair) {
+        if is_selected(Part::Repair) {
             failures::replace_node(&mut fleet, arguments, &mut goals).await;
         }
-        if has(Part::Zone) {
+        if is_selected(Part::Zone) {
             failures::kill_zone(&mut fleet, &mut goals).await;
         }
     }
-    if has(Part::Join) {
+    if is_selected(Part::Join) {
         join::run(arguments, &mut goals).await;
     }
-    if has(Part::Creation) {
+    if is_selected(Part::Creation) {
         creation::run(arguments, &mut goals).await;
     }
     goals.finish()

@@ -3,7 +3,7 @@
 
 use super::{Arguments, Nodes, fixed, key, put};
 use crate::{
-    figures::{line, median, say},
+    figures::{print_line, median, log_progress},
     goals::Goals,
     process::CpuTimer,
     table::microseconds,
@@ -42,7 +42,7 @@ impl Turn {
 }
 
 pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
-    say("routing: starting three nodes");
+    log_progress("routing: starting three nodes");
     let nodes = Nodes::start(arguments, 3, false).await;
     let mut variants = Vec::new();
     for (name, sharding) in [
@@ -62,7 +62,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
         let keys = (0..KEYS_PER_RANGE).zip(keys).map(|(_, number)| number).collect();
         variants.push(Variant { name, group, is_routed, keys, turns: Vec::new() });
     }
-    say(&format!("routing: measuring for {} s", arguments.seconds as usize * variants.len()));
+    log_progress(&format!("routing: measuring for {} s", arguments.seconds as usize * variants.len()));
     for round in 0..WARM_UP_ROUNDS + arguments.seconds * TURNS_PER_SECOND {
         // A Williams design: each variant follows every other equally often within the rounds.
         for offset in [0, 1, 3, 2] {
@@ -71,17 +71,17 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
             variants[index].turns.extend((round >= WARM_UP_ROUNDS).then_some(turn));
         }
     }
-    line(&format!("Routing, with {} callers: CPU time per command", arguments.callers));
+    print_line(&format!("Routing, with {} callers: CPU time per command", arguments.callers));
     for Variant { name, is_routed, turns, .. } in &variants {
         let middle = |part: fn(&Turn) -> f64| median(&turns.iter().map(part).collect::<Vec<_>>());
         let (nodes, client) = (middle(|turn| turn.nodes), middle(|turn| turn.client));
         let ratios = turns.iter().zip(&variants[0].turns).map(|(turn, base)| turn.total() / base.total());
         let percent = (median(&ratios.collect::<Vec<_>>()) - 1.0) * 100.0;
-        let what = format!("{name}: nodes {nodes:.2} µs, client {client:.2} µs; overhead in %");
+        let label = format!("{name}: nodes {nodes:.2} µs, client {client:.2} µs; overhead in %");
         if *is_routed {
-            goals.at_most(&what, percent, 5.0, 1);
+            goals.require_at_most(&label, percent, 5.0, 1);
         } else {
-            line(&format!("  {what}: {percent:.1}"));
+            print_line(&format!("  {label}: {percent:.1}"));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Arguments, DEADLINE, Nodes, fixed, put};
 use crate::{
-    figures::{line, say},
+    figures::{print_line, log_progress},
     goals::Goals,
     process::CpuTimer,
     table::microseconds,
@@ -34,16 +34,16 @@ struct Sample {
 pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let mut samples = Vec::new();
     for size in SIZES {
-        say(&format!("scaling: starting {size} nodes"));
+        log_progress(&format!("scaling: starting {size} nodes"));
         let nodes = Nodes::start(arguments, size, true).await;
         let borders = (1..RANGES).map(|range| range * KEYS_PER_RANGE);
         let group = nodes.create("scaled", fixed(Partitioning::Ordered, borders)).await;
         samples.push(Sample { cpu: vec![Duration::ZERO; nodes.processes().len()], nodes, group, sent: 0 });
     }
-    let began = Instant::now();
+    let start = Instant::now();
     for (sample, size) in samples.iter().zip(SIZES) {
         while sample.shares().await.iter().any(|(_, leaders)| *leaders as u64 != RANGES / size)
-            && began.elapsed() < BALANCE_TIMEOUT
+            && start.elapsed() < BALANCE_TIMEOUT
         {
             sleep(POLL_INTERVAL).await;
         }
@@ -63,7 +63,7 @@ async fn measure(
     arguments: &Arguments,
     goals: &mut Goals,
 ) {
-    say(&format!("scaling: measuring for {} s", arguments.seconds as usize * SIZES.len()));
+    log_progress(&format!("scaling: measuring for {} s", arguments.seconds as usize * SIZES.len()));
     let rounds = arguments.seconds * TURNS_PER_SECOND;
     for round in 0..WARM_UP_ROUNDS + rounds {
         for (sample, rate) in samples.iter_mut().zip(rates) {
@@ -74,19 +74,19 @@ async fn measure(
             sample.turn(rate).await;
         }
     }
-    line(&format!("Scaling, with {RANGES} ranges and {load}: {rates:?} commands/s"));
+    print_line(&format!("Scaling, with {RANGES} ranges and {load}: {rates:?} commands/s"));
     let busiest = |sample: &Sample| {
         microseconds(sample.cpu.iter().copied().max().unwrap_or_default()) / sample.sent as f64
     };
     for (sample, size) in samples.iter().zip(SIZES) {
-        line(&format!("  {size} nodes with (replicas, leaders) {:?}", sample.shares().await));
+        print_line(&format!("  {size} nodes with (replicas, leaders) {:?}", sample.shares().await));
         let proportional = busiest(&samples[0]) * SIZES[0] as f64 / size as f64;
         let mean = microseconds(sample.cpu.iter().sum()) / sample.sent as f64 / size as f64;
-        let what = format!(
+        let label = format!(
             "  µs per command: mean {mean:.1}, busiest {:.1}; relative to proportional",
             busiest(sample)
         );
-        goals.at_most(&what, busiest(sample) / proportional, 1.2, 2);
+        goals.require_at_most(&label, busiest(sample) / proportional, 1.2, 2);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Generates the data of the split benchmark, and runs callers that verify every value that they read.
 
 use super::key;
-use crate::figures::say;
+use crate::figures::log_progress;
 use futures::{StreamExt, stream};
 use quorate_client::kv::Kv;
 use std::{
@@ -18,7 +18,7 @@ const FILL_IN_FLIGHT: usize = 8;
 const PROGRESS_KEYS: u64 = 128 * KEYS_PER_MIB;
 
 pub(super) struct Operation {
-    pub(super) began: Instant,
+    pub(super) started_at: Instant,
     pub(super) latency: Duration,
     pub(super) is_correct: bool,
 }
@@ -40,20 +40,20 @@ fn value(number: u64, version: u64) -> Vec<u8> {
 
 /// Writes version 0 of every key, in ascending order.
 pub(super) async fn fill(kv: &Kv, keys: u64) {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let write = |batch: u64| async move {
         let numbers = batch * FILL_BATCH_KEYS..(batch + 1) * FILL_BATCH_KEYS;
         let pairs: Vec<_> = numbers.clone().map(|number| (key(number), value(number, 0))).collect();
         kv.put_all(&pairs).await.expect("the data is written");
         if numbers.end.is_multiple_of(PROGRESS_KEYS) || numbers.end == keys {
-            say(&format!("split: loaded {} MiB in {:.0?}", numbers.end / KEYS_PER_MIB, began.elapsed()));
+            log_progress(&format!("split: loaded {} MiB in {:.0?}", numbers.end / KEYS_PER_MIB, started_at.elapsed()));
         }
     };
     stream::iter(0..keys / FILL_BATCH_KEYS).for_each_concurrent(FILL_IN_FLIGHT, write).await;
 }
 
 /// Alternates reads and writes of random keys. Callers have disjoint keys, so each knows the values that it must read.
-pub(super) async fn call(
+pub(super) async fn run_caller(
     kv: Kv,
     caller: u64,
     callers: u64,
@@ -63,7 +63,7 @@ pub(super) async fn call(
     let (mut operations, mut versions) = (Vec::new(), HashMap::new());
     for step in (1..).take_while(|_| !stop.is_cancelled()) {
         let number = mix(caller, step) % (keys / callers) * callers + caller;
-        let began = Instant::now();
+        let started_at = Instant::now();
         let result = if step.is_multiple_of(2) {
             versions.insert(number, step);
             kv.put(key(number), value(number, step)).await.map(|()| true)
@@ -72,12 +72,12 @@ pub(super) async fn call(
             kv.get(key(number)).await.map(|found| found.is_some_and(|found| found == expected))
         };
         operations.push(Operation {
-            began,
-            latency: began.elapsed(),
+            started_at,
+            latency: started_at.elapsed(),
             is_correct: matches!(result, Ok(true)),
         });
         if let Err(error) = result {
-            say(&format!("split: caller {caller} stops: {error}"));
+            log_progress(&format!("split: caller {caller} stops: {error}"));
             break;
         }
     }
