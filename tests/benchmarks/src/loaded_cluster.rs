@@ -1,7 +1,7 @@
 //! Runs load from many callers against one `kv` group on three nodes, and measures latency and CPU time per
 //! thread.
 
-use crate::process::{self, Used};
+use crate::process::{self, ThreadUsage};
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_client::{Client, ClientConfig, CreateGroupRequest};
 use quorate_cluster::{Cluster, Node, Settings};
@@ -52,7 +52,7 @@ pub(crate) struct Measurement {
     /// The number of log entries applied during the run.
     pub(crate) entries: u64,
     /// The resource usage of all nodes' threads, by thread name. This program's threads are under `(client)`.
-    pub(crate) threads: BTreeMap<String, Used>,
+    pub(crate) threads: BTreeMap<String, ThreadUsage>,
 }
 
 impl Measurement {
@@ -192,11 +192,11 @@ impl LoadedCluster {
         applied
     }
 
-    fn threads(&self) -> BTreeMap<String, Used> {
-        let mut all = BTreeMap::<String, Used>::new();
+    fn threads(&self) -> BTreeMap<String, ThreadUsage> {
+        let mut all = BTreeMap::<String, ThreadUsage>::new();
         let nodes = self.cluster.nodes().iter().filter_map(Node::process);
-        let node_threads = nodes.flat_map(process::threads);
-        let own = process::threads(std::process::id()).into_values().map(|usage| (CLIENT_THREADS.to_owned(), usage));
+        let node_threads = nodes.flat_map(process::thread_usage);
+        let own = process::thread_usage(std::process::id()).into_values().map(|usage| (CLIENT_THREADS.to_owned(), usage));
         for (name, usage) in node_threads.chain(own) {
             let sum = all.entry(name).or_default();
             sum.cpu += usage.cpu;

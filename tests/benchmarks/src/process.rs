@@ -8,7 +8,7 @@ const TICKS_PER_SECOND: u64 = 100;
 
 /// Returns the CPU time that a process has used, over all cores.
 pub(crate) fn cpu_time(process: u32) -> Duration {
-    named_time(&format!("/proc/{process}/stat")).expect("the process is running").1
+    read_name_and_cpu_time(&format!("/proc/{process}/stat")).expect("the process is running").1
 }
 
 /// Measures a process's CPU time over periods too short for [`cpu_time`]. Omits threads that exit meanwhile.
@@ -47,7 +47,7 @@ pub(crate) fn stolen_time() -> Duration {
 }
 
 /// Returns the name and CPU time from the `stat` file of a process or thread, or `None` if it has exited.
-fn named_time(stat: &str) -> Option<(String, Duration)> {
+fn read_name_and_cpu_time(stat: &str) -> Option<(String, Duration)> {
     let stat = fs::read_to_string(stat).ok()?;
     // The name may contain spaces. After it, the state is the first field, and user and system time are the
     // 12th and 13th.
@@ -60,7 +60,7 @@ fn named_time(stat: &str) -> Option<(String, Duration)> {
 
 /// The combined resource usage of the threads that share a name.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Used {
+pub(crate) struct ThreadUsage {
     /// CPU time, over all cores.
     pub(crate) cpu: Duration,
     /// Context switches, voluntary and involuntary.
@@ -68,23 +68,23 @@ pub(crate) struct Used {
 }
 
 /// The name under which the CPU time of exited threads is reported.
-const ENDED: &str = "(ended)";
+const EXITED_THREADS: &str = "(ended)";
 
 /// Returns the usage of a process's threads, by name without a numeric suffix: `apply-0` and `apply-1` are
 /// both `apply`.
-pub(crate) fn threads(process: u32) -> BTreeMap<String, Used> {
-    let mut threads = BTreeMap::<String, Used>::new();
+pub(crate) fn thread_usage(process: u32) -> BTreeMap<String, ThreadUsage> {
+    let mut by_name = BTreeMap::<String, ThreadUsage>::new();
     let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process is running");
     for task in tasks.filter_map(Result::ok) {
-        let Some((name, cpu)) = named_time(&task.path().join("stat").to_string_lossy()) else { continue };
+        let Some((name, cpu)) = read_name_and_cpu_time(&task.path().join("stat").to_string_lossy()) else { continue };
         let name = name.trim_end_matches(|last: char| last.is_ascii_digit()).trim_end_matches('-');
-        let used = threads.entry(name.to_owned()).or_default();
-        used.cpu += cpu;
-        used.switches += switches(&task.path()).unwrap_or(0);
+        let usage = by_name.entry(name.to_owned()).or_default();
+        usage.cpu += cpu;
+        usage.switches += switches(&task.path()).unwrap_or(0);
     }
-    let living = threads.values().map(|used| used.cpu).sum();
-    threads.entry(ENDED.to_owned()).or_default().cpu = cpu_time(process).saturating_sub(living);
-    threads
+    let live_cpu = by_name.values().map(|usage| usage.cpu).sum();
+    by_name.entry(EXITED_THREADS.to_owned()).or_default().cpu = cpu_time(process).saturating_sub(live_cpu);
+    by_name
 }
 
 /// Returns a thread's voluntary and involuntary context switches.
@@ -96,8 +96,8 @@ fn switches(task: &Path) -> Option<u64> {
 
 /// Returns the bytes that a process has caused to be written to storage.
 pub(crate) fn written_bytes(process: u32) -> u64 {
-    let told = fs::read_to_string(format!("/proc/{process}/io")).expect("the process is running");
-    let written = told.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a write_bytes line");
+    let io_stats = fs::read_to_string(format!("/proc/{process}/io")).expect("the process is running");
+    let written = io_stats.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a write_bytes line");
     written.parse().expect("a number")
 }
 
@@ -106,20 +106,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_has_memory_and_time() {
+    fn own_process_reports_memory_and_cpu_time() {
         assert!(resident_bytes(std::process::id()) > 0 && peak_bytes(std::process::id()) > 0);
         assert!(cpu_time(std::process::id()) < Duration::from_secs(3600));
     }
 
     #[test]
-    fn threads_that_differ_by_number_alone_count_as_one() {
+    fn threads_are_grouped_by_name_without_number() {
         let sleeping = std::sync::Barrier::new(3);
         std::thread::scope(|scope| {
             for number in 0..2 {
                 let thread = std::thread::Builder::new().name(format!("sleeper-{number}"));
                 thread.spawn_scoped(scope, || sleeping.wait()).expect("a thread");
             }
-            while threads(std::process::id()).get("sleeper").is_none_or(|used| used.switches < 2) {
+            while thread_usage(std::process::id()).get("sleeper").is_none_or(|usage| usage.switches < 2) {
                 std::thread::yield_now();
             }
             sleeping.wait();

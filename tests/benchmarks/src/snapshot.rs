@@ -11,7 +11,7 @@ use crate::{
     large_state,
 };
 use clap::Args;
-use load::{Load, Measured};
+use load::{Load, Measurements};
 use quorate_client::{Client, ClientConfig};
 use quorate_end_to_end::{Cluster, Settings, wait};
 use quorate_proto::v1::ReplicaState;
@@ -56,14 +56,14 @@ pub(crate) async fn run(arguments: &Arguments) {
     let load = || Load::start(&client, cluster.directory(), &processes);
     let before = load();
     tokio::time::sleep(BASELINE_DURATION).await;
-    let before = before.end().await;
+    let before = before.finish().await;
 
     log_progress("copying");
     let while_copying = load();
     let from = original.clone();
     let copying = tokio::task::spawn_blocking(move || (0..COPIES).map(|_| time_copy(&from)).sum::<Duration>());
     copying.await.expect("the copy task does not panic");
-    let while_copying = while_copying.end().await;
+    let while_copying = while_copying.finish().await;
     fs::remove_file(&original).expect("the source file is removed");
 
     log_progress("adding a replica");
@@ -83,7 +83,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     })
     .await;
     let elapsed = start.elapsed();
-    let during = during.end().await;
+    let during = during.finish().await;
     cluster.replicas_are_equal("pairs").await;
 
     print_line(&format!(
@@ -112,11 +112,11 @@ pub(crate) async fn run(arguments: &Arguments) {
     print_phase("during the transfer", &during);
 }
 
-fn print_phase(label: &str, measured: &Measured) {
+fn print_phase(label: &str, measured: &Measurements) {
     let [p50, p99, worst] =
         [50, 99, 100].map(|percent| milliseconds(percentile(&measured.commands, percent)));
     let [sync_p50, sync_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.syncs, percent)));
-    let [wake_p50, wake_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.late, percent)));
+    let [wake_p50, wake_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.wakeup_delays, percent)));
     print_line(&format!(
         "{label}: {} commands, p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms; concurrent small \
          write with fsync: p50 {sync_p50:.1} ms, p99 {sync_p99:.1} ms; thread wake-up delay: p50 \

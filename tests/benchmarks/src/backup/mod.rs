@@ -123,12 +123,12 @@ async fn latency(setup: &Setup, report: &mut Report) {
     let undisturbed = async || {
         let load = start_load();
         tokio::time::sleep(BASELINE).await;
-        load.end().await.commands
+        load.finish().await.commands
     };
     let mut baseline = undisturbed().await;
     let load = start_load();
     setup.measure(&format!("create archive {GROUP} --full")).await;
-    let during = load.end().await.p99();
+    let during = load.finish().await.p99();
     baseline.extend(undisturbed().await);
     let baseline = ("without a backup", percentile(&baseline, 99));
     report.time("p99 of commands during a backup", during, baseline, Goal::RatioAtMost(P99_TO_BASELINE_MAX));

@@ -24,28 +24,28 @@ pub(super) fn measure(subjects: &Subjects, mebibytes: usize, rounds: u32) -> Tab
         &["state", "save, native", "save, component", "load, native", "load, component"],
     );
     for value_bytes in [1_000, 96] {
-        let native = best(subjects.memory.native.as_ref(), mebibytes, value_bytes, rounds);
-        let component = best(subjects.memory.component.as_ref(), mebibytes, value_bytes, rounds);
-        let speed = |took: Duration| {
+        let native = best_times(subjects.memory.native.as_ref(), mebibytes, value_bytes, rounds);
+        let component = best_times(subjects.memory.component.as_ref(), mebibytes, value_bytes, rounds);
+        let speed = |elapsed: Duration| {
             let bytes = u32::try_from(mebibytes * MEBIBYTE).expect("up to 4 GiB");
-            format!("{:.0} MB/s", f64::from(bytes) / took.as_secs_f64() / 1e6)
+            format!("{:.0} MB/s", f64::from(bytes) / elapsed.as_secs_f64() / 1e6)
         };
-        let what = format!("{mebibytes} MiB in values of {value_bytes} B");
-        table.row([what, speed(native.0), speed(component.0), speed(native.1), speed(component.1)]);
+        let label = format!("{mebibytes} MiB in values of {value_bytes} B");
+        table.row([label, speed(native.0), speed(component.0), speed(native.1), speed(component.1)]);
     }
     table
 }
 
 /// Returns the best save time and the best load time.
-fn best(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) -> (Duration, Duration) {
+fn best_times(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) -> (Duration, Duration) {
     let limits = GroupLimits { memory_bytes_max: 1 << 30, ..GroupLimits::default() };
-    let at = Position { index: 10, ..Position::default() };
-    let fresh = || plugin.start(&group(), &limits).expect("the instance starts");
-    let mut instance = fresh();
+    let checkpoint = Position { index: 10, ..Position::default() };
+    let new_instance = || plugin.start(&group(), &limits).expect("the instance starts");
+    let mut instance = new_instance();
     let mut value = tally::KEEP.to_vec();
     value.resize(value_bytes, b'x');
     let value = Bytes::from(value);
-    let mut position = at;
+    let mut position = checkpoint;
     for _ in 0..mebibytes * MEBIBYTE / value_bytes {
         position.index += 1;
         instance.apply(position, &value, Overlay::empty()).expect("no host fault");
@@ -53,19 +53,19 @@ fn best(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) 
     let (mut saved, mut loaded) = (Duration::MAX, Duration::MAX);
     for _ in 0..rounds.min(ROUNDS_MAX) {
         let sink = Sink::default();
-        let begun = Instant::now();
-        instance.save(at, Box::new(sink.clone())).expect("no host fault").expect("the state is saved");
-        saved = saved.min(begun.elapsed());
+        let start = Instant::now();
+        instance.save(checkpoint, Box::new(sink.clone())).expect("no host fault").expect("the state is saved");
+        saved = saved.min(start.elapsed());
         let content = std::mem::take(&mut *sink.0.lock().expect("not poisoned"));
-        loaded = loaded.min(load(fresh(), at, content));
+        loaded = loaded.min(time_load(new_instance(), checkpoint, content));
     }
     (saved, loaded)
 }
 
-fn load(mut instance: Box<dyn Instance>, at: Position, content: Vec<u8>) -> Duration {
-    let begun = Instant::now();
-    instance.load(at, Box::new(Cursor::new(content))).expect("no host fault").expect("the state is loaded");
-    begun.elapsed()
+fn time_load(mut instance: Box<dyn Instance>, position: Position, content: Vec<u8>) -> Duration {
+    let start = Instant::now();
+    instance.load(position, Box::new(Cursor::new(content))).expect("no host fault").expect("the state is loaded");
+    start.elapsed()
 }
 
 #[derive(Clone, Default)]

@@ -40,25 +40,25 @@ pub(super) struct BusyTenant {
     client: Client,
     addresses: Vec<String>,
     /// The names of the `kv` groups. `faulty` has the groups that trap, burn fuel and set timers.
-    pairs: Arc<[String]>,
+    kv_groups: Arc<[String]>,
     faulty: Arc<[String]>,
     uploads: Arc<AtomicU64>,
 }
 
 /// A running workload.
-pub(super) struct Work {
+pub(super) struct RunningLoad {
     calls: JoinSet<()>,
-    ended: Arc<AtomicU64>,
+    completed: Arc<AtomicU64>,
 }
 
-impl Work {
+impl RunningLoad {
     /// Returns the number of calls completed so far.
-    pub(super) fn ended(&self) -> u64 {
-        self.ended.load(Ordering::Relaxed)
+    pub(super) fn completed(&self) -> u64 {
+        self.completed.load(Ordering::Relaxed)
     }
 
     /// Stops the workload.
-    pub(super) async fn end(mut self) {
+    pub(super) async fn stop(mut self) {
         self.calls.shutdown().await;
     }
 }
@@ -75,17 +75,17 @@ impl BusyTenant {
         let runtime = builder.build().expect("the runtime starts");
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
         let client = Client::lazy(addresses.clone(), config).expect("valid addresses");
-        let named = |kind: &str| (0..groups / 2).map(|number| format!("busy/{kind}-{number}")).collect();
+        let group_names = |kind: &str| (0..groups / 2).map(|number| format!("busy/{kind}-{number}")).collect();
         let busy = Self {
             runtime,
             client,
             addresses,
-            pairs: named("pairs"),
-            faulty: named("faulty"),
+            kv_groups: group_names("pairs"),
+            faulty: group_names("faulty"),
             uploads: Arc::default(),
         };
         let mut creating = JoinSet::new();
-        for (groups, plugin) in [(&busy.pairs, "test/kv@1"), (&busy.faulty, "test/faulty@1")] {
+        for (groups, plugin) in [(&busy.kv_groups, "test/kv@1"), (&busy.faulty, "test/faulty@1")] {
             let (client, groups) = (busy.client.clone(), groups.clone());
             let create = async move {
                 for name in groups.iter() {
@@ -104,31 +104,31 @@ impl BusyTenant {
     }
 
     /// Shuts down the client threads.
-    pub(super) fn end(self) {
+    pub(super) fn shut_down(self) {
         self.runtime.shutdown_background();
     }
 
     /// Starts a workload, which runs as fast as the nodes allow.
-    pub(super) async fn begin(&self, load: Load) -> Work {
-        let mut work = Work { calls: JoinSet::new(), ended: Arc::default() };
+    pub(super) async fn start_load(&self, load: Load) -> RunningLoad {
+        let mut work = RunningLoad { calls: JoinSet::new(), completed: Arc::default() };
         match load {
-            Load::Commands => self.submit(&mut work, &self.pairs, |number| {
+            Load::Commands => self.submit(&mut work, &self.kv_groups, |number| {
                 format!("put key-{} {}", number % 1_000, "v".repeat(256))
             }),
             Load::Traps => self.submit(&mut work, &self.faulty, |_| "trap".to_owned()),
             Load::Fuel => self.submit(&mut work, &self.faulty, |_| "spin".to_owned()),
             Load::Snapshots => {
-                self.submit(&mut work, &self.pairs, |number| {
+                self.submit(&mut work, &self.kv_groups, |number| {
                     format!("put large-{} {}", number % VALUES, "v".repeat(VALUE_BYTES))
                 });
-                self.each(&mut work, &self.pairs, 1, |client, group, _| async move {
+                self.spawn_loops(&mut work, &self.kv_groups, 1, |client, group, _| async move {
                     drop(client.snapshot_group(&group).await);
                 });
             }
             Load::Uploads => self.upload(&mut work),
             Load::Management => self.manage(&mut work),
             Load::Timers => {
-                self.settle_with("on-timer allocate 1000").await;
+                self.submit_to_faulty_groups("on-timer allocate 1000").await;
                 self.submit(&mut work, &self.faulty, |number| {
                     format!("set-timer {} 10", u64::try_from(number).unwrap_or_default() % TIMERS)
                 });
@@ -142,11 +142,11 @@ impl BusyTenant {
     }
 
     /// Waits until the `faulty` groups have worked off their backlog.
-    pub(super) async fn settle(&self) {
-        self.settle_with("time").await;
+    pub(super) async fn wait_until_idle(&self) {
+        self.submit_to_faulty_groups("time").await;
     }
 
-    async fn settle_with(&self, command: &'static str) {
+    async fn submit_to_faulty_groups(&self, command: &'static str) {
         let mut settling = JoinSet::new();
         for group in self.faulty.iter() {
             let (client, group) = (self.client.clone(), group.clone());
@@ -160,19 +160,19 @@ impl BusyTenant {
     }
 
     /// Spawns `callers` tasks per group, each of which runs `call` in a loop.
-    fn each<F: Future<Output = ()> + Send + 'static>(
+    fn spawn_loops<F: Future<Output = ()> + Send + 'static>(
         &self,
-        work: &mut Work,
+        work: &mut RunningLoad,
         groups: &[String],
         callers: usize,
         call: impl Fn(Client, String, usize) -> F + Copy + Send + Sync + 'static,
     ) {
-        for (place, group) in groups.iter().cycle().take(groups.len() * callers).enumerate() {
-            let (client, group, ended) = (self.client.clone(), group.clone(), work.ended.clone());
+        for (index, group) in groups.iter().cycle().take(groups.len() * callers).enumerate() {
+            let (client, group, completed) = (self.client.clone(), group.clone(), work.completed.clone());
             let calls = async move {
                 for number in 0.. {
-                    call(client.clone(), group.clone(), place + number).await;
-                    ended.fetch_add(1, Ordering::Relaxed);
+                    call(client.clone(), group.clone(), index + number).await;
+                    completed.fetch_add(1, Ordering::Relaxed);
                 }
             };
             work.calls.spawn_on(calls, self.runtime.handle());
@@ -181,28 +181,28 @@ impl BusyTenant {
 
     fn submit(
         &self,
-        work: &mut Work,
+        work: &mut RunningLoad,
         groups: &[String],
         command: impl Fn(usize) -> String + Copy + Send + Sync + 'static,
     ) {
         // The client retries on overload. Other errors are ignored, and the loop continues.
-        self.each(work, groups, CALLERS, move |client, group, number| async move {
+        self.spawn_loops(work, groups, CALLERS, move |client, group, number| async move {
             drop(client.submit(&group, command(number)).await);
         });
     }
 
     /// Uploads plugins in a loop. Each has a new digest, so that the node must compile it.
-    fn upload(&self, work: &mut Work) {
+    fn upload(&self, work: &mut RunningLoad) {
         let plugin = fs::read(component("kv")).expect("the component can be read");
         for _ in 0..CALLERS {
             let (client, uploads, plugin) = (self.client.clone(), self.uploads.clone(), plugin.clone());
-            let ended = work.ended.clone();
+            let completed = work.completed.clone();
             let calls = async move {
                 loop {
                     let number = uploads.fetch_add(1, Ordering::Relaxed);
-                    let bytes = [&plugin, &section(number)[..]].concat();
+                    let bytes = [&plugin, &custom_section(number)[..]].concat();
                     drop(client.upload_plugin(&format!("busy/copy@{number}"), bytes, |_| {}).await);
-                    ended.fetch_add(1, Ordering::Relaxed);
+                    completed.fetch_add(1, Ordering::Relaxed);
                 }
             };
             work.calls.spawn_on(calls, self.runtime.handle());
@@ -210,18 +210,18 @@ impl BusyTenant {
     }
 
     /// Creates, lists and deletes groups in a loop. The connections are spread over the nodes.
-    fn manage(&self, work: &mut Work) {
+    fn manage(&self, work: &mut RunningLoad) {
         for (number, address) in self.addresses.iter().cycle().take(MANAGEMENT_CONNECTIONS).enumerate() {
             let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
             let client = Client::lazy([address.clone()], config).expect("an address");
-            let (name, ended) = (format!("busy/temporary-{number}"), work.ended.clone());
+            let (name, completed) = (format!("busy/temporary-{number}"), work.completed.clone());
             let request = CreateGroupRequest {
                 name: name.clone(),
                 plugin: "test/kv@1".to_owned(),
                 ..CreateGroupRequest::default()
             };
             let calls = async move {
-                let count = |succeeded: bool| ended.fetch_add(succeeded.into(), Ordering::Relaxed);
+                let count = |succeeded: bool| completed.fetch_add(succeeded.into(), Ordering::Relaxed);
                 loop {
                     count(client.create_group(request.clone()).await.is_ok());
                     count(client.list_groups(Some("busy")).await.is_ok());
@@ -232,7 +232,7 @@ impl BusyTenant {
         }
     }
 
-    fn watch(&self, work: &mut Work) {
+    fn watch(&self, work: &mut RunningLoad) {
         for group in self.faulty.iter().cycle().take(WATCHES) {
             let (client, group) = (self.client.clone(), group.clone());
             let watch = async move {
@@ -246,7 +246,7 @@ impl BusyTenant {
 }
 
 /// Returns a WebAssembly custom section that gives the same code a distinct digest.
-fn section(number: u64) -> Vec<u8> {
+fn custom_section(number: u64) -> Vec<u8> {
     const NAME: &[u8] = b"copy";
     let content = [&[4], NAME, &number.to_le_bytes()].concat();
     [vec![0, u8::try_from(content.len()).expect("the section is short")], content].concat()

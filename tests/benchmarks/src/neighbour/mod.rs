@@ -8,13 +8,13 @@ pub(crate) mod program;
 mod steady;
 
 use crate::figures::{print_line, milliseconds, ratio, log_progress, format_spread};
-use busy::{BusyTenant, Work};
+use busy::{BusyTenant, RunningLoad};
 use clap::Args;
 use load::Load;
-use program::{Rate, Used};
+use program::{UsageRate, ClusterUsage};
 use quorate_end_to_end::{Cluster, Settings};
 use std::time::{Duration, Instant};
-use steady::{Pace, Round, SteadyTenant};
+use steady::{Schedule, Round, SteadyTenant};
 use tokio::time::sleep;
 
 /// The time that a workload gets to reach full speed.
@@ -60,8 +60,8 @@ pub(crate) async fn run(arguments: &Arguments) {
     let steady = SteadyTenant::start(cluster.addresses()).await;
     let busy = BusyTenant::start(cluster.addresses(), arguments.groups.max(2)).await;
     let (rate, seconds) = (arguments.rate.max(1), arguments.seconds.max(1));
-    let schedule = Pace { rate, seconds: seconds.into(), spare_seconds: arguments.spare_seconds.into() };
-    steady.measure(Pace { rate, seconds: 1, spare_seconds: 0 }).await;
+    let schedule = Schedule { rate, seconds: seconds.into(), spare_seconds: arguments.spare_seconds.into() };
+    steady.measure(Schedule { rate, seconds: 1, spare_seconds: 0 }).await;
     print_line(&format!(
         "p99 latency at {rate} commands/s, in ms: on an idle cluster, with a neighbor that has {} groups, \
          and with an unrelated process that uses as much CPU and disk; median (min to max) (goal: at most \
@@ -75,7 +75,7 @@ pub(crate) async fn run(arguments: &Arguments) {
         for round in 0..arguments.rounds.max(1) {
             let (measured, idle_usage) = with_usage_rate(&cluster, steady.measure(schedule)).await;
             idle.push(measured);
-            let work = busy.begin(*load).await;
+            let work = busy.start_load(*load).await;
             sleep(WARM_UP).await;
             let ((measured, usage), throttled_calls) =
                 with_call_rate(&work, with_usage_rate(&cluster, steady.measure(schedule))).await;
@@ -85,9 +85,9 @@ pub(crate) async fn run(arguments: &Arguments) {
                 let ((), calls) = with_call_rate(&work, sleep(Duration::from_secs(seconds.into()))).await;
                 throughput_fraction = throttled_calls / calls;
             }
-            work.end().await;
-            busy.settle().await;
-            let mut programs = usage.beyond(idle_usage).use_as_much(&cluster);
+            work.stop().await;
+            busy.wait_until_idle().await;
+            let mut programs = usage.excess_over(idle_usage).spawn_imitators(&cluster);
             sleep(WARM_UP).await;
             program.push(steady.measure(schedule).await);
             for program in &mut programs {
@@ -96,8 +96,8 @@ pub(crate) async fn run(arguments: &Arguments) {
         }
         report(*load, [&idle, &with_neighbor, &program], throughput_fraction);
     }
-    busy.end();
-    steady.end();
+    busy.shut_down();
+    steady.shut_down();
 }
 
 fn report(load: Load, all @ [idle, with_neighbor, program]: [&[Round]; 3], throughput_fraction: f64) {
@@ -122,7 +122,7 @@ fn report(load: Load, all @ [idle, with_neighbor, program]: [&[Round]; 3], throu
         .map(|rounds| format_spread(&rounds.iter().map(|round| milliseconds(round.median)).collect::<Vec<_>>(), 1));
     print_line(&format!("    median latency in ms, in the same order: {}", medians.join(", ")));
     let seconds = |count: fn(&Round) -> usize| all.map(|rounds| rounds.iter().map(count).sum::<usize>());
-    let (excluded, disturbed) = (seconds(|round| round.left_out), seconds(|round| round.disturbed));
+    let (excluded, disturbed) = (seconds(|round| round.excluded), seconds(|round| round.disturbed));
     if [excluded, disturbed] != [[0; 3]; 2] {
         print_line(&format!("    seconds with CPU steal: {excluded:?} excluded, {disturbed:?} included"));
     }
@@ -130,15 +130,15 @@ fn report(load: Load, all @ [idle, with_neighbor, program]: [&[Round]; 3], throu
 
 /// Awaits `work`, and returns its result and the noisy neighbor's completed calls per second during that
 /// time.
-async fn with_call_rate<T>(neighbor: &Work, work: impl Future<Output = T>) -> (T, f64) {
-    let (start, before) = (Instant::now(), neighbor.ended());
+async fn with_call_rate<T>(neighbor: &RunningLoad, work: impl Future<Output = T>) -> (T, f64) {
+    let (start, before) = (Instant::now(), neighbor.completed());
     let result = work.await;
-    (result, (neighbor.ended() - before).max(1) as f64 / start.elapsed().as_secs_f64())
+    (result, (neighbor.completed() - before).max(1) as f64 / start.elapsed().as_secs_f64())
 }
 
 /// Awaits `work`, and returns its result and the nodes' resource usage per second during that time.
-async fn with_usage_rate<T>(cluster: &Cluster, work: impl Future<Output = T>) -> (T, Rate) {
-    let before = Used::now(cluster).await;
+async fn with_usage_rate<T>(cluster: &Cluster, work: impl Future<Output = T>) -> (T, UsageRate) {
+    let before = ClusterUsage::sample(cluster).await;
     let result = work.await;
-    (result, Used::now(cluster).await.since(&before))
+    (result, ClusterUsage::sample(cluster).await.since(&before))
 }

@@ -17,11 +17,11 @@ const TICK: Duration = Duration::from_millis(1);
 const KEYS: u32 = 1_000;
 /// A second with more CPU steal than this counts as disturbed, because its p99 would reflect the hypervisor.
 /// The kernel counts steal in units of this size.
-const STOLEN_MAX: Duration = Duration::from_millis(10);
+const STEAL_MAX: Duration = Duration::from_millis(10);
 
 /// The rate and duration of one round.
 #[derive(Clone, Copy)]
-pub(super) struct Pace {
+pub(super) struct Schedule {
     /// Commands per second.
     pub(super) rate: u32,
     /// The number of seconds to measure.
@@ -36,15 +36,15 @@ pub(super) struct Round {
     pub(super) median: Duration,
     pub(super) p99: Duration,
     /// The number of disturbed seconds that were excluded.
-    pub(super) left_out: usize,
+    pub(super) excluded: usize,
     /// The number of disturbed seconds that were included, because the spare seconds ran out.
     pub(super) disturbed: usize,
 }
 
-struct Second {
+struct SecondSample {
     stolen: Duration,
     /// The latencies of the commands that were due in this second.
-    times: Vec<Duration>,
+    latencies: Vec<Duration>,
 }
 
 /// The measured tenant's client. It stands in for a remote client, which gets a core as soon as a reply
@@ -65,28 +65,28 @@ impl SteadyTenant {
         Self { runtime, client }
     }
 
-    pub(super) async fn measure(&self, pace: Pace) -> Round {
-        let measuring = self.runtime.spawn(submit(self.client.clone(), pace));
-        least_disturbed(measuring.await.expect("the task does not panic"), pace.seconds)
+    pub(super) async fn measure(&self, schedule: Schedule) -> Round {
+        let measuring = self.runtime.spawn(run_open_loop(self.client.clone(), schedule));
+        least_disturbed(measuring.await.expect("the task does not panic"), schedule.seconds)
     }
 
     /// Shuts down the client threads.
-    pub(super) fn end(self) {
+    pub(super) fn shut_down(self) {
         self.runtime.shutdown_background();
     }
 }
 
 /// Submits commands in an open loop until there are enough undisturbed seconds, or the spare seconds run out.
 /// Latency counts from the time a command was due, which avoids coordinated omission.
-async fn submit(client: Client, pace: Pace) -> Vec<Second> {
-    let (begun, mut stolen_before) = (Instant::now(), stolen_time());
+async fn run_open_loop(client: Client, schedule: Schedule) -> Vec<SecondSample> {
+    let (start, mut stolen_before) = (Instant::now(), stolen_time());
     let (mut seconds, mut undisturbed, mut number) = (Vec::new(), 0, 0);
     let mut ticks = tokio::time::interval(TICK);
-    while undisturbed < pace.seconds && seconds.len() < pace.seconds + pace.spare_seconds {
+    while undisturbed < schedule.seconds && seconds.len() < schedule.seconds + schedule.spare_seconds {
         let mut running = JoinSet::new();
-        for _ in 0..pace.rate {
+        for _ in 0..schedule.rate {
             number += 1;
-            let due = begun + Duration::from_secs(1) * number / pace.rate;
+            let due = start + Duration::from_secs(1) * number / schedule.rate;
             while Instant::now() < due {
                 ticks.tick().await;
             }
@@ -98,24 +98,24 @@ async fn submit(client: Client, pace: Pace) -> Vec<Second> {
         }
         let stolen = stolen_time() - stolen_before;
         stolen_before += stolen;
-        undisturbed += usize::from(stolen <= STOLEN_MAX);
+        undisturbed += usize::from(stolen <= STEAL_MAX);
         seconds.push((stolen, running));
     }
-    let mut ended = Vec::new();
+    let mut samples = Vec::new();
     for (stolen, running) in seconds {
-        ended.push(Second { stolen, times: running.join_all().await });
+        samples.push(SecondSample { stolen, latencies: running.join_all().await });
     }
-    ended
+    samples
 }
 
 /// Summarizes the `count` seconds with the least CPU steal. Latency never affects the selection.
-fn least_disturbed(mut seconds: Vec<Second>, count: usize) -> Round {
+fn least_disturbed(mut seconds: Vec<SecondSample>, count: usize) -> Round {
     seconds.sort_by_key(|second| second.stolen);
-    let left_out = seconds.len().saturating_sub(count);
+    let excluded = seconds.len().saturating_sub(count);
     seconds.truncate(count);
-    let disturbed = seconds.iter().filter(|second| second.stolen > STOLEN_MAX).count();
-    let times: Vec<_> = seconds.into_iter().flat_map(|second| second.times).collect();
-    Round { median: percentile(&times, 50), p99: percentile(&times, 99), left_out, disturbed }
+    let disturbed = seconds.iter().filter(|second| second.stolen > STEAL_MAX).count();
+    let latencies: Vec<_> = seconds.into_iter().flat_map(|second| second.latencies).collect();
+    Round { median: percentile(&latencies, 50), p99: percentile(&latencies, 99), excluded, disturbed }
 }
 
 #[cfg(test)]
@@ -123,22 +123,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seconds_are_left_out_for_what_the_host_has_taken_and_not_for_being_slow() {
+    fn seconds_are_excluded_by_cpu_steal_not_by_latency() {
         let milliseconds = Duration::from_millis;
         let round = |count| {
-            let seconds = [(300, 90), (0, 40), (20, 2), (10, 3)].map(|(stolen, time)| Second {
+            let seconds = [(300, 90), (0, 40), (20, 2), (10, 3)].map(|(stolen, time)| SecondSample {
                 stolen: milliseconds(stolen),
-                times: vec![milliseconds(time)],
+                latencies: vec![milliseconds(time)],
             });
             least_disturbed(seconds.into(), count)
         };
         assert_eq!(
             round(2),
-            Round { p99: milliseconds(40), left_out: 2, disturbed: 0, median: milliseconds(3) }
+            Round { p99: milliseconds(40), excluded: 2, disturbed: 0, median: milliseconds(3) }
         );
         assert_eq!(
             round(4),
-            Round { p99: milliseconds(90), left_out: 0, disturbed: 2, median: milliseconds(3) }
+            Round { p99: milliseconds(90), excluded: 0, disturbed: 2, median: milliseconds(3) }
         );
     }
 }

@@ -65,7 +65,7 @@ async fn measure_authorization(arguments: &Arguments) -> Vec<f64> {
     log_progress("starting three nodes without authentication, and three with it");
     let (_open_cluster, open) = load::start(&arguments.shape, false).await;
     let (secured_cluster, secured) = load::start(&arguments.shape, false).await;
-    tokens::ask_for_tokens(&secured_cluster, &secured.clients).await;
+    tokens::require_tokens(&secured_cluster, &secured.clients).await;
     let sides = [arguments.side("without tokens", &open), arguments.side("with tokens", &secured)];
     let rounds = arguments.run_rounds(&sides).await;
     report("authorization adds", &rounds, AUTHORIZATION_PERCENT_MAX);
@@ -109,7 +109,7 @@ fn report(label: &str, rounds: &[Vec<Round>; 2], percent_max: u32) {
 /// This is an upper bound: it counts one queue item per command, although the commands of an entry share one.
 fn measure_fair_queuing(node_us: &[f64]) {
     log_progress("comparing a fair queue with a plain one");
-    let added_us: Vec<f64> = node_us.iter().map(|_| queues::added_us()).collect();
+    let added_us: Vec<f64> = node_us.iter().map(|_| queues::overhead_us()).collect();
     let percent = added_us.iter().zip(node_us).map(|(turn_us, node_us)| turn_us / node_us * 100.0);
     print_line(&format!(
         "fair queue compared with a plain queue, with {} waiting tenants; median (min to max):",

@@ -10,17 +10,17 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const TENANT: &str = "test";
 
 /// Makes every node require tokens, and gives `clients` a token that may submit commands.
-pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
+pub(super) async fn require_tokens(cluster: &Cluster, clients: &[Client]) {
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let admin = cluster.client(config).expect("valid addresses");
     admin.create_tenant(TENANT).await.expect("the tenant is created");
-    let writer = token(&admin, TENANT, TokenRole::Write).await;
+    let write_token = create_token(&admin, TENANT, TokenRole::Write).await;
     for client in clients {
-        client.replace_token(&writer).expect("a token");
+        client.replace_token(&write_token).expect("a token");
     }
     // Only an authenticated client may enable authentication.
-    let own = token(&admin, "", TokenRole::Admin).await;
-    admin.replace_token(&own).expect("a token");
+    let admin_token = create_token(&admin, "", TokenRole::Admin).await;
+    admin.replace_token(&admin_token).expect("a token");
     admin.set_security(SecurityStep::Required).await.expect("all nodes are reachable");
     for node in cluster.nodes() {
         wait::until("every node requires tokens", async || {
@@ -35,7 +35,7 @@ pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
 }
 
 /// Creates a token for `tenant`, or for the whole cluster if `tenant` is empty. Returns its secret.
-async fn token(admin: &Client, tenant: &str, role: TokenRole) -> String {
+async fn create_token(admin: &Client, tenant: &str, role: TokenRole) -> String {
     let request = CreateTokenRequest {
         name: "bench".to_owned(),
         tenant: tenant.to_owned(),

@@ -49,12 +49,12 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 180, value_parser = value_parser!(u64).range(1..=86_400))]
     timeout: u64,
     /// Set a configuration key of the nodes. Can be repeated
-    #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = variable)]
+    #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = parse_setting)]
     variables: Vec<(String, String)>,
 }
 
 /// Converts a setting to its environment variable.
-fn variable(setting: &str) -> Result<(String, String), &'static str> {
+fn parse_setting(setting: &str) -> Result<(String, String), &'static str> {
     let (key, value) =
         setting.split_once('=').filter(|(key, _)| key.contains('.')).ok_or("expected SECTION.KEY=VALUE")?;
     Ok((format!("QUORATE_CONFIG_{}", key.replace('.', "__").to_uppercase()), value.to_owned()))
@@ -123,7 +123,7 @@ impl Nodes {
 }
 
 /// Returns a sharding whose ranges the driver neither splits nor merges, with borders at these key numbers.
-fn fixed(partitioning: Partitioning, borders: impl IntoIterator<Item = u64>) -> Option<ShardingOptions> {
+fn fixed_sharding(partitioning: Partitioning, borders: impl IntoIterator<Item = u64>) -> Option<ShardingOptions> {
     Some(ShardingOptions {
         partitioning: partitioning.into(),
         split_at: borders.into_iter().map(key).collect(),

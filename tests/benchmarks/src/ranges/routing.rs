@@ -1,7 +1,7 @@
 //! Compares the CPU time of routed and unrouted commands. The variants alternate in turns so short that
 //! changes in machine speed affect all equally.
 
-use super::{Arguments, Nodes, fixed, key, put};
+use super::{Arguments, Nodes, fixed_sharding, key, put};
 use crate::{
     figures::{print_line, median, log_progress},
     goals::Goals,
@@ -48,10 +48,10 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     for (name, sharding) in [
         ("unrouted", None),
         ("control", None),
-        ("ordered", fixed(Partitioning::Ordered, (1..RANGES).map(|range| u64::from(range) * KEYS_PER_RANGE))),
+        ("ordered", fixed_sharding(Partitioning::Ordered, (1..RANGES).map(|range| u64::from(range) * KEYS_PER_RANGE))),
         (
             "hashed",
-            fixed(Partitioning::Hashed, []).map(|options| ShardingOptions { ranges: RANGES, ..options }),
+            fixed_sharding(Partitioning::Hashed, []).map(|options| ShardingOptions { ranges: RANGES, ..options }),
         ),
     ] {
         let (is_routed, group) = (sharding.is_some(), nodes.create(name, sharding).await);

@@ -1,6 +1,6 @@
 //! Measures the busiest node's CPU time per command, with the same ranges on 3, 6 and 9 nodes.
 
-use super::{Arguments, DEADLINE, Nodes, fixed, put};
+use super::{Arguments, DEADLINE, Nodes, fixed_sharding, put};
 use crate::{
     figures::{print_line, log_progress},
     goals::Goals,
@@ -37,7 +37,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
         log_progress(&format!("scaling: starting {size} nodes"));
         let nodes = Nodes::start(arguments, size, true).await;
         let borders = (1..RANGES).map(|range| range * KEYS_PER_RANGE);
-        let group = nodes.create("scaled", fixed(Partitioning::Ordered, borders)).await;
+        let group = nodes.create("scaled", fixed_sharding(Partitioning::Ordered, borders)).await;
         samples.push(Sample { cpu: vec![Duration::ZERO; nodes.processes().len()], nodes, group, sent: 0 });
     }
     let start = Instant::now();

@@ -1,7 +1,7 @@
 //! Splits one large range in the middle, under load.
 
 use super::{
-    Arguments, Nodes, fixed, key,
+    Arguments, Nodes, fixed_sharding, key,
     split_load::{self, KEYS_PER_MIB, Operation},
 };
 use crate::{
@@ -30,7 +30,7 @@ const MIB: f64 = 1_048_576.0;
 pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     log_progress("split: starting three nodes");
     let nodes = Nodes::start(arguments, 3, false).await;
-    let group = nodes.create("large", fixed(Partitioning::Ordered, [])).await;
+    let group = nodes.create("large", fixed_sharding(Partitioning::Ordered, [])).await;
     let (kv, keys) = (Kv::new(group.clone()), arguments.mebibytes * KEYS_PER_MIB);
     split_load::fill(&kv, keys).await;
     rustix::fs::sync();

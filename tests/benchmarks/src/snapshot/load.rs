@@ -21,41 +21,41 @@ use std::{
 /// The size of each synced write of the disk probe.
 const SYNCED_BYTES: usize = 512;
 /// The delay between two synced writes, long enough that the probe adds no significant load.
-const SYNC_PAUSE: Duration = Duration::from_millis(10);
+const SYNC_INTERVAL: Duration = Duration::from_millis(10);
 /// How long the scheduling probe sleeps before it measures its wake-up delay.
-const NAP: Duration = Duration::from_millis(2);
+const PROBE_SLEEP: Duration = Duration::from_millis(2);
 
 /// A running load: one client that submits small commands sequentially, and the two probes.
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
     commands: tokio::task::JoinHandle<Vec<Duration>>,
     syncs: JoinHandle<Vec<Duration>>,
-    late: JoinHandle<Vec<Duration>>,
+    wakeup_delays: JoinHandle<Vec<Duration>>,
     processes: Vec<u32>,
-    cpu: Vec<Duration>,
-    begun: Instant,
+    cpu_at_start: Vec<Duration>,
+    started: Instant,
 }
 
 /// The measurements of a finished `Load`.
-pub(crate) struct Measured {
+pub(crate) struct Measurements {
     /// The latency of each command.
     pub(crate) commands: Vec<Duration>,
     /// The latency of each small synced write.
     pub(super) syncs: Vec<Duration>,
     /// How much longer than requested each sleep of the scheduling probe lasted.
-    pub(super) late: Vec<Duration>,
+    pub(super) wakeup_delays: Vec<Duration>,
     /// The average number of cores that each node used, formatted for output.
     pub(super) cores: Vec<String>,
 }
 
-impl Measured {
+impl Measurements {
     pub(crate) fn p99(&self) -> Duration {
         percentile(&self.commands, 99)
     }
 }
 
 impl Load {
-    pub(crate) fn start(client: &Client, folder: &Path, processes: &[u32]) -> Self {
+    pub(crate) fn start(client: &Client, directory: &Path, processes: &[u32]) -> Self {
         let stop = Arc::<AtomicBool>::default();
         let (client, stopped) = (client.clone(), stop.clone());
         let commands = tokio::spawn(async move {
@@ -67,42 +67,42 @@ impl Load {
             }
             times
         });
-        let mut file = File::create(folder.join("synced")).expect("the probe file is created");
+        let mut file = File::create(directory.join("synced")).expect("the probe file is created");
         let sync = move || {
-            let begun = Instant::now();
+            let started = Instant::now();
             file.write_all(&[7; SYNCED_BYTES]).and_then(|()| file.sync_data()).expect("the probe write succeeds");
-            let took = begun.elapsed();
-            thread::sleep(SYNC_PAUSE);
-            took
+            let elapsed = started.elapsed();
+            thread::sleep(SYNC_INTERVAL);
+            elapsed
         };
-        let nap = || {
-            let begun = Instant::now();
-            thread::sleep(NAP);
-            begun.elapsed().saturating_sub(NAP)
+        let sleep_probe = || {
+            let started = Instant::now();
+            thread::sleep(PROBE_SLEEP);
+            started.elapsed().saturating_sub(PROBE_SLEEP)
         };
-        let (syncs, late) = (again_and_again(&stop, sync), again_and_again(&stop, nap));
+        let (syncs, wakeup_delays) = (spawn_probe(&stop, sync), spawn_probe(&stop, sleep_probe));
         let processes = processes.to_vec();
-        let cpu = processes.iter().map(|process| process::cpu_time(*process)).collect();
-        Self { stop, commands, syncs, late, processes, cpu, begun: Instant::now() }
+        let cpu_at_start = processes.iter().map(|process| process::cpu_time(*process)).collect();
+        Self { stop, commands, syncs, wakeup_delays, processes, cpu_at_start, started: Instant::now() }
     }
 
-    pub(crate) async fn end(self) -> Measured {
+    pub(crate) async fn finish(self) -> Measurements {
         self.stop.store(true, Ordering::Relaxed);
-        let took = self.begun.elapsed();
+        let elapsed = self.started.elapsed();
         let used = |(process, before): (&u32, &Duration)| process::cpu_time(*process).saturating_sub(*before);
-        let cores = self.processes.iter().zip(&self.cpu).map(used);
-        let cores = cores.map(|used| format!("{:.2}", ratio(used, took))).collect();
-        Measured {
+        let cores = self.processes.iter().zip(&self.cpu_at_start).map(used);
+        let cores = cores.map(|used| format!("{:.2}", ratio(used, elapsed))).collect();
+        Measurements {
             commands: self.commands.await.expect("the command task does not panic"),
             syncs: self.syncs.join().expect("the disk probe does not panic"),
-            late: self.late.join().expect("the scheduling probe does not panic"),
+            wakeup_delays: self.wakeup_delays.join().expect("the scheduling probe does not panic"),
             cores,
         }
     }
 }
 
 /// Calls `work` repeatedly on a new thread until `stop` is set. The thread returns all results.
-fn again_and_again(
+fn spawn_probe(
     stop: &Arc<AtomicBool>,
     mut work: impl FnMut() -> Duration + Send + 'static,
 ) -> JoinHandle<Vec<Duration>> {
