@@ -10,11 +10,11 @@ use std::ops::Range;
 
 /// Maps the values of an axis to pixel positions, and formats its tick labels.
 pub(crate) struct Scale {
-    places: Places,
+    coordinates: Coordinates,
     unit: Unit,
 }
 
-enum Places {
+enum Coordinates {
     Linear(RangedCoordf64),
     Logarithmic(LogCoord<f64>),
 }
@@ -22,27 +22,27 @@ enum Places {
 impl Scale {
     /// Creates a scale that covers `values`. Ignores values that are not finite, or not positive on a
     /// logarithmic axis.
-    pub(crate) fn of(axis: &Axis, values: impl Iterator<Item = f64>) -> Self {
-        let has_place = |value: &f64| value.is_finite() && (!axis.is_logarithmic || *value > 0.0);
-        let (least, most) = values
-            .chain(axis.shows.iter().copied())
-            .filter(has_place)
-            .fold((f64::INFINITY, f64::NEG_INFINITY), |(least, most), value| {
-                (least.min(value), most.max(value))
+    pub(crate) fn covering(axis: &Axis, values: impl Iterator<Item = f64>) -> Self {
+        let is_plottable = |value: &f64| value.is_finite() && (!axis.is_logarithmic || *value > 0.0);
+        let (min, max) = values
+            .chain(axis.included_values.iter().copied())
+            .filter(is_plottable)
+            .fold((f64::INFINITY, f64::NEG_INFINITY), |(min, max), value| {
+                (min.min(value), max.max(value))
             });
-        let range = if least < most {
-            least..most
+        let range = if min < max {
+            min..max
         } else if axis.is_logarithmic {
             1.0..10.0
         } else {
-            0.0..f64::max(1.0, most)
+            0.0..f64::max(1.0, max)
         };
-        let places = if axis.is_logarithmic {
-            Places::Logarithmic(range.log_scale().into())
+        let coordinates = if axis.is_logarithmic {
+            Coordinates::Logarithmic(range.log_scale().into())
         } else {
-            Places::Linear(range.into())
+            Coordinates::Linear(range.into())
         };
-        Self { places, unit: axis.unit }
+        Self { coordinates, unit: axis.unit }
     }
 }
 
@@ -51,29 +51,29 @@ impl Ranged for Scale {
     type ValueType = f64;
 
     fn map(&self, value: &f64, limit: (i32, i32)) -> i32 {
-        match &self.places {
-            Places::Linear(places) => places.map(value, limit),
-            Places::Logarithmic(places) => places.map(value, limit),
+        match &self.coordinates {
+            Coordinates::Linear(coordinates) => coordinates.map(value, limit),
+            Coordinates::Logarithmic(coordinates) => coordinates.map(value, limit),
         }
     }
 
     fn key_points<Hint: KeyPointHint>(&self, hint: Hint) -> Vec<f64> {
-        match &self.places {
-            Places::Linear(places) => places.key_points(hint),
-            Places::Logarithmic(places) => places.key_points(hint),
+        match &self.coordinates {
+            Coordinates::Linear(coordinates) => coordinates.key_points(hint),
+            Coordinates::Logarithmic(coordinates) => coordinates.key_points(hint),
         }
     }
 
     fn range(&self) -> Range<f64> {
-        match &self.places {
-            Places::Linear(places) => places.range(),
-            Places::Logarithmic(places) => places.range(),
+        match &self.coordinates {
+            Coordinates::Linear(coordinates) => coordinates.range(),
+            Coordinates::Logarithmic(coordinates) => coordinates.range(),
         }
     }
 }
 
 impl ValueFormatter<f64> for Scale {
     fn format_ext(&self, value: &f64) -> String {
-        self.unit.write(*value)
+        self.unit.format(*value)
     }
 }

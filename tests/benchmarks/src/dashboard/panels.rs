@@ -1,6 +1,6 @@
 //! Draws the panels of a Grafana dashboard as SVG, without Grafana.
 
-use quorate_charts::{Axis, Chart, Curve, Place, Unit};
+use quorate_charts::{Axis, Chart, Curve, Bounds, Unit};
 use serde_json::Value;
 
 /// The size of a cell in Grafana's layout grid, in pixels.
@@ -20,8 +20,8 @@ pub(super) fn draw(dashboard: &[u8], start: u64, end: u64, query: impl Fn(&str) 
         let targets = panel["targets"].as_array().expect("a panel has expressions").iter();
         Chart {
             title: text(&panel["title"]).to_owned(),
-            x: Axis { unit: Unit::Seconds, shows: vec![0.0, (end - start) as f64], ..Axis::default() },
-            y: Axis { unit: unit(panel), shows: vec![0.0], ..Axis::default() },
+            x: Axis { unit: Unit::Seconds, included_values: vec![0.0, (end - start) as f64], ..Axis::default() },
+            y: Axis { unit: unit(panel), included_values: vec![0.0], ..Axis::default() },
             curves: targets.flat_map(|target| curves(target, start as f64, &query)).collect(),
         }
     };
@@ -34,12 +34,12 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }
 
-fn panel_bounds(panel: &Value) -> Place {
+fn panel_bounds(panel: &Value) -> Bounds {
     let pixels = |side: &str, size: u32| {
         let cells = panel["gridPos"][side].as_u64().expect("a panel has a grid position");
         i32::try_from(cells * u64::from(size)).expect("the position fits in i32")
     };
-    Place {
+    Bounds {
         left: pixels("x", COLUMN_WIDTH),
         top: pixels("y", ROW_HEIGHT),
         width: pixels("w", COLUMN_WIDTH),
@@ -49,11 +49,11 @@ fn panel_bounds(panel: &Value) -> Place {
 
 fn unit(panel: &Value) -> Unit {
     match text(&panel["fieldConfig"]["defaults"]["unit"]) {
-        "short" => Unit::Pieces,
+        "short" => Unit::Count,
         "ops" => Unit::PerSecond,
         "s" => Unit::Seconds,
         "bytes" => Unit::Bytes,
-        "percentunit" => Unit::Share,
+        "percentunit" => Unit::Fraction,
         other => panic!("unsupported unit {other}"),
     }
 }

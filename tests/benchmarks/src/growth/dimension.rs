@@ -34,7 +34,7 @@ pub(super) struct Dimension {
 impl Dimension {
     /// Formats the parameter's value in `setting`, with its unit.
     pub(super) fn format_value(&self, setting: &Setting) -> String {
-        self.unit.write((self.value_of)(setting))
+        self.unit.format((self.value_of)(setting))
     }
 }
 
@@ -59,13 +59,13 @@ pub(super) fn defaults() -> [Dimension; 5] {
     [
         Dimension {
             title: "Callers".into(),
-            unit: Unit::Pieces,
+            unit: Unit::Count,
             value_of: |setting| setting.callers as f64,
             settings: [1, 10, 100, 1_000].map(|callers| Setting { callers, ..BASE_SETTING }).to_vec(),
         },
         Dimension {
             title: "Groups, one caller each".into(),
-            unit: Unit::Pieces,
+            unit: Unit::Count,
             value_of: |setting| setting.groups as f64,
             settings: [1, 10, 100, 1_000]
                 .map(|groups| Setting { callers: groups, groups, ..BASE_SETTING })
@@ -73,7 +73,7 @@ pub(super) fn defaults() -> [Dimension; 5] {
         },
         Dimension {
             title: "Groups, 1,000 callers".into(),
-            unit: Unit::Pieces,
+            unit: Unit::Count,
             value_of: |setting| setting.groups as f64,
             // 1,000 callers keep all groups busy. At each step, the callers per group drop to a tenth.
             settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..BASE_SETTING }).to_vec(),

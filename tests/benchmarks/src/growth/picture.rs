@@ -2,7 +2,7 @@
 
 use super::{Dimension, SettingResults};
 use crate::figures::median;
-use quorate_charts::{Axis, Chart, Curve, Place, Unit};
+use quorate_charts::{Axis, Chart, Curve, Bounds, Unit};
 
 /// The size of a chart, in pixels.
 const WIDTH: i32 = 250;
@@ -16,23 +16,23 @@ type Metric = fn(&SettingResults) -> f64;
 /// Draws the throughput and memory of each setting, as SVG.
 pub(super) fn draw(measured: &[(Dimension, Vec<SettingResults>)]) -> String {
     let throughput = Axis { name: "commands/s".to_owned(), is_logarithmic: true, ..Axis::default() };
-    let memory = Axis { name: "memory".to_owned(), unit: Unit::Bytes, shows: vec![0.0], ..Axis::default() };
+    let memory = Axis { name: "memory".to_owned(), unit: Unit::Bytes, included_values: vec![0.0], ..Axis::default() };
     let rows: [(Axis, Metric); 2] =
         [(throughput, |figures| median(&figures.per_second)), (memory, |figures| median(&figures.resident_bytes))];
     let mut charts = Vec::new();
     for (row, (mut y, metric)) in (0..).zip(rows) {
         // All charts of a metric share the same y-axis, so that they can be compared.
-        y.shows.extend(measured.iter().flat_map(|(_, figures)| figures).map(metric));
+        y.included_values.extend(measured.iter().flat_map(|(_, figures)| figures).map(metric));
         for (column, (dimension, figures)) in (0..).zip(measured) {
             let (left, top) = (column % COLUMNS_MAX * WIDTH, (column / COLUMNS_MAX * 2 + row) * HEIGHT);
-            let place = Place { left, top, width: WIDTH, height: HEIGHT };
+            let place = Bounds { left, top, width: WIDTH, height: HEIGHT };
             let x = dimension.settings.iter().map(dimension.value_of);
             let points = x.zip(figures.iter().map(metric)).collect();
             let chart = Chart {
                 title: dimension.title.clone(),
                 x: Axis { unit: dimension.unit, is_logarithmic: true, ..Axis::default() },
                 y: y.clone(),
-                curves: vec![Curve { points, is_marked: true, ..Curve::default() }],
+                curves: vec![Curve { points, has_markers: true, ..Curve::default() }],
             };
             charts.push((place, chart));
         }

@@ -141,17 +141,17 @@ impl Nodes {
     }
 
     /// Waits until a condition holds.
-    pub async fn until(&self, what: &str, condition: impl Fn(&Self) -> bool) {
+    pub async fn until(&self, description: &str, condition: impl Fn(&Self) -> bool) {
         let start = Instant::now();
         while !condition(self) {
-            assert!(start.elapsed() < HANG_TIMEOUT, "timed out waiting until {what}");
+            assert!(start.elapsed() < HANG_TIMEOUT, "timed out waiting until {description}");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Waits until a method has been called at least `count` times.
     pub async fn received(&self, method: Method, count: usize) {
-        let what = format!("{method:?} is called {count} times");
-        self.until(&what, |nodes| nodes.calls(method).len() >= count).await;
+        let description = format!("{method:?} is called {count} times");
+        self.until(&description, |nodes| nodes.calls(method).len() >= count).await;
     }
 }
