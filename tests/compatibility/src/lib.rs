@@ -45,7 +45,7 @@ pub fn is_released(list: &str, fact: &str) -> bool {
 ///
 /// # Panics
 /// If a fact of the list is missing from `facts`.
-pub fn still_offers(list: &str, facts: &BTreeSet<String>) {
+pub fn assert_still_offered(list: &str, facts: &BTreeSet<String>) {
     let (path, released) = (path(list), released(list));
     if is_recording() {
         let all: Vec<&str> = released.union(facts).map(String::as_str).collect();

@@ -19,14 +19,14 @@ use quorate_client::{
 use quorate_proto::v1::CheckpointMode;
 use std::{collections::BTreeMap, error::Error, fmt::Debug, time::Duration};
 
-fn is_shared<T: Send + Sync + Clone + Debug>() {}
-fn is_value<T: Send + Sync + Clone + Debug + PartialEq>() {}
-fn is_default<T: Default>() {}
-fn is_error<T: Error + Send + Sync + 'static>() {}
-fn is_stream<T: Stream<Item = Result<Watched, ClientError>> + Send + Unpin>() {}
+fn assert_shareable<T: Send + Sync + Clone + Debug>() {}
+fn assert_value_type<T: Send + Sync + Clone + Debug + PartialEq>() {}
+fn assert_default<T: Default>() {}
+fn assert_error<T: Error + Send + Sync + 'static>() {}
+fn assert_stream<T: Stream<Item = Result<Watched, ClientError>> + Send + Unpin>() {}
 
 /// Checks that a call can be spawned as a task. The future is never polled, so nothing connects.
-fn runs_as_a_task<T>(_: impl Future<Output = Result<T, ClientError>> + Send + 'static) {}
+fn assert_spawnable<T>(_: impl Future<Output = Result<T, ClientError>> + Send + 'static) {}
 
 async fn connect() -> Result<Client, ClientError> {
     Client::connect(["10.0.0.1:7300"]).await?;
@@ -107,16 +107,16 @@ async fn use_plugins(client: Client) -> Result<(), ClientError> {
     Ok(())
 }
 
-async fn tend_groups(client: Client) -> Result<(), ClientError> {
+async fn manage_groups(client: Client) -> Result<(), ClientError> {
     let limits = GroupLimits { command_bytes_max: Some(1), ..Default::default() };
     let name = "acme/counter";
-    let wanted = CreateGroupRequest {
+    let request = CreateGroupRequest {
         name: name.into(),
         plugin: "acme/counter@1".into(),
         limits: Some(limits),
         ..Default::default()
     };
-    let _: Group = client.create_group(wanted).await?;
+    let _: Group = client.create_group(request).await?;
     let _: Vec<Group> = client.list_groups(None).await?;
     let _: DescribeGroupResponse = client.describe_group(name).await?;
     let described: DescribeGroupResponse = client.describe_group_at("10.0.0.1:7300", name).await?;
@@ -138,7 +138,7 @@ async fn tend_groups(client: Client) -> Result<(), ClientError> {
     Ok(())
 }
 
-async fn tend_nodes(client: Client) -> Result<(), ClientError> {
+async fn manage_nodes(client: Client) -> Result<(), ClientError> {
     let listed: ListNodesResponse = client.list_nodes().await?;
     let _: Vec<Node> = listed.nodes;
     client.set_node_use(1, NodeUse::Draining).await?;
@@ -189,7 +189,7 @@ async fn read_audit_log(client: Client) -> Result<(), ClientError> {
     Ok(())
 }
 
-fn tell(error: ClientError) -> bool {
+fn inspect_error(error: ClientError) -> bool {
     let unknown = error.outcome_unknown();
     let ClientError { code, reason, message, cause, cure, metadata, .. } = error;
     let _: (tonic::Code, [String; 4], Box<BTreeMap<String, String>>) =
@@ -198,28 +198,28 @@ fn tell(error: ClientError) -> bool {
 }
 
 #[test]
-fn a_program_of_the_released_client_compiles() {
-    is_shared::<Client>();
-    is_value::<(ClientConfig, Consistency, Outcome, Submitted, Queried)>();
-    is_value::<(Watched, UploadProgress, ClientError)>();
-    is_value::<(MemberRole, MemberSet, MemberStatus, Member, MembersChange, ReplicaRole, ReplicaState)>();
-    is_value::<(LeaderSeen, Upgrade, UpgradeDifference, UpgradeOutcome)>();
-    is_default::<(ClientConfig, Consistency)>();
-    is_error::<ClientError>();
-    is_stream::<Watch>();
-    runs_as_a_task(connect());
+fn program_for_released_client_compiles() {
+    assert_shareable::<Client>();
+    assert_value_type::<(ClientConfig, Consistency, Outcome, Submitted, Queried)>();
+    assert_value_type::<(Watched, UploadProgress, ClientError)>();
+    assert_value_type::<(MemberRole, MemberSet, MemberStatus, Member, MembersChange, ReplicaRole, ReplicaState)>();
+    assert_value_type::<(LeaderSeen, Upgrade, UpgradeDifference, UpgradeOutcome)>();
+    assert_default::<(ClientConfig, Consistency)>();
+    assert_error::<ClientError>();
+    assert_stream::<Watch>();
+    assert_spawnable(connect());
     let client = Client::lazy(["10.0.0.1:7300"], ClientConfig::default()).expect("the address is valid");
-    runs_as_a_task(use_groups(client.clone()));
-    runs_as_a_task(use_sessions(client.clone()));
-    runs_as_a_task(use_plugins(client.clone()));
-    runs_as_a_task(tend_groups(client.clone()));
-    runs_as_a_task(tend_nodes(client.clone()));
-    runs_as_a_task(connect_securely());
-    runs_as_a_task(manage_tenants(client.clone()));
-    runs_as_a_task(manage_access(client.clone()));
-    runs_as_a_task(read_audit_log(client));
-    is_value::<(Audited, LimitMax, Quotas, UnnamedClient)>();
+    assert_spawnable(use_groups(client.clone()));
+    assert_spawnable(use_sessions(client.clone()));
+    assert_spawnable(use_plugins(client.clone()));
+    assert_spawnable(manage_groups(client.clone()));
+    assert_spawnable(manage_nodes(client.clone()));
+    assert_spawnable(connect_securely());
+    assert_spawnable(manage_tenants(client.clone()));
+    assert_spawnable(manage_access(client.clone()));
+    assert_spawnable(read_audit_log(client));
+    assert_value_type::<(Audited, LimitMax, Quotas, UnnamedClient)>();
     let _: fn(&tonic::Status) -> bool = never_processed;
     let error = Client::lazy(["no address"], ClientConfig::default()).expect_err("the address is invalid");
-    assert!(!tell(error), "nothing was sent");
+    assert!(!inspect_error(error), "nothing was sent");
 }

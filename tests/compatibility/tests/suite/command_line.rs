@@ -1,7 +1,7 @@
 //! Checks that released commands and their arguments still exist, by walking the clap command tree.
 
 use clap::{Arg, ArgAction, Command};
-use quorate_compatibility::{is_released, still_offers};
+use quorate_compatibility::{is_released, assert_still_offered};
 use std::{collections::BTreeSet, iter};
 
 /// The name of the list of released commands and arguments.
@@ -9,45 +9,45 @@ const LIST: &str = "commands";
 
 /// The facts collected from the command tree.
 #[derive(Default)]
-struct Found {
+struct CommandFacts {
     facts: BTreeSet<String>,
     /// Each required argument, as the pair of its command and its full name.
-    needed: Vec<(String, String)>,
+    required: Vec<(String, String)>,
 }
 
 /// Returns the names that users and scripts rely on: every name and alias of a flag, or the position of a
 /// positional argument.
-fn names(argument: &Arg, place: usize) -> Vec<String> {
+fn names(argument: &Arg, position: usize) -> Vec<String> {
     if argument.is_positional() {
-        return vec![format!("argument {place}")];
+        return vec![format!("argument {position}")];
     }
     let long = argument.get_long().into_iter().chain(argument.get_all_aliases().unwrap_or_default());
     let short = argument.get_short().into_iter().chain(argument.get_all_short_aliases().unwrap_or_default());
     long.map(|name| format!("--{name}")).chain(short.map(|name| format!("-{name}"))).collect()
 }
 
-impl Found {
+impl CommandFacts {
     /// Adds a command and, recursively, its subcommands. `words` is the command line that invokes it.
     fn add_command(&mut self, words: &str, command: &Command) {
         self.facts.insert(words.to_owned());
-        let mut place = 0;
+        let mut position = 0;
         for argument in command.get_arguments() {
-            place += usize::from(argument.is_positional());
-            for name in names(argument, place) {
+            position += usize::from(argument.is_positional());
+            for name in names(argument, position) {
                 self.add_argument(words, &name, argument);
             }
         }
-        for inner in command.get_subcommands() {
-            for name in iter::once(inner.get_name()).chain(inner.get_all_aliases()) {
-                self.add_command(&format!("{words} {name}"), inner);
+        for subcommand in command.get_subcommands() {
+            for name in iter::once(subcommand.get_name()).chain(subcommand.get_all_aliases()) {
+                self.add_command(&format!("{words} {name}"), subcommand);
             }
         }
     }
 
     fn add_argument(&mut self, command: &str, name: &str, argument: &Arg) {
         let words = format!("{command} {name}");
-        let mut add = |what: &str| {
-            self.facts.insert(format!("{words}{what}"));
+        let mut add = |suffix: &str| {
+            self.facts.insert(format!("{words}{suffix}"));
         };
         add("");
         if argument.is_global_set() {
@@ -69,7 +69,7 @@ impl Found {
             }
         }
         if argument.is_required_set() {
-            self.needed.push((command.to_owned(), words));
+            self.required.push((command.to_owned(), words));
         } else {
             add(" may be left out");
         }
@@ -77,13 +77,13 @@ impl Found {
 }
 
 #[test]
-fn every_command_takes_the_arguments_that_it_took() {
-    let mut found = Found::default();
-    found.add_command("quorate", &quorate_server::cli::command());
-    found.add_command("quorate-nacos", &quorate_nacos::command(quorate_server::release::RELEASE));
-    still_offers(LIST, &found.facts);
-    for (command, argument) in found.needed {
-        let breaks = is_released(LIST, &command) && !is_released(LIST, &argument);
-        assert!(!breaks, "{argument} is a new required argument, which breaks existing uses of the command");
+fn released_commands_keep_their_arguments() {
+    let mut collected = CommandFacts::default();
+    collected.add_command("quorate", &quorate_server::cli::command());
+    collected.add_command("quorate-nacos", &quorate_nacos::command(quorate_server::release::RELEASE));
+    assert_still_offered(LIST, &collected.facts);
+    for (command, argument) in collected.required {
+        let is_breaking = is_released(LIST, &command) && !is_released(LIST, &argument);
+        assert!(!is_breaking, "{argument} is a new required argument, which breaks existing uses of the command");
     }
 }

@@ -1,25 +1,25 @@
 //! Checks the released configuration keys, which `released/configuration.toml` lists with their defaults.
 
 use crate::data::archive;
-use quorate_compatibility::still_offers;
+use quorate_compatibility::assert_still_offered;
 use quorate_server::config::Config;
 use std::path::Path;
 use toml::{Table, Value};
 
 /// This key's default is derived from another key, so setting it to the same number is not equivalent to
 /// omitting it.
-const FOLLOWS_ANOTHER: &str = "lease_margin_ms";
+const KEY_WITH_DERIVED_DEFAULT: &str = "lease_margin_ms";
 
 /// The keys, within sections, that have no default.
-const WITHOUT_DEFAULT: [&str; 6] =
+const KEYS_WITHOUT_DEFAULT: [&str; 6] =
     ["advertise", "certificate", "key", "authorities", "public_certificate", "public_certificate_key"];
 
 fn released() -> Table {
-    archive::text("configuration.toml").parse().expect("the list is TOML")
+    archive::read_text("configuration.toml").parse().expect("the list is TOML")
 }
 
 /// Parses a configuration file, and returns the `Debug` text of the result for comparison.
-fn told(file: &Table) -> Result<String, String> {
+fn parse_to_debug_text(file: &Table) -> Result<String, String> {
     let config = Config::parse(&file.to_string(), Path::new("/etc/quorate.toml"));
     config.map(|config| format!("{config:?}")).map_err(|error| error.to_string())
 }
@@ -35,7 +35,7 @@ fn section<'a>(file: &'a mut Table, name: &str) -> &'a mut Table {
 }
 
 /// Returns a valid string value for a key that differs from the value in the list.
-fn other_text(key: &str) -> &'static str {
+fn alternative_value(key: &str) -> &'static str {
     match key {
         "advertise" => "other.example:7300",
         "origins" | "collector" => "http://other.example:4317",
@@ -49,13 +49,13 @@ fn other_text(key: &str) -> &'static str {
 
 #[test]
 fn every_released_key_is_read() {
-    let whole = released();
-    let unchanged = told(&whole).expect("every released key is still known");
+    let complete = released();
+    let unchanged = parse_to_debug_text(&complete).expect("every released key is still known");
     for text in ["released", "/etc/data", "0.0.0.0:7300", "one.example:7300"] {
         assert!(unchanged.contains(text), "{text} is not read: {unchanged}");
     }
-    for (name, key) in keys(&whole) {
-        let mut changed = whole.clone();
+    for (name, key) in keys(&complete) {
+        let mut changed = complete.clone();
         match section(&mut changed, &name).get_mut(&key) {
             // Small values other than 0 are invalid.
             Some(Value::Integer(number))
@@ -64,25 +64,25 @@ fn every_released_key_is_read() {
                 *number = 64 * 1024 * 1024;
             }
             Some(Value::Integer(number)) => *number += 1,
-            Some(Value::Boolean(choice)) => *choice = !*choice,
-            Some(Value::String(text)) => *text = other_text(&key).to_owned(),
-            Some(Value::Array(texts)) => texts.push(other_text(&key).into()),
+            Some(Value::Boolean(flag)) => *flag = !*flag,
+            Some(Value::String(text)) => *text = alternative_value(&key).to_owned(),
+            Some(Value::Array(texts)) => texts.push(alternative_value(&key).into()),
             Some(Value::Table(labels)) => drop(labels.insert("zone".to_owned(), "a".into())),
             other => panic!("{name}.{key} is {other:?}"),
         }
-        let changed = told(&changed).unwrap_or_else(|error| panic!("{name}.{key}: {error}"));
+        let changed = parse_to_debug_text(&changed).unwrap_or_else(|error| panic!("{name}.{key}: {error}"));
         assert_ne!(changed, unchanged, "{name}.{key} has no effect");
     }
 }
 
 #[test]
 fn every_released_key_keeps_its_default() {
-    let whole = released();
-    let has_default = |key: &str| key != FOLLOWS_ANOTHER && !WITHOUT_DEFAULT.contains(&key);
-    for (name, key) in keys(&whole).into_iter().filter(|(_, key)| has_default(key)) {
-        let mut without = whole.clone();
+    let complete = released();
+    let has_default = |key: &str| key != KEY_WITH_DERIVED_DEFAULT && !KEYS_WITHOUT_DEFAULT.contains(&key);
+    for (name, key) in keys(&complete).into_iter().filter(|(_, key)| has_default(key)) {
+        let mut without = complete.clone();
         let default = section(&mut without, &name).remove(&key);
-        assert_eq!(told(&without), told(&whole), "the released default of {name}.{key} is {default:?}");
+        assert_eq!(parse_to_debug_text(&without), parse_to_debug_text(&complete), "the released default of {name}.{key} is {default:?}");
     }
 }
 
@@ -96,5 +96,5 @@ fn every_key_keeps_its_environment_variable() {
         let reloads = (cells[3] == "reload").then(|| format!("{} can be reloaded", cells[1]));
         reloads.into_iter().chain([format!("{} is set by {}", cells[1], cells[2])])
     });
-    still_offers("configuration", &facts.collect());
+    assert_still_offered("configuration", &facts.collect());
 }

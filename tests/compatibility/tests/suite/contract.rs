@@ -1,13 +1,13 @@
 //! Checks the plugin contract, the WIT package of version 0.1.0. Components that were built against it import
 //! and export its functions by name and type.
 
-use quorate_compatibility::still_offers;
+use quorate_compatibility::assert_still_offered;
 use std::collections::BTreeSet;
 
 const CONTRACT: &str = include_str!("../../../../wit/machine.wit");
 
 /// Removes comments, and collapses whitespace to single spaces.
-fn plain(text: &str) -> String {
+fn normalize(text: &str) -> String {
     let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
     lines.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
 }
@@ -30,6 +30,6 @@ fn items(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_function_of_the_contract_keeps_its_name_and_type() {
-    still_offers("contract", &items(&plain(CONTRACT)).into_iter().collect::<BTreeSet<_>>());
+fn contract_functions_keep_their_names_and_types() {
+    assert_still_offered("contract", &items(&normalize(CONTRACT)).into_iter().collect::<BTreeSet<_>>());
 }

@@ -12,7 +12,7 @@ fn quorate(arguments: &[&str], variables: &[(&str, &Path)]) -> Command {
 }
 
 #[tokio::test]
-async fn quorate_server_names_the_nodes_that_commands_talk_to() {
+async fn quorate_server_variable_selects_the_nodes() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     listener.set_nonblocking(true).expect("the listener becomes non-blocking");
     let address = listener.local_addr().expect("the listener has an address").to_string();
@@ -27,9 +27,9 @@ async fn quorate_server_names_the_nodes_that_commands_talk_to() {
 }
 
 #[test]
-fn building_a_plugin_heeds_where_its_compiler_and_the_cache_are() {
-    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
-    let path = |name: &str| folder.path().join(name);
+fn plugin_build_honors_compiler_and_cache_variables() {
+    let directory = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
+    let path = |name: &str| directory.path().join(name);
     fs::create_dir_all(path("sdk/bin")).expect("the directory is created");
     let compiler = path("sdk/bin/clang");
     fs::write(&compiler, "#!/bin/sh\n: > \"$0.called\"\nexit 1\n").expect("the compiler stub is written");
@@ -38,13 +38,13 @@ fn building_a_plugin_heeds_where_its_compiler_and_the_cache_are() {
         .expect("the manifest is written");
 
     let (home, cache, sdk) = (path("home"), path("cache"), path("sdk"));
-    let build = ["plugin", "build", folder.path().to_str().expect("the path is UTF-8")];
-    for (variables, kept) in [
+    let build = ["plugin", "build", directory.path().to_str().expect("the path is UTF-8")];
+    for (variables, expected_cache) in [
         (&[("HOME", &*home), ("WASI_SDK_PATH", &*sdk)][..], home.join(".cache/quorate")),
         (&[("HOME", &*home), ("XDG_CACHE_HOME", &*cache)][..], cache.join("quorate")),
     ] {
         let output = quorate(&build, variables).output().expect("the binary can be started");
-        assert!(kept.is_dir(), "{}: {output:?}", kept.display());
+        assert!(expected_cache.is_dir(), "{}: {output:?}", expected_cache.display());
     }
     assert!(path("sdk/bin/clang.called").exists(), "the compiler that WASI_SDK_PATH names was not tried");
 }
@@ -54,7 +54,7 @@ fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
     // Both values are refused before any connection is made.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address").to_string();
-    for (variable, value, named) in
+    for (variable, value, expected_text) in
         [("QUORATE_TOKEN", "no-token", "QUORATE_TOKEN"), ("QUORATE_AUTHORITIES", "/no/ca.pem", "/no/ca.pem")]
     {
         let mut gateway = Command::new(binary().with_file_name("quorate-nacos"));
@@ -63,7 +63,7 @@ fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
             let output =
                 command.args(["--server", &address]).env(variable, value).output().expect("the program starts");
             let errors = String::from_utf8_lossy(&output.stderr);
-            assert!(!output.status.success() && errors.contains(named), "{command:?}: {errors}");
+            assert!(!output.status.success() && errors.contains(expected_text), "{command:?}: {errors}");
         }
     }
 }

@@ -7,7 +7,7 @@ macro_rules! constants {
 }
 
 #[test]
-fn every_released_reason_is_still_one() {
+fn released_reasons_still_exist() {
     let released = constants! {
         ADDRESS_IN_USE ADDRESS_UNAVAILABLE ARCHIVE_AMBIGUOUS ARCHIVE_CORRUPT ARCHIVE_CREDENTIALS_INVALID
         ARCHIVE_FORMAT_UNSUPPORTED ARCHIVE_KEY_INVALID ARCHIVE_KEY_MISMATCH ARCHIVE_NOT_ENCRYPTED
@@ -41,7 +41,7 @@ fn every_released_reason_is_still_one() {
 }
 
 #[test]
-fn what_stands_beside_a_reason_keeps_its_name() {
+fn error_metadata_keys_keep_their_names() {
     let metadata = [
         reason::metadata::CAUSE,
         reason::metadata::CURE,

@@ -2,7 +2,7 @@
 //! responses.
 
 use crate::json_output::add_fields;
-use quorate_compatibility::still_offers;
+use quorate_compatibility::assert_still_offered;
 use quorate_end_to_end::{
     Cluster, Settings, component,
     plain_http::{Told, ask, runs_at},
@@ -116,7 +116,7 @@ async fn add_stream(
     address: &str,
     path: &str,
     headers: &str,
-    cause: impl AsyncFn(),
+    trigger: impl AsyncFn(),
     facts: &mut BTreeSet<String>,
 ) {
     let mut stream = TcpStream::connect(address).await.expect("the node listens");
@@ -130,7 +130,7 @@ async fn add_stream(
             head += &(next_line().await.to_lowercase() + "\n");
         }
         add_head(name, &head, facts);
-        cause().await;
+        trigger().await;
         loop {
             match next_line().await.split_once(": ") {
                 Some(("event", kind)) => drop(facts.insert(format!("{name}: event {kind}"))),
@@ -186,5 +186,5 @@ async fn http_keeps_its_routes_statuses_headers_and_fields() {
     // Resumes near the start of the audit log, so the first event is the tenant's first upload.
     add_stream("audit", leader, "/v1/audit?tenant=test", "Last-Event-ID: 1.0\r\n", async || {}, &mut facts)
         .await;
-    still_offers("http", &facts);
+    assert_still_offered("http", &facts);
 }

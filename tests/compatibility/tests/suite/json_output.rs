@@ -2,8 +2,8 @@
 //! against a released cluster's data directories or a new cluster. Each field's path, and the type of its
 //! value, is a fact.
 
-use crate::data::{ADDRESSES, Expected, Release, Released};
-use quorate_compatibility::still_offers;
+use crate::data::{ADDRESSES, Expected, Release, ReleasedCluster};
+use quorate_compatibility::assert_still_offered;
 use quorate_end_to_end::{Cluster, Output, Settings, binary, component, quorate_in, wait};
 use serde_json::Value;
 use std::{
@@ -20,7 +20,7 @@ const INPUT: &str = "time\nreject\ntrap\n";
 /// The commands to run in order while all three nodes are up, each with its expected exit code. `SCRIPT` and
 /// `SDK` stand for paths in the checkout. Leadership is transferred to node 1, so that `group rebalance` has
 /// work to do.
-const WITH_ALL_NODES: &[(i32, &str)] = &[
+const COMMANDS_WITH_ALL_NODES: &[(i32, &str)] = &[
     (0, "plugin new my-words --sdk SDK"),
     (0, "plugin build my-words"),
     (0, "plugin check plugins/faulty.wasm"),
@@ -78,21 +78,21 @@ const WITH_ALL_NODES: &[(i32, &str)] = &[
 ];
 
 /// The commands to run while node 3 is down, so that a membership change stays in progress.
-const WITHOUT_ONE_NODE: &[(i32, &str)] = &[
+const COMMANDS_WITH_TWO_NODES: &[(i32, &str)] = &[
     (0, "group members add later/faulty --node 3 --no-wait"),
     (0, "group members list later/faulty"),
     (0, "group describe later/faulty"),
 ];
 
 /// The commands to run while only node 1 is up.
-const WITH_ONE_NODE: &[(i32, &str)] = &[
+const COMMANDS_WITH_ONE_NODE: &[(i32, &str)] = &[
     (1, "node status"),
     (0, "group recover quorate/catalog --survivors 1 --i-know-that-data-may-be-lost"),
     (0, "group recover --all --survivors 1 --i-know-that-data-may-be-lost"),
 ];
 
 /// The commands that 0.2.0 added, for a new cluster of one node that a second node has joined.
-const SINCE_0_2: &[(i32, &str)] = &[
+const COMMANDS_SINCE_0_2: &[(i32, &str)] = &[
     (0, "plugin example counter --out counter.wasm"),
     (0, "certificates create --config node-1/quorate.toml"),
     (0, "node drain 2"),
@@ -130,7 +130,7 @@ const SINCE_0_2: &[(i32, &str)] = &[
 
 /// The commands that 0.3.0 added, and older commands on groups that use its features, for a new cluster of
 /// three nodes. `CURSOR` stands for the cursor of the last watched event.
-const SINCE_0_3: &[(i32, &str)] = &[
+const COMMANDS_SINCE_0_3: &[(i32, &str)] = &[
     (0, "tenant create shop-1"),
     (0, "plugin example kv --out kv.wasm"),
     (0, "plugin new my-shop --typed --lang ts"),
@@ -201,7 +201,7 @@ const SINCE_0_3: &[(i32, &str)] = &[
 ];
 
 /// Fields that are null until the cluster has measured them. Only their names are recorded.
-const MEASURED: [&str; 7] = [
+const MEASURED_FIELDS: [&str; 7] = [
     "commands_per_second",
     "connections",
     "fuel_per_second",
@@ -237,11 +237,11 @@ pub(crate) fn add_fields(path: &str, value: &Value, facts: &mut BTreeSet<String>
 
 /// Adds the fields of a command's output, which has one JSON value per line. The facts are named after the
 /// words that precede the command's first argument.
-fn add_printed(command: &str, printed: &str, facts: &mut BTreeSet<String>) {
+fn add_output_fields(command: &str, output: &str, facts: &mut BTreeSet<String>) {
     let is_name = |word: &&str| word.bytes().all(|byte| byte.is_ascii_lowercase());
     let name = command.split(' ').take_while(is_name).collect::<Vec<_>>().join(" ");
-    assert!(!printed.is_empty(), "{command} printed nothing");
-    for line in printed.lines() {
+    assert!(!output.is_empty(), "{command} printed nothing");
+    for line in output.lines() {
         let value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{command}: {error}: {line}"));
         add_fields(&format!("{name}:"), &value, facts);
     }
@@ -249,12 +249,12 @@ fn add_printed(command: &str, printed: &str, facts: &mut BTreeSet<String>) {
 
 /// Returns a command's JSON output: the results on standard output, and any error on standard error. Skips
 /// the human-readable lines on standard error.
-fn printed(output: &Output) -> String {
+fn json_lines(output: &Output) -> String {
     let errors = output.stderr.lines().filter(|line| line.starts_with('{'));
     output.stdout.lines().chain(errors).collect::<Vec<_>>().join("\n")
 }
 
-fn arguments(command: &str) -> Vec<&str> {
+fn json_arguments(command: &str) -> Vec<&str> {
     ["--output", "json"].into_iter().chain(command.split(' ')).collect()
 }
 
@@ -268,42 +268,42 @@ async fn until_exit_code(code: i32, command: &str, run: impl Fn() -> Output) -> 
 
 /// Runs the commands in order. Retries each until it exits with the expected code, because the nodes may not
 /// be ready for it yet.
-async fn run(released: &Released, commands: &[(i32, &str)], facts: &mut BTreeSet<String>) {
+async fn run(released: &ReleasedCluster, commands: &[(i32, &str)], facts: &mut BTreeSet<String>) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/released/tests.toml");
     let sdk = concat!(env!("CARGO_MANIFEST_DIR"), "/../../guest-sdk/rust");
     for (code, command) in commands {
         let line = command.replace("SCRIPT", script).replace("SDK", sdk);
         let output =
-            until_exit_code(*code, command, || released.quorate_with_input(&arguments(&line), INPUT)).await;
-        add_printed(command, &printed(&output), facts);
+            until_exit_code(*code, command, || released.quorate_with_input(&json_arguments(&line), INPUT)).await;
+        add_output_fields(command, &json_lines(&output), facts);
     }
 }
 
 /// Runs `watch`, and submits commands that emit events until it has printed one.
-fn watch(released: &Released, facts: &mut BTreeSet<String>) {
+fn add_watch_fields(released: &ReleasedCluster, facts: &mut BTreeSet<String>) {
     let command = "watch later/faulty --count 1";
     let watched = std::thread::scope(|scope| {
-        let watch = scope.spawn(|| released.quorate(&arguments(command)));
-        while !watch.is_finished() {
+        let watcher = scope.spawn(|| released.quorate(&json_arguments(command)));
+        while !watcher.is_finished() {
             released.quorate(&["submit", "later/faulty", "emit topic payload"]);
         }
-        watch.join().expect("the watch thread does not panic")
+        watcher.join().expect("the watch thread does not panic")
     });
-    add_printed(command, &printed(&watched), facts);
+    add_output_fields(command, &json_lines(&watched), facts);
 }
 
 #[tokio::test]
-async fn commands_print_the_fields_that_they_printed() {
-    let mut released = Released::unpack(Release::V0_1).await;
-    released.start("three", Expected::of(Release::V0_1, "three").after(Duration::ZERO)).await;
+async fn commands_keep_their_json_fields() {
+    let mut released = ReleasedCluster::unpack(Release::V0_1).await;
+    released.start("three", Expected::load(Release::V0_1, "three").time_ms_after(Duration::ZERO)).await;
     let mut facts = BTreeSet::new();
-    run(&released, WITH_ALL_NODES, &mut facts).await;
-    watch(&released, &mut facts);
-    released.stop_behind(2);
-    run(&released, WITHOUT_ONE_NODE, &mut facts).await;
-    released.stop_behind(1);
-    run(&released, WITH_ONE_NODE, &mut facts).await;
-    still_offers("json-output", &facts);
+    run(&released, COMMANDS_WITH_ALL_NODES, &mut facts).await;
+    add_watch_fields(&released, &mut facts);
+    released.stop_all_but_first(2);
+    run(&released, COMMANDS_WITH_TWO_NODES, &mut facts).await;
+    released.stop_all_but_first(1);
+    run(&released, COMMANDS_WITH_ONE_NODE, &mut facts).await;
+    assert_still_offered("json-output", &facts);
 }
 
 #[tokio::test]
@@ -313,23 +313,23 @@ async fn commands_added_in_0_2_keep_their_fields() {
     cluster.node_mut(2).start();
     cluster.ready().await;
     let (mut facts, mut token) = (BTreeSet::new(), String::new());
-    for (code, command) in SINCE_0_2 {
+    for (code, command) in COMMANDS_SINCE_0_2 {
         let line = command.replace("TOKEN", &token);
-        let quorate = || quorate_in(cluster.directory(), cluster.node(1).address(), &arguments(&line), "");
+        let quorate = || quorate_in(cluster.directory(), cluster.node(1).address(), &json_arguments(&line), "");
         let output = until_exit_code(*code, command, quorate).await;
         if command.starts_with("token create user-1") {
             token = output.json()["id"].to_string();
         }
-        add_printed(command, &printed(&output), &mut facts);
+        add_output_fields(command, &json_lines(&output), &mut facts);
     }
-    facts.retain(|fact| !MEASURED.iter().any(|field| fact.contains(&format!(".{field} is "))));
-    still_offers("json-output-of-tenants", &facts);
+    facts.retain(|fact| !MEASURED_FIELDS.iter().any(|field| fact.contains(&format!(".{field} is "))));
+    assert_still_offered("json-output-of-tenants", &facts);
 }
 
 /// Whether a fact depends on whether the placement driver has received its first measurements.
 fn depends_on_timing(fact: &str) -> bool {
-    let is_of_driver = ["placement plan:", "placement explain:"].iter().any(|name| fact.starts_with(name));
-    (is_of_driver && fact.contains(" is "))
+    let is_driver_output = ["placement plan:", "placement explain:"].iter().any(|name| fact.starts_with(name));
+    (is_driver_output && fact.contains(" is "))
         || [".waits[]", "explain:.nodes[]", ".millicores is ", ".size_bytes is "]
             .iter()
             .any(|part| fact.contains(part))
@@ -340,27 +340,27 @@ async fn commands_added_in_0_3_keep_their_fields() {
     let cluster = Cluster::start().await;
     fs::copy(component("probe-rust"), cluster.directory().join("probe.wasm")).expect("a built plugin");
     let (mut facts, mut cursor) = (BTreeSet::new(), String::new());
-    for (code, command) in SINCE_0_3 {
+    for (code, command) in COMMANDS_SINCE_0_3 {
         let (line, servers) = (command.replace("CURSOR", &cursor), cluster.addresses().join(","));
-        let quorate = || quorate_in(cluster.directory(), &servers, &arguments(&line), "put ada 1\n");
+        let quorate = || quorate_in(cluster.directory(), &servers, &json_arguments(&line), "put ada 1\n");
         let output = until_exit_code(*code, command, quorate).await;
         if command.starts_with("watch") {
             cursor = output.json()["cursor"].as_str().expect("a cursor").to_owned();
         }
-        add_printed(command, &printed(&output), &mut facts);
+        add_output_fields(command, &json_lines(&output), &mut facts);
     }
-    facts.retain(|fact| !MEASURED.iter().any(|field| fact.contains(&format!(".{field} is "))));
+    facts.retain(|fact| !MEASURED_FIELDS.iter().any(|field| fact.contains(&format!(".{field} is "))));
     facts.retain(|fact| !depends_on_timing(fact));
-    still_offers("json-output-of-0.3", &facts);
+    assert_still_offered("json-output-of-0.3", &facts);
 }
 
 /// Spawns a command that runs its own nodes. Its temporary files go into the directory of the unpacked
 /// archive.
-fn start(released: &Released, command: &str) -> Child {
+fn spawn(released: &ReleasedCluster, command: &str) -> Child {
     Command::new(binary())
-        .args(arguments(command))
-        .current_dir(released.folder())
-        .env("TMPDIR", released.folder())
+        .args(json_arguments(command))
+        .current_dir(released.directory())
+        .env("TMPDIR", released.directory())
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit())
@@ -369,22 +369,22 @@ fn start(released: &Released, command: &str) -> Child {
 }
 
 #[tokio::test]
-async fn commands_that_run_nodes_print_the_fields_that_they_printed() {
-    let released = Released::unpack(Release::V0_1).await;
+async fn dev_and_demo_keep_their_json_fields() {
+    let released = ReleasedCluster::unpack(Release::V0_1).await;
     let mut facts = BTreeSet::new();
 
     let command = format!("dev --listen {}", ADDRESSES[0]);
-    let mut dev = start(&released, &command);
+    let mut dev = spawn(&released, &command);
     let mut line = String::new();
     let read = BufReader::new(dev.stdout.take().expect("stdout is piped")).read_line(&mut line);
     dev.kill().and_then(|()| dev.wait()).expect("`quorate dev` can be killed");
     read.expect("`quorate dev` prints a line once it is running");
-    add_printed(&command, &line, &mut facts);
+    add_output_fields(&command, &line, &mut facts);
 
     let input = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock");
     let command = format!("demo --plugins plugins --input {input} --increments 2000 --keep");
-    let output = start(&released, &command).wait_with_output().expect("the demo exits");
+    let output = spawn(&released, &command).wait_with_output().expect("the demo exits");
     assert!(output.status.success(), "the demo exited with {}", output.status);
-    add_printed(&command, &String::from_utf8_lossy(&output.stdout), &mut facts);
-    still_offers("json-output-of-nodes", &facts);
+    add_output_fields(&command, &String::from_utf8_lossy(&output.stdout), &mut facts);
+    assert_still_offered("json-output-of-nodes", &facts);
 }

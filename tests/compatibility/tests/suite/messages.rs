@@ -9,7 +9,7 @@ use prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet, ServiceDescriptorProto,
     field_descriptor_proto::Label,
 };
-use quorate_compatibility::{is_recording, still_offers};
+use quorate_compatibility::{is_recording, assert_still_offered};
 use std::collections::{BTreeMap, BTreeSet};
 
 const CLIENT_PACKAGE: &str = "quorate.v1.";
@@ -31,9 +31,9 @@ impl Types {
             for message in file.message_type {
                 types.add(&package, message);
             }
-            let named = |name: &str| format!("{package}.{name}");
-            types.enums.extend(file.enum_type.into_iter().map(|one| (named(one.name()), one)));
-            types.services.extend(file.service.into_iter().map(|one| (named(one.name()), one)));
+            let qualified = |name: &str| format!("{package}.{name}");
+            types.enums.extend(file.enum_type.into_iter().map(|descriptor| (qualified(descriptor.name()), descriptor)));
+            types.services.extend(file.service.into_iter().map(|descriptor| (qualified(descriptor.name()), descriptor)));
         }
         types
     }
@@ -43,46 +43,46 @@ impl Types {
         for nested in &message.nested_type {
             self.add(&name, nested.clone());
         }
-        let enums = message.enum_type.iter().map(|one| (format!("{name}.{}", one.name()), one.clone()));
+        let enums = message.enum_type.iter().map(|descriptor| (format!("{name}.{}", descriptor.name()), descriptor.clone()));
         self.enums.extend(enums);
         self.messages.insert(name, message);
     }
 
     /// Returns the messages that are neither a field of another message nor a method's request or response.
-    fn outermost(&self) -> BTreeSet<&str> {
-        let mut outermost: BTreeSet<&str> = self.messages.keys().map(String::as_str).collect();
+    fn root_messages(&self) -> BTreeSet<&str> {
+        let mut root_messages: BTreeSet<&str> = self.messages.keys().map(String::as_str).collect();
         for (name, message) in &self.messages {
             for field in message.field.iter().filter(|field| full_name(field.type_name()) != name) {
-                outermost.remove(full_name(field.type_name()));
+                root_messages.remove(full_name(field.type_name()));
             }
         }
         for method in self.services.values().flat_map(|service| &service.method) {
-            outermost.remove(full_name(method.input_type()));
-            outermost.remove(full_name(method.output_type()));
+            root_messages.remove(full_name(method.input_type()));
+            root_messages.remove(full_name(method.output_type()));
         }
-        outermost
+        root_messages
     }
 
     /// Adds the path of each field of the message `name`, which is reached by `path`, and recurses into
     /// nested messages. `ancestors` holds the enclosing messages, to stop at recursive types.
-    fn follow(&self, way: &str, name: &str, above: &[&str], facts: &mut BTreeSet<String>) {
-        if above.contains(&name) {
+    fn add_field_paths(&self, path: &str, name: &str, ancestors: &[&str], facts: &mut BTreeSet<String>) {
+        if ancestors.contains(&name) {
             return;
         }
-        if above.is_empty() {
-            facts.insert(way.to_owned());
+        if ancestors.is_empty() {
+            facts.insert(path.to_owned());
         }
-        let above = [above, &[name]].concat();
+        let ancestors = [ancestors, &[name]].concat();
         let message = &self.messages[name];
         for field in &message.field {
-            let way = format!("{way} {}({})", field.name(), field.number());
-            facts.insert(format!("{way}: {}", shape(message, field)));
-            let inner = full_name(field.type_name());
-            if self.messages.contains_key(inner) {
-                self.follow(&way, inner, &above, facts);
-            } else if let Some(choice) = self.enums.get(inner) {
+            let path = format!("{path} {}({})", field.name(), field.number());
+            facts.insert(format!("{path}: {}", shape(message, field)));
+            let type_name = full_name(field.type_name());
+            if self.messages.contains_key(type_name) {
+                self.add_field_paths(&path, type_name, &ancestors, facts);
+            } else if let Some(enum_type) = self.enums.get(type_name) {
                 facts.extend(
-                    choice.value.iter().map(|one| format!("{way}: {}({})", one.name(), one.number())),
+                    enum_type.value.iter().map(|descriptor| format!("{path}: {}({})", descriptor.name(), descriptor.number())),
                 );
             }
         }
@@ -96,69 +96,69 @@ fn full_name(name: &str) -> &str {
 
 /// Describes a field's cardinality, its type, and the `oneof` that it belongs to.
 fn shape(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
-    let often = match field.label() {
+    let cardinality = match field.label() {
         Label::Repeated => "repeated ",
         _ if field.proto3_optional() => "optional ",
         _ => "",
     };
     let kind = field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase();
-    let choice = field.oneof_index.filter(|_| !field.proto3_optional());
-    let choice = choice.and_then(|place| message.oneof_decl.get(usize::try_from(place).ok()?));
-    let choice = choice.map_or(String::new(), |choice| format!(", a choice of {}", choice.name()));
-    format!("{often}{kind}{choice}")
+    let oneof = field.oneof_index.filter(|_| !field.proto3_optional());
+    let oneof = oneof.and_then(|index| message.oneof_decl.get(usize::try_from(index).ok()?));
+    let oneof = oneof.map_or(String::new(), |oneof| format!(", a choice of {}", oneof.name()));
+    format!("{cardinality}{kind}{oneof}")
 }
 
-fn stream(streams: bool) -> &'static str {
-    if streams { "stream " } else { "" }
+fn stream_prefix(is_streaming: bool) -> &'static str {
+    if is_streaming { "stream " } else { "" }
 }
 
 #[test]
-fn clients_find_every_method_message_and_field() {
+fn client_api_keeps_its_methods_messages_and_fields() {
     let types = Types::read();
     let mut facts = BTreeSet::new();
     for (name, service) in types.services.iter().filter(|(name, _)| name.starts_with(CLIENT_PACKAGE)) {
         facts.extend(service.method.iter().map(|method| {
-            let asked = format!("{}{}", stream(method.client_streaming()), full_name(method.input_type()));
-            let answered =
-                format!("{}{}", stream(method.server_streaming()), full_name(method.output_type()));
-            format!("{name}.{}({asked}) returns ({answered})", method.name())
+            let request = format!("{}{}", stream_prefix(method.client_streaming()), full_name(method.input_type()));
+            let response =
+                format!("{}{}", stream_prefix(method.server_streaming()), full_name(method.output_type()));
+            format!("{name}.{}({request}) returns ({response})", method.name())
         }));
     }
     for (name, message) in types.messages.iter().filter(|(name, _)| name.starts_with(CLIENT_PACKAGE)) {
         facts.insert(format!("{name}: message"));
         for field in &message.field {
-            let (shape, inner) = (shape(message, field), full_name(field.type_name()));
+            let (shape, type_name) = (shape(message, field), full_name(field.type_name()));
             facts.insert(
-                format!("{name}.{} = {}: {shape} {inner}", field.name(), field.number()).trim_end().into(),
+                format!("{name}.{} = {}: {shape} {type_name}", field.name(), field.number()).trim_end().into(),
             );
         }
     }
-    for (name, choice) in types.enums.iter().filter(|(name, _)| name.starts_with(CLIENT_PACKAGE)) {
-        facts.extend(choice.value.iter().map(|one| format!("{name}.{} = {}", one.name(), one.number())));
+    for (name, enum_type) in types.enums.iter().filter(|(name, _)| name.starts_with(CLIENT_PACKAGE)) {
+        facts.extend(enum_type.value.iter().map(|descriptor| format!("{name}.{} = {}", descriptor.name(), descriptor.number())));
     }
-    still_offers("grpc", &facts);
+    assert_still_offered("grpc", &facts);
 }
 
 #[test]
-fn nodes_and_disks_know_every_field() {
+fn peer_and_disk_formats_keep_their_fields() {
     let types = Types::read();
     let mut facts = BTreeSet::new();
     for (name, service) in types.services.iter().filter(|(name, _)| !name.starts_with(CLIENT_PACKAGE)) {
         for method in &service.method {
-            let way = format!("{name}.{}", method.name());
-            let asked = format!("{way} {}request", stream(method.client_streaming()));
-            let answered = format!("{way} {}response", stream(method.server_streaming()));
-            types.follow(&asked, full_name(method.input_type()), &[], &mut facts);
-            types.follow(&answered, full_name(method.output_type()), &[], &mut facts);
+            let path = format!("{name}.{}", method.name());
+            let request = format!("{path} {}request", stream_prefix(method.client_streaming()));
+            let response = format!("{path} {}response", stream_prefix(method.server_streaming()));
+            types.add_field_paths(&request, full_name(method.input_type()), &[], &mut facts);
+            types.add_field_paths(&response, full_name(method.output_type()), &[], &mut facts);
         }
     }
-    let outermost = types.outermost();
+    let root_messages = types.root_messages();
     for name in types.messages.keys().filter(|name| !name.starts_with(CLIENT_PACKAGE)) {
         // Only root messages are recorded, because the paths from them cover the rest. The check starts from
         // every message, because a later version may nest a message that was a root.
-        if !is_recording() || outermost.contains(name.as_str()) {
-            types.follow(name, name, &[], &mut facts);
+        if !is_recording() || root_messages.contains(name.as_str()) {
+            types.add_field_paths(name, name, &[], &mut facts);
         }
     }
-    still_offers("nodes-and-disks", &facts);
+    assert_still_offered("nodes-and-disks", &facts);
 }

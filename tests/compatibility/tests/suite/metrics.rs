@@ -1,13 +1,13 @@
 //! The metrics at `/metrics`, with their types and labels, on which dashboards and alerts depend.
 
-use quorate_compatibility::still_offers;
+use quorate_compatibility::assert_still_offered;
 use quorate_end_to_end::{Cluster, Settings, plain_http::ask, wait};
 use std::collections::BTreeSet;
 
 /// Labels whose values depend on the cluster or the build, or are checked elsewhere.
-const VARYING: [&str; 6] = ["tenant", "group", "peer", "version", "le", "reason"];
+const VARYING_LABELS: [&str; 6] = ["tenant", "group", "peer", "version", "le", "reason"];
 /// Series that appear only some time after their group or quota was created.
-const LATE: [&str; 3] =
+const DELAYED_SERIES: [&str; 3] =
     ["quorate_group_commands_total{", "quorate_tenant_quota_max{", "quorate_tenant_quota_used{"];
 
 fn facts(page: &str) -> BTreeSet<String> {
@@ -19,7 +19,7 @@ fn facts(page: &str) -> BTreeSet<String> {
             let (labels, _) = rest.rsplit_once('}').expect("a closing brace");
             for (label, value) in labels.split(',').filter_map(|pair| pair.split_once('=')) {
                 facts.insert(format!("{name} has the label {label}"));
-                if !VARYING.contains(&label) {
+                if !VARYING_LABELS.contains(&label) {
                     facts.insert(format!("{name} has {label}={value}"));
                 }
             }
@@ -50,11 +50,11 @@ async fn metrics_keep_their_names_types_and_labels() {
         for address in cluster.addresses() {
             pages += &ask(&address, "GET /metrics", "", b"").await.body;
         }
-        match LATE.iter().find(|series| !pages.contains(*series)) {
+        match DELAYED_SERIES.iter().find(|series| !pages.contains(*series)) {
             Some(series) => Err(format!("there is no {series}...}}")),
             None => Ok(pages),
         }
     })
     .await;
-    still_offers("metrics", &facts(&pages));
+    assert_still_offered("metrics", &facts(&pages));
 }

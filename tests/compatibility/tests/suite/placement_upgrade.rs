@@ -1,24 +1,24 @@
 //! Placement in a cluster that an earlier release created, before and after finalization.
 
-use crate::data::{Expected, Release, Released};
+use crate::data::{Expected, Release, ReleasedCluster};
 use quorate_end_to_end::{component, wait};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// Repeats a command until it succeeds with output that satisfies `condition`.
-async fn until(released: &Released, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
+async fn until(released: &ReleasedCluster, line: &str, condition: impl Fn(&Value) -> bool) -> Value {
     wait::until(line, async || {
         let output = released.quorate(&line.split(' ').chain(["--output", "json"]).collect::<Vec<_>>());
-        (output.code == 0).then(|| output.json()).filter(&holds).ok_or_else(|| format!("{output:?}"))
+        (output.code == 0).then(|| output.json()).filter(&condition).ok_or_else(|| format!("{output:?}"))
     })
     .await
 }
 
 #[tokio::test]
-async fn drain_and_rebalance_work_before_finalization_and_the_driver_then_only_advises() {
+async fn drain_and_rebalance_work_unfinalized_and_driver_starts_in_advise_mode() {
     let release = Release::V0_2;
-    let mut released = Released::unpack(release).await;
-    released.start("three", Expected::of(release, "three").after(Duration::from_secs(60))).await;
+    let mut released = ReleasedCluster::unpack(release).await;
+    released.start("three", Expected::load(release, "three").time_ms_after(Duration::from_secs(60))).await;
     let run = async |line: &str| until(&released, line, |_| true).await;
     run(&format!("plugin upload test/counter@1 {} --timeout 60s", component("counter").display())).await;
     for group in ["test/a", "test/b"] {
@@ -45,7 +45,7 @@ async fn drain_and_rebalance_work_before_finalization_and_the_driver_then_only_a
     for group in ["test/a", "test/b"] {
         let listed = run(&format!("group members list {group}")).await;
         let nodes: Vec<_> =
-            listed["members"].as_array().expect("members").iter().map(|one| &one["node"]).collect();
+            listed["members"].as_array().expect("members").iter().map(|member| &member["node"]).collect();
         assert_eq!(nodes, [1, 2], "{drained:?}");
     }
     run("node activate 3").await;

@@ -3,60 +3,60 @@
 //! lists the valid ones.
 
 use crate::data::{Release, archive};
-use quorate_compatibility::still_offers;
+use quorate_compatibility::assert_still_offered;
 use quorate_end_to_end::quorate;
 use std::{collections::BTreeSet, fs, path::Path};
 use tempfile::TempDir;
 
 /// A word that is valid in neither file.
-const UNKNOWN: &str = "no-such-word";
+const UNKNOWN_WORD: &str = "no-such-word";
 
 /// Returns the valid words that an error message lists.
-fn expected(error: &str) -> Vec<&str> {
+fn valid_words(error: &str) -> Vec<&str> {
     let (_, list) = error.split_once("expected ").unwrap_or_else(|| panic!("the error lists no valid words: {error}"));
     list.lines().next().unwrap_or_default().split('`').skip(1).step_by(2).collect()
 }
 
-fn ask(place: &str, arguments: &[&Path], file: &Path, text: &str, facts: &mut BTreeSet<String>) {
+fn add_valid_words(location: &str, arguments: &[&Path], file: &Path, text: &str, facts: &mut BTreeSet<String>) {
     fs::write(file, text).expect("the file is written");
     let arguments: Vec<&str> = arguments.iter().map(|path| path.to_str().expect("the path is UTF-8")).collect();
     let output = quorate("", &arguments, "");
-    assert!(output.stderr.contains(UNKNOWN), "{text}: {output:?}");
-    facts.extend(expected(&output.stderr).into_iter().map(|word| format!("{place} {word}")));
+    assert!(output.stderr.contains(UNKNOWN_WORD), "{text}: {output:?}");
+    facts.extend(valid_words(&output.stderr).into_iter().map(|word| format!("{location} {word}")));
 }
 
 #[test]
-fn the_files_of_a_plugin_know_the_words_that_they_knew() {
-    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
-    let (file, script) = (folder.path().join("quorate.toml"), folder.path().join("tests.toml"));
-    let build = [Path::new("plugin"), Path::new("build"), folder.path()];
+fn plugin_files_accept_all_released_keys_and_values() {
+    let directory = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
+    let (file, script) = (directory.path().join("quorate.toml"), directory.path().join("tests.toml"));
+    let build = [Path::new("plugin"), Path::new("build"), directory.path()];
     // The script is parsed first, so the plugin argument does not have to be a valid plugin.
     let test = [Path::new("plugin"), Path::new("test"), &script, &script];
     let mut facts = BTreeSet::new();
     let plugin = "[plugin]\nname = 'a'\nlanguage = 'python'\nkind = 'store'";
-    for (place, text) in [
-        ("", format!("{UNKNOWN} = 1")),
-        ("[plugin]", format!("{plugin}\n{UNKNOWN} = 1")),
-        ("[plugin] language =", plugin.replace("python", UNKNOWN)),
-        ("[plugin] kind =", plugin.replace("store", UNKNOWN)),
-        ("[plugin] exports =", format!("{plugin}\nexports = ['{UNKNOWN}']")),
+    for (location, text) in [
+        ("", format!("{UNKNOWN_WORD} = 1")),
+        ("[plugin]", format!("{plugin}\n{UNKNOWN_WORD} = 1")),
+        ("[plugin] language =", plugin.replace("python", UNKNOWN_WORD)),
+        ("[plugin] kind =", plugin.replace("store", UNKNOWN_WORD)),
+        ("[plugin] exports =", format!("{plugin}\nexports = ['{UNKNOWN_WORD}']")),
     ] {
-        ask(&format!("quorate.toml {place}"), &build, &file, &text, &mut facts);
+        add_valid_words(&format!("quorate.toml {location}"), &build, &file, &text, &mut facts);
     }
     let case = "[[case]]\nname = 'a'";
-    for (place, text) in [
-        ("", format!("{UNKNOWN} = 1")),
-        ("[[case]]", format!("{case}\n{UNKNOWN} = 1")),
-        ("[[case]] steps =", format!("{case}\nsteps = [{{ {UNKNOWN} = 1 }}]")),
-        ("[[case]] steps = answers =", format!("{case}\nsteps = [{{ answers = [{{ {UNKNOWN} = 1 }}] }}]")),
+    for (location, text) in [
+        ("", format!("{UNKNOWN_WORD} = 1")),
+        ("[[case]]", format!("{case}\n{UNKNOWN_WORD} = 1")),
+        ("[[case]] steps =", format!("{case}\nsteps = [{{ {UNKNOWN_WORD} = 1 }}]")),
+        ("[[case]] steps = answers =", format!("{case}\nsteps = [{{ answers = [{{ {UNKNOWN_WORD} = 1 }}] }}]")),
     ] {
-        ask(&format!("tests.toml {place}"), &test, &script, &text, &mut facts);
+        add_valid_words(&format!("tests.toml {location}"), &test, &script, &text, &mut facts);
     }
-    still_offers("plugin-files", &facts);
+    assert_still_offered("plugin-files", &facts);
 }
 
 #[test]
-fn a_released_script_is_played_with_a_released_plugin() {
+fn released_script_passes_with_released_plugins() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/released/tests.toml");
     for release in Release::ALL {
         let released = archive::unpack(release);

@@ -50,7 +50,7 @@ fn run(replica: &mut InMemoryReplica, time_ms: &mut u64, case: &Case) -> Vec<Vec
 
 /// Returns what today's plugin `name` replied to the second case of the script `released/FILE`.
 fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
-    let script = Script::parse(&archive::text(file)).expect("a script");
+    let script = Script::parse(&archive::read_text(file)).expect("a script");
     let [write, read] = &script.cases[..] else { panic!("{file} must have two cases") };
     let code_cache = env::var_os("QUORATE_COMPILED").map(CodeCacheConfig::shared);
     let config = EngineConfig { instances_max: 16, code_cache, ..EngineConfig::default() };
@@ -59,7 +59,7 @@ fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
         |path: &Path| engine.compile(&fs::read(path).expect("a built plugin")).expect("it compiles");
     let released = compile(released);
 
-    let [then, now] = [released.clone(), compile(&component(name))].map(|reader| {
+    let [released_result, current_result] = [released.clone(), compile(&component(name))].map(|reader| {
         let opened =
             InMemoryReplica::open(released.clone(), released.checked().digest, GroupLimits::default());
         let (mut replica, mut time_ms) = (opened.expect("a replica"), INITIAL_TIME_MS);
@@ -69,10 +69,10 @@ fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
         replica.reopen().expect("the replica opens with the other plugin");
         run(&mut replica, &mut time_ms, read)
     });
-    for (((step, _), then), now) in read.steps.iter().zip(&then).zip(&now) {
-        assert_eq!(now, then, "today (left) and released (right) differ at {step:?}");
+    for (((step, _), released_result), current_result) in read.steps.iter().zip(&released_result).zip(&current_result) {
+        assert_eq!(current_result, released_result, "today (left) and released (right) differ at {step:?}");
     }
-    now.concat().concat()
+    current_result.concat().concat()
 }
 
 fn assert_reads_nacos_state(name: &str) {
@@ -99,7 +99,7 @@ fn config_reads_the_state_of_the_released_plugins() {
 /// This also shows that a typed plugin that the release built runs on today's host.
 fn assert_reads_typed_state(language: &str) {
     let name = format!("probe-{language}");
-    let Some(released) = Release::V0_3.built(&format!("{name}.wasm")) else { return };
+    let Some(released) = Release::V0_3.built_file(&format!("{name}.wasm")) else { return };
     let replies = assert_reads_state(&released, &name, "typed.toml");
     assert!(replies.contains(r#"[\"soon\",1]"#) && replies.contains(r#"[\"retried\",3]"#), "{replies}");
 }

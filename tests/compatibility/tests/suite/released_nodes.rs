@@ -18,19 +18,19 @@ use tokio::task::JoinSet;
 /// How long a client retries one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(30);
 /// The number of commands that must be acknowledged between two restarts.
-const COMMANDS_BETWEEN: u64 = 20;
+const COMMANDS_BETWEEN_RESTARTS: u64 = 20;
 const CLIENTS: usize = 2;
 
 /// The shared state of the clients that increment a counter until they are stopped.
 #[derive(Default)]
-struct Told {
+struct Workload {
     acknowledged: AtomicU64,
     unknown: AtomicU64,
     stop: AtomicBool,
 }
 
-impl Told {
-    async fn count(self: Arc<Self>, client: Client) {
+impl Workload {
+    async fn run_client(self: Arc<Self>, client: Client) {
         while !self.stop.load(Relaxed) {
             match client.submit("test/count", "add 1").await {
                 Ok(_) => self.acknowledged.fetch_add(1, Relaxed),
@@ -40,50 +40,50 @@ impl Told {
         }
     }
 
-    async fn goes_on(&self) {
+    async fn wait_for_progress(&self) {
         let before = self.acknowledged.load(Relaxed);
         wait::until("clients make progress", || async {
             let now = self.acknowledged.load(Relaxed);
-            if now >= before + COMMANDS_BETWEEN { Ok(()) } else { Err(format!("{now} after {before}")) }
+            if now >= before + COMMANDS_BETWEEN_RESTARTS { Ok(()) } else { Err(format!("{now} after {before}")) }
         })
         .await;
     }
 }
 
 /// Restarts a node with `binary`, and waits until it has caught up, so that the next node may be stopped.
-async fn change(cluster: &mut Cluster, node: u64, binary: &Path, told: &Told) {
+async fn restart_with(cluster: &mut Cluster, node: u64, binary: &Path, workload: &Workload) {
     assert!(cluster.node_mut(node).terminate().success());
     cluster.node_mut(node).set_binary(binary);
     cluster.node_mut(node).start();
     cluster.ready().await;
-    told.goes_on().await;
+    workload.wait_for_progress().await;
     let applied = cluster.replica(node % 3 + 1, "count").await.map_or(0, |replica| replica.applied);
     wait::until(&format!("node {node} has caught up"), || async {
         let replica = cluster.replica(node, "count").await?;
-        let is_well = replica.state() == ReplicaState::Running && replica.applied >= applied;
-        if is_well { Ok(()) } else { Err(format!("{replica:?}, and another was at {applied}")) }
+        let is_caught_up = replica.state() == ReplicaState::Running && replica.applied >= applied;
+        if is_caught_up { Ok(()) } else { Err(format!("{replica:?}, and another was at {applied}")) }
     })
     .await;
 }
 
-fn ids(cluster: &Cluster) -> Vec<Option<String>> {
+fn cluster_ids(cluster: &Cluster) -> Vec<Option<String>> {
     (1..=3).map(|node| cluster_id(&cluster.node(node).data_directory())).collect()
 }
 
 /// Waits until all replicas of the catalog have applied the same entries, and asserts that their digests are
 /// equal.
-async fn catalogs_are_equal(cluster: &Cluster) {
+async fn assert_catalogs_equal(cluster: &Cluster) {
     let digests = wait::until("every replica of the catalog has caught up", || async {
         let mut replicas = Vec::new();
         for node in 1..=3 {
             let status = cluster.status(node).await?;
-            let own = status.replicas.into_iter().find(|replica| replica.group == 0);
-            replicas.push(own.ok_or("the node has no catalog replica")?);
+            let catalog = status.replicas.into_iter().find(|replica| replica.group == 0);
+            replicas.push(catalog.ok_or("the node has no catalog replica")?);
         }
-        let (first, last) = (replicas[0].applied, replicas[0].log_last);
-        let is_even = first == last && replicas.iter().all(|replica| replica.applied == first);
+        let (applied, log_last) = (replicas[0].applied, replicas[0].log_last);
+        let all_caught_up = applied == log_last && replicas.iter().all(|replica| replica.applied == applied);
         let digests = replicas.into_iter().map(|replica| replica.digest).collect::<Vec<_>>();
-        if is_even { Ok(digests) } else { Err(format!("{first} of {last}")) }
+        if all_caught_up { Ok(digests) } else { Err(format!("{applied} of {log_last}")) }
     })
     .await;
     assert!(digests.iter().all(|digest| !digest.is_empty() && *digest == digests[0]), "{digests:?}");
@@ -91,8 +91,8 @@ async fn catalogs_are_equal(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by `cargo xtask test --released`"]
-async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nodes_are_new() {
-    let Some(released) = Release::V0_1.built("quorate") else { return };
+async fn cluster_upgrades_under_load_and_can_roll_back_until_last_node() {
+    let Some(released) = Release::V0_1.built_file("quorate") else { return };
     let new = binary();
     let mut cluster = Cluster::prepare(&Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() });
     (1..=4).for_each(|node| cluster.node_mut(node).set_binary(&released));
@@ -103,36 +103,36 @@ async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nod
 
     let config = ClientConfig { deadline: COMMAND_DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config).expect("addresses");
-    let (told, mut clients) = (Arc::new(Told::default()), JoinSet::new());
-    (0..CLIENTS).for_each(|_| drop(clients.spawn(told.clone().count(client.clone()))));
+    let (workload, mut clients) = (Arc::new(Workload::default()), JoinSet::new());
+    (0..CLIENTS).for_each(|_| drop(clients.spawn(workload.clone().run_client(client.clone()))));
 
     for (node, binary) in [(3, &new), (1, &new), (3, &released), (1, &released), (2, &new), (3, &new)] {
-        change(&mut cluster, node, binary, &told).await;
-        assert_eq!(ids(&cluster), [None, None, None], "a cluster ID would prevent a rollback");
+        restart_with(&mut cluster, node, binary, &workload).await;
+        assert_eq!(cluster_ids(&cluster), [None, None, None], "a cluster ID would prevent a rollback");
     }
-    catalogs_are_equal(&cluster).await;
-    change(&mut cluster, 1, &new, &told).await;
+    assert_catalogs_equal(&cluster).await;
+    restart_with(&mut cluster, 1, &new, &workload).await;
     wait::until("all folders have the id of the cluster", || async {
-        let ids = ids(&cluster);
+        let ids = cluster_ids(&cluster);
         if ids.iter().all(|id| id.is_some() && *id == ids[0]) { Ok(()) } else { Err(format!("{ids:?}")) }
     })
     .await;
-    told.goes_on().await;
-    told.stop.store(true, Relaxed);
+    workload.wait_for_progress().await;
+    workload.stop.store(true, Relaxed);
     clients.join_all().await;
     let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
-    let (acknowledged, unknown) = (told.acknowledged.load(Relaxed), told.unknown.load(Relaxed));
+    let (acknowledged, unknown) = (workload.acknowledged.load(Relaxed), workload.unknown.load(Relaxed));
     assert!((acknowledged..=acknowledged + unknown).contains(&value), "{value}: {acknowledged}, {unknown}");
     cluster.replicas_are_equal_on("count", &[1, 2, 3]).await;
-    catalogs_are_equal(&cluster).await;
+    assert_catalogs_equal(&cluster).await;
 
     // From here on a rollback is impossible, and the released binary reports why.
     assert!(cluster.node_mut(2).terminate().success());
     cluster.node_mut(2).set_binary(&released);
     cluster.node_mut(2).start();
     let (status, log) = cluster.node_mut(2).wait_for_exit();
-    let is_told = log.contains("FOLDER_OF_OTHER_VERSION") && log.contains("run the version that wrote it");
-    assert!(!status.success() && is_told, "{status}: {log}");
+    let reports_reason = log.contains("FOLDER_OF_OTHER_VERSION") && log.contains("run the version that wrote it");
+    assert!(!status.success() && reports_reason, "{status}: {log}");
     cluster.node_mut(2).set_binary(&new);
     cluster.node_mut(2).start();
 
@@ -143,5 +143,5 @@ async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nod
     cluster.node_mut(4).set_binary(&new);
     cluster.node_mut(4).start();
     cluster.ready().await;
-    catalogs_are_equal(&cluster).await;
+    assert_catalogs_equal(&cluster).await;
 }

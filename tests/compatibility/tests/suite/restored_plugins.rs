@@ -1,14 +1,14 @@
 //! Restoring groups that run the plugins of earlier releases.
 
-use crate::data::{Expected, Release, Released};
+use crate::data::{Expected, Release, ReleasedCluster};
 use quorate_end_to_end::{component, wait};
 use std::time::Duration;
 
 #[tokio::test]
-async fn restoring_a_released_lock_or_queue_warns_and_an_upgrade_raises_the_tokens() {
+async fn restore_warns_about_released_plugins_and_upgrade_raises_tokens() {
     for release in [Release::V0_1, Release::V0_2] {
-        let mut released = Released::unpack(release).await;
-        released.start("one", Expected::of(release, "one").after(Duration::from_secs(60))).await;
+        let mut released = ReleasedCluster::unpack(release).await;
+        released.start("one", Expected::load(release, "one").time_ms_after(Duration::from_secs(60))).await;
         let run = |arguments: &[&str]| {
             let output = released.quorate(arguments);
             assert_eq!(output.code, 0, "{release:?}: {arguments:?}: {output:?}");

@@ -1,17 +1,17 @@
 //! The previous release rebuilds a damaged store from local snapshots, so they are kept until the upgrade is finalized.
 
-use crate::data::{Expected, Release, Released};
+use crate::data::{Expected, Release, ReleasedCluster};
 use quorate_end_to_end::{snapshot_indexes, wait};
 use std::{fs, time::Duration};
 
 #[tokio::test]
 async fn a_store_keeps_local_snapshots_until_the_cluster_is_finalized() {
-    let mut released = Released::unpack(Release::V0_2).await;
-    let node = released.folder().join("one/n1");
+    let mut released = ReleasedCluster::unpack(Release::V0_2).await;
+    let node = released.directory().join("one/n1");
     let configuration = fs::read_to_string(node.join("node.toml")).unwrap()
         + "[snapshots]\nentries = 10\nlog_margin_entries = 0\nlocal = \"never\"\n";
     fs::write(node.join("node.toml"), configuration).unwrap();
-    released.start("one", Expected::of(Release::V0_2, "one").after(Duration::ZERO)).await;
+    released.start("one", Expected::load(Release::V0_2, "one").time_ms_after(Duration::ZERO)).await;
     let run = |arguments: &[&str]| {
         released.quorate(&[arguments, &["--output=json", "--timeout=2min"]].concat()).json()
     };

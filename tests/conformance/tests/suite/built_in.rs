@@ -14,17 +14,17 @@ const TERMS: [u64; 2] = [3, 8];
 
 /// Templates of a plugin's commands and queries. `K` stands for one of a few keys, and `N` for a small
 /// number.
-struct Requests {
+struct RequestTemplates {
     commands: &'static [&'static str],
     queries: &'static [&'static str],
 }
 
-const COUNTER: Requests = Requests {
+const COUNTER: RequestTemplates = RequestTemplates {
     commands: &["add N", "add N", "subtract N", "note-leader N", "add -1", "dance"],
     queries: &["get", "leaders", "dance"],
 };
 
-const KV: Requests = Requests {
+const KV: RequestTemplates = RequestTemplates {
     commands: &[
         "put K N",
         "put K \"N N\"",
@@ -52,58 +52,58 @@ const KV: Requests = Requests {
     ],
 };
 
-fn say(lines: &[&str], random: &mut Random) -> Bytes {
-    let line = lines[random.below_usize(lines.len())];
+fn random_request(templates: &[&str], random: &mut Random) -> Bytes {
+    let template = templates[random.below_usize(templates.len())];
     let fill = |character| match character {
         'K' => format!("k{}", random.below(5)),
         'N' => random.below(9).to_string(),
         other => other.to_string(),
     };
-    line.chars().map(fill).collect::<String>().into()
+    template.chars().map(fill).collect::<String>().into()
 }
 
 /// Returns a trace of everything that a plugin answers, emits and proposes for a fixed sequence of requests.
-fn behaviour(subject: &PluginUnderTest, requests: &Requests) -> Vec<String> {
+fn trace_behavior(subject: &PluginUnderTest, requests: &RequestTemplates) -> Vec<String> {
     let mut replica =
         ScriptReplica::new(subject.plugin.clone(), subject.digest, subject.limits.clone()).unwrap();
     let mut random = Random::new(1);
-    let mut seen = Vec::new();
-    let mut see = |said: &Bytes, call: Call| {
-        seen.push(format!("{said:?}: {:?} {:?} {:?}", call.outcome, call.events, call.timers));
+    let mut trace = Vec::new();
+    let mut record = |request: &Bytes, call: Call| {
+        trace.push(format!("{request:?}: {:?} {:?} {:?}", call.outcome, call.events, call.timers));
         matches!(call.outcome, Outcome::Reply(_))
     };
     let mut replied = 0;
     for _ in 0..ENTRIES {
-        let command = say(requests.commands, &mut random);
+        let command = random_request(requests.commands, &mut random);
         let call = replica.apply_entry(vec![command.clone()]).unwrap().remove(0);
-        replied += u64::from(see(&command, call));
-        let query = say(requests.queries, &mut random);
-        see(&query, replica.query(&query).unwrap());
+        replied += u64::from(record(&command, call));
+        let query = random_request(requests.queries, &mut random);
+        record(&query, replica.query(&query).unwrap());
     }
-    assert!(replied > ENTRIES / 4, "{seen:?}");
+    assert!(replied > ENTRIES / 4, "{trace:?}");
     for term in TERMS {
         let proposals = replica.run_callback(&LifecycleEvent::LeaderStart { term }).unwrap().proposals;
-        seen.push(format!("leader of term {term}: {proposals:?}"));
+        trace.push(format!("leader of term {term}: {proposals:?}"));
     }
-    seen
+    trace
 }
 
 #[track_caller]
-fn does_as_its_source(name: &str, requests: &Requests) {
+fn assert_matches_source(name: &str, requests: &RequestTemplates) {
     let file = format!("host/demo/components/{name}.wasm");
     let built_in = compiled(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file));
-    let now = behaviour(&component(&format!("{name}.wasm")), requests);
-    for (built_in, now) in behaviour(&built_in, requests).iter().zip(&now) {
-        assert_eq!(built_in, now, "{file} behaves differently from its source: run `cargo xtask components`");
+    let current = trace_behavior(&component(&format!("{name}.wasm")), requests);
+    for (built_in, current) in trace_behavior(&built_in, requests).iter().zip(&current) {
+        assert_eq!(built_in, current, "{file} behaves differently from its source: run `cargo xtask components`");
     }
 }
 
 #[test]
-fn the_counter_that_is_built_in_does_as_its_source() {
-    does_as_its_source("counter", &COUNTER);
+fn built_in_counter_matches_its_source() {
+    assert_matches_source("counter", &COUNTER);
 }
 
 #[test]
-fn the_kv_that_is_built_in_does_as_its_source() {
-    does_as_its_source("kv", &KV);
+fn built_in_kv_matches_its_source() {
+    assert_matches_source("kv", &KV);
 }

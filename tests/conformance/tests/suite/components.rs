@@ -22,14 +22,14 @@ pub(crate) fn engine() -> &'static Engine {
 
 /// Compiles the component `NAME.wasm` with `engine` instead of the shared engine.
 pub(crate) fn load(engine: &Engine, name: &str) -> PluginUnderTest {
-    let plugin = engine.compile(&fs::read(folder().join(format!("{name}.wasm"))).unwrap()).unwrap();
+    let plugin = engine.compile(&fs::read(directory().join(format!("{name}.wasm"))).unwrap()).unwrap();
     PluginUnderTest { digest: plugin.digest(), plugin, limits: GroupLimits::default() }
 }
 
 /// Returns the directory that holds the built components.
-fn folder() -> PathBuf {
-    let folder = env::var_os("QUORATE_PLUGINS").map(PathBuf::from);
-    folder.unwrap_or_else(|| {
+fn directory() -> PathBuf {
+    let directory = env::var_os("QUORATE_PLUGINS").map(PathBuf::from);
+    directory.unwrap_or_else(|| {
         panic!("QUORATE_PLUGINS is not set: these tests are run by `cargo xtask test`, which builds what they need")
     })
 }
@@ -37,13 +37,13 @@ fn folder() -> PathBuf {
 /// Returns the plugin `name` in this language. If the language is skipped, reports that in the test output
 /// and returns `None`.
 pub(crate) fn subject(language: &str, name: &str) -> Option<PluginUnderTest> {
-    unless_skipped(language, &format!("{language}-{name}"))
+    component_unless_skipped(language, &format!("{language}-{name}"))
 }
 
 /// Returns the component `NAME.wasm`, or `None` if its language is skipped.
-pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<PluginUnderTest> {
-    if let Ok(why) = fs::read_to_string(folder().join(format!("{language}.skipped"))) {
-        say_skipped(name, &why);
+pub(crate) fn component_unless_skipped(language: &str, name: &str) -> Option<PluginUnderTest> {
+    if let Ok(reason) = fs::read_to_string(directory().join(format!("{language}.skipped"))) {
+        say_skipped(name, &reason);
         return None;
     }
     Some(component(&format!("{name}.wasm")))
@@ -51,15 +51,15 @@ pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<PluginUnderTe
 
 /// Returns the compiled plugin for a file in the components directory.
 pub(crate) fn component(file: &str) -> PluginUnderTest {
-    compiled(&folder().join(file))
+    compiled(&directory().join(file))
 }
 
 /// Returns the compiled plugin for the file at `path`. Each file is compiled once per process.
 pub(crate) fn compiled(path: &Path) -> PluginUnderTest {
     type Compiled = Arc<OnceLock<Arc<CompiledPlugin>>>;
-    static ALL: Mutex<BTreeMap<PathBuf, Compiled>> = Mutex::new(BTreeMap::new());
+    static CACHE: Mutex<BTreeMap<PathBuf, Compiled>> = Mutex::new(BTreeMap::new());
     let compiled =
-        ALL.lock().unwrap_or_else(PoisonError::into_inner).entry(path.to_owned()).or_default().clone();
+        CACHE.lock().unwrap_or_else(PoisonError::into_inner).entry(path.to_owned()).or_default().clone();
     // The map is unlocked here, so other plugins can be compiled concurrently.
     let plugin = compiled
         .get_or_init(|| {
@@ -79,7 +79,7 @@ pub(crate) fn compiled(path: &Path) -> PluginUnderTest {
 /// Whether `LANGUAGE-NAME.wasm` imports `range`, and whether it exports `resharding`.
 pub(crate) fn range_interfaces(language: &str, name: &str) -> (bool, bool) {
     let checked =
-        engine().check(&fs::read(folder().join(format!("{language}-{name}.wasm"))).unwrap()).unwrap();
+        engine().check(&fs::read(directory().join(format!("{language}-{name}.wasm"))).unwrap()).unwrap();
     (checked.imports_range, checked.has_resharding)
 }
 

@@ -7,7 +7,7 @@ const COMMAND_BYTES_MAX: usize = 4 << 10;
 
 /// Asserts that a plugin passes the determinism check that every upload goes through, using the commands of
 /// its script.
-pub(crate) fn passes(language: &str, name: &str) {
+pub(crate) fn assert_deterministic(language: &str, name: &str) {
     let Some(subject) = subject(language, name) else { return };
     let mut commands = commands(&script(name));
     // Large commands would take minutes in an interpreted plugin.

@@ -7,26 +7,26 @@ use std::fs;
 use std::path::Path;
 
 #[track_caller]
-fn follows(name: &str) {
+fn assert_passes_script(name: &str) {
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let text = fs::read_to_string(checkout.join(format!("plugins/{name}/tests.toml"))).unwrap();
     let script = Script::parse(&text).unwrap();
     let built_in = format!("gateways/nacos/components/{name}.wasm");
-    let (now, built_in_now) = (component(&format!("{name}.wasm")), compiled(&checkout.join(&built_in)));
-    for (subject, what) in [(now, format!("plugins/{name}")), (built_in_now, built_in)] {
+    let (current, embedded) = (component(&format!("{name}.wasm")), compiled(&checkout.join(&built_in)));
+    for (subject, label) in [(current, format!("plugins/{name}")), (embedded, built_in)] {
         if let Err(failures) = quorate_script::run(&subject, &script) {
             let failures: Vec<String> = failures.iter().map(ToString::to_string).collect();
-            panic!("{what} fails its script:\n{}", failures.join("\n"));
+            panic!("{label} fails its script:\n{}", failures.join("\n"));
         }
     }
 }
 
 #[test]
-fn naming_follows_its_script() {
-    follows("naming");
+fn naming_passes_its_script() {
+    assert_passes_script("naming");
 }
 
 #[test]
-fn config_follows_its_script() {
-    follows("config");
+fn config_passes_its_script() {
+    assert_passes_script("config");
 }

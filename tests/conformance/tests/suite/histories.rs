@@ -16,14 +16,14 @@ use std::collections::BTreeMap;
 
 /// The number of seeds, and of entries per seed, for compiled languages. `INTERPRETED_RUNS` has those for the
 /// other languages.
-const COMPILED: (u64, u64) = (6, 120);
-const INTERPRETED: (u64, u64) = (1, 40);
+const COMPILED_RUNS: (u64, u64) = (6, 120);
+const INTERPRETED_RUNS: (u64, u64) = (1, 40);
 const SEEDS: u64 = 4;
 const ENTRIES: u64 = 120;
 
 /// An `apply` body that stores each command under its first two bytes. After the write, it traps if the
 /// command starts with `!`, and rejects it if it starts with `-`.
-const CELLS: &str = "
+const CELLS_APPLY: &str = "
     (if (i32.and (i32.gt_u (local.get $len) (i32.const 0))
                  (i32.eq (i32.load8_u (local.get $ptr)) (i32.const 33)))
         (then (call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len)) unreachable))
@@ -35,9 +35,9 @@ const CELLS: &str = "
 
 /// A `query` body that replies with the allocator's next address, which reveals what else has run on the
 /// instance.
-const ADDRESS: &str = "(call $ok_u64 (i64.extend_i32_u (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (local.get $len))))";
+const CELLS_QUERY: &str = "(call $ok_u64 (i64.extend_i32_u (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (local.get $len))))";
 
-fn count(random: &mut Random) -> Bytes {
+fn balance_command(random: &mut Random) -> Bytes {
     match random.below(16) {
         0 => "trap".into(),
         1 => "subtract 1000000".into(),
@@ -51,7 +51,7 @@ fn count(random: &mut Random) -> Bytes {
     }
 }
 
-fn ask_balance(random: &mut Random) -> Bytes {
+fn balance_query(random: &mut Random) -> Bytes {
     match random.below(6) {
         0 => "leaders".into(),
         1 => "y".repeat(random.below_usize(10_000)).into(),
@@ -60,7 +60,7 @@ fn ask_balance(random: &mut Random) -> Bytes {
     }
 }
 
-fn change(random: &mut Random) -> Bytes {
+fn dictionary_command(random: &mut Random) -> Bytes {
     let key = random.below(6);
     match random.below(16) {
         0 => format!("delete k{key}").into(),
@@ -75,7 +75,7 @@ fn change(random: &mut Random) -> Bytes {
     }
 }
 
-fn look_up(random: &mut Random) -> Bytes {
+fn dictionary_query(random: &mut Random) -> Bytes {
     match random.below(4) {
         0 => "scan k".into(),
         1 => format!("nonsense {}", "z".repeat(random.below_usize(5_000))).into(),
@@ -83,7 +83,7 @@ fn look_up(random: &mut Random) -> Bytes {
     }
 }
 
-fn misbehave(random: &mut Random) -> Bytes {
+fn faulty_command(random: &mut Random) -> Bytes {
     let fault = match random.below(10) {
         0 => "trap".into(),
         1 => "spin".into(),
@@ -106,16 +106,16 @@ fn misbehave(random: &mut Random) -> Bytes {
     }
 }
 
-fn provoke(random: &mut Random) -> Bytes {
+fn faulty_query(random: &mut Random) -> Bytes {
     match random.below(6) {
         0 => "trap".into(),
         1 => "spin".into(),
         2 => "recurse".into(),
-        _ => peek(random),
+        _ => harmless_faulty_query(random),
     }
 }
 
-fn peek(random: &mut Random) -> Bytes {
+fn harmless_faulty_query(random: &mut Random) -> Bytes {
     match random.below(4) {
         0 => format!("allocate {}", random.below(20_000)).into(),
         1 => format!("log {}", random.below(9)).into(),
@@ -124,47 +124,47 @@ fn peek(random: &mut Random) -> Bytes {
     }
 }
 
-fn write_cell(random: &mut Random) -> Bytes {
-    let mark = ["!", "-", "+", "+", "+", "+"][random.below_usize(6)];
+fn cells_command(random: &mut Random) -> Bytes {
+    let prefix = ["!", "-", "+", "+", "+", "+"][random.below_usize(6)];
     // Some values exceed the value size limit or the memory limit.
-    let most = [9_000, 60_000][random.below_usize(2)];
-    format!("{mark}{} {}", random.below(9), "v".repeat(random.below_usize(most))).into()
+    let max_length = [9_000, 60_000][random.below_usize(2)];
+    format!("{prefix}{} {}", random.below(9), "v".repeat(random.below_usize(max_length))).into()
 }
 
-fn read_cell(random: &mut Random) -> Bytes {
+fn cells_query(random: &mut Random) -> Bytes {
     "q".repeat(random.below_usize(4_000)).into()
 }
 
-fn texts(questions: &[&'static str]) -> Vec<Bytes> {
-    questions.iter().copied().map(Bytes::from).collect()
+fn to_bytes(queries: &[&'static str]) -> Vec<Bytes> {
+    queries.iter().copied().map(Bytes::from).collect()
 }
 
-fn without_rewinding() -> Engine {
+fn engine_without_rewinding() -> Engine {
     Engine::new(&EngineConfig { rewind_instances: false, ..config() }).unwrap()
 }
 
-fn balance(subject: PluginUnderTest, entries: u64) -> Fuzz {
+fn balance_fuzz(subject: PluginUnderTest, entries: u64) -> Fuzz {
     Fuzz {
         plugin: subject.plugin,
         variant: None,
         digest: subject.digest,
         limits: subject.limits,
         entries,
-        command: count,
-        query: ask_balance,
-        harmless: ask_balance,
-        questions: texts(&["get", "leaders"]),
+        command: balance_command,
+        query: balance_query,
+        harmless: balance_query,
+        questions: to_bytes(&["get", "leaders"]),
     }
 }
 
-fn dictionary(subject: PluginUnderTest, entries: u64) -> Fuzz {
-    let questions = texts(&["scan k", "scan n"]);
-    Fuzz { command: change, query: look_up, harmless: look_up, questions, ..balance(subject, entries) }
+fn dictionary_fuzz(subject: PluginUnderTest, entries: u64) -> Fuzz {
+    let final_queries = to_bytes(&["scan k", "scan n"]);
+    Fuzz { command: dictionary_command, query: dictionary_query, harmless: dictionary_query, questions: final_queries, ..balance_fuzz(subject, entries) }
 }
 
 /// The `faulty` plugin with tight fuel and memory limits, so that whether a command succeeds depends on
 /// everything that ran before it.
-fn faulty() -> Fuzz {
+fn faulty_fuzz() -> Fuzz {
     let limits = GroupLimits {
         fuel_per_command: 2_000_000,
         fuel_per_query: 2_000_000,
@@ -176,35 +176,35 @@ fn faulty() -> Fuzz {
         ..GroupLimits::default()
     };
     let subject = PluginUnderTest { limits, ..component("faulty.wasm") };
-    let questions = texts(&["get", "noted"]);
-    Fuzz { command: misbehave, query: provoke, harmless: peek, questions, ..balance(subject, ENTRIES) }
+    let final_queries = to_bytes(&["get", "noted"]);
+    Fuzz { command: faulty_command, query: faulty_query, harmless: harmless_faulty_query, questions: final_queries, ..balance_fuzz(subject, ENTRIES) }
 }
 
 /// A store machine with a tight memory limit.
-fn cells() -> Fuzz {
-    let component = Guest::store().lifecycle("").apply(CELLS).query(ADDRESS).bytes();
+fn cells_fuzz() -> Fuzz {
+    let component = Guest::store().lifecycle("").apply(CELLS_APPLY).query(CELLS_QUERY).bytes();
     let plugin = engine().compile(&component).unwrap();
     let limits = GroupLimits { memory_bytes_max: 2 << 16, value_bytes_max: 40_000, ..GroupLimits::default() };
     let subject = PluginUnderTest { digest: plugin.digest(), plugin, limits };
-    let (query, harmless) = (read_cell as fn(&mut Random) -> Bytes, read_cell as fn(&mut Random) -> Bytes);
+    let (query, harmless_query) = (cells_query as fn(&mut Random) -> Bytes, cells_query as fn(&mut Random) -> Bytes);
     Fuzz {
-        variant: Some(without_rewinding().compile(&component).unwrap()),
-        command: write_cell,
+        variant: Some(engine_without_rewinding().compile(&component).unwrap()),
+        command: cells_command,
         query,
-        harmless,
-        questions: texts(&[""]),
-        ..balance(subject, ENTRIES)
+        harmless: harmless_query,
+        questions: to_bytes(&[""]),
+        ..balance_fuzz(subject, ENTRIES)
     }
 }
 
 /// Runs one history for each seed, and counts how often each action and kind of outcome occurred.
 #[track_caller]
-fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
-    let (mut met, reused_before) = (BTreeMap::new(), engine().instance_stats().reused);
+fn run(label: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
+    let (mut coverage, reused_before) = (BTreeMap::new(), engine().instance_stats().reused);
     for seed in 0..seeds {
-        let report = fuzz.run(seed).unwrap_or_else(|why| panic!("{what}, seed {seed}: {why}"));
+        let report = fuzz.run(seed).unwrap_or_else(|error| panic!("{label}, seed {seed}: {error}"));
         for (action, count) in report.actions {
-            *met.entry(action.to_owned()).or_default() += count;
+            *coverage.entry(action.to_owned()).or_default() += count;
         }
         for result in report.results.values() {
             let checkpoint = result.checkpoint.as_ref().map(|checkpoint| match checkpoint {
@@ -222,75 +222,75 @@ fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
                 Outcome::Full => "full".to_owned(),
                 Outcome::Session(answer) => format!("of a session: {answer:?}"),
             });
-            for what in checkpoint.map(str::to_owned).into_iter().chain(calls) {
-                *met.entry(what).or_default() += 1;
+            for label in checkpoint.map(str::to_owned).into_iter().chain(calls) {
+                *coverage.entry(label).or_default() += 1;
             }
         }
     }
     let has_rewound = engine().instance_stats().reused > reused_before;
-    assert!(has_rewound || fuzz.variant.is_none(), "{what}: no instance was rewound");
-    met
+    assert!(has_rewound || fuzz.variant.is_none(), "{label}: no instance was rewound");
+    coverage
 }
 
 #[track_caller]
-fn assert_met(met: &BTreeMap<String, u64>, expected: &[&str]) {
-    let missing: Vec<_> = expected.iter().filter(|what| !met.contains_key(**what)).collect();
-    assert!(missing.is_empty(), "{missing:?} did not occur in {met:?}");
+fn assert_covered(coverage: &BTreeMap<String, u64>, expected: &[&str]) {
+    let missing: Vec<_> = expected.iter().filter(|label| !coverage.contains_key(**label)).collect();
+    assert!(missing.is_empty(), "{missing:?} did not occur in {coverage:?}");
 }
 
 /// The actions that histories perform on both store machines and memory machines.
 const ACTIONS: [&str; 7] =
     ["apply", "call back", "evict", "install a snapshot", "lose commits", "query", "restart"];
 
-pub(crate) fn agree(language: &str, name: &str) {
+pub(crate) fn assert_replicas_agree(language: &str, name: &str) {
     let Some(subject) = subject(language, name) else { return };
-    let (seeds, entries) = if matches!(language, "rust" | "c") { COMPILED } else { INTERPRETED };
+    let (seeds, entries) = if matches!(language, "rust" | "c") { COMPILED_RUNS } else { INTERPRETED_RUNS };
     let fuzz = if name == "dictionary" {
-        let variant = Some(load(&without_rewinding(), &format!("{language}-{name}")).plugin);
-        Fuzz { variant, ..dictionary(subject, entries) }
+        let variant = Some(load(&engine_without_rewinding(), &format!("{language}-{name}")).plugin);
+        Fuzz { variant, ..dictionary_fuzz(subject, entries) }
     } else {
-        balance(subject, entries)
+        balance_fuzz(subject, entries)
     };
-    let met = run(&format!("{language}-{name}"), &fuzz, seeds);
-    assert_met(&met, &["reply", "rejection", "restart", "query"]);
+    let coverage = run(&format!("{language}-{name}"), &fuzz, seeds);
+    assert_covered(&coverage, &["reply", "rejection", "restart", "query"]);
 }
 
 #[test]
-fn a_memory_machine_that_misbehaves_is_the_same_in_all_histories() {
-    let met = run("faulty", &faulty(), SEEDS);
-    assert_met(&met, &ACTIONS);
-    assert_met(
-        &met,
+fn faulty_memory_machine_agrees_in_all_histories() {
+    let coverage = run("faulty", &faulty_fuzz(), SEEDS);
+    assert_covered(&coverage, &ACTIONS);
+    assert_covered(
+        &coverage,
         &["checkpoint failed", "checkpoint taken", "checkpoint under way", "prepare a checkpoint"],
     );
-    assert_met(&met, &["limit exceeded", "out of fuel", "out of memory", "reply", "rejection", "trap"]);
+    assert_covered(&coverage, &["limit exceeded", "out of fuel", "out of memory", "reply", "rejection", "trap"]);
 }
 
 #[test]
-fn a_store_machine_that_misbehaves_is_the_same_in_all_histories() {
-    let met = run("cells", &cells(), SEEDS);
-    assert_met(&met, &ACTIONS);
-    assert_met(&met, &["limit exceeded", "out of memory", "reply", "rejection", "take a snapshot", "trap"]);
+fn faulty_store_machine_agrees_in_all_histories() {
+    let coverage = run("cells", &cells_fuzz(), SEEDS);
+    assert_covered(&coverage, &ACTIONS);
+    assert_covered(&coverage, &["limit exceeded", "out of memory", "reply", "rejection", "take a snapshot", "trap"]);
 }
 
 /// Checks that the histories can detect divergence, by deliberately running some queries on the apply
 /// instance.
 #[test]
-fn a_query_on_an_apply_instance_would_be_noticed() {
+fn query_on_apply_instance_is_detected() {
     let rust = |name| subject("rust", name).expect("Rust is never skipped");
     let all = [
-        ("faulty", faulty()),
-        ("cells", cells()),
-        ("balance", balance(rust("balance"), ENTRIES)),
-        ("dictionary", dictionary(rust("dictionary"), ENTRIES)),
+        ("faulty", faulty_fuzz()),
+        ("cells", cells_fuzz()),
+        ("balance", balance_fuzz(rust("balance"), ENTRIES)),
+        ("dictionary", dictionary_fuzz(rust("dictionary"), ENTRIES)),
     ];
-    for (what, fuzz) in all {
+    for (label, fuzz) in all {
         for seed in 0..SEEDS {
-            let noticed = fuzz.run_with_queries_on_the_apply_instance(seed).err();
-            let noticed = noticed.unwrap_or_else(|| panic!("{what}, seed {seed}: no divergence was detected"));
+            let divergence = fuzz.run_with_queries_on_the_apply_instance(seed).err();
+            let divergence = divergence.unwrap_or_else(|| panic!("{label}, seed {seed}: no divergence was detected"));
             assert!(
-                noticed.contains("made of entry") || noticed.contains("gave different outcomes"),
-                "{what}: {noticed}"
+                divergence.contains("made of entry") || divergence.contains("gave different outcomes"),
+                "{label}: {divergence}"
             );
         }
     }

@@ -27,37 +27,37 @@ macro_rules! languages {
 
             #[test]
             fn the_balance_follows_its_script() {
-                crate::scripts::follows(LANGUAGE, "balance");
+                crate::scripts::assert_passes_script(LANGUAGE, "balance");
             }
 
             #[test]
             fn the_dictionary_follows_its_script() {
-                crate::scripts::follows(LANGUAGE, "dictionary");
+                crate::scripts::assert_passes_script(LANGUAGE, "dictionary");
             }
 
             #[test]
             fn the_balance_is_deterministic() {
-                crate::determinism::passes(LANGUAGE, "balance");
+                crate::determinism::assert_deterministic(LANGUAGE, "balance");
             }
 
             #[test]
             fn the_dictionary_is_deterministic() {
-                crate::determinism::passes(LANGUAGE, "dictionary");
+                crate::determinism::assert_deterministic(LANGUAGE, "dictionary");
             }
 
             #[test]
             fn the_balance_is_the_same_in_all_histories() {
-                crate::histories::agree(LANGUAGE, "balance");
+                crate::histories::assert_replicas_agree(LANGUAGE, "balance");
             }
 
             #[test]
             fn the_dictionary_is_the_same_in_all_histories() {
-                crate::histories::agree(LANGUAGE, "dictionary");
+                crate::histories::assert_replicas_agree(LANGUAGE, "dictionary");
             }
 
             #[test]
             fn random_numbers_are_those_of_the_host() {
-                crate::random::is_that_of_the_host(LANGUAGE);
+                crate::random::assert_uses_host_randomness(LANGUAGE);
             }
         }
     )*};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// The `apply` body of a reference component, which replies with the first 512 random numbers of the
 /// command's position.
-const REFERENCE: &str = "(local.set $i (i32.const 0))
+const REFERENCE_APPLY: &str = "(local.set $i (i32.const 0))
     (loop $l
         (i64.store (i32.add (i32.const 256) (i32.mul (local.get $i) (i32.const 8))) (call $random))
         (local.set $i (i32.add (local.get $i) (i32.const 1)))
@@ -32,17 +32,17 @@ fn replies(plugin: Arc<dyn Plugin>, digest: PluginDigest, command: &'static str)
 /// Asserts that all 64 bits of the host's random numbers reach the plugin, whether it calls the host or the
 /// language's own entropy source. Some runtimes consume numbers first: Python draws hundreds to seed its own
 /// generator.
-pub(crate) fn is_that_of_the_host(language: &str) {
+pub(crate) fn assert_uses_host_randomness(language: &str) {
     let Some(subject) = subject(language, "balance") else { return };
-    let reference = engine().compile(&Guest::memory().apply(REFERENCE).bytes()).unwrap();
+    let reference = engine().compile(&Guest::memory().apply(REFERENCE_APPLY).bytes()).unwrap();
     let digest = reference.checked().digest;
-    let drawn = replies(reference, digest, "");
+    let host_numbers = replies(reference, digest, "");
     let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().unwrap()).to_string();
     for command in ["draw", "entropy"] {
         let found = replies(subject.plugin.clone(), subject.digest, command);
-        for (found, drawn) in found.iter().zip(&drawn) {
+        for (found, host_numbers) in found.iter().zip(&host_numbers) {
             let found = str::from_utf8(found).unwrap();
-            let numbers: Vec<String> = drawn.chunks(8).map(number).collect();
+            let numbers: Vec<String> = host_numbers.chunks(8).map(number).collect();
             assert!(
                 numbers.iter().any(|number| number == found),
                 "{command}: {found} is not among the host's random numbers for its position"

@@ -19,7 +19,7 @@ macro_rules! notes_survive_in {
         mod notes_survive {$(
             #[test]
             fn $language() {
-                super::keeps_the_notes(stringify!($language));
+                super::assert_notes_survive_resharding(stringify!($language));
             }
         )*}
     };
@@ -27,7 +27,7 @@ macro_rules! notes_survive_in {
 
 notes_survive_in!(rust c js go);
 
-fn keeps_the_notes(language: &str) {
+fn assert_notes_survive_resharding(language: &str) {
     let Some(notes) = subject(language, "notes") else { return };
     assert_eq!(
         range_interfaces(language, "dictionary"),
@@ -69,7 +69,7 @@ fn ledger_script(key: &str, has_keys: bool) -> Script {
 }
 
 #[test]
-fn wrong_implementations_are_found_with_and_without_routing_keys() {
+fn incorrect_resharding_is_detected_with_and_without_routing_keys() {
     for file in ["ledger-store.wasm", "ledger-memory.wasm"] {
         let ledger = component(file);
         for has_keys in [true, false] {
@@ -94,7 +94,7 @@ fn wrong_implementations_are_found_with_and_without_routing_keys() {
 }
 
 #[test]
-fn a_case_can_opt_out() {
+fn script_case_can_opt_out_of_resharding_check() {
     let mut script = ledger_script("!lost", true);
     script.cases[0].resharding = false;
     assert_eq!(run_resharding(&component("ledger-store.wasm"), &script, &[Ordered]).unwrap(), 0);

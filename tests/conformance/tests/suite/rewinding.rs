@@ -1,7 +1,7 @@
 //! A rewound instance of each language's plugin has the memory, globals and tables of a new one.
 
 use crate::{
-    components::{config, load, unless_skipped},
+    components::{config, load, component_unless_skipped},
     typed::probe::request,
 };
 use bytes::Bytes;
@@ -37,44 +37,44 @@ fn run(subject: &PluginUnderTest, is_typed: bool) -> Vec<(Bytes, u64)> {
     replies.collect()
 }
 
-fn leaves_nothing(language: &str, name: &str) {
-    if unless_skipped(language, name).is_none() {
+fn assert_rewind_is_clean(language: &str, name: &str) {
+    if component_unless_skipped(language, name).is_none() {
         return;
     }
     let run_with = |config: EngineConfig| {
         let engine = Engine::new(&config).unwrap();
         (run(&load(&engine, name), name.starts_with("probe")), engine.instance_stats())
     };
-    let (expected, without) = run_with(EngineConfig { rewind_instances: false, ..config() });
-    assert_eq!(without.reused, 0);
-    for scans_pages in [true, false] {
-        let (found, with) = run_with(EngineConfig { use_page_scan: scans_pages, verify_rewinds: true, ..config() });
+    let (expected, baseline_stats) = run_with(EngineConfig { rewind_instances: false, ..config() });
+    assert_eq!(baseline_stats.reused, 0);
+    for use_page_scan in [true, false] {
+        let (found, rewind_stats) = run_with(EngineConfig { use_page_scan, verify_rewinds: true, ..config() });
         assert_eq!(found, expected);
-        assert_eq!((with.created, with.reused), (1, without.created - 1));
+        assert_eq!((rewind_stats.created, rewind_stats.reused), (1, baseline_stats.created - 1));
     }
 }
 
 #[test]
-fn rust() {
-    leaves_nothing("rust", "probe-rust");
+fn rewound_rust_instance_matches_new_instance() {
+    assert_rewind_is_clean("rust", "probe-rust");
 }
 
 #[test]
-fn c() {
-    leaves_nothing("c", "c-dictionary");
+fn rewound_c_instance_matches_new_instance() {
+    assert_rewind_is_clean("c", "c-dictionary");
 }
 
 #[test]
-fn typescript() {
-    leaves_nothing("js", "probe-typescript");
+fn rewound_typescript_instance_matches_new_instance() {
+    assert_rewind_is_clean("js", "probe-typescript");
 }
 
 #[test]
-fn python() {
-    leaves_nothing("python", "probe-python");
+fn rewound_python_instance_matches_new_instance() {
+    assert_rewind_is_clean("python", "probe-python");
 }
 
 #[test]
-fn go() {
-    leaves_nothing("go", "probe-go");
+fn rewound_go_instance_matches_new_instance() {
+    assert_rewind_is_clean("go", "probe-go");
 }

@@ -2,7 +2,7 @@
 
 use crate::components::{script, subject};
 
-pub(crate) fn follows(language: &str, name: &str) {
+pub(crate) fn assert_passes_script(language: &str, name: &str) {
     let Some(subject) = subject(language, name) else { return };
     if let Err(failures) = quorate_script::run(&subject, &script(name)) {
         let failures: Vec<String> = failures.iter().map(ToString::to_string).collect();

@@ -23,8 +23,8 @@ static ADDRESSES_IN_USE: Mutex<()> = Mutex::const_new(());
 pub(crate) type Snapshots = BTreeMap<(u64, u64), u64>;
 
 /// An unpacked copy of a release's data directories, and the nodes that run on it.
-pub(crate) struct Released {
-    folder: TempDir,
+pub(crate) struct ReleasedCluster {
+    directory: TempDir,
     clock: ShiftedClock,
     /// The binary that nodes are started with.
     pub(crate) binary: PathBuf,
@@ -32,13 +32,13 @@ pub(crate) struct Released {
     _addresses: MutexGuard<'static, ()>,
 }
 
-fn number(text: &str) -> u64 {
+fn parse_number(text: &str) -> u64 {
     text.parse().expect("a number")
 }
 
 /// Returns the names of a directory's entries, or an empty list if the directory does not exist.
-fn names(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder).into_iter().flatten();
+fn entry_names(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).into_iter().flatten();
     entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect()
 }
 
@@ -48,46 +48,46 @@ pub(crate) fn cluster_id(data: &Path) -> Option<String> {
     identity.lines().find_map(|line| Some(line.strip_prefix("cluster-id = ")?.to_owned()))
 }
 
-impl Released {
+impl ReleasedCluster {
     /// Waits until no other test uses the addresses, and then unpacks a copy of the release's archive.
     pub(crate) async fn unpack(release: Release) -> Self {
         let addresses = ADDRESSES_IN_USE.lock().await;
         for address in ADDRESSES {
             // The same tests may be using the addresses from another checkout.
-            let what = format!("{address}, which the released configurations name, is free");
-            let taken = |error| format!("another process has it: {error}");
-            wait::until(&what, || async { TcpListener::bind(address).map(drop).map_err(taken) }).await;
+            let description = format!("{address}, which the released configurations name, is free");
+            let in_use = |error| format!("another process has it: {error}");
+            wait::until(&description, || async { TcpListener::bind(address).map(drop).map_err(in_use) }).await;
         }
-        let folder = archive::unpack(release);
-        let clock = ShiftedClock::compile(folder.path());
-        Self { folder, clock, binary: binary(), nodes: Vec::new(), _addresses: addresses }
+        let directory = archive::unpack(release);
+        let clock = ShiftedClock::compile(directory.path());
+        Self { directory, clock, binary: binary(), nodes: Vec::new(), _addresses: addresses }
     }
 
     /// The directory into which the archive was unpacked.
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(crate) fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
-    fn node(&self, cluster: &str, number: usize) -> PathBuf {
-        self.folder.path().join(format!("{cluster}/n{number}"))
+    fn node_directory(&self, cluster: &str, node_id: usize) -> PathBuf {
+        self.directory.path().join(format!("{cluster}/n{node_id}"))
     }
 
     /// Returns the cluster ID in each data directory of `cluster`, which is `one` or `three`.
     pub(crate) fn cluster_ids(&self, cluster: &str) -> Vec<Option<String>> {
-        let folders = (1..=ADDRESSES.len()).map(|node| self.node(cluster, node)).filter(|node| node.is_dir());
-        folders.map(|node| cluster_id(&node.join("data"))).collect()
+        let directories = (1..=ADDRESSES.len()).map(|node| self.node_directory(cluster, node)).filter(|node| node.is_dir());
+        directories.map(|node| cluster_id(&node.join("data"))).collect()
     }
 
     /// Returns the newest snapshots in the data directories of `cluster`, which is `one` or `three`.
     pub(crate) fn snapshots(&self, cluster: &str) -> Snapshots {
         let mut newest = Snapshots::new();
         for node in 1..=ADDRESSES.len() {
-            let folder = self.node(cluster, node).join("data/snapshots");
-            for group in names(&folder) {
-                for snapshot in names(&folder.join(&group)) {
+            let directory = self.node_directory(cluster, node).join("data/snapshots");
+            for group in entry_names(&directory) {
+                for snapshot in entry_names(&directory.join(&group)) {
                     let (index, _) = snapshot.split_once('-').expect("a snapshot's name has an index and a term");
-                    let known = newest.entry((node as u64, number(&group))).or_default();
-                    *known = number(index).max(*known);
+                    let newest_index = newest.entry((node as u64, parse_number(&group))).or_default();
+                    *newest_index = parse_number(index).max(*newest_index);
                 }
             }
         }
@@ -95,12 +95,12 @@ impl Released {
     }
 
     /// Starts one node of `cluster`, with its clock starting at `time_ms`.
-    fn spawn(&self, cluster: &str, number: usize, time_ms: u64) -> Child {
-        let folder = self.node(cluster, number);
-        let log = File::options().create(true).append(true).open(folder.join("log")).expect("the log file opens");
+    fn spawn(&self, cluster: &str, node_id: usize, time_ms: u64) -> Child {
+        let directory = self.node_directory(cluster, node_id);
+        let log = File::options().create(true).append(true).open(directory.join("log")).expect("the log file opens");
         let mut node = Command::new(&self.binary);
         // The node stops when its standard input closes, so it cannot outlive this process.
-        node.args(["serve", "--stop-with-input", "--config"]).arg(folder.join("node.toml"));
+        node.args(["serve", "--stop-with-input", "--config"]).arg(directory.join("node.toml"));
         node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
         node.envs(self.clock.beginning_at(time_ms));
         node.spawn().expect("the binary can be started")
@@ -109,16 +109,16 @@ impl Released {
     /// Starts all nodes of `cluster` (`one` or `three`) with their clocks at `time_ms`, and waits until each
     /// group has a leader.
     pub(crate) async fn start(&mut self, cluster: &str, time_ms: u64) {
-        let there = (1..=ADDRESSES.len()).filter(|number| self.node(cluster, *number).is_dir());
-        self.nodes = there.map(|number| self.spawn(cluster, number, time_ms)).collect();
+        let existing = (1..=ADDRESSES.len()).filter(|node_id| self.node_directory(cluster, *node_id).is_dir());
+        self.nodes = existing.map(|node_id| self.spawn(cluster, node_id, time_ms)).collect();
         wait::until("every group has a leader", || async {
             let listed = self.quorate(&["--output", "json", "group", "list"]);
             if listed.code != 0 {
                 return Err(listed.stderr);
             }
             let groups = listed.json()["groups"].as_array().cloned().unwrap_or_default();
-            let led = |group: &Value| group["leader_node"].is_u64() || group["sharding"].is_object();
-            if !groups.is_empty() && groups.iter().all(led) { Ok(()) } else { Err(listed.stdout) }
+            let has_leader = |group: &Value| group["leader_node"].is_u64() || group["sharding"].is_object();
+            if !groups.is_empty() && groups.iter().all(has_leader) { Ok(()) } else { Err(listed.stdout) }
         })
         .await;
     }
@@ -135,26 +135,26 @@ impl Released {
 
     /// Like [`quorate`](Self::quorate), with `input` on the command's standard input.
     pub(crate) fn quorate_with_input(&self, arguments: &[&str], input: &str) -> Output {
-        quorate_in(self.folder.path(), &self.addresses().join(","), arguments, input)
+        quorate_in(self.directory.path(), &self.addresses().join(","), arguments, input)
     }
 
     /// Runs `quorate` in the directory of the first node of `one` or `three`.
     pub(crate) fn quorate_in_node(&self, cluster: &str, arguments: &[String]) -> Output {
-        quorate_in(&self.node(cluster, 1), &self.addresses().join(","), arguments, "")
+        quorate_in(&self.node_directory(cluster, 1), &self.addresses().join(","), arguments, "")
     }
 
     /// Runs `quorate` against one node.
     pub(crate) fn quorate_at(&self, address: &str, arguments: &[&str]) -> Output {
-        quorate_in(self.folder.path(), address, arguments, "")
+        quorate_in(self.directory.path(), address, arguments, "")
     }
 
     /// Stops all nodes except the first `count` with SIGTERM, and asserts that they exit cleanly.
-    pub(crate) fn stop_behind(&mut self, first: usize) {
-        let mut stopped = self.nodes.split_off(first);
+    pub(crate) fn stop_all_but_first(&mut self, count: usize) {
+        let mut stopped = self.nodes.split_off(count);
         for node in &stopped {
             let process = node.id().to_string();
-            let sent = Command::new("kill").args(["-TERM", &process]).status().expect("kill runs");
-            assert!(sent.success(), "SIGTERM could not be sent");
+            let kill_status = Command::new("kill").args(["-TERM", &process]).status().expect("kill runs");
+            assert!(kill_status.success(), "SIGTERM could not be sent");
         }
         for node in &mut stopped {
             let status = node.wait().expect("the node exits");
@@ -163,7 +163,7 @@ impl Released {
     }
 }
 
-impl Drop for Released {
+impl Drop for ReleasedCluster {
     fn drop(&mut self) {
         for node in &mut self.nodes {
             // No process may outlive the test, whether it passed or failed.
@@ -171,16 +171,16 @@ impl Drop for Released {
             let _ = node.wait();
         }
         if std::thread::panicking() {
-            show_logs(self.folder.path());
+            print_logs(self.directory.path());
         }
     }
 }
 
 /// Prints the logs of the nodes that were started, to help diagnose a failed test.
 #[expect(clippy::print_stderr, reason = "what a failed test shows")]
-fn show_logs(folder: &Path) {
+fn print_logs(directory: &Path) {
     for node in ["one/n1", "three/n1", "three/n2", "three/n3"] {
-        if let Ok(log) = fs::read_to_string(folder.join(node).join("log")) {
+        if let Ok(log) = fs::read_to_string(directory.join(node).join("log")) {
             eprintln!("---- {node}\n{log}");
         }
     }

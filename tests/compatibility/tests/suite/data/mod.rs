@@ -7,7 +7,7 @@ mod tenants;
 mod unfinalized;
 
 pub(crate) use archive::Release;
-pub(crate) use cluster::{ADDRESSES, Released, cluster_id};
+pub(crate) use cluster::{ADDRESSES, ReleasedCluster, cluster_id};
 
 use cluster::Snapshots;
 use prost::Message;
@@ -64,38 +64,38 @@ struct Call {
 }
 
 impl Expected {
-    pub(crate) fn of(release: Release, cluster: &str) -> Self {
-        let text = archive::text(&format!("{}.json", release.commit()));
+    pub(crate) fn load(release: Release, cluster: &str) -> Self {
+        let text = archive::read_text(&format!("{}.json", release.commit()));
         let mut all: BTreeMap<String, Self> = serde_json::from_str(&text).expect("the expected answers are valid JSON");
         all.remove(cluster).expect("the release has recorded this cluster")
     }
 
     /// Returns the time at which `elapsed` has passed since the cluster was stopped, in milliseconds since
     /// the Unix epoch.
-    pub(crate) fn after(&self, passed: Duration) -> u64 {
-        self.stopped_ms + u64::try_from(passed.as_millis()).expect("the duration fits in u64")
+    pub(crate) fn time_ms_after(&self, elapsed: Duration) -> u64 {
+        self.stopped_ms + u64::try_from(elapsed.as_millis()).expect("the duration fits in u64")
     }
 }
 
 /// Whether `actual` contains everything in `recorded`. Its objects may have additional fields.
-fn holds(now: &Value, then: &Value) -> bool {
-    match (now, then) {
-        (Value::Object(now), Value::Object(then)) => {
-            then.iter().all(|(key, then)| now.get(key).is_some_and(|now| holds(now, then)))
+fn is_superset(actual: &Value, recorded: &Value) -> bool {
+    match (actual, recorded) {
+        (Value::Object(actual), Value::Object(recorded)) => {
+            recorded.iter().all(|(key, recorded)| actual.get(key).is_some_and(|actual| is_superset(actual, recorded)))
         }
-        (Value::Array(now), Value::Array(then)) => {
-            now.len() == then.len() && now.iter().zip(then).all(|(now, then)| holds(now, then))
+        (Value::Array(actual), Value::Array(recorded)) => {
+            actual.len() == recorded.len() && actual.iter().zip(recorded).all(|(actual, recorded)| is_superset(actual, recorded))
         }
-        _ => now == then,
+        _ => actual == recorded,
     }
 }
 
-fn assert_holds(now: &Value, then: &Value) {
-    assert!(holds(now, then), "then:\n{then:#}\nnow:\n{now:#}");
+fn assert_superset(actual: &Value, recorded: &Value) {
+    assert!(is_superset(actual, recorded), "then:\n{recorded:#}\nnow:\n{actual:#}");
 }
 
 /// Repeats a local query on one node until its replica has caught up and gives the recorded reply.
-async fn assert_replies(released: &Released, address: &str, Query { group, query, reply }: &Query) {
+async fn assert_replies(released: &ReleasedCluster, address: &str, Query { group, query, reply }: &Query) {
     wait::until(&format!("{group} at {address} replies {reply:?} to {query:?}"), || async {
         let output = released.quorate_at(address, &["query", group, query, "--consistency", "local"]);
         if output.stdout == *reply { Ok(()) } else { Err(format!("{output:?}")) }
@@ -105,52 +105,52 @@ async fn assert_replies(released: &Released, address: &str, Query { group, query
 
 /// Waits until every replica is running with at least the snapshot from its data directory. Asserts that no
 /// replica was replaced, because a new one would get its data from its peers.
-async fn assert_replicas_run(released: &Released, snapshots: &Snapshots) {
+async fn assert_replicas_running(released: &ReleasedCluster, snapshots: &Snapshots) {
     wait::until("every replica runs", || async {
         let status = released.quorate(&["--output", "json", "node", "status"]).json();
         let nodes = status["nodes"].as_array().into_iter().flatten();
         let replicas: Vec<&Value> = nodes.filter_map(|node| node["replicas"].as_array()).flatten().collect();
         assert!(replicas.iter().all(|replica| replica["evidence"].is_null()), "a replica was replaced: {status:#}");
-        let has = |replica: &Value, node: u64, group: u64, index: u64| {
+        let has_snapshot = |replica: &Value, node: u64, group: u64, index: u64| {
             replica["node"] == node
                 && replica["group"] == group
                 && replica["snapshot_index"].as_u64() >= Some(index)
         };
-        let whole = snapshots
+        let has_all_snapshots = snapshots
             .iter()
-            .all(|(&(node, group), &index)| replicas.iter().any(|replica| has(replica, node, group, index)));
-        let run = replicas.iter().all(|replica| replica["state"] == "running");
-        if whole && run { Ok(()) } else { Err(format!("{snapshots:?}: {status:#}")) }
+            .all(|(&(node, group), &index)| replicas.iter().any(|replica| has_snapshot(replica, node, group, index)));
+        let all_running = replicas.iter().all(|replica| replica["state"] == "running");
+        if has_all_snapshots && all_running { Ok(()) } else { Err(format!("{snapshots:?}: {status:#}")) }
     })
     .await;
 }
 
 /// Asserts that every node gives the recorded replies, that the group list and histories match, and that the
 /// frozen group is still frozen.
-async fn assert_answers(released: &Released, expected: &Expected) {
+async fn assert_answers(released: &ReleasedCluster, expected: &Expected) {
     for query in &expected.queries {
         for address in released.addresses() {
             assert_replies(released, address, query).await;
         }
     }
     let listed = released.quorate(&["--output", "json", "group", "list"]).json();
-    assert_holds(&listed["groups"], &expected.groups);
+    assert_superset(&listed["groups"], &expected.groups);
     for (group, history) in &expected.histories {
-        assert_holds(&released.quorate(&["--output", "json", "group", "history", group]).json(), history);
+        assert_superset(&released.quorate(&["--output", "json", "group", "history", group]).json(), history);
     }
     let frozen = released.quorate(&["submit", "demo/frozen", "set again"]);
     assert!(frozen.stderr.contains("GROUP_FROZEN"), "{frozen:?}");
 }
 
 /// Returns how many times the recorded timer has fired. It was set ten minutes ahead.
-fn fired(released: &Released) -> usize {
-    let noted = released.quorate(&["query", "demo/timers", "noted"]);
-    assert_eq!(noted.code, 0, "{noted:?}");
-    noted.stdout.lines().filter(|line| *line == "timer 7").count()
+fn timer_fire_count(released: &ReleasedCluster) -> usize {
+    let output = released.quorate(&["query", "demo/timers", "noted"]);
+    assert_eq!(output.code, 0, "{output:?}");
+    output.stdout.lines().filter(|line| *line == "timer 7").count()
 }
 
 /// Resubmits the session's command with its ticket, like a client whose reply was lost.
-async fn submit_again(released: &Released, session: &Session) -> Result<SubmitResponse, Box<Status>> {
+async fn resubmit(released: &ReleasedCluster, session: &Session) -> Result<SubmitResponse, Box<Status>> {
     let digits: Vec<char> = session.ticket_hex.chars().collect();
     let bytes = digits.chunks(2).map(|byte| u8::from_str_radix(&String::from_iter(byte), 16));
     let ticket = Ticket::decode(&*bytes.collect::<Result<Vec<_>, _>>().expect("hexadecimal digits"));
@@ -168,14 +168,14 @@ async fn submit_again(released: &Released, session: &Session) -> Result<SubmitRe
         let mut client = CommandsClient::new(endpoint.connect().await.map_err(|error| error.to_string())?);
         match client.submit(request.clone()).await {
             Err(status) if status.code() == Code::Unavailable => Err(status.to_string()),
-            answered => Ok(answered.map(tonic::Response::into_inner).map_err(Box::new)),
+            result => Ok(result.map(tonic::Response::into_inner).map_err(Box::new)),
         }
     })
     .await
 }
 
 /// Asserts that a plugin built with the release's toolchain can be uploaded, and runs.
-fn assert_takes_plugin(released: &Released) {
+fn assert_accepts_released_plugin(released: &ReleasedCluster) {
     for arguments in [
         &["plugin", "upload", "later/faulty@1", "plugins/faulty.wasm"][..],
         &["group", "create", "later/faulty", "--plugin", "later/faulty@1"],
@@ -189,7 +189,7 @@ fn assert_takes_plugin(released: &Released) {
 
 /// Waits until all data directories have the same cluster ID. A 0.1.0 cluster has no ID, and gets one once
 /// all of its nodes can read it.
-async fn assert_gets_id(released: &Released, cluster: &str) {
+async fn assert_gets_cluster_id(released: &ReleasedCluster, cluster: &str) {
     wait::until("all folders have the id of the cluster", || async {
         let ids = released.cluster_ids(cluster);
         if ids.iter().all(|id| id.is_some() && *id == ids[0]) { Ok(()) } else { Err(format!("{ids:?}")) }
@@ -198,7 +198,7 @@ async fn assert_gets_id(released: &Released, cluster: &str) {
 }
 
 /// Asserts that idempotency keys, ranges, consumers and the backup archive give the recorded results.
-fn assert_calls(released: &Released, cluster: &str, expected: &Expected) {
+fn assert_calls(released: &ReleasedCluster, cluster: &str, expected: &Expected) {
     for Call { arguments, output } in &expected.calls {
         let found =
             released.quorate_in_node(cluster, &[arguments, &["--timeout=2min".to_owned()][..]].concat());
@@ -208,7 +208,7 @@ fn assert_calls(released: &Released, cluster: &str, expected: &Expected) {
 }
 
 /// Asserts that one finalization takes a cluster from any earlier release to the newest level and format.
-async fn assert_finalizes(released: &Released) {
+async fn assert_finalizes(released: &ReleasedCluster) {
     assert_eq!(released.quorate(&["--output=json", "cluster", "version"]).json()["finalized"], false);
     let version = wait::until("the upgrade is finalized", async || {
         let output = released.quorate(&["--output=json", "cluster", "finalize", "--timeout=2min"]);
@@ -222,80 +222,80 @@ async fn assert_finalizes(released: &Released) {
     );
 }
 
-async fn opens(release: Release, cluster: &str) {
-    let expected = Expected::of(release, cluster);
-    let mut released = Released::unpack(release).await;
+async fn assert_opens(release: Release, cluster: &str) {
+    let expected = Expected::load(release, cluster);
+    let mut released = ReleasedCluster::unpack(release).await;
     let snapshots = released.snapshots(cluster);
     assert!(!snapshots.is_empty(), "the data directories have snapshots");
     let ids = released.cluster_ids(cluster);
     assert!(ids.iter().all(|id| id.is_none() == (release == Release::V0_1)), "{ids:?}");
 
-    released.start(cluster, expected.after(Duration::ZERO)).await;
-    assert_replicas_run(&released, &snapshots).await;
+    released.start(cluster, expected.time_ms_after(Duration::ZERO)).await;
+    assert_replicas_running(&released, &snapshots).await;
     if release == Release::V0_1 {
-        assert_gets_id(&released, cluster).await;
+        assert_gets_cluster_id(&released, cluster).await;
     } else {
         assert_eq!(released.cluster_ids(cluster), ids);
         tenants::assert_restrictions(&released, cluster).await;
     }
     assert_answers(&released, &expected).await;
-    assert_eq!(fired(&released), 0, "the timer fired early");
-    let again = submit_again(&released, &expected.session).await.expect("the session is open");
-    assert!(again.repeated, "the command was applied twice: {again:?}");
-    let answer = again.outcome.and_then(|outcome| outcome.result);
+    assert_eq!(timer_fire_count(&released), 0, "the timer fired early");
+    let resubmitted = resubmit(&released, &expected.session).await.expect("the session is open");
+    assert!(resubmitted.repeated, "the command was applied twice: {resubmitted:?}");
+    let answer = resubmitted.outcome.and_then(|outcome| outcome.result);
     assert_eq!(answer, Some(Answer::Reply(expected.session.reply.clone().into())));
-    released.stop_behind(0);
+    released.stop_all_but_first(0);
 
     // The data that this version appended to the released data also survives a restart.
-    released.start(cluster, expected.after(HOUR)).await;
+    released.start(cluster, expected.time_ms_after(HOUR)).await;
     assert_answers(&released, &expected).await;
     wait::until("the timer has fired", || async {
-        if fired(&released) == 1 { Ok(()) } else { Err("the timer has not fired".to_owned()) }
+        if timer_fire_count(&released) == 1 { Ok(()) } else { Err("the timer has not fired".to_owned()) }
     })
     .await;
     assert_calls(&released, cluster, &expected);
     assert_finalizes(&released).await;
-    released.stop_behind(0);
+    released.stop_all_but_first(0);
 
-    released.start(cluster, expected.after(31 * DAY)).await;
-    assert_eq!(fired(&released), 1, "a timer fires once");
+    released.start(cluster, expected.time_ms_after(31 * DAY)).await;
+    assert_eq!(timer_fire_count(&released), 1, "a timer fires once");
     wait::until("the one-day lease has expired", || async {
         let holder = released.quorate(&["query", "demo/locks", "holder backup"]);
         if holder.stdout == "rejected: backup is free\n" { Ok(()) } else { Err(format!("{holder:?}")) }
     })
     .await;
-    assert_takes_plugin(&released);
-    let expired = submit_again(&released, &expected.session).await.expect_err("the session expires after 30 days");
+    assert_accepts_released_plugin(&released);
+    let expired = resubmit(&released, &expected.session).await.expect_err("the session expires after 30 days");
     let reason = expired.get_details_error_info().map(|info| info.reason);
     assert_eq!(reason.as_deref(), Some("SESSION_EXPIRED"), "{expired:?}");
 }
 
 #[tokio::test]
-async fn the_folder_of_one_node_opens_with_all_that_it_held() {
-    opens(Release::V0_1, "one").await;
+async fn the_data_directory_of_one_0_1_node_opens() {
+    assert_opens(Release::V0_1, "one").await;
 }
 
 #[tokio::test]
-async fn the_folders_of_three_nodes_open_with_all_that_they_held() {
-    opens(Release::V0_1, "three").await;
+async fn the_data_directories_of_three_0_1_nodes_open() {
+    assert_opens(Release::V0_1, "three").await;
 }
 
 #[tokio::test]
 async fn the_data_directory_of_a_stopped_0_2_node_opens() {
-    opens(Release::V0_2, "one").await;
+    assert_opens(Release::V0_2, "one").await;
 }
 
 #[tokio::test]
 async fn the_data_directories_of_three_killed_0_2_nodes_open() {
-    opens(Release::V0_2, "three").await;
+    assert_opens(Release::V0_2, "three").await;
 }
 
 #[tokio::test]
 async fn the_data_directory_and_archive_of_a_stopped_0_3_node_open() {
-    opens(Release::V0_3, "one").await;
+    assert_opens(Release::V0_3, "one").await;
 }
 
 #[tokio::test]
 async fn the_data_directories_and_archive_of_three_killed_0_3_nodes_open() {
-    opens(Release::V0_3, "three").await;
+    assert_opens(Release::V0_3, "three").await;
 }

@@ -1,6 +1,6 @@
 //! The tenant, tokens and paused group in the data directories of 0.2.0 and later.
 
-use super::Released;
+use super::ReleasedCluster;
 use quorate_end_to_end::wait;
 
 /// Commands, each with the error reason that it must fail with, or `None` if it must succeed. `TOKENS` stands
@@ -16,7 +16,7 @@ const COMMANDS: [(&str, Option<&str>); 7] = [
 ];
 
 /// Checks that the roles, the revocation, the pause and the quota are still enforced.
-pub(super) async fn assert_restrictions(released: &Released, cluster: &str) {
+pub(super) async fn assert_restrictions(released: &ReleasedCluster, cluster: &str) {
     for (command, refusal) in COMMANDS {
         let line = command.replace("TOKENS", &format!("{cluster}/n1"));
         let mut arguments: Vec<&str> = line.split(' ').collect();

@@ -1,19 +1,19 @@
 //! Tests a cluster that was upgraded from 0.2.0 to 0.3.0, but has not finalized that upgrade.
 
-use super::{Expected, Release, Released, assert_answers, assert_finalizes};
+use super::{Expected, Release, ReleasedCluster, assert_answers, assert_finalizes};
 use quorate_end_to_end::binary;
 use std::time::Duration;
 
 #[tokio::test]
-async fn it_upgrades_rolls_back_and_finalizes_in_one_step() {
-    let Some(previous) = Release::V0_3.built("quorate") else { return };
-    let expected = Expected::of(Release::V0_2, "three");
-    let mut released = Released::unpack(Release::V0_2).await;
+async fn unfinalized_cluster_upgrades_rolls_back_and_finalizes_in_one_step() {
+    let Some(previous) = Release::V0_3.built_file("quorate") else { return };
+    let expected = Expected::load(Release::V0_2, "three");
+    let mut released = ReleasedCluster::unpack(Release::V0_2).await;
     let phases = [previous.clone(), binary(), previous, binary()];
     for (phase, binary) in (0..).zip(phases) {
-        released.stop_behind(0);
+        released.stop_all_but_first(0);
         released.binary = binary;
-        released.start("three", expected.after(Duration::from_secs(120 * phase))).await;
+        released.start("three", expected.time_ms_after(Duration::from_secs(120 * phase))).await;
         assert_answers(&released, &expected).await;
         // Each release reads the snapshot and the later log entry that the other has written.
         let run = |arguments: &[&str]| {

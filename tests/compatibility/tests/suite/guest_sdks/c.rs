@@ -16,7 +16,7 @@ fn compile(kind: &str) {
 }
 
 #[test]
-fn plugins_of_the_released_header_compile() {
+fn plugins_for_released_header_compile() {
     compile("STORE");
     compile("MEMORY");
 }

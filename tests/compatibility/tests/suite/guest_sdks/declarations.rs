@@ -4,13 +4,13 @@
 use std::{fs, path::Path};
 
 /// Reads a file, given its path relative to `guest-sdk/`.
-pub(super) fn source(file: &str) -> String {
+pub(super) fn read_source(file: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk").join(file);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// Returns the identifier at the start of `text`, or an empty string if there is none.
-pub(super) fn name(text: &str) -> &str {
+pub(super) fn leading_identifier(text: &str) -> &str {
     let end = text.find(|character: char| !character.is_alphanumeric() && character != '_');
     &text[..end.unwrap_or(text.len())]
 }

@@ -1,8 +1,8 @@
 //! Checks the JavaScript guest SDK: the exports of its modules, the members of the objects that a machine
 //! receives, and the properties that it uses from a machine's definition.
 
-use super::declarations::{indentation, name, source};
-use quorate_compatibility::still_offers;
+use super::declarations::{indentation, leading_identifier, read_source};
+use quorate_compatibility::assert_still_offered;
 use std::collections::BTreeSet;
 
 /// The modules whose exports plugins use. `core.js` is internal, and only these two import it.
@@ -22,8 +22,8 @@ fn exports(source: &str) -> Vec<String> {
 
 /// Returns the parts that the SDK builds from a machine's definition, which the plugin's module may export.
 fn parts(source: &str) -> Vec<String> {
-    let (_, made) = source.split_once("\n  return {\n").expect("the module returns the parts of a machine");
-    let parts = made.lines().filter(|line| indentation(line) == 4).map(|line| name(line.trim()));
+    let (_, returned) = source.split_once("\n  return {\n").expect("the module returns the parts of a machine");
+    let parts = returned.lines().filter(|line| indentation(line) == 4).map(|line| leading_identifier(line.trim()));
     parts.filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }
 
@@ -33,13 +33,13 @@ fn members(source: &str) -> Vec<String> {
     for line in source.lines() {
         let declared = line.trim().trim_start_matches('*');
         if let Some(declared) = line.trim_start_matches("export ").strip_prefix("class ") {
-            class = name(declared);
+            class = leading_identifier(declared);
             found.push(format!("class {}", declared.trim_end_matches(" {")));
         } else if line == "}" {
             class = "";
         } else if class.is_empty() {
         } else if let Some(field) = declared.strip_prefix("this.").filter(|rest| rest.contains(" = ")) {
-            found.push(format!("{class}.{}", name(field)));
+            found.push(format!("{class}.{}", leading_identifier(field)));
         } else if let Some(method) = declared.strip_suffix(" {").filter(|_| indentation(line) == 2) {
             found.push(format!("{class}.{method}"));
         }
@@ -48,25 +48,25 @@ fn members(source: &str) -> Vec<String> {
 }
 
 /// Returns the properties of a machine's definition that the SDK calls or reads.
-fn taken(source: &str) -> Vec<String> {
-    let named = ["definition.", "call(\""].into_iter().flat_map(|before| source.split(before).skip(1));
-    named.map(name).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+fn definition_properties(source: &str) -> Vec<String> {
+    let references = ["definition.", "call(\""].into_iter().flat_map(|prefix| source.split(prefix).skip(1));
+    references.map(leading_identifier).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
 #[test]
-fn every_export_of_the_released_modules_is_there() {
-    let core = source("js/quorate/core.js");
+fn released_modules_keep_their_exports() {
+    let core = read_source("js/quorate/core.js");
     let mut facts = BTreeSet::new();
     for module in MODULES {
-        let source = source(&format!("js/quorate/{module}"));
+        let source = read_source(&format!("js/quorate/{module}"));
         facts.extend(exports(&source).into_iter().map(|export| format!("{module} exports {export}")));
         facts.extend(parts(&source).into_iter().map(|part| format!("{module} makes {part}")));
         for source in [&source, &core] {
             facts.extend(members(source).into_iter().map(|member| format!("{module}: {member}")));
             facts.extend(
-                taken(source).into_iter().map(|name| format!("{module} takes {name} of a definition")),
+                definition_properties(source).into_iter().map(|name| format!("{module} takes {name} of a definition")),
             );
         }
     }
-    still_offers("guest-javascript", &facts);
+    assert_still_offered("guest-javascript", &facts);
 }

@@ -11,9 +11,9 @@ use std::io::{self, BufRead, Read, Write};
 
 /// A store machine that saves its last command in the store.
 #[derive(Default)]
-struct Stored;
+struct StorePlugin;
 
-impl StoreMachine for Stored {
+impl StoreMachine for StorePlugin {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let Position { index, ordinal, time_ms, .. } = context.position();
         assert_eq!((context.time_ms(), ordinal), (time_ms, 0));
@@ -48,14 +48,14 @@ impl StoreMachine for Stored {
     }
 }
 
-impl StoreTimers for Stored {
+impl StoreTimers for StorePlugin {
     fn fired(&self, _: &Context, store: &mut Store, id: u64) -> Result<(), Rejection> {
         store.put("fired", id.to_be_bytes());
         Ok(())
     }
 }
 
-impl StoreUpgrade for Stored {
+impl StoreUpgrade for StorePlugin {
     const STATE_VERSION: u32 = 2;
 
     fn migrate(&self, store: &mut Store, from: u32) -> Result<(), String> {
@@ -64,7 +64,7 @@ impl StoreUpgrade for Stored {
     }
 }
 
-impl Lifecycle for Stored {
+impl Lifecycle for StorePlugin {
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
         callback.info(callback.store().contains("c"));
         callback.propose(format!("leads in {term}"));
@@ -77,12 +77,12 @@ impl Lifecycle for Stored {
     fn shutdown(&self, _: &Callback<Self>) {}
 }
 
-quorate_guest::export_store_machine!(Stored, lifecycle, timers, upgrade);
+quorate_guest::export_store_machine!(StorePlugin, lifecycle, timers, upgrade);
 
 /// A memory machine that holds its last command in a field.
-struct Remembered(Vec<u8>);
+struct MemoryPlugin(Vec<u8>);
 
-impl MemoryMachine for Remembered {
+impl MemoryMachine for MemoryPlugin {
     fn new() -> Self {
         Self(Vec::new())
     }
@@ -102,21 +102,21 @@ impl MemoryMachine for Remembered {
     }
 
     fn load(snapshot: &mut SnapshotReader) -> io::Result<Self> {
-        let mut kept = snapshot.fill_buf()?[..1].to_vec();
+        let mut state = snapshot.fill_buf()?[..1].to_vec();
         snapshot.consume(1);
-        snapshot.read_to_end(&mut kept)?;
-        Ok(Self(kept))
+        snapshot.read_to_end(&mut state)?;
+        Ok(Self(state))
     }
 }
 
-impl MemoryTimers for Remembered {
+impl MemoryTimers for MemoryPlugin {
     fn fired(&mut self, _: &Context, id: u64) -> Result<(), Rejection> {
         self.0 = id.to_string().into_bytes();
         Ok(())
     }
 }
 
-impl MemoryUpgrade for Remembered {
+impl MemoryUpgrade for MemoryPlugin {
     const STATE_VERSION: u32 = 1;
 
     fn migrate(snapshot: &mut SnapshotReader, _from: u32) -> io::Result<Self> {
@@ -124,13 +124,13 @@ impl MemoryUpgrade for Remembered {
     }
 }
 
-impl Lifecycle for Remembered {}
+impl Lifecycle for MemoryPlugin {}
 
-quorate_guest::export_memory_machine!(Remembered, lifecycle, timers, upgrade);
+quorate_guest::export_memory_machine!(MemoryPlugin, lifecycle, timers, upgrade);
 
 #[test]
-fn a_store_machine_of_the_released_sdk_works() {
-    let mut group = StoreHarness::<Stored>::new().in_group(7, "acme/kept");
+fn store_machine_for_released_sdk_works() {
+    let mut group = StoreHarness::<StorePlugin>::new().in_group(7, "acme/kept");
     group.put("z", "before");
     let _: Vec<u8> = group.apply("milk").reply();
     assert_eq!(group.apply("").rejection_text(), "nothing to keep");
@@ -148,13 +148,13 @@ fn a_store_machine_of_the_released_sdk_works() {
     group.tell(&LifecycleEvent::LeaderStart { term: 3 });
     assert_eq!(group.proposals(), [b"leads in 3"]);
     assert_eq!(group.apply_proposals().len(), 1);
-    let pairs: Vec<Pair> = group.upgraded::<Stored>(1).expect("the migration succeeds").pairs();
+    let pairs: Vec<Pair> = group.upgraded::<StorePlugin>(1).expect("the migration succeeds").pairs();
     assert!(pairs.iter().any(|pair| pair.key == b"from" && pair.value == 1_u32.to_be_bytes()));
 }
 
 #[test]
-fn a_memory_machine_of_the_released_sdk_works() {
-    let mut group = MemoryHarness::<Remembered>::new();
+fn memory_machine_for_released_sdk_works() {
+    let mut group = MemoryHarness::<MemoryPlugin>::new();
     assert_eq!(group.apply_entry(["milk", "tea"]).len(), 2);
     group.save_and_load();
     assert_eq!(group.machine().0, b"tea");
@@ -170,8 +170,8 @@ fn a_memory_machine_of_the_released_sdk_works() {
     }
     group.advance_ms(1000);
     assert_eq!(group.fire_timers().len(), 1);
-    let mut later = group.upgraded::<Remembered>(0).expect("the migration succeeds");
-    let mut loaded = MemoryHarness::<Remembered>::loaded(later.save()).expect("the snapshot loads");
+    let mut upgraded = group.upgraded::<MemoryPlugin>(0).expect("the migration succeeds");
+    let mut loaded = MemoryHarness::<MemoryPlugin>::loaded(upgraded.save()).expect("the snapshot loads");
     assert_eq!(loaded.query("").reply_text(), "1");
 }
 

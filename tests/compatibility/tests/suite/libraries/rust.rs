@@ -1,7 +1,7 @@
 //! The public items of the Rust libraries, from their syntax. The lint `unreachable_pub` ensures that users can reach every
 //! item that is declared `pub`.
 
-use quorate_compatibility::still_offers;
+use quorate_compatibility::assert_still_offered;
 use quote::ToTokens;
 use std::{collections::BTreeSet, fs, path::Path};
 use syn::{Attribute, Fields, FnArg, ImplItem, Item, Signature, TraitItem, UseTree, Visibility};
@@ -147,5 +147,5 @@ fn rust_keeps_its_api() {
             &mut facts,
         );
     }
-    still_offers("api-rust", &facts);
+    assert_still_offered("api-rust", &facts);
 }

@@ -31,7 +31,7 @@ const COMMANDS_BETWEEN_STEPS: u64 = 10;
 /// Keeps the clients from using all of the CPU.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 /// The deadline of a command and the timeout of a session: long enough for the slowest machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The progress of a client that counts in a session.
 #[derive(Default)]
@@ -45,7 +45,7 @@ impl Progress {
     /// Submits `command` in a session until stopped. Panics on any error, and on any reply but the next
     /// number, which would indicate a lost or repeated command.
     async fn count(self: Arc<Self>, client: Client, group: String, command: &'static str) {
-        let session = client.open_session(&group, PATIENCE).await.unwrap();
+        let session = client.open_session(&group, TIMEOUT).await.unwrap();
         while !self.stop.load(Relaxed) {
             let started = Instant::now();
             let outcome =
@@ -79,7 +79,7 @@ impl Upgrade {
             cluster.node_mut(node).start();
         }
         cluster.ready().await;
-        let client = cluster.client(ClientConfig { deadline: PATIENCE, ..ClientConfig::default() }).unwrap();
+        let client = cluster.client(ClientConfig { deadline: TIMEOUT, ..ClientConfig::default() }).unwrap();
         let mut upgrade = Self { cluster, progress: Default::default(), clients: JoinSet::new() };
         for ((plugin, command, _), progress) in MACHINES.into_iter().zip(upgrade.progress.clone()) {
             // The release's own plugins, because today's may import interfaces that its nodes lack.
@@ -120,7 +120,7 @@ impl Upgrade {
                 }
             }
             let is_behind = |all: &&Vec<Value>| {
-                all.iter().any(|one| one["state"] != "running" || one["applied"] != all[0]["applied"])
+                all.iter().any(|member| member["state"] != "running" || member["applied"] != all[0]["applied"])
             };
             groups.values().find(is_behind).map_or(Ok(groups.clone()), |behind| Err(format!("{behind:?}")))
         })
@@ -128,7 +128,7 @@ impl Upgrade {
         assert!(groups.len() > 1, "{groups:?}");
         for all in groups.values() {
             assert!(
-                all.iter().all(|one| one["digest"].is_string() && one["digest"] == all[0]["digest"]),
+                all.iter().all(|member| member["digest"].is_string() && member["digest"] == all[0]["digest"]),
                 "{all:#?}"
             );
         }
@@ -142,7 +142,7 @@ impl Upgrade {
     }
 
     /// Runs a command that must be refused with this reason, and returns the error output.
-    fn refused(&self, command: &str, reason: &str) -> String {
+    fn assert_refused(&self, command: &str, reason: &str) -> String {
         let output = self.cluster.quorate(&command.split(' ').collect::<Vec<_>>());
         assert!(output.code != 0 && output.stderr.contains(reason), "{command}: {output:?}");
         println!("$ quorate {command}\n{}", output.stderr.trim_end());
@@ -164,7 +164,7 @@ impl Upgrade {
         replicas
     }
 
-    async fn clients_continue(&mut self) {
+    async fn wait_for_client_progress(&mut self) {
         let before = self.progress.each_ref().map(|progress| progress.acknowledged.load(Relaxed));
         let continued = wait::until("the clients make progress", async || {
             let mut all = self.progress.iter().zip(before);
@@ -183,7 +183,7 @@ impl Upgrade {
         self.cluster.node_mut(node).set_binary(binary);
         self.cluster.node_mut(node).start();
         self.run(&format!("node wait {node}"));
-        self.clients_continue().await;
+        self.wait_for_client_progress().await;
     }
 
     async fn restart_with(&mut self, node: u64, binary: &Path) {
@@ -193,7 +193,7 @@ impl Upgrade {
 
     /// Ends a phase, and prints the highest command latency during it.
     async fn end_phase(&mut self) {
-        self.clients_continue().await;
+        self.wait_for_client_progress().await;
         let longest = self.progress.iter().map(|progress| progress.longest_pause_ms.swap(0, Relaxed)).max();
         println!("longest pause for a client: {} ms", longest.unwrap());
     }

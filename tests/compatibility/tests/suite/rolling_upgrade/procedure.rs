@@ -6,8 +6,8 @@ use quorate_end_to_end::{binary, wait};
 use serde_json::json;
 use std::{fs, sync::atomic::Ordering::Relaxed};
 
-pub(super) async fn follow(release: Release) {
-    let Some(previous) = release.built("quorate") else { return };
+pub(super) async fn run_procedure(release: Release) {
+    let Some(previous) = release.built_file("quorate") else { return };
     let new = binary();
     println!("\n== Three nodes run the previous release; two clients count in sessions");
     let mut upgrade = Upgrade::start(&previous).await;
@@ -15,7 +15,7 @@ pub(super) async fn follow(release: Release) {
     // 0.2.0 lacks most of the features.
     let mut tenants: &[&str] = &[];
     if release != Release::V0_2 {
-        let Some(probe) = release.built("probe-rust.wasm") else { return };
+        let Some(probe) = release.built_file("probe-rust.wasm") else { return };
         fs::copy(probe, upgrade.cluster.directory().join("probe.wasm")).unwrap();
         tenants = &["mixed", "upgraded"];
     }
@@ -26,7 +26,7 @@ pub(super) async fn follow(release: Release) {
     upgrade.restart_with(2, &new).await;
     upgrade.run("cluster version");
     assert!(
-        upgrade.refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 3 runs an older release")
+        upgrade.assert_refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 3 runs an older release")
     );
     if let [mixed, _] = tenants {
         features::write(&upgrade, &previous, mixed).await;
@@ -35,10 +35,10 @@ pub(super) async fn follow(release: Release) {
     // Everything that the new release writes now must be readable after the rollback.
     if let [_, upgraded] = tenants {
         features::write(&upgrade, &new, upgraded).await;
-        upgrade.refused("group placement test/counter --replicas 3", "NOT_FINALIZED");
+        upgrade.assert_refused("group placement test/counter --replicas 3", "NOT_FINALIZED");
     } else {
-        upgrade.refused("group set test/counter --execution 2", "NOT_FINALIZED");
-        upgrade.refused(
+        upgrade.assert_refused("group set test/counter --execution 2", "NOT_FINALIZED");
+        upgrade.assert_refused(
             "group create test/retries --plugin test/counter@1 --limit timer_retry_ms_max=1000",
             "NOT_FINALIZED",
         );
@@ -62,7 +62,7 @@ pub(super) async fn follow(release: Release) {
     upgrade.restart_with(3, &new).await;
     upgrade.restart_with(2, &new).await;
     assert!(upgrade.cluster.node_mut(1).terminate().success());
-    assert!(upgrade.refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 1"));
+    assert!(upgrade.assert_refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 1"));
     upgrade.start_with(1, &new).await;
     assert_eq!(upgrade.json("cluster version")["finalized"], false);
     upgrade.run("cluster finalize --timeout 2min");

@@ -65,13 +65,13 @@ fn every_declared_global_exists() {
 }
 
 #[test]
-fn stack_traces_name_source_lines_and_nothing_of_rust() {
+fn stack_traces_show_source_lines_and_no_rust_frames() {
     let Some(mut probe) = Probe::start("typescript") else { return };
-    let place =
+    let location =
         |text| format!("(platform.ts:{})", SOURCE.lines().position(|line| line.contains(text)).unwrap() + 1);
     let call = probe.apply(request("trace", &json!({})));
     let Outcome::Trapped(trap) = &call.outcome else { panic!("expected a trap: {call:?}") };
-    assert!(call.logs[0].message.contains(&place("\"logged\"")), "{call:?}");
-    assert!(trap.message.contains(&place("\"thrown\"")), "{call:?}");
+    assert!(call.logs[0].message.contains(&location("\"logged\"")), "{call:?}");
+    assert!(trap.message.contains(&location("\"thrown\"")), "{call:?}");
     assert!(!["RUST", "panicked"].iter().any(|word| format!("{call:?}").contains(word)), "{call:?}");
 }

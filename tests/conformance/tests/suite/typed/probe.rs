@@ -1,6 +1,6 @@
 //! Runs the probe, a typed plugin for testing an SDK, on a replica with the default limits.
 
-use crate::components::unless_skipped;
+use crate::components::component_unless_skipped;
 use bytes::Bytes;
 use quorate_replica::ports::{Call, Outcome};
 use quorate_script::{ScriptReplica, PluginUnderTest, same_json};
@@ -16,7 +16,7 @@ impl Probe {
     /// Returns `None` if the language is skipped.
     pub(crate) fn start(language: &'static str) -> Option<Self> {
         let toolchain = if language == "typescript" { "js" } else { language };
-        let subject = unless_skipped(toolchain, &format!("probe-{language}"))?;
+        let subject = component_unless_skipped(toolchain, &format!("probe-{language}"))?;
         let replica =
             ScriptReplica::new(subject.plugin.clone(), subject.digest, subject.limits.clone()).unwrap();
         Some(Self { language, subject, replica })
