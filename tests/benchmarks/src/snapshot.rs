@@ -84,7 +84,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     .await;
     let elapsed = start.elapsed();
     let during = during.finish().await;
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
 
     print_line(&format!(
         "a snapshot of {:.0} MiB to a new replica took {:.1} times as long as copying {} MiB with a sync ({:.1} s, {:.1} s)",

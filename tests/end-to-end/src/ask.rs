@@ -30,7 +30,7 @@ const SESSION_TIMEOUT_MS: u64 = 300_000;
 
 /// The number of commands after which to stop waiting for a log compaction. Tests configure compaction far
 /// sooner.
-const UNCUT_COMMANDS_MAX: u64 = 2_000;
+const COMMANDS_UNTIL_COMPACTION_MAX: u64 = 2_000;
 
 /// Returns the reason in an error's `google.rpc.ErrorInfo`, or an empty string if there is none.
 #[must_use]
@@ -50,7 +50,7 @@ pub fn reply(outcome: Option<&Outcome>) -> String {
     }
 }
 
-fn submission(group: &str, command: &str) -> SubmitRequest {
+fn new_submit_request(group: &str, command: &str) -> SubmitRequest {
     let command = command.as_bytes().to_vec().into();
     SubmitRequest { group: format!("test/{group}"), command, ..Default::default() }
 }
@@ -75,15 +75,15 @@ fn had_no_effect(status: &Status) -> bool {
 
 /// Returns whether the outcome of a failed request is unknown, because the leader was lost before it answered
 /// or was too slow.
-fn is_lost(status: &Status) -> bool {
-    let is_late = [Code::Cancelled, Code::DeadlineExceeded].contains(&status.code());
-    is_late || reason_of(status) == reason::OUTCOME_UNKNOWN
+fn is_outcome_unknown(status: &Status) -> bool {
+    let is_timeout = [Code::Cancelled, Code::DeadlineExceeded].contains(&status.code());
+    is_timeout || reason_of(status) == reason::OUTCOME_UNKNOWN
 }
 
 /// Returns whether an idempotent catalog change may be retried: the catalog had no leader, the response was
 /// lost, or the node does not know enough other nodes yet.
-fn may_be_repeated(status: &Status) -> bool {
-    had_no_effect(status) || is_lost(status) || reason_of(status) == reason::NOT_ENOUGH_NODES
+fn is_retryable(status: &Status) -> bool {
+    had_no_effect(status) || is_outcome_unknown(status) || reason_of(status) == reason::NOT_ENOUGH_NODES
 }
 
 impl Cluster {
@@ -119,7 +119,7 @@ impl Cluster {
         wait::until(&format!("{reference} is published"), async || {
             match self.upload_bytes(1, &reference, &bytes).await {
                 Ok(()) => Ok(()),
-                Err(status) if may_be_repeated(&status) => Err(status.to_string()),
+                Err(status) if is_retryable(&status) => Err(status.to_string()),
                 Err(status) => panic!("{reference}: {status:?}"),
             }
         })
@@ -169,7 +169,7 @@ impl Cluster {
             request.set_timeout(SETUP_TIMEOUT);
             match GroupsClient::new(self.channel(1).await).create(request).await {
                 Ok(_) => Ok(()),
-                Err(status) if may_be_repeated(&status) => Err(status.to_string()),
+                Err(status) if is_retryable(&status) => Err(status.to_string()),
                 Err(status) => panic!("{}: {status:?}", group.name),
             }
         })
@@ -186,7 +186,7 @@ impl Cluster {
         group: &str,
         command: &str,
     ) -> Result<SubmitResponse, Box<Status>> {
-        self.submit_request(node, Request::new(submission(group, command))).await
+        self.submit_request(node, Request::new(new_submit_request(group, command))).await
     }
 
     async fn submit_request(
@@ -214,13 +214,13 @@ impl Cluster {
             }
             let mut reasons = String::new();
             for node in self.nodes().iter().filter(|node| node.is_running()) {
-                let mut request = Request::new(SubmitRequest { ticket, ..submission(group, command) });
+                let mut request = Request::new(SubmitRequest { ticket, ..new_submit_request(group, command) });
                 request.set_timeout(COMMAND_TIMEOUT);
                 let status = match self.submit_request(node.id(), request).await {
                     Ok(response) => return Ok(response),
                     Err(status) => status,
                 };
-                if in_session && is_lost(&status) {
+                if in_session && is_outcome_unknown(&status) {
                     may_be_applied = true;
                 } else if !may_be_applied && reason_of(&status) == reason::SESSION_EXPIRED {
                     // The session was idle for too long, or a recovery of the group lost it.
@@ -289,7 +289,7 @@ impl Cluster {
     }
 
     /// Runs a linearizable query on any running node, with retries, and returns the reply.
-    pub async fn answer(&self, group: &str, request: &str) -> String {
+    pub async fn query_reply(&self, group: &str, request: &str) -> String {
         wait::until(&format!("{request:?} is answered"), || async {
             let mut reasons = String::new();
             for node in self.nodes().iter().filter(|node| node.is_running()) {
@@ -336,14 +336,14 @@ impl Cluster {
     ///
     /// # Panics
     /// If the logs are never compacted.
-    pub async fn outgrow_log(&self, group: &str, last: u64, command: impl Fn(u64) -> String) -> u64 {
-        for number in 1..=UNCUT_COMMANDS_MAX {
+    pub async fn submit_until_compacted(&self, group: &str, last: u64, command: impl Fn(u64) -> String) -> u64 {
+        for number in 1..=COMMANDS_UNTIL_COMPACTION_MAX {
             self.submit(group, &command(number)).await;
-            let mut is_cut = true;
+            let mut is_compacted = true;
             for node in self.nodes().iter().filter(|node| node.is_running()) {
-                is_cut &= self.replica(node.id(), group).await.expect("a replica").log_first > last + 1;
+                is_compacted &= self.replica(node.id(), group).await.expect("a replica").log_first > last + 1;
             }
-            if is_cut {
+            if is_compacted {
                 return number;
             }
         }
@@ -355,16 +355,16 @@ impl Cluster {
     ///
     /// # Panics
     /// If the replicas' digests differ.
-    pub async fn replicas_are_equal(&self, group: &str) -> u64 {
+    pub async fn assert_replicas_converge(&self, group: &str) -> u64 {
         let nodes: Vec<u64> = self.nodes().iter().map(crate::Node::id).collect();
-        self.replicas_are_equal_on(group, &nodes).await
+        self.assert_replicas_converge_on(group, &nodes).await
     }
 
     /// Waits until the group's replicas on `nodes` have applied the same index, and returns that index.
     ///
     /// # Panics
     /// If the replicas' digests differ.
-    pub async fn replicas_are_equal_on(&self, group: &str, nodes: &[u64]) -> u64 {
+    pub async fn assert_replicas_converge_on(&self, group: &str, nodes: &[u64]) -> u64 {
         let replicas = wait::until(&format!("every replica of {group} has caught up"), || async {
             let mut replicas = Vec::new();
             for node in nodes {
@@ -374,10 +374,10 @@ impl Cluster {
                 }
                 replicas.push(replica);
             }
-            let behind = replicas
+            let is_lagging = replicas
                 .iter()
                 .any(|replica| replica.applied != replicas[0].applied || replica.applied != replica.log_last);
-            if behind { Err(format!("{replicas:?}")) } else { Ok(replicas) }
+            if is_lagging { Err(format!("{replicas:?}")) } else { Ok(replicas) }
         })
         .await;
         for replica in &replicas {

@@ -10,13 +10,13 @@ use std::{
 /// # Panics
 /// If the directory cannot be read.
 #[must_use]
-pub fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
+pub fn files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("the directory is readable") {
+    for entry in fs::read_dir(directory).expect("the directory is readable") {
         let path = entry.expect("the directory is readable").path();
         if path.is_dir() {
-            found.extend(files(&path, ending));
-        } else if path.to_string_lossy().ends_with(ending) {
+            found.extend(files(&path, suffix));
+        } else if path.to_string_lossy().ends_with(suffix) {
             found.push(path);
         }
     }
@@ -25,7 +25,7 @@ pub fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
 }
 
 /// Returns the offset of the last occurrence of `needle` in `content`.
-fn place_of(content: &[u8], needle: &[u8]) -> Option<usize> {
+fn last_offset_of(content: &[u8], needle: &[u8]) -> Option<usize> {
     content.windows(needle.len()).rposition(|window| window == needle)
 }
 
@@ -34,10 +34,10 @@ fn place_of(content: &[u8], needle: &[u8]) -> Option<usize> {
 /// # Panics
 /// If there is no such file.
 #[must_use]
-pub fn file_with(folder: &Path, ending: &str, needle: &[u8]) -> PathBuf {
-    let candidates = files(folder, ending);
-    let holds = |path: &&PathBuf| place_of(&fs::read(path).expect("the file is readable"), needle).is_some();
-    let found = candidates.iter().rev().find(holds);
+pub fn file_containing(directory: &Path, suffix: &str, needle: &[u8]) -> PathBuf {
+    let candidates = files(directory, suffix);
+    let has_needle = |path: &&PathBuf| last_offset_of(&fs::read(path).expect("the file is readable"), needle).is_some();
+    let found = candidates.iter().rev().find(has_needle);
     found.unwrap_or_else(|| panic!("none of {candidates:?} contains the bytes")).clone()
 }
 
@@ -45,10 +45,10 @@ pub fn file_with(folder: &Path, ending: &str, needle: &[u8]) -> PathBuf {
 ///
 /// # Panics
 /// If the file does not contain `needle`.
-pub fn flip(path: &Path, needle: &[u8]) {
+pub fn flip_byte(path: &Path, needle: &[u8]) {
     let mut content = fs::read(path).expect("the file is readable");
-    let place = place_of(&content, needle).expect("the file contains the bytes");
-    content[place] ^= 0xFF;
+    let offset = last_offset_of(&content, needle).expect("the file contains the bytes");
+    content[offset] ^= 0xFF;
     fs::write(path, content).expect("the file is writable");
 }
 
@@ -56,10 +56,10 @@ pub fn flip(path: &Path, needle: &[u8]) {
 ///
 /// # Panics
 /// If the file is empty.
-pub fn flip_middle(path: &Path) {
+pub fn flip_middle_byte(path: &Path) {
     let mut content = fs::read(path).expect("the file is readable");
-    let place = content.len() / 2;
-    content[place] ^= 0xFF;
+    let offset = content.len() / 2;
+    content[offset] ^= 0xFF;
     fs::write(path, content).expect("the file is writable");
 }
 
@@ -67,7 +67,7 @@ pub fn flip_middle(path: &Path) {
 ///
 /// # Panics
 /// If the file is too short.
-pub fn cut(path: &Path, bytes: u64) {
+pub fn truncate(path: &Path, bytes: u64) {
     let file = OpenOptions::new().write(true).open(path).expect("the file is writable");
     let content = fs::read(path).expect("the file is readable");
     let length = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);

@@ -151,8 +151,8 @@ pub async fn rounds(rounds: u64, seed: u64, mut heard: impl FnMut(&Kill)) -> Kil
     clients.join_all().await;
 
     cluster.ready().await;
-    cluster.replicas_are_equal("count").await;
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("count").await;
+    cluster.assert_replicas_converge("pairs").await;
     check(&cluster, &client, &told).await;
     let (added, put) = told.counts();
     kills.acknowledged = added + put;
@@ -192,7 +192,7 @@ async fn caught_up(cluster: &Cluster, node: u64) {
 
 /// Checks the state of both groups against the acknowledged commands.
 async fn check(cluster: &Cluster, client: &Client, told: &Told) {
-    let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
+    let value: u64 = cluster.query_reply("count", "get").await.parse().expect("a number");
     let added = told.added.load(Ordering::Relaxed);
     let unknown = told.added_unknown.load(Ordering::Relaxed);
     assert!(value >= added, "{added} increments were acknowledged, but the counter is {value}");

@@ -88,7 +88,7 @@ impl Setup {
         node.set_environment((limit == RateLimit::Off).then_some(unlimited));
         node.start();
         self.cluster.ready().await;
-        self.cluster.answer("pairs", "leaders").await;
+        self.cluster.query_reply("pairs", "leaders").await;
         wait::until("the node is idle", async || {
             let before = process::cpu_time(self.node());
             tokio::time::sleep(IDLE_WINDOW).await;
@@ -132,7 +132,7 @@ impl Setup {
             self.measure(&format!("restore archive {GROUP} --as test/copy --scratch . {options}")).await;
         for query in ["scan key- 1", "reverse-scan key- 1"] {
             let is_equal =
-                self.cluster.answer("copy", query).await == self.cluster.answer("pairs", query).await;
+                self.cluster.query_reply("copy", query).await == self.cluster.query_reply("pairs", query).await;
             assert!(is_equal, "the restored group answers `{query}` differently");
         }
         let deleted = self.cluster.quorate(&["group", "delete", "test/copy", "--purge"]);

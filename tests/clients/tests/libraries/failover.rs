@@ -163,7 +163,7 @@ impl Workload {
 
 async fn make_leader(cluster: &Cluster, node: u64) {
     for group in ["retained", "plain"] {
-        cluster.replicas_are_equal(group).await;
+        cluster.assert_replicas_converge(group).await;
         cluster.hand_to(group, node).await;
     }
 }
@@ -186,7 +186,7 @@ async fn commands_count_once_and_watchers_miss_nothing() {
     // Clients try addresses in order, so faults in that order also hit the nodes that serve the watches.
     workload.round(|| cluster.node_mut(1).kill()).await;
     let behind = cluster.replica(2, "retained").await.expect("a replica").log_last;
-    cluster.outgrow_log("retained", behind, |_| "a rejected command".to_owned()).await;
+    cluster.submit_until_compacted("retained", behind, |_| "a rejected command".to_owned()).await;
     cluster.node_mut(1).start();
     make_leader(&cluster, 2).await;
     let restored = cluster.replica(1, "retained").await.expect("a replica");

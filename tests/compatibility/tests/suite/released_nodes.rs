@@ -120,10 +120,10 @@ async fn cluster_upgrades_under_load_and_can_roll_back_until_last_node() {
     workload.wait_for_progress().await;
     workload.stop.store(true, Relaxed);
     clients.join_all().await;
-    let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
+    let value: u64 = cluster.query_reply("count", "get").await.parse().expect("a number");
     let (acknowledged, unknown) = (workload.acknowledged.load(Relaxed), workload.unknown.load(Relaxed));
     assert!((acknowledged..=acknowledged + unknown).contains(&value), "{value}: {acknowledged}, {unknown}");
-    cluster.replicas_are_equal_on("count", &[1, 2, 3]).await;
+    cluster.assert_replicas_converge_on("count", &[1, 2, 3]).await;
     assert_catalogs_equal(&cluster).await;
 
     // From here on a rollback is impossible, and the released binary reports why.

@@ -214,7 +214,7 @@ impl PoweredCluster {
             let last = acknowledged / STEPS_PER_KEY;
             let first = if ever { 0 } else { last.saturating_sub(1) };
             let there: u64 = match writer.group {
-                COUNT => self.cluster.answer(COUNT, "get").await.parse().expect("a number"),
+                COUNT => self.cluster.query_reply(COUNT, "get").await.parse().expect("a number"),
                 _ => self.last_step(writer, first..=last + 1).await?,
             };
             // One more command may be in flight.
@@ -235,7 +235,7 @@ impl PoweredCluster {
         let mut last = (places.start() * STEPS_PER_KEY).saturating_sub(1);
         let keys: Vec<String> = places.map(|place| writer.key(place)).collect();
         for keys in keys.chunks(KEYS_ASKED) {
-            let answer = self.cluster.answer(PAIRS, &format!("multi-get {}", keys.join(" "))).await;
+            let answer = self.cluster.query_reply(PAIRS, &format!("multi-get {}", keys.join(" "))).await;
             for line in answer.lines() {
                 let (key, steps) = line.split_once(' ').unwrap_or((line, ""));
                 for step in steps.split(',').filter(|step| !step.is_empty()) {
@@ -299,7 +299,7 @@ pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut heard: impl FnMut(u64)
     cluster.check(true).await.unwrap_or_else(|why| panic!("seed {seed}, after {cuts} cuts: {why}"));
     cluster.writing.shutdown().await;
     for group in [PAIRS, COUNT] {
-        cluster.cluster.replicas_are_equal(group).await;
+        cluster.cluster.assert_replicas_converge(group).await;
     }
     done.acknowledged = cluster.writers.iter().map(|writer| writer.acknowledged()).sum();
     Ok(done)

@@ -22,10 +22,10 @@ fn assert_mode(cluster: &Cluster, mode: &str) {
 
 /// Increments the counter until `node` has a snapshot after the index `after`, and returns the number of
 /// increments.
-async fn add_until_snapshot(cluster: &Cluster, node: u64, behind: u64) -> u64 {
+async fn add_until_snapshot(cluster: &Cluster, node: u64, after: u64) -> u64 {
     for added in 1..2_000 {
         cluster.submit("count", "add 1").await;
-        if cluster.replica(node, "count").await.expect("a replica").snapshot_index > behind {
+        if cluster.replica(node, "count").await.expect("a replica").snapshot_index > after {
             return added;
         }
     }
@@ -33,7 +33,7 @@ async fn add_until_snapshot(cluster: &Cluster, node: u64, behind: u64) -> u64 {
 }
 
 #[tokio::test]
-async fn the_way_of_taking_checkpoints_is_changed_under_way() {
+async fn checkpoint_mode_changes_on_running_group() {
     let mut cluster = cluster().await;
     let mut total = add_until_snapshot(&cluster, 1, 0).await;
     for mode in ["inline", "background"] {
@@ -46,12 +46,12 @@ async fn the_way_of_taking_checkpoints_is_changed_under_way() {
     cluster.node_mut(3).kill();
     cluster.node_mut(3).start();
     cluster.ready().await;
-    cluster.replicas_are_equal("count").await;
-    assert_eq!(cluster.answer("count", "get").await, total.to_string());
+    cluster.assert_replicas_converge("count").await;
+    assert_eq!(cluster.query_reply("count", "get").await, total.to_string());
 }
 
 #[tokio::test]
-async fn checkpoints_are_taken_over_and_survive_restarts_of_any_node() {
+async fn background_checkpoints_survive_node_restarts() {
     let mut cluster = cluster().await;
     let mut total = 0;
     let mut newest = 0;
@@ -65,9 +65,9 @@ async fn checkpoints_are_taken_over_and_survive_restarts_of_any_node() {
         total += 15;
         cluster.node_mut(node).start();
         cluster.ready().await;
-        cluster.replicas_are_equal("count").await;
+        cluster.assert_replicas_converge("count").await;
     }
-    assert_eq!(cluster.answer("count", "get").await, total.to_string());
+    assert_eq!(cluster.query_reply("count", "get").await, total.to_string());
     for node in [1, 2, 3] {
         cluster.node_mut(node).kill();
     }
@@ -75,28 +75,28 @@ async fn checkpoints_are_taken_over_and_survive_restarts_of_any_node() {
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     assert_eq!(cluster.reply("count", "add 1").await, (total + 1).to_string());
 }
 
 #[tokio::test]
-async fn a_follower_that_is_far_behind_gets_such_a_checkpoint() {
+async fn lagging_follower_receives_background_checkpoint() {
     let mut cluster = cluster().await;
     let leader = cluster.leader("count").await;
     let follower = if leader == 1 { 2 } else { 1 };
-    let behind = cluster.replica(follower, "count").await.expect("a replica").log_last;
+    let follower_last = cluster.replica(follower, "count").await.expect("a replica").log_last;
     cluster.node_mut(follower).kill();
-    let total = cluster.outgrow_log("count", behind, |_| "add 1".to_owned()).await;
+    let total = cluster.submit_until_compacted("count", follower_last, |_| "add 1".to_owned()).await;
     cluster.node_mut(follower).start();
     cluster.ready().await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     let restored = cluster.replica(follower, "count").await.expect("a replica");
-    assert!(restored.log_first > behind + 1, "the entries were sent, not a snapshot: {restored:?}");
+    assert!(restored.log_first > follower_last + 1, "the entries were sent, not a snapshot: {restored:?}");
     assert_eq!(cluster.reply("count", "add 1").await, (total + 1).to_string());
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_asked_for_is_answered_when_it_is_taken_over() {
+async fn requested_snapshot_returns_after_checkpoint_completes() {
     let cluster = cluster().await;
     cluster.submit("count", "add 1").await;
     let taken = wait::until("a snapshot is taken", || async {

@@ -9,15 +9,15 @@ use std::{
     process::{Command, Stdio},
 };
 
-fn path(name: &str) -> String {
+fn component_path(name: &str) -> String {
     component(name).to_str().expect("UTF-8").to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_from_upload_to_delete() {
+async fn workflow_from_upload_to_delete() {
     let cluster = Cluster::start().await;
     let uploaded =
-        cluster.quorate(&["plugin", "upload", "test/kv@1", &path("kv"), "--output", "json"]).json();
+        cluster.quorate(&["plugin", "upload", "test/kv@1", &component_path("kv"), "--output", "json"]).json();
     assert_eq!(uploaded["reference"], "test/kv@1", "{uploaded}");
     let create = ["group", "create", "test/pairs", "--plugin", "test/kv@1", "--timeout", "60s"];
     let created = cluster.quorate(&create);
@@ -60,10 +60,10 @@ async fn lines_are_submitted_in_order_and_counted() {
     lines.push_str("create last twice\n");
     let piped = cluster.quorate_with_input(&["submit", "test/pairs", "--lines", "-"], &lines);
     assert_eq!(piped.code, 3, "one line is rejected: {piped:?}");
-    let said = format!("{}{}", piped.stdout, piped.stderr);
-    assert!(said.contains("1000") || said.contains("1,000"), "{said}");
-    assert!(!said.contains('\r'), "no progress bar is printed without a terminal: {said:?}");
-    assert_eq!(cluster.answer("pairs", "get last").await, (LINES - 1).to_string());
+    let printed = format!("{}{}", piped.stdout, piped.stderr);
+    assert!(printed.contains("1000") || printed.contains("1,000"), "{printed}");
+    assert!(!printed.contains('\r'), "no progress bar is printed without a terminal: {printed:?}");
+    assert_eq!(cluster.query_reply("pairs", "get last").await, (LINES - 1).to_string());
 
     let file = cluster.directory().join("lines");
     fs::write(&file, "put a 1\nput b 2\n").expect("the file is written");
@@ -74,7 +74,7 @@ async fn lines_are_submitted_in_order_and_counted() {
 
 #[test]
 fn a_component_is_checked_without_a_cluster() {
-    let check = ["plugin", "check", &path("counter"), "--commands", "-"];
+    let check = ["plugin", "check", &component_path("counter"), "--commands", "-"];
     let good = quorate_end_to_end::quorate("", &check, "add 1\ntrap\n");
     assert_eq!(good.code, 0, "{good:?}");
     assert!(good.stdout.contains("the command `trap` always ends so"), "the plugin's own message is shown: {good:?}");
@@ -84,13 +84,13 @@ fn a_component_is_checked_without_a_cluster() {
 }
 
 #[test]
-fn what_a_plugin_logs_is_shown_where_it_is_tried_though_all_goes_well() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn plugin_logs_are_shown_for_passing_tests_and_checks() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
     let script =
         "[[case]]\nname = \"talks\"\nsteps = [{ apply = \"set a\" }, { apply = \"log 2\", reply = \"2\" }]\n";
-    let file = folder.path().join("tests.toml").to_str().expect("UTF-8").to_owned();
+    let file = directory.path().join("tests.toml").to_str().expect("UTF-8").to_owned();
     fs::write(&file, script).expect("the file is written");
-    let (faulty, lines) = (path("faulty"), "    info line 0\n    info line 1\n");
+    let (faulty, lines) = (component_path("faulty"), "    info line 0\n    info line 1\n");
     let run = |arguments: &[&str], input| {
         let output = quorate_end_to_end::quorate("", arguments, input);
         assert_eq!(output.code, 0, "{output:?}");
@@ -98,8 +98,8 @@ fn what_a_plugin_logs_is_shown_where_it_is_tried_though_all_goes_well() {
         output
     };
     let tested = run(&["plugin", "test", &faulty, &file], "");
-    let told = format!("case \"talks\", step 2 (apply \"log 2\"):\n{lines}");
-    assert!(tested.stderr.contains(&told), "{tested:?}");
+    let expected = format!("case \"talks\", step 2 (apply \"log 2\"):\n{lines}");
+    assert!(tested.stderr.contains(&expected), "{tested:?}");
     let tested = run(&["plugin", "test", &faulty, &file, "--output", "json"], "");
     let logs =
         json!([{ "case": "talks", "step": 2, "lines": ["info line 0", "info line 1"], "left_out": 0 }]);
@@ -112,7 +112,7 @@ fn what_a_plugin_logs_is_shown_where_it_is_tried_though_all_goes_well() {
 }
 
 #[tokio::test]
-async fn a_watch_ends_with_who_reads_it() {
+async fn watch_exits_when_stdout_closes() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create("seen", "counter").await;
@@ -123,18 +123,18 @@ async fn a_watch_ends_with_who_reads_it() {
         .stderr(Stdio::piped())
         .spawn()
         .expect("the binary can be started");
-    let mut said = String::new();
+    let mut printed = String::new();
     let mut stderr = BufReader::new(watch.stderr.take().expect("it is piped"));
-    stderr.read_line(&mut said).expect("the watch prints that it has started");
+    stderr.read_line(&mut printed).expect("the watch prints that it has started");
     // Close the pipe, as `head` does once it has read enough. No further event is written that would reveal
     // the closed pipe.
     drop(watch.stdout.take());
-    let ended = tokio::task::spawn_blocking(move || watch.wait()).await.expect("no panic");
-    assert!(ended.expect("it is a child").success(), "{said}");
+    let status = tokio::task::spawn_blocking(move || watch.wait()).await.expect("no panic");
+    assert!(status.expect("it is a child").success(), "{printed}");
 }
 
 #[tokio::test]
-async fn a_watch_ends_when_its_time_is_over() {
+async fn watch_exits_after_its_duration() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create("quiet", "counter").await;
@@ -145,25 +145,25 @@ async fn a_watch_ends_when_its_time_is_over() {
 }
 
 #[test]
-fn a_plugin_that_is_tried_again_is_not_compiled_again() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn plugin_check_reuses_compiled_plugin() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
     let check = |cache: &Path| {
         let mut quorate = Command::new(binary());
-        quorate.args(["plugin", "check", &path("kv")]).env("XDG_CACHE_HOME", cache);
+        quorate.args(["plugin", "check", &component_path("kv")]).env("XDG_CACHE_HOME", cache);
         let output = quorate.output().expect("it runs");
         assert!(output.status.success(), "{output:?}");
     };
     let compiled = || -> Vec<_> {
-        let files = fs::read_dir(folder.path().join("quorate/compiled")).expect("the cache directory exists");
+        let files = fs::read_dir(directory.path().join("quorate/compiled")).expect("the cache directory exists");
         let files = files.map(|file| file.expect("readable"));
         files.map(|file| (file.file_name(), file.metadata().and_then(|data| data.modified()).ok())).collect()
     };
-    check(folder.path());
-    let once = compiled();
-    assert_eq!(once.len(), 1);
-    check(folder.path());
-    assert_eq!(compiled(), once);
-    let no_folder = folder.path().join("file");
-    fs::write(&no_folder, "").expect("the file is written");
-    check(&no_folder);
+    check(directory.path());
+    let first_listing = compiled();
+    assert_eq!(first_listing.len(), 1);
+    check(directory.path());
+    assert_eq!(compiled(), first_listing);
+    let not_a_directory = directory.path().join("file");
+    fs::write(&not_a_directory, "").expect("the file is written");
+    check(&not_a_directory);
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 use std::{fs, thread::available_parallelism};
 
 /// Starts a single node with the counter group `test/count`.
-async fn counting(configuration: &str) -> Cluster {
+async fn start_counter_node(configuration: &str) -> Cluster {
     let settings = Settings { nodes: 1, configuration: configuration.to_owned(), ..Settings::default() };
     let cluster = Cluster::start_with(settings).await;
     cluster.upload("counter").await;
@@ -19,7 +19,7 @@ fn reload(cluster: &Cluster) -> Output {
 }
 
 /// Returns the status of an HTTP request with the host name `balancer.example`.
-async fn status_by_name(cluster: &Cluster) -> u16 {
+async fn status_with_host_name(cluster: &Cluster) -> u16 {
     ask(cluster.node(1).address(), "GET /openapi.json", "host: balancer.example\r\n", b"").await.status
 }
 
@@ -57,9 +57,9 @@ async fn variables_override_the_file_at_start_and_on_reload() {
 
 #[tokio::test]
 async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
-    let cluster = counting("[snapshots]\nentries = 10000\n").await;
+    let cluster = start_counter_node("[snapshots]\nentries = 10000\n").await;
     let node = cluster.node(1);
-    assert_eq!(status_by_name(&cluster).await, 403);
+    assert_eq!(status_with_host_name(&cluster).await, 403);
     node.reconfigure(
         "entries = 10000",
         "entries = 10\nlog_margin_entries = 0\nkept = 6\n\
@@ -76,7 +76,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     assert_eq!(reload(&cluster).json(), json!({ "node": 1, "changes": changes }));
     assert_eq!(reload(&cluster).json()["changes"], json!([]));
 
-    assert_eq!(status_by_name(&cluster).await, 200);
+    assert_eq!(status_with_host_name(&cluster).await, 200);
     assert!(!ask(node.address(), "GET /metrics", "", b"").await.body.contains("test/count"));
     let client = cluster.client(ClientConfig::default()).expect("a client");
     let _watch = client.watch("test/count", [""; 0]).await.expect("the first watch");
@@ -88,12 +88,12 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     wait::until("six snapshots are retained, and the log is compacted", async || {
         cluster.submit("count", "add 1").await;
         let replica = cluster.replica(1, "count").await?;
-        let kept =
+        let retained =
             fs::read_dir(node.data_directory().join(format!("snapshots/{}", replica.group))).map_or(0, Iterator::count);
-        if replica.log_first > 10 && replica.log_last < 1_000 && kept >= 6 {
+        if replica.log_first > 10 && replica.log_last < 1_000 && retained >= 6 {
             Ok(())
         } else {
-            Err(format!("{kept} snapshots: {replica:?}"))
+            Err(format!("{retained} snapshots: {replica:?}"))
         }
     })
     .await;
@@ -101,7 +101,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
 
 #[tokio::test]
 async fn a_reload_turns_on_timed_snapshots() {
-    let cluster = counting("[snapshots]\ninterval_ms = 0\n[replicas]\ncheck_interval_ms = 0\n").await;
+    let cluster = start_counter_node("[snapshots]\ninterval_ms = 0\n[replicas]\ncheck_interval_ms = 0\n").await;
     cluster.submit("count", "add 1").await;
     cluster.node(1).reconfigure("\ninterval_ms = 0", "\ninterval_ms = 1000\ninterval_entries_min = 1");
     assert_eq!(reload(&cluster).code, 0);
@@ -133,7 +133,7 @@ async fn a_refused_reload_applies_nothing() {
             refused.code == code && parts.iter().all(|part| refused.stderr.contains(part)),
             "{refused:?}"
         );
-        assert_eq!(status_by_name(&cluster).await, 403);
+        assert_eq!(status_with_host_name(&cluster).await, 403);
     }
     node.reconfigure("threads = 0", "threads = 2");
     let applied = cluster.quorate(&["node", "reload", "1"]).stdout;
@@ -157,8 +157,8 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
 
     cluster.node(1).reconfigure("kept = 2", "kept = 4");
     assert!(cluster.quorate(&["node", "reload", "1", &authorities]).stderr.contains("TOKEN_MISSING"));
-    let folder = cluster.node(1).data_directory().display().to_string();
-    let local = cluster.quorate(&["node", "reload", "--folder", &folder, "--output", "json"]);
+    let directory = cluster.node(1).data_directory().display().to_string();
+    let local = cluster.quorate(&["node", "reload", "--folder", &directory, "--output", "json"]);
     assert_eq!(local.json()["changes"], json!([{ "key": "snapshots.kept", "old": "2", "new": "4" }]));
     assert_eq!(as_root(&["node", "reload", "1"]).code, 0);
 
@@ -171,7 +171,7 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
 
 #[tokio::test]
 async fn consensus_threads_may_differ_between_nodes_and_restarts() {
-    let shards = async |cluster: &Cluster, node, expected: usize| {
+    let raft_workers = async |cluster: &Cluster, node, expected: usize| {
         wait::until("each Raft worker reports its busy time", async || {
             let page = ask(cluster.node(node).address(), "GET /metrics", "", b"").await.body;
             let series = page.lines().filter(|line| line.starts_with("quorate_shard_busy_seconds_total{"));
@@ -181,7 +181,7 @@ async fn consensus_threads_may_differ_between_nodes_and_restarts() {
         .await;
     };
     let mut cluster = Cluster::start().await;
-    shards(&cluster, 1, 4).await;
+    raft_workers(&cluster, 1, 4).await;
     cluster.upload("counter").await;
     let groups = ["a", "b", "c", "d"];
     for group in groups {
@@ -193,10 +193,10 @@ async fn consensus_threads_may_differ_between_nodes_and_restarts() {
         process.set_environment([("QUORATE_CONFIG_LIMITS__CONSENSUS_THREADS", threads.to_string().into())]);
         process.start();
         cluster.ready().await;
-        shards(&cluster, node, threads).await;
+        raft_workers(&cluster, node, threads).await;
         for group in groups {
             assert_eq!(cluster.reply(group, "add 1").await, node.to_string());
-            cluster.replicas_are_equal(group).await;
+            cluster.assert_replicas_converge(group).await;
         }
     }
 }

@@ -46,5 +46,5 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
     cluster.node_mut(2).kill();
     assert_eq!(cluster.reply("count", "add 1").await, "3");
     cluster.node_mut(2).start();
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
 }

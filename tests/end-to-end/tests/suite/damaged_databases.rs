@@ -11,7 +11,7 @@ use std::{
 
 /// The node whose files are damaged.
 const VICTIM: u64 = 3;
-const PAIRS: u64 = 40;
+const PAIR_COUNT: u64 = 40;
 /// The length of a value in 64-bit words, large enough that the group's entries fill blocks of their own.
 const VALUE_WORDS: u64 = 400;
 const CORRUPT_STATE: Report =
@@ -41,7 +41,7 @@ fn marker(key: u64) -> String {
     format!("<{:016X}>", key.wrapping_mul(0xD6E8_FEB8_6659_FD93))
 }
 
-async fn put(cluster: &Cluster, keys: std::ops::Range<u64>) {
+async fn put_pairs(cluster: &Cluster, keys: std::ops::Range<u64>) {
     for key in keys {
         assert_eq!(cluster.reply("pairs", &format!("put key-{key} {}", value(key))).await, "ok");
     }
@@ -49,89 +49,89 @@ async fn put(cluster: &Cluster, keys: std::ops::Range<u64>) {
 
 /// Starts three nodes that do not rebuild broken replicas automatically, with key-value pairs in every node's
 /// log.
-async fn with_pairs() -> Cluster {
-    with_pairs_and("[replicas]\nrebuild = false\n").await
+async fn cluster_with_pairs() -> Cluster {
+    cluster_with_pairs_and_config("[replicas]\nrebuild = false\n").await
 }
 
-async fn with_pairs_and(configuration: &str) -> Cluster {
+async fn cluster_with_pairs_and_config(configuration: &str) -> Cluster {
     let settings = Settings { configuration: configuration.to_owned(), ..Settings::default() };
     let cluster = Cluster::start_with(settings).await;
     cluster.upload("kv").await;
     cluster.upload("counter").await;
     cluster.create("pairs", "kv").await;
     cluster.create("count", "counter").await;
-    put(&cluster, 0..PAIRS).await;
+    put_pairs(&cluster, 0..PAIR_COUNT).await;
     cluster.reply("count", "add 1").await;
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
     cluster
 }
 
 /// Like `cluster_with_pairs`, but stops the victim after its states have been flushed to table files.
-async fn with_tables() -> Cluster {
-    let mut cluster = with_pairs().await;
+async fn cluster_with_table_files() -> Cluster {
+    let mut cluster = cluster_with_pairs().await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     cluster
 }
 
-fn raft(cluster: &Cluster) -> PathBuf {
+fn raft_directory(cluster: &Cluster) -> PathBuf {
     cluster.node(VICTIM).data_directory().join("raft")
 }
 
 /// Returns the path of the only segment of the victim's log.
 fn segment(cluster: &Cluster) -> PathBuf {
-    let [segment] = &damage::files(&raft(cluster), ".segment")[..] else { panic!("the log has exactly one segment") };
+    let [segment] = &damage::files(&raft_directory(cluster), ".segment")[..] else { panic!("the log has exactly one segment") };
     segment.clone()
 }
 
 /// Corrupts a log entry of the group `pairs` on the victim.
-fn flip_entry(cluster: &Cluster) {
-    damage::flip(&segment(cluster), marker(PAIRS / 2).as_bytes());
+fn corrupt_entry(cluster: &Cluster) {
+    damage::flip_byte(&segment(cluster), marker(PAIR_COUNT / 2).as_bytes());
 }
 
-fn state(cluster: &Cluster) -> PathBuf {
+fn state_directory(cluster: &Cluster) -> PathBuf {
     cluster.node(VICTIM).data_directory().join("state")
 }
 
 /// Asserts that a local read on `node` returns the correct value of every key.
-async fn pairs_are_right_at(cluster: &Cluster, node: u64, pairs: u64) {
+async fn assert_pairs_at(cluster: &Cluster, node: u64, pairs: u64) {
     for key in 0..pairs {
-        let answered = cluster.query_at(node, "pairs", &format!("get key-{key}"), Consistency::Local).await;
-        let answered = answered.unwrap_or_else(|status| panic!("node {node}, key {key}: {status:?}"));
-        assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), value(key), "node {node}");
+        let response = cluster.query_at(node, "pairs", &format!("get key-{key}"), Consistency::Local).await;
+        let response = response.unwrap_or_else(|status| panic!("node {node}, key {key}: {status:?}"));
+        assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), value(key), "node {node}");
     }
 }
 
 /// Asserts that the victim returns either an error or the correct value for every key. Returns the number of
 /// errors.
-async fn nothing_wrong_is_served(cluster: &Cluster, pairs: u64) -> u64 {
-    let mut refused = 0;
+async fn assert_no_wrong_value(cluster: &Cluster, pairs: u64) -> u64 {
+    let mut errors = 0;
     for key in 0..pairs {
         match cluster.query_at(VICTIM, "pairs", &format!("get key-{key}"), Consistency::Local).await {
-            Err(_) => refused += 1,
-            Ok(answered) => {
-                assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), value(key), "{key}");
+            Err(_) => errors += 1,
+            Ok(response) => {
+                assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), value(key), "{key}");
             }
         }
     }
-    refused
+    errors
 }
 
 /// Asserts that the other two nodes still accept commands and have all the data.
-async fn the_others_go_on(cluster: &Cluster) {
+async fn assert_others_continue(cluster: &Cluster) {
     assert_eq!(cluster.reply("pairs", "put after damage").await, "ok");
     cluster.reply("count", "add 1").await;
     for node in [1, 2] {
-        cluster.replicas_are_equal_on("pairs", &[1, 2]).await;
-        pairs_are_right_at(cluster, node, PAIRS).await;
+        cluster.assert_replicas_converge_on("pairs", &[1, 2]).await;
+        assert_pairs_at(cluster, node, PAIR_COUNT).await;
     }
 }
 
 /// Waits until the victim reports that its replica has failed, and returns the reason.
-async fn failed_replica(cluster: &Cluster) -> String {
+async fn wait_for_replica_failure(cluster: &Cluster) -> String {
     wait::until("the replica has failed", || async {
         let replica = cluster.replica(VICTIM, "pairs").await?;
         match replica.state() {
@@ -143,7 +143,7 @@ async fn failed_replica(cluster: &Cluster) -> String {
 }
 
 /// Replaces the victim's replica with the commands that its error suggests, and checks the data.
-async fn cured(cluster: &Cluster) {
+async fn apply_remedy(cluster: &Cluster) {
     for change in ["remove", "add"] {
         let node = VICTIM.to_string();
         let arguments = ["group", "members", change, "test/pairs", "--node", &node, "--timeout", "60s"];
@@ -151,56 +151,56 @@ async fn cured(cluster: &Cluster) {
         let described = || cluster.quorate(&["group", "describe", "test/pairs", "--output", "json"]);
         assert_eq!(done.code, 0, "{done:?} {:?}", described());
     }
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
     for node in [1, 2, VICTIM] {
-        pairs_are_right_at(cluster, node, PAIRS).await;
+        assert_pairs_at(cluster, node, PAIR_COUNT).await;
     }
 }
 
 /// Starts the victim, and asserts that it exits with an error that names `file`.
-fn refused(cluster: &mut Cluster, named: &Path) {
+fn assert_start_fails(cluster: &mut Cluster, file: &Path) {
     let node = cluster.node_mut(VICTIM);
     node.start();
     let (status, log) = node.wait_for_exit();
     assert_eq!(status.code(), Some(1), "{log}");
     assert!(log.contains("FOLDER_UNUSABLE"), "{log}");
-    let name = named.file_name().expect("a file").to_string_lossy().into_owned();
+    let name = file.file_name().expect("a file").to_string_lossy().into_owned();
     assert!(log.contains(&name), "{name} is not named: {log}");
 }
 
 /// Starts the victim, and asserts that it catches up and serves the correct data.
-async fn mended(cluster: &mut Cluster) {
+async fn restart_and_verify(cluster: &mut Cluster) {
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    cluster.replicas_are_equal("pairs").await;
-    cluster.replicas_are_equal("count").await;
-    pairs_are_right_at(cluster, VICTIM, PAIRS).await;
+    cluster.assert_replicas_converge("pairs").await;
+    cluster.assert_replicas_converge("count").await;
+    assert_pairs_at(cluster, VICTIM, PAIR_COUNT).await;
 }
 
 #[tokio::test]
-async fn a_flipped_byte_of_an_entry_stops_its_replica_alone_until_a_new_one_is_placed() {
-    let mut cluster = with_pairs().await;
+async fn corrupt_entry_stops_only_its_replica_until_replaced() {
+    let mut cluster = cluster_with_pairs().await;
     cluster.node_mut(VICTIM).kill();
-    flip_entry(&cluster);
+    corrupt_entry(&cluster);
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
 
-    let why = failed_replica(&cluster).await;
-    assert!(why.contains("checksum") && why.contains("quorate group members remove"), "{why}");
-    assert_eq!(nothing_wrong_is_served(&cluster, PAIRS).await, PAIRS);
-    the_others_go_on(&cluster).await;
-    cluster.replicas_are_equal("count").await;
+    let reason = wait_for_replica_failure(&cluster).await;
+    assert!(reason.contains("checksum") && reason.contains("quorate group members remove"), "{reason}");
+    assert_eq!(assert_no_wrong_value(&cluster, PAIR_COUNT).await, PAIR_COUNT);
+    assert_others_continue(&cluster).await;
+    cluster.assert_replicas_converge("count").await;
     FAILED_REPLICA.wait(&cluster, true).await;
-    cured(&cluster).await;
+    apply_remedy(&cluster).await;
     FAILED_REPLICA.wait(&cluster, false).await;
 }
 
 #[tokio::test]
-async fn a_replica_with_a_damaged_log_is_replaced_by_a_new_one() {
-    let mut cluster = with_pairs_and("").await;
+async fn replica_with_damaged_log_is_replaced_automatically() {
+    let mut cluster = cluster_with_pairs_and_config("").await;
     cluster.node_mut(VICTIM).kill();
     let before = cluster.replica(1, "pairs").await.expect("a replica").replica;
-    flip_entry(&cluster);
+    corrupt_entry(&cluster);
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     wait::until("it is replaced", || async {
@@ -213,9 +213,9 @@ async fn a_replica_with_a_damaged_log_is_replaced_by_a_new_one() {
         }
     })
     .await;
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
     for node in [1, 2, VICTIM] {
-        pairs_are_right_at(&cluster, node, PAIRS).await;
+        assert_pairs_at(&cluster, node, PAIR_COUNT).await;
     }
     let described = cluster.quorate(&["group", "describe", "test/pairs"]);
     assert!(
@@ -225,28 +225,28 @@ async fn a_replica_with_a_damaged_log_is_replaced_by_a_new_one() {
 }
 
 #[tokio::test]
-async fn zeros_amid_the_writes_of_a_segment_stop_the_node() {
-    let mut cluster = with_pairs().await;
+async fn zeroed_block_in_segment_stops_node() {
+    let mut cluster = cluster_with_pairs().await;
     cluster.node_mut(VICTIM).kill();
     let file = segment(&cluster);
-    let whole = fs::read(&file).expect("the file is readable");
-    let mut damaged = whole.clone();
+    let original = fs::read(&file).expect("the file is readable");
+    let mut damaged = original.clone();
     damaged[..512].fill(0);
     fs::write(&file, damaged).expect("the file is writable");
-    refused(&mut cluster, &file);
-    the_others_go_on(&cluster).await;
-    fs::write(&file, whole).expect("the file is writable");
-    mended(&mut cluster).await;
+    assert_start_fails(&mut cluster, &file);
+    assert_others_continue(&cluster).await;
+    fs::write(&file, original).expect("the file is writable");
+    restart_and_verify(&mut cluster).await;
 }
 
 #[tokio::test]
-async fn a_segment_whose_last_write_is_torn_is_healed_by_the_others() {
-    let mut cluster = with_pairs().await;
-    put(&cluster, PAIRS - 1..PAIRS).await;
-    cluster.replicas_are_equal("pairs").await;
+async fn torn_last_write_is_repaired_from_other_replicas() {
+    let mut cluster = cluster_with_pairs().await;
+    put_pairs(&cluster, PAIR_COUNT - 1..PAIR_COUNT).await;
+    cluster.assert_replicas_converge("pairs").await;
     cluster.node_mut(VICTIM).kill();
-    damage::cut(&segment(&cluster), 7);
-    the_others_go_on(&cluster).await;
+    damage::truncate(&segment(&cluster), 7);
+    assert_others_continue(&cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     // A leader from before the crash knows that the replica had acknowledged more entries, so the replica is
@@ -262,76 +262,76 @@ async fn a_segment_whose_last_write_is_torn_is_healed_by_the_others() {
         }
     })
     .await;
-    if let Some(why) = failed {
-        assert!(why.contains("quorate group members remove"), "{why}");
-        cured(&cluster).await;
+    if let Some(reason) = failed {
+        assert!(reason.contains("quorate group members remove"), "{reason}");
+        apply_remedy(&cluster).await;
     }
-    pairs_are_right_at(&cluster, VICTIM, PAIRS).await;
+    assert_pairs_at(&cluster, VICTIM, PAIR_COUNT).await;
 }
 
 #[tokio::test]
-async fn a_missing_segment_or_table_file_of_the_log_stops_the_node() {
-    let mut cluster = with_tables().await;
-    for file in [segment(&cluster), damage::files(&raft(&cluster), ".sst").remove(0)] {
-        let whole = fs::read(&file).expect("the file is readable");
+async fn missing_log_segment_or_table_file_stops_node() {
+    let mut cluster = cluster_with_table_files().await;
+    for file in [segment(&cluster), damage::files(&raft_directory(&cluster), ".sst").remove(0)] {
+        let original = fs::read(&file).expect("the file is readable");
         fs::remove_file(&file).expect("the file is removed");
-        refused(&mut cluster, &file);
-        the_others_go_on(&cluster).await;
-        fs::write(&file, whole).expect("the file is writable");
+        assert_start_fails(&mut cluster, &file);
+        assert_others_continue(&cluster).await;
+        fs::write(&file, original).expect("the file is writable");
     }
-    mended(&mut cluster).await;
+    restart_and_verify(&mut cluster).await;
 }
 
 #[tokio::test]
-async fn a_flipped_byte_of_a_value_in_a_state_is_never_served_and_healed_by_a_restart() {
-    let mut cluster = with_tables().await;
-    let needle = marker(PAIRS / 2);
-    damage::flip(&damage::file_with(&state(&cluster), ".sst", needle.as_bytes()), needle.as_bytes());
+async fn corrupt_state_value_is_never_served_and_restart_repairs_it() {
+    let mut cluster = cluster_with_table_files().await;
+    let needle = marker(PAIR_COUNT / 2);
+    damage::flip_byte(&damage::file_containing(&state_directory(&cluster), ".sst", needle.as_bytes()), needle.as_bytes());
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     wait::until("a read hits the damaged value", || async {
-        let damaged = format!("get key-{}", PAIRS / 2);
+        let damaged = format!("get key-{}", PAIR_COUNT / 2);
         match cluster.query_at(VICTIM, "pairs", &damaged, Consistency::Local).await {
             Err(status) if status.message().contains("to rebuild it from snapshots and logs") => Ok(()),
             Err(status) => Err(format!("it is not read yet: {status:?}")),
-            Ok(answered) => {
-                let reply = quorate_end_to_end::ask::reply(answered.outcome.as_ref());
-                assert_eq!(reply, value(PAIRS / 2), "the damaged value was served");
+            Ok(response) => {
+                let reply = quorate_end_to_end::ask::reply(response.outcome.as_ref());
+                assert_eq!(reply, value(PAIR_COUNT / 2), "the damaged value was served");
                 Err("the value was not read from the damaged file".to_owned())
             }
         }
     })
     .await;
-    assert!(nothing_wrong_is_served(&cluster, PAIRS).await > 0);
+    assert!(assert_no_wrong_value(&cluster, PAIR_COUNT).await > 0);
     CORRUPT_STATE.wait(&cluster, true).await;
-    the_others_go_on(&cluster).await;
+    assert_others_continue(&cluster).await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
-    mended(&mut cluster).await;
+    restart_and_verify(&mut cluster).await;
     cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
     cluster.has_logged(VICTIM, "state.damaged").await;
     CORRUPT_STATE.wait(&cluster, false).await;
 }
 
 #[tokio::test]
-async fn states_with_a_missing_table_file_are_made_anew() {
-    let mut cluster = with_tables().await;
-    let needle = marker(PAIRS / 2);
-    fs::remove_file(damage::file_with(&state(&cluster), ".sst", needle.as_bytes()))
+async fn state_with_missing_table_file_is_rebuilt() {
+    let mut cluster = cluster_with_table_files().await;
+    let needle = marker(PAIR_COUNT / 2);
+    fs::remove_file(damage::file_containing(&state_directory(&cluster), ".sst", needle.as_bytes()))
         .expect("the file is removed");
-    the_others_go_on(&cluster).await;
-    mended(&mut cluster).await;
+    assert_others_continue(&cluster).await;
+    restart_and_verify(&mut cluster).await;
     cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
 }
 
 #[tokio::test]
-async fn a_missing_identity_stops_the_node() {
-    let mut cluster = with_pairs().await;
+async fn missing_identity_file_stops_node() {
+    let mut cluster = cluster_with_pairs().await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     let file = cluster.node(VICTIM).data_directory().join("identity");
-    let whole = fs::read(&file).expect("the file is readable");
+    let original = fs::read(&file).expect("the file is readable");
     fs::remove_file(&file).expect("the file is removed");
-    refused(&mut cluster, &file);
-    the_others_go_on(&cluster).await;
-    fs::write(&file, whole).expect("the file is writable");
-    mended(&mut cluster).await;
+    assert_start_fails(&mut cluster, &file);
+    assert_others_continue(&cluster).await;
+    fs::write(&file, original).expect("the file is writable");
+    restart_and_verify(&mut cluster).await;
 }

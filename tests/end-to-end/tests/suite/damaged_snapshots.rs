@@ -8,7 +8,7 @@ const VICTIM: u64 = 3;
 const COMMANDS: u64 = 60;
 
 /// Starts a counter group whose log is compacted after snapshots on all nodes, and stops the victim.
-async fn with_snapshots() -> Cluster {
+async fn cluster_with_snapshots() -> Cluster {
     let configuration = "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned();
     let mut cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
     cluster.upload("counter").await;
@@ -26,13 +26,13 @@ async fn with_snapshots() -> Cluster {
         Ok(())
     })
     .await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     cluster
 }
 
 /// Returns the paths of the files named `file` in the victim's snapshots of the counter.
-fn snapshots(cluster: &Cluster, file: &str) -> Vec<PathBuf> {
+fn snapshot_files(cluster: &Cluster, file: &str) -> Vec<PathBuf> {
     let mut found = damage::files(&cluster.node(VICTIM).data_directory().join("snapshots"), file);
     found.retain(|path| !path.to_string_lossy().contains("snapshots/0/"));
     assert!(!found.is_empty(), "no snapshots");
@@ -41,56 +41,56 @@ fn snapshots(cluster: &Cluster, file: &str) -> Vec<PathBuf> {
 
 /// Starts the victim on its damaged files. Asserts that its replica never returns a wrong value and recovers
 /// by itself, either from the remaining files or by being replaced.
-async fn comes_back(cluster: &mut Cluster) {
+async fn assert_recovers(cluster: &mut Cluster) {
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     cluster.reply("count", "add 1").await;
-    let right = (COMMANDS + 1).to_string();
+    let expected = (COMMANDS + 1).to_string();
     wait::until("the replica serves the correct value", || async {
-        let answered = cluster.query_at(VICTIM, "count", "get", Consistency::Linearizable).await;
-        let answered = answered.map_err(|status| format!("{status:?}"))?;
-        assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), right);
+        let response = cluster.query_at(VICTIM, "count", "get", Consistency::Linearizable).await;
+        let response = response.map_err(|status| format!("{status:?}"))?;
+        assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), expected);
         Ok(())
     })
     .await;
-    cluster.replicas_are_equal("count").await;
-    let answered = cluster.query_at(VICTIM, "count", "get", Consistency::Local).await.expect("it runs");
-    assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), right);
+    cluster.assert_replicas_converge("count").await;
+    let response = cluster.query_at(VICTIM, "count", "get", Consistency::Local).await.expect("it runs");
+    assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), expected);
 }
 
 #[tokio::test]
-async fn a_replica_whose_snapshots_have_a_flipped_byte_of_content_comes_back() {
-    let mut cluster = with_snapshots().await;
-    snapshots(&cluster, "data").iter().for_each(|file| damage::flip_middle(file));
-    comes_back(&mut cluster).await;
+async fn replica_recovers_from_corrupt_snapshot_data() {
+    let mut cluster = cluster_with_snapshots().await;
+    snapshot_files(&cluster, "data").iter().for_each(|file| damage::flip_middle_byte(file));
+    assert_recovers(&mut cluster).await;
 }
 
 #[tokio::test]
-async fn a_replica_whose_snapshots_have_a_flipped_byte_of_a_manifest_comes_back() {
-    let mut cluster = with_snapshots().await;
-    snapshots(&cluster, "manifest").iter().for_each(|file| damage::flip_middle(file));
-    comes_back(&mut cluster).await;
+async fn replica_recovers_from_corrupt_snapshot_manifest() {
+    let mut cluster = cluster_with_snapshots().await;
+    snapshot_files(&cluster, "manifest").iter().for_each(|file| damage::flip_middle_byte(file));
+    assert_recovers(&mut cluster).await;
 }
 
 #[tokio::test]
-async fn a_replica_whose_snapshots_are_gone_comes_back() {
-    let mut cluster = with_snapshots().await;
-    for file in snapshots(&cluster, "manifest") {
+async fn replica_recovers_from_missing_snapshots() {
+    let mut cluster = cluster_with_snapshots().await;
+    for file in snapshot_files(&cluster, "manifest") {
         fs::remove_dir_all(file.parent().expect("the snapshot's directory")).expect("the directory is removed");
     }
-    comes_back(&mut cluster).await;
+    assert_recovers(&mut cluster).await;
 }
 
 #[tokio::test]
-async fn a_damaged_snapshot_of_the_leader_is_not_what_a_replica_that_lags_gets() {
-    let mut cluster = with_snapshots().await;
-    let behind = cluster.replica(1, "count").await.expect("a replica").log_last;
+async fn lagging_replica_never_installs_damaged_leader_snapshot() {
+    let mut cluster = cluster_with_snapshots().await;
+    let last_index = cluster.replica(1, "count").await.expect("a replica").log_last;
     // Advance the other nodes' logs until they have compacted the entries that the victim needs.
-    let mut count = COMMANDS + cluster.outgrow_log("count", behind, |_| "add 1".to_owned()).await;
+    let mut count = COMMANDS + cluster.submit_until_compacted("count", last_index, |_| "add 1".to_owned()).await;
     let leader = cluster.leader("count").await;
     for file in damage::files(&cluster.node(leader).data_directory().join("snapshots"), "data") {
         if !file.to_string_lossy().contains("snapshots/0/") {
-            damage::flip_middle(&file);
+            damage::flip_middle_byte(&file);
         }
     }
     cluster.node_mut(VICTIM).start();
@@ -100,7 +100,7 @@ async fn a_damaged_snapshot_of_the_leader_is_not_what_a_replica_that_lags_gets()
         cluster.reply("count", "add 1").await;
         count += 1;
     }
-    cluster.replicas_are_equal("count").await;
-    let answered = cluster.query_at(VICTIM, "count", "get", Consistency::Local).await.expect("it runs");
-    assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), count.to_string());
+    cluster.assert_replicas_converge("count").await;
+    let response = cluster.query_at(VICTIM, "count", "get", Consistency::Local).await.expect("it runs");
+    assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), count.to_string());
 }

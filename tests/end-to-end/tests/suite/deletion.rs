@@ -7,7 +7,7 @@ use quorate_proto::{
 };
 
 /// Starts three nodes and two non-empty groups, each with a snapshot on its leader.
-async fn with_groups() -> Cluster {
+async fn cluster_with_groups() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.upload("kv").await;
@@ -24,33 +24,33 @@ async fn with_groups() -> Cluster {
 
 /// Deletes and purges a group through a node that has a replica of it, and returns the group's ID.
 async fn delete(cluster: &Cluster, node: u64, group: &str) -> u64 {
-    let number = cluster.replica(node, group).await.expect("a replica").group;
+    let group_id = cluster.replica(node, group).await.expect("a replica").group;
     let request = DeleteGroupRequest { name: format!("test/{group}"), purge: true };
-    let mut may_be_done = false;
+    let mut may_have_succeeded = false;
     wait::until(&format!("{group} is deleted"), async || {
         let mut client = GroupsClient::new(cluster.channel(node).await);
         let status = match client.delete(request.clone()).await {
             Ok(deleted) => {
-                assert_eq!(deleted.into_inner().id, number);
+                assert_eq!(deleted.into_inner().id, group_id);
                 return Ok(());
             }
             Err(status) => status,
         };
         match reason_of(&status).as_str() {
-            reason::GROUP_NOT_FOUND if may_be_done => return Ok(()),
+            reason::GROUP_NOT_FOUND if may_have_succeeded => return Ok(()),
             // The catalog's leader may have just been killed.
-            reason::OUTCOME_UNKNOWN => may_be_done = true,
+            reason::OUTCOME_UNKNOWN => may_have_succeeded = true,
             reason::NO_QUORUM => {}
             _ => panic!("{status:?}"),
         }
         Err(status.to_string())
     })
     .await;
-    number
+    group_id
 }
 
 /// Waits until a node has neither a replica nor snapshots of a group.
-async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
+async fn wait_until_removed(cluster: &Cluster, node: u64, group: u64) {
     wait::until(&format!("node {node} holds nothing of group {group}"), || async {
         let status = cluster.status(node).await?;
         if status.replicas.iter().any(|replica| replica.group == group) {
@@ -64,7 +64,7 @@ async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
 
 /// Waits until every running node knows that a group is deleted, and asserts that no node accepts a command
 /// for it.
-async fn nobody_knows(cluster: &Cluster, group: &str) {
+async fn wait_until_not_found(cluster: &Cluster, group: &str) {
     for node in cluster.nodes().iter().filter(|node| node.is_running()) {
         wait::until(&format!("node {} no longer knows {group}", node.id()), async || {
             let refused = cluster.submit_to(node.id(), group, "add 1").await.expect_err("the group is deleted");
@@ -75,14 +75,14 @@ async fn nobody_knows(cluster: &Cluster, group: &str) {
 }
 
 #[tokio::test]
-async fn a_deleted_group_is_gone_from_every_node_also_after_they_are_restarted() {
-    let mut cluster = with_groups().await;
+async fn deleted_group_stays_removed_after_restart() {
+    let mut cluster = cluster_with_groups().await;
     for group in ["count", "pairs"] {
         let id = delete(&cluster, 1, group).await;
         for node in [1, 2, 3] {
-            is_gone_from(&cluster, node, id).await;
+            wait_until_removed(&cluster, node, id).await;
         }
-        nobody_knows(&cluster, group).await;
+        wait_until_not_found(&cluster, group).await;
         for node in [1, 2, 3] {
             cluster.node_mut(node).kill();
         }
@@ -90,16 +90,16 @@ async fn a_deleted_group_is_gone_from_every_node_also_after_they_are_restarted()
             cluster.node_mut(node).start();
         }
         cluster.ready().await;
-        nobody_knows(&cluster, group).await;
+        wait_until_not_found(&cluster, group).await;
         for node in [1, 2, 3] {
-            is_gone_from(&cluster, node, id).await;
+            wait_until_removed(&cluster, node, id).await;
         }
     }
 }
 
 #[tokio::test]
-async fn all_nodes_die_right_after_a_deletion_and_it_stays() {
-    let mut cluster = with_groups().await;
+async fn deletion_survives_immediate_crash_of_all_nodes() {
+    let mut cluster = cluster_with_groups().await;
     let id = delete(&cluster, 2, "count").await;
     for node in [1, 2, 3] {
         cluster.node_mut(node).kill();
@@ -109,34 +109,34 @@ async fn all_nodes_die_right_after_a_deletion_and_it_stays() {
     }
     cluster.ready().await;
     for node in [1, 2, 3] {
-        is_gone_from(&cluster, node, id).await;
+        wait_until_removed(&cluster, node, id).await;
     }
-    nobody_knows(&cluster, "count").await;
-    assert_eq!(cluster.answer("pairs", "get before").await, "deletion", "the other group is intact");
+    wait_until_not_found(&cluster, "count").await;
+    assert_eq!(cluster.query_reply("pairs", "get before").await, "deletion", "the other group is intact");
 }
 
 #[tokio::test]
-async fn a_node_that_was_down_destroys_what_was_deleted_meanwhile() {
-    let mut cluster = with_groups().await;
+async fn restarted_node_removes_groups_deleted_while_down() {
+    let mut cluster = cluster_with_groups().await;
     for down in [1, 2, 3] {
         let group = format!("group-{down}");
         cluster.create(&group, "counter").await;
         cluster.reply(&group, "add 1").await;
-        cluster.replicas_are_equal(&group).await;
+        cluster.assert_replicas_converge(&group).await;
         cluster.node_mut(down).kill();
         let other = if down == 1 { 2 } else { 1 };
         let id = delete(&cluster, other, &group).await;
         cluster.node_mut(down).start();
         cluster.ready().await;
-        is_gone_from(&cluster, down, id).await;
-        nobody_knows(&cluster, &group).await;
+        wait_until_removed(&cluster, down, id).await;
+        wait_until_not_found(&cluster, &group).await;
     }
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
 }
 
 #[tokio::test]
-async fn a_node_that_was_down_from_creation_to_deletion_never_makes_a_replica() {
-    let mut cluster = with_groups().await;
+async fn node_down_for_group_lifetime_creates_no_replica() {
+    let mut cluster = cluster_with_groups().await;
     cluster.node_mut(3).kill();
     cluster.create_on("brief", "counter", &[1, 2]).await;
     let output = cluster.quorate(&["group", "members", "add", "test/brief", "--node", "3", "--no-wait"]);
@@ -144,22 +144,22 @@ async fn a_node_that_was_down_from_creation_to_deletion_never_makes_a_replica() 
     let id = delete(&cluster, 1, "brief").await;
     cluster.node_mut(3).start();
     cluster.ready().await;
-    is_gone_from(&cluster, 3, id).await;
+    wait_until_removed(&cluster, 3, id).await;
     // The node's log would show a replica that existed even briefly.
     assert!(!cluster.node(3).log().contains("replica created"), "{}", cluster.node(3).log());
 }
 
 #[tokio::test]
-async fn a_name_is_free_again_and_the_new_group_has_nothing_of_the_old_one() {
-    let cluster = with_groups().await;
+async fn recreated_group_inherits_nothing() {
+    let cluster = cluster_with_groups().await;
     let before = delete(&cluster, 1, "count").await;
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.answer("count", "get").await, "0");
+    assert_eq!(cluster.query_reply("count", "get").await, "0");
     let after = cluster.replica(1, "count").await.expect("a replica").group;
     assert!(after > before, "{after} and {before}");
     assert_eq!(cluster.reply("count", "add 1").await, "1");
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     for node in [1, 2, 3] {
-        is_gone_from(&cluster, node, before).await;
+        wait_until_removed(&cluster, node, before).await;
     }
 }

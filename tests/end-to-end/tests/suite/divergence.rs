@@ -21,13 +21,13 @@ async fn cluster_with(plugin: &str) -> Cluster {
 }
 
 /// Opens the victim's data directory. The victim must be stopped.
-fn folder(cluster: &Cluster) -> DataDirectory {
+fn directory(cluster: &Cluster) -> DataDirectory {
     let identity = NodeIdentity { cluster: "end-to-end".to_owned(), node: NodeId(VICTIM) };
     DataDirectory::open(cluster.node(VICTIM).data_directory(), identity).expect("the victim's data directory opens")
 }
 
-async fn stop(cluster: &mut Cluster) -> ReplicaStatus {
-    cluster.replicas_are_equal("group").await;
+async fn stop_victim(cluster: &mut Cluster) -> ReplicaStatus {
+    cluster.assert_replicas_converge("group").await;
     let replica = cluster.replica(VICTIM, "group").await.expect("a replica");
     assert!(cluster.node_mut(VICTIM).terminate().success());
     replica
@@ -35,10 +35,10 @@ async fn stop(cluster: &mut Cluster) -> ReplicaStatus {
 
 /// Stops the victim, and overwrites a value in its store with one that no command wrote. Returns the
 /// replica's last status.
-async fn spoil_store(cluster: &mut Cluster) -> ReplicaStatus {
-    let replica = stop(cluster).await;
-    let folder = folder(cluster);
-    let state = folder.state(GroupId(replica.group), ReplicaId(replica.replica)).expect("the state opens");
+async fn corrupt_store(cluster: &mut Cluster) -> ReplicaStatus {
+    let replica = stop_victim(cluster).await;
+    let directory = directory(cluster);
+    let state = directory.state(GroupId(replica.group), ReplicaId(replica.replica)).expect("the state opens");
     let applied = state.applied().expect("the state is readable").expect("the state is loaded");
     let pairs = state.view().and_then(|view| view.scan(&ScanRange::everything())).expect("the state is readable");
     let (key, value) = pairs.iter().find(|(_, value)| value.ends_with(b"right")).expect("the stored value exists");
@@ -52,7 +52,7 @@ async fn spoil_store(cluster: &mut Cluster) -> ReplicaStatus {
 
 /// Submits `command` until the victim's diverged replica has been replaced by one that matches the others.
 /// Then checks the alarm and the retained evidence.
-async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
+async fn assert_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     wait::until("the replica is stopped and replaced", || async {
         for _ in 0..10 {
             // Errors are ignored, because the replica that stops may be the leader.
@@ -67,7 +67,7 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
         }
     })
     .await;
-    cluster.replicas_are_equal("group").await;
+    cluster.assert_replicas_converge("group").await;
     wait::until("the description shows the divergence and the replacement", async || {
         // Retry, because `group describe` skips a node that is slow to respond.
         let described = cluster.quorate(&["group", "describe", "test/group"]);
@@ -77,10 +77,10 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     })
     .await;
     let replica = cluster.replica(VICTIM, "group").await.expect("a replica");
-    let kept = std::path::Path::new(replica.evidence.first().expect("evidence"));
-    let why = std::fs::read_to_string(kept.join("why.txt")).expect("the reason");
-    assert!(why.contains("the replica has diverged"), "{why}");
-    assert!(std::fs::read_dir(kept).expect("the evidence directory is readable").count() > 1, "the replica's state is retained as well");
+    let evidence_path = std::path::Path::new(replica.evidence.first().expect("evidence"));
+    let reason = std::fs::read_to_string(evidence_path.join("why.txt")).expect("the reason");
+    assert!(reason.contains("the replica has diverged"), "{reason}");
+    assert!(std::fs::read_dir(evidence_path).expect("the evidence directory is readable").count() > 1, "the replica's state is retained as well");
     for node in [1, 2] {
         let healthy = cluster.replica(node, "group").await.expect("a replica");
         assert_eq!(healthy.state(), ReplicaState::Running, "{healthy:?}");
@@ -89,18 +89,18 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
 }
 
 #[tokio::test]
-async fn a_follower_with_a_wrong_state_is_stopped_and_replaced() {
+async fn diverged_follower_is_stopped_and_replaced() {
     let mut cluster = cluster_with("kv").await;
     cluster.reply("group", "put key right").await;
     let priority = cluster.quorate(&["group", "priority", "test/group", "--node", "3", "--priority", "0"]);
     assert_eq!(priority.code, 0, "{priority:?}");
-    let before = spoil_store(&mut cluster).await;
+    let before = corrupt_store(&mut cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     assert_eq!(cluster.reply("group", "swap key right").await, "right");
-    is_replaced(&cluster, &before, "put other value").await;
-    let answered = cluster.query_at(VICTIM, "group", "get key", Consistency::Local).await.expect("it runs");
-    assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), "right");
+    assert_replaced(&cluster, &before, "put other value").await;
+    let response = cluster.query_at(VICTIM, "group", "get key", Consistency::Local).await.expect("it runs");
+    assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), "right");
     let priority = wait::until("the leader lists the replacement", || async {
         let leader = cluster.replica(cluster.leader("group").await, "group").await?;
         let replacement =
@@ -112,29 +112,29 @@ async fn a_follower_with_a_wrong_state_is_stopped_and_replaced() {
 }
 
 #[tokio::test]
-async fn a_leader_with_a_wrong_state_stops_itself_and_not_the_others() {
+async fn diverged_leader_stops_only_itself() {
     let mut cluster = cluster_with("kv").await;
     cluster.reply("group", "put key right").await;
-    let before = spoil_store(&mut cluster).await;
+    let before = corrupt_store(&mut cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     cluster.hand_to("group", VICTIM).await;
     // The leader replies from its corrupted state, because the divergence has not been detected yet.
     cluster.submit("group", "swap key right").await;
-    is_replaced(&cluster, &before, "put other value").await;
-    assert_eq!(cluster.answer("group", "get key").await, "right");
+    assert_replaced(&cluster, &before, "put other value").await;
+    assert_eq!(cluster.query_reply("group", "get key").await, "right");
 }
 
 #[tokio::test]
-async fn a_memory_machine_that_loads_a_wrong_state_is_stopped_and_replaced() {
+async fn memory_machine_with_corrupted_snapshot_is_replaced() {
     let mut cluster = cluster_with("counter").await;
     cluster.reply("group", "add 200").await;
-    let taken = cluster.quorate(&["group", "snapshot", "test/group"]);
-    assert_eq!(taken.code, 0, "{taken:?}");
-    let before = stop(&mut cluster).await;
+    let output = cluster.quorate(&["group", "snapshot", "test/group"]);
+    assert_eq!(output.code, 0, "{output:?}");
+    let before = stop_victim(&mut cluster).await;
     {
-        let folder = folder(&cluster);
-        let snapshots = folder.snapshots(GroupId(before.group)).expect("the snapshots open");
+        let directory = directory(&cluster);
+        let snapshots = directory.snapshots(GroupId(before.group)).expect("the snapshots open");
         let newest = snapshots.latest().expect("a snapshot was taken").header;
         let mut content = Vec::new();
         let mut reader = snapshots.read(newest.point.index).expect("the snapshot exists");
@@ -147,17 +147,17 @@ async fn a_memory_machine_that_loads_a_wrong_state_is_stopped_and_replaced() {
     }
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    is_replaced(&cluster, &before, "add 1").await;
+    assert_replaced(&cluster, &before, "add 1").await;
 }
 
 #[tokio::test]
-async fn replicas_that_agree_go_on_and_an_idle_group_is_left_alone() {
+async fn agreeing_replicas_raise_no_alarm_and_hibernate() {
     let cluster = cluster_with("kv").await;
     for step in 0..40 {
         cluster.reply("group", &format!("put key-{step} value")).await;
     }
     let term = cluster.replica(1, "group").await.expect("a replica").term;
-    let index = cluster.replicas_are_equal("group").await;
+    let index = cluster.assert_replicas_converge("group").await;
     // Once all new entries have been compared, the group appends no more entries and hibernates.
     let settled = wait::until("the group hibernates", || async {
         let leader = cluster.leader("group").await;

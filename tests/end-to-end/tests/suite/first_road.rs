@@ -55,8 +55,8 @@ async fn commands_change_state_and_every_node_answers_queries() {
             assert_eq!(reply(answer.outcome.as_ref()), expected, "{group} at node {node}");
         }
     }
-    cluster.replicas_are_equal("count").await;
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("count").await;
+    cluster.assert_replicas_converge("pairs").await;
 }
 
 #[tokio::test]
@@ -68,7 +68,7 @@ async fn a_rejection_is_an_answer_and_changes_nothing() {
     let rejected = cluster.submit("count", "subtract 2").await.outcome.expect("an outcome");
     let Some(outcome::Result::Rejection(why)) = rejected.result else { panic!("{rejected:?}") };
     assert!(String::from_utf8_lossy(&why).contains("cannot subtract 2"), "{why:?}");
-    assert_eq!(cluster.answer("count", "get").await, "1");
+    assert_eq!(cluster.query_reply("count", "get").await, "1");
 }
 
 #[tokio::test]
@@ -80,7 +80,7 @@ async fn a_trap_is_the_commands_outcome_and_the_group_goes_on() {
     let trapped = cluster.submit("count", "trap").await.outcome.expect("an outcome");
     assert!(matches!(trapped.result, Some(outcome::Result::Trapped(_))), "{trapped:?}");
     assert_eq!(cluster.reply("count", "add 1").await, "8");
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
 }
 
 #[tokio::test]
@@ -117,7 +117,7 @@ async fn commands_of_one_stream_enter_the_log_in_their_order() {
         Ok(())
     })
     .await;
-    assert_eq!(cluster.answer("pairs", "get last").await, (COMMANDS - 1).to_string());
+    assert_eq!(cluster.query_reply("pairs", "get last").await, (COMMANDS - 1).to_string());
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn a_group_is_described_with_every_replica() {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 1").await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     let replicas = wait::until("all replicas follow one leader", async || {
         let mut replicas = Vec::new();
         for node in [1, 2, 3] {
@@ -180,7 +180,7 @@ async fn a_deleted_group_is_gone_and_its_name_is_free() {
         .await;
     }
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.answer("count", "get").await, "0", "the new group does not inherit the old state");
+    assert_eq!(cluster.query_reply("count", "get").await, "0", "the new group does not inherit the old state");
     let groups = client.list(ListGroupsRequest::default()).await.expect("listed").into_inner().groups;
     assert!(groups.iter().all(|group| group.id != number), "{groups:?}");
 }

@@ -15,7 +15,7 @@ use tonic_health::pb::{
 
 const VICTIM: u64 = 3;
 /// The mount option that sets the size of the victim's disk.
-const DISK: &str = "size=64m";
+const DISK_SIZE_OPTION: &str = "size=64m";
 
 /// A small tmpfs, which is unmounted on drop.
 struct SmallDisk(PathBuf);
@@ -25,7 +25,7 @@ impl SmallDisk {
     fn mount(path: &Path) -> Option<Self> {
         fs::create_dir_all(path).expect("the directory is created");
         let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", DISK, "tmpfs"]).arg(path);
+        mount.args(["-t", "tmpfs", "-o", DISK_SIZE_OPTION, "tmpfs"]).arg(path);
         let mounted = mount.output().is_ok_and(|output| output.status.success());
         mounted.then(|| Self(path.to_owned()))
     }
@@ -39,7 +39,7 @@ impl Drop for SmallDisk {
 }
 
 /// Fills all free space with a file at `path`.
-fn fill(path: &Path) {
+fn fill_disk(path: &Path) {
     let mut file = File::create(path).expect("the file is created");
     for block in [1 << 16, 1 << 10, 1] {
         let bytes = vec![7; block];
@@ -49,7 +49,7 @@ fn fill(path: &Path) {
 
 /// Waits until the victim's gRPC health check returns `expected`. The health status lags slightly behind the
 /// node's state.
-async fn is_told(cluster: &Cluster, expected: ServingStatus) {
+async fn wait_for_health(cluster: &Cluster, expected: ServingStatus) {
     wait::until(&format!("its health is {expected:?}"), async || {
         let mut client = HealthClient::new(cluster.channel(VICTIM).await);
         let answer = client.check(HealthCheckRequest::default()).await.expect("the node responds");
@@ -61,7 +61,7 @@ async fn is_told(cluster: &Cluster, expected: ServingStatus) {
 
 /// Keeps the victim from leading the group, because a command sent to a leader whose disk fills up has an
 /// unknown outcome.
-async fn never_leads(cluster: &Cluster) {
+async fn keep_victim_from_leading(cluster: &Cluster) {
     let victim = VICTIM.to_string();
     let arguments = ["group", "priority", "test/pairs", "--node", &victim, "--priority", "0"];
     wait::until("another node leads", async || {
@@ -73,7 +73,7 @@ async fn never_leads(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
+async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let data = cluster.node(VICTIM).data_directory();
     let Some(_disk) = SmallDisk::mount(&data) else {
@@ -90,15 +90,15 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
     assert_eq!(cluster.reply("pairs", "put before full").await, "ok");
-    cluster.replicas_are_equal("pairs").await;
-    never_leads(&cluster).await;
+    cluster.assert_replicas_converge("pairs").await;
+    keep_victim_from_leading(&cluster).await;
 
     let ballast = data.join("lost+found");
-    fill(&ballast);
+    fill_disk(&ballast);
     // Write until the victim's log runs out of space. The other nodes form a quorum without it.
     let value = "x".repeat(10_000);
     let mut acknowledged = 0;
-    let said = loop {
+    let failure_status = loop {
         assert_eq!(
             cluster.reply("pairs", &format!("put key-{acknowledged} {value}{acknowledged}")).await,
             "ok"
@@ -111,11 +111,11 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
             break status;
         }
     };
-    assert!(said.message().contains("No space left"), "{said:?}");
-    assert_eq!(cluster.answer("pairs", "get before").await, "full");
+    assert!(failure_status.message().contains("No space left"), "{failure_status:?}");
+    assert_eq!(cluster.query_reply("pairs", "get before").await, "full");
 
     // The health check, the probes and the other nodes all report the failure.
-    is_told(&cluster, ServingStatus::NotServing).await;
+    wait_for_health(&cluster, ServingStatus::NotServing).await;
     // The node stays live but not ready, because a restart would not help.
     for (probe, status) in [("GET /healthz", 200), ("GET /readyz", 503)] {
         assert_eq!(
@@ -127,8 +127,8 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     wait::until("the victim's replica is shown as failed", async || {
         let described = cluster.quorate(&["group", "describe", "test/pairs", "--output", "json"]).json();
         let mut replicas = described["replicas"].as_array().expect("replicas").iter();
-        let its_own = replicas.find(|replica| replica["node"] == VICTIM);
-        let has_failed = its_own.is_some_and(|replica| replica["state"] == "failed");
+        let victim_replica = replicas.find(|replica| replica["node"] == VICTIM);
+        let has_failed = victim_replica.is_some_and(|replica| replica["state"] == "failed");
         if has_failed { Ok(()) } else { Err(described.to_string()) }
     })
     .await;
@@ -143,7 +143,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
 
     // A node that starts on a full disk also waits for free space.
     cluster.node_mut(VICTIM).kill();
-    fill(&ballast);
+    fill_disk(&ballast);
     cluster.node_mut(VICTIM).start();
     cluster.has_logged(VICTIM, "free up space on that disk; retrying").await;
 
@@ -163,16 +163,16 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     })
     .await;
     cluster.ready().await;
-    is_told(&cluster, ServingStatus::Serving).await;
+    wait_for_health(&cluster, ServingStatus::Serving).await;
     Report::node_failed("space").wait(&cluster, false).await;
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
     for key in 0..acknowledged {
         let request = format!("get key-{key}");
-        let answered = wait::until("the victim answers a local read", || async {
-            let answered = cluster.query_at(VICTIM, "pairs", &request, Consistency::Local).await;
-            answered.map_err(|status| status.message().to_owned())
+        let response = wait::until("the victim answers a local read", || async {
+            let response = cluster.query_at(VICTIM, "pairs", &request, Consistency::Local).await;
+            response.map_err(|status| status.message().to_owned())
         })
         .await;
-        assert_eq!(ask::reply(answered.outcome.as_ref()), format!("{value}{key}"));
+        assert_eq!(ask::reply(response.outcome.as_ref()), format!("{value}{key}"));
     }
 }

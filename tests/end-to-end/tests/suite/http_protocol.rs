@@ -12,8 +12,8 @@ use tonic::{
     codegen::{Body as _, Service, http::Request},
 };
 
-const GROUP: &str = "/v1/groups/test/count";
-const JSON: &str = "content-type: application/json\r\n";
+const GROUP_PATH: &str = "/v1/groups/test/count";
+const JSON_HEADER: &str = "content-type: application/json\r\n";
 
 async fn node(configuration: &str) -> Cluster {
     Cluster::start_with(Settings { nodes: 1, configuration: configuration.to_owned(), ..Settings::default() })
@@ -28,9 +28,9 @@ async fn counter() -> Cluster {
 }
 
 /// Sends a whole keep-alive request without reading the response, and returns the connection.
-async fn send(cluster: &Cluster, first: &str, body: &[u8]) -> TcpStream {
+async fn send(cluster: &Cluster, method_and_path: &str, body: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("the node listens");
-    let head = format!("{first} HTTP/1.1\r\nhost: localhost\r\n{JSON}content-length: {}\r\n\r\n", body.len());
+    let head = format!("{method_and_path} HTTP/1.1\r\nhost: localhost\r\n{JSON_HEADER}content-length: {}\r\n\r\n", body.len());
     stream.write_all(&[head.as_bytes(), body].concat()).await.expect("the node reads the request");
     stream
 }
@@ -81,7 +81,7 @@ async fn a_client_can_finish_sending_a_refused_body() {
         "--write-out",
         "%{http_code}",
         "--header",
-        JSON.trim(),
+        JSON_HEADER.trim(),
     ]);
     curl.args(["--data-binary", &format!("@{}", file.display())]);
     match curl.arg(format!("http://{}/quorate.v1.Groups/List", cluster.node(1).address())).output() {
@@ -91,32 +91,32 @@ async fn a_client_can_finish_sending_a_refused_body() {
 }
 
 #[tokio::test]
-async fn a_half_closed_command_is_answered_and_a_half_closed_watch_ends() {
+async fn half_close_completes_command_and_ends_watch() {
     let cluster = counter().await;
-    let mut command = send(&cluster, &format!("POST {GROUP}/commands"), b"add 7").await;
+    let mut command = send(&cluster, &format!("POST {GROUP_PATH}/commands"), b"add 7").await;
     command.shutdown().await.expect("half-closed");
     let response = read_until_closed(command).await;
     assert!(response.starts_with("HTTP/1.1 200 ") && response.ends_with("\r\n\r\n7"), "{response}");
 
-    let mut watch = send(&cluster, &format!("GET {GROUP}/events"), b"").await;
+    let mut watch = send(&cluster, &format!("GET {GROUP_PATH}/events"), b"").await;
     watch.read_u8().await.expect("the stream starts");
     watch.shutdown().await.expect("half-closed");
     assert!(read_until_closed(watch).await.contains(" 200 OK"));
 }
 
 #[tokio::test]
-async fn a_retry_after_the_end_of_its_session_warns_that_it_may_have_been_applied() {
+async fn retry_after_session_end_warns_of_unknown_outcome() {
     let cluster = counter().await;
     let address = cluster.node(1).address();
-    let session = ask(address, &format!("POST {GROUP}/sessions"), "", b"").await.body;
+    let session = ask(address, &format!("POST {GROUP_PATH}/sessions"), "", b"").await.body;
     let (submit, ticket) =
-        (format!("POST {GROUP}/commands"), format!("quorate-ticket: {}.1\r\n", session.trim()));
+        (format!("POST {GROUP_PATH}/commands"), format!("quorate-ticket: {}.1\r\n", session.trim()));
     assert_eq!(ask(address, &submit, &ticket, b"add 1").await.body, "1");
-    ask(address, &format!("DELETE {GROUP}/sessions/{}", session.trim()), "", b"").await;
+    ask(address, &format!("DELETE {GROUP_PATH}/sessions/{}", session.trim()), "", b"").await;
     let retry = ask(address, &submit, &ticket, b"add 1").await;
     assert_eq!((retry.status, retry.header("quorate-reason")), (404, Some("session_expired")));
     assert!(retry.body.contains("may have been applied"), "{retry:?}");
-    assert_eq!(cluster.answer("count", "get").await, "1");
+    assert_eq!(cluster.query_reply("count", "get").await, "1");
 }
 
 #[tokio::test]
@@ -124,14 +124,14 @@ async fn headers_and_parameters_take_effect_or_are_refused() {
     let cluster = counter().await;
     let (submit, add) = ("/quorate.v1.Commands/Submit", r#"{"group": "test/count", "command": "YWRkIDE="}"#);
     let chunks = "5\r\nadd 0\r\n0\r\n\r\n";
-    let ticket = format!("{JSON}quorate-ticket: 1.1.1\r\n");
-    let mut wrong = Vec::new();
+    let ticket = format!("{JSON_HEADER}quorate-ticket: 1.1.1\r\n");
+    let mut mismatches = Vec::new();
     for (path, headers, body, expected) in [
         ("GROUP/commands", "transfer-encoding: gzip, chunked\r\n", chunks, 501),
         ("GROUP/commands", "transfer-encoding: gzip\r\ntransfer-encoding: chunked\r\n", chunks, 501),
         ("GROUP/commands", "transfer-encoding: Chunked\r\ncontent-encoding: Identity\r\n", chunks, 200),
         ("/quorate.v1.Groups/List", "content-type: Application/JSON; charset=utf-8\r\n", "{}", 200),
-        ("/quorate.v1.Groups/List?tenant=other", JSON, "{}", 400),
+        ("/quorate.v1.Groups/List?tenant=other", JSON_HEADER, "{}", 400),
         (submit, ticket.as_str(), add, 400),
         ("GROUP/commands?ticket=1.1.1", "", "add 1", 400),
         ("GROUP/commands", "quorate-answered-below: 1\r\n", "add 1", 400),
@@ -139,12 +139,12 @@ async fn headers_and_parameters_take_effect_or_are_refused() {
         ("GROUP/commands", "quorate-redirect: yes\r\n", "add 1", 400),
         ("GROUP/queries?consistency=linearizable&consistency=local", "", "get", 400),
         ("GROUP/sessions", "", "timeout_ms=5000", 400),
-        ("GROUP/sessions", JSON, "{}", 201),
+        ("GROUP/sessions", JSON_HEADER, "{}", 201),
     ] {
-        let first = format!("POST {}", path.replace("GROUP", GROUP));
-        let status = ask(cluster.node(1).address(), &first, headers, body.as_bytes()).await.status;
+        let method_and_path = format!("POST {}", path.replace("GROUP", GROUP_PATH));
+        let status = ask(cluster.node(1).address(), &method_and_path, headers, body.as_bytes()).await.status;
         if status != expected {
-            wrong.push(format!("{path} {headers:?}: {status} instead of {expected}"));
+            mismatches.push(format!("{path} {headers:?}: {status} instead of {expected}"));
         }
     }
     for metadata in ["grpc-timeout: 5s", "quorate-ticket: 1.1.1"] {
@@ -152,9 +152,9 @@ async fn headers_and_parameters_take_effect_or_are_refused() {
         let response =
             ask(cluster.node(1).address(), "POST /quorate.v1.Groups/List", &headers, &[0; 5]).await;
         if response.header("grpc-status") != Some("3") {
-            wrong.push(format!("{metadata}: not INVALID_ARGUMENT"));
+            mismatches.push(format!("{metadata}: not INVALID_ARGUMENT"));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
-    assert_eq!(cluster.answer("count", "get").await, "0");
+    assert!(mismatches.is_empty(), "{mismatches:#?}");
+    assert_eq!(cluster.query_reply("count", "get").await, "0");
 }

@@ -12,7 +12,7 @@ fn submit(cluster: &Cluster, plugin: &str, key: &str, command: &str) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_repeat_gets_the_first_outcome_even_after_a_crash_of_all_nodes() {
+async fn retry_returns_first_outcome_after_all_nodes_crash() {
     // The plugin, a command that is also its own key, and the exit code. Each rejected command would succeed later.
     const COMMANDS: [(&str, &str, i32); 6] = [
         ("counter", "subtract 1", 3),
@@ -42,15 +42,15 @@ async fn a_repeat_gets_the_first_outcome_even_after_a_crash_of_all_nodes() {
     assert_fails(&submit(&cluster, "counter", "add 5", "add 6"), reason::IDEMPOTENCY_KEY_REUSED);
     assert_fails(&submit(&cluster, "kv", "create k old", "delete k"), reason::IDEMPOTENCY_KEY_REUSED);
     for (plugin, query, state) in [("counter", "get", "5"), ("kv", "get k", "old")] {
-        assert_eq!(cluster.answer(plugin, query).await, state);
-        cluster.replicas_are_equal(plugin).await;
+        assert_eq!(cluster.query_reply(plugin, query).await, state);
+        cluster.assert_replicas_converge(plugin).await;
         let described = run(&cluster, &format!("group describe test/{plugin}")).stdout;
         assert!(described.contains("keys    3 idempotency keys"), "{described}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_is_shared_by_all_callers_of_a_group_but_not_by_its_successor() {
+async fn key_is_shared_by_callers_but_not_by_recreated_group() {
     let cluster = cluster(1).await;
     let group = handle(&cluster, "counter");
     let results =
@@ -84,5 +84,5 @@ async fn a_full_table_refuses_new_keys_until_old_ones_expire() {
     })
     .await;
     assert!(second_ms >= first_ms + 1_000, "the key was evicted early");
-    assert_eq!(cluster.answer("kv", "sequence n").await, "2");
+    assert_eq!(cluster.query_reply("kv", "sequence n").await, "2");
 }

@@ -19,14 +19,14 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The outcomes that the clients have received.
 #[derive(Default)]
-struct Told {
+struct OutcomeCounts {
     applied: AtomicU64,
     unknown: AtomicU64,
 }
 
 /// Increments the counter until `stop` is set, moves to the next node after each error, and counts the
 /// outcomes.
-async fn increment(addresses: Vec<String>, told: Arc<Told>, stop: Arc<AtomicBool>) {
+async fn increment(addresses: Vec<String>, counts: Arc<OutcomeCounts>, stop: Arc<AtomicBool>) {
     let mut nodes = addresses.iter().cycle();
     while !stop.load(Ordering::Relaxed) {
         let address = nodes.next().expect("a cycle does not end");
@@ -42,7 +42,7 @@ async fn increment(addresses: Vec<String>, told: Arc<Told>, stop: Arc<AtomicBool
                 .await
             {
                 Ok(_) => {
-                    told.applied.fetch_add(1, Ordering::Relaxed);
+                    counts.applied.fetch_add(1, Ordering::Relaxed);
                     if stop.load(Ordering::Relaxed) {
                         return;
                     }
@@ -52,7 +52,7 @@ async fn increment(addresses: Vec<String>, told: Arc<Told>, stop: Arc<AtomicBool
                     // broken connection, the outcome is unknown.
                     let reason = reason_of(&status);
                     if reason.is_empty() || reason == reason::OUTCOME_UNKNOWN {
-                        told.unknown.fetch_add(1, Ordering::Relaxed);
+                        counts.unknown.fetch_add(1, Ordering::Relaxed);
                     }
                     break;
                 }
@@ -62,31 +62,31 @@ async fn increment(addresses: Vec<String>, told: Arc<Told>, stop: Arc<AtomicBool
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_acknowledged_command_is_lost_with_a_leader() {
+async fn leader_kill_loses_no_acknowledged_command() {
     const CLIENTS: usize = 4;
-    const PHASE: u64 = 200;
+    const COMMANDS_PER_PHASE: u64 = 200;
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
 
-    let told = Arc::new(Told::default());
+    let counts = Arc::new(OutcomeCounts::default());
     let stop = Arc::new(AtomicBool::new(false));
     let clients: Vec<_> = (0..CLIENTS)
-        .map(|_| tokio::spawn(increment(cluster.addresses(), told.clone(), stop.clone())))
+        .map(|_| tokio::spawn(increment(cluster.addresses(), counts.clone(), stop.clone())))
         .collect();
-    let reached = async |count: u64| {
+    let wait_for_count = async |count: u64| {
         wait::until("clients make progress", || async {
-            let applied = told.applied.load(Ordering::Relaxed);
+            let applied = counts.applied.load(Ordering::Relaxed);
             if applied >= count { Ok(()) } else { Err(format!("{applied} of {count}")) }
         })
         .await;
     };
 
     for round in 1..=3 {
-        reached(told.applied.load(Ordering::Relaxed) + PHASE).await;
+        wait_for_count(counts.applied.load(Ordering::Relaxed) + COMMANDS_PER_PHASE).await;
         let leader = cluster.leader("count").await;
         cluster.node_mut(leader).kill();
-        reached(told.applied.load(Ordering::Relaxed) + PHASE).await;
+        wait_for_count(counts.applied.load(Ordering::Relaxed) + COMMANDS_PER_PHASE).await;
         cluster.node_mut(leader).start();
         wait::until(&format!("node {leader} is back in round {round}"), || cluster.status(leader)).await;
     }
@@ -96,16 +96,16 @@ async fn no_acknowledged_command_is_lost_with_a_leader() {
     }
 
     cluster.ready().await;
-    cluster.replicas_are_equal("count").await;
-    let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
-    let (applied, unknown) = (told.applied.load(Ordering::Relaxed), told.unknown.load(Ordering::Relaxed));
+    cluster.assert_replicas_converge("count").await;
+    let value: u64 = cluster.query_reply("count", "get").await.parse().expect("a number");
+    let (applied, unknown) = (counts.applied.load(Ordering::Relaxed), counts.unknown.load(Ordering::Relaxed));
     assert!(value >= applied, "{applied} increments were acknowledged, but the counter is {value}");
     assert!(value <= applied + unknown, "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
          unknown");
 }
 
 #[tokio::test]
-async fn a_leader_that_stood_still_does_not_answer_from_the_past() {
+async fn paused_or_suspended_leader_serves_no_stale_lease_read() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let clock = ShiftedClock::compile(cluster.directory());
     for node in 1..=3 {
@@ -132,7 +132,7 @@ async fn a_leader_that_stood_still_does_not_answer_from_the_past() {
     let query = ["query", "test/count", "get", "--consistency", "lease", "--timeout", "60s"];
     let output = quorate(cluster.node(paused).address(), &query, "");
     assert_eq!((output.code, output.stdout.trim()), (0, "2"), "{output:?}");
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
 
     // During a suspension, only `CLOCK_BOOTTIME` advances, so leases must be measured with that clock.
     let suspended = cluster.leader("count").await;
@@ -141,11 +141,11 @@ async fn a_leader_that_stood_still_does_not_answer_from_the_past() {
         other.pause();
     }
     clock.suspend(suspended, 10);
-    let asked = cluster.query_at(suspended, "count", "get", Consistency::Lease);
-    let answered = tokio::time::timeout(ELECTION_TIMEOUT, asked).await;
-    assert!(!matches!(answered, Ok(Ok(_))), "another node may be the leader by now: {answered:?}");
+    let lease_read = cluster.query_at(suspended, "count", "get", Consistency::Lease);
+    let result = tokio::time::timeout(ELECTION_TIMEOUT, lease_read).await;
+    assert!(!matches!(result, Ok(Ok(_))), "another node may be the leader by now: {result:?}");
     for other in &others {
         other.resume();
     }
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
 }

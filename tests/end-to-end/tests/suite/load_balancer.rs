@@ -20,13 +20,13 @@ use tokio::{net::TcpStream, task::block_in_place};
 
 const PAGE: &str = include_str!("../../../../docs/operate/load-balancer.md");
 /// The clients' address, which differs from the proxy's.
-const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
+const CLIENT_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const SESSIONS: usize = 4;
 /// The number of commands that must succeed before each restart and after the last one.
 const COMMANDS_PER_STEP: u64 = 20;
 
 /// The page's code block in this language, with its example values replaced.
-fn from_page(language: &str, replacements: &[(&str, &str)]) -> String {
+fn documented_block(language: &str, replacements: &[(&str, &str)]) -> String {
     let block =
         PAGE.split("```").find_map(|block| block.strip_prefix(language)).expect("the page has the block");
     replacements.iter().fold(block.to_owned(), |text, (example, actual)| {
@@ -45,7 +45,7 @@ impl Nginx {
     async fn start(mut command: Command, cluster: &Cluster) -> Self {
         let (ports, nodes) = (Ports::claim().expect("free ports"), cluster.addresses());
         let listen = format!("listen {};", ports.address(1));
-        let site = from_page(
+        let site = documented_block(
             "nginx",
             &[
                 ("listen 80;", &listen),
@@ -82,20 +82,20 @@ impl Drop for Nginx {
 #[derive(Default)]
 struct Load {
     proxy: String,
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
     acknowledged: AtomicU64,
 }
 
 impl Load {
     async fn post(&self, path: &str, headers: &str, body: &[u8]) -> Told {
         let headers = format!("host: quorate.example\r\nconnect-timeout-ms: 60000\r\n{headers}");
-        ask_from(CLIENT, &self.proxy, &format!("POST {path}"), &headers, body).await
+        ask_from(CLIENT_IP, &self.proxy, &format!("POST {path}"), &headers, body).await
     }
 
     /// Submits commands with tickets until the load ends, and returns the counter value from each reply.
-    async fn with_tickets(self: Arc<Self>, session: String) -> Vec<u64> {
+    async fn submit_with_tickets(self: Arc<Self>, session: String) -> Vec<u64> {
         let mut values = Vec::new();
-        while !self.is_over.load(Ordering::Relaxed) {
+        while !self.is_stopped.load(Ordering::Relaxed) {
             let ticket = format!("quorate-ticket: {}.{}\r\n", session.trim(), values.len() + 1);
             let response = self.post("/v1/groups/test/once/commands", &ticket, b"add 1").await;
             assert_eq!(response.status, 200, "{response:?}");
@@ -106,9 +106,9 @@ impl Load {
     }
 
     /// Returns how many commands were applied and how many have an unknown outcome, by the rules of `docs/http.md`.
-    async fn without_tickets(self: Arc<Self>) -> (u64, u64) {
+    async fn submit_without_tickets(self: Arc<Self>) -> (u64, u64) {
         let (mut applied, mut unknown) = (0, 0);
-        while !self.is_over.load(Ordering::Relaxed) {
+        while !self.is_stopped.load(Ordering::Relaxed) {
             let response = self.post("/v1/groups/test/plain/commands", "", b"add 1").await;
             match (response.header("quorate-outcome"), response.header("quorate-reason")) {
                 (Some("reply"), _) => applied += 1,
@@ -119,7 +119,7 @@ impl Load {
         (applied, unknown)
     }
 
-    async fn progresses(&self) {
+    async fn wait_for_progress(&self) {
         let goal = self.acknowledged.load(Ordering::Relaxed) + COMMANDS_PER_STEP;
         wait::until("commands succeed", async || {
             let count = self.acknowledged.load(Ordering::Relaxed);
@@ -129,7 +129,7 @@ impl Load {
     }
 }
 
-async fn probe_returns(address: &str, path: &str, status: u16) {
+async fn wait_for_probe_status(address: &str, path: &str, status: u16) {
     wait::until(&format!("{path} returns {status}"), async || {
         let response = ask(address, &format!("GET {path}"), "", b"").await;
         if response.status == status { Ok(()) } else { Err(format!("{response:?}")) }
@@ -138,9 +138,9 @@ async fn probe_returns(address: &str, path: &str, status: u16) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_with_tickets_are_applied_exactly_once_while_nodes_restart_behind_nginx() {
+async fn ticketed_commands_apply_once_during_restarts_behind_nginx() {
     let Some(command) = nginx() else { return };
-    let configuration = from_page("toml", &[("10.0.0.10", "127.0.0.1"), ("= 5000", "= 100")]);
+    let configuration = documented_block("toml", &[("10.0.0.10", "127.0.0.1"), ("= 5000", "= 100")]);
     let mut cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
     cluster.upload("counter").await;
     for group in ["once", "plain"] {
@@ -153,42 +153,42 @@ async fn commands_with_tickets_are_applied_exactly_once_while_nodes_restart_behi
     let headers = "content-type: application/json\r\nx-forwarded-for: 192.0.2.1\r\n";
     load.post("/quorate.v1.Access/CreateTenant", headers, br#"{"name": "acme"}"#).await;
     let audit = load.post("/quorate.v1.Access/ListAudit", headers, b"{}").await.body;
-    assert!(audit.contains(&format!(r#""from":"{CLIENT}""#)), "{audit}");
+    assert!(audit.contains(&format!(r#""from":"{CLIENT_IP}""#)), "{audit}");
 
     let mut clients = Vec::new();
     for _ in 0..SESSIONS {
         let session = load.post("/v1/groups/test/once/sessions?timeout_ms=600000", "", b"").await;
-        clients.push(tokio::spawn(load.clone().with_tickets(session.body)));
+        clients.push(tokio::spawn(load.clone().submit_with_tickets(session.body)));
     }
-    let plain = tokio::spawn(load.clone().without_tickets());
+    let plain = tokio::spawn(load.clone().submit_without_tickets());
     for id in 1..=3 {
-        load.progresses().await;
+        load.wait_for_progress().await;
         assert!(block_in_place(|| cluster.node_mut(id).terminate()).success());
         cluster.node_mut(id).start();
         cluster.ready().await;
-        probe_returns(cluster.node(id).address(), "/readyz?caught-up", 200).await;
+        wait_for_probe_status(cluster.node(id).address(), "/readyz?caught-up", 200).await;
     }
     let leader = cluster.leader("once").await;
     cluster.node_mut(leader).kill();
-    load.progresses().await;
-    load.is_over.store(true, Ordering::Relaxed);
+    load.wait_for_progress().await;
+    load.is_stopped.store(true, Ordering::Relaxed);
 
     let mut values: Vec<u64> =
         join_all(clients).await.into_iter().flat_map(|values| values.expect("no failure")).collect();
     values.sort_unstable();
-    let total = cluster.answer("once", "get").await.parse().expect("a number");
+    let total = cluster.query_reply("once", "get").await.parse().expect("a number");
     assert_eq!(values, (1..=total).collect::<Vec<u64>>());
     let (applied, unknown) = plain.await.expect("no failure");
-    let total: u64 = cluster.answer("plain", "get").await.parse().expect("a number");
+    let total: u64 = cluster.query_reply("plain", "get").await.parse().expect("a number");
     assert!((applied..=applied + unknown).contains(&total), "{total}: {applied} applied, {unknown} unknown");
 }
 
 #[tokio::test]
-async fn a_stopping_node_is_not_ready_but_serves_during_the_shutdown_delay() {
+async fn stopping_node_is_unready_but_serves_during_shutdown_delay() {
     let configuration = "[timeouts]\nshutdown_delay_ms = 600000\n".to_owned();
     let cluster = Cluster::start_with(Settings { nodes: 1, configuration, ..Settings::default() }).await;
     cluster.node(1).request_stop();
-    probe_returns(cluster.node(1).address(), "/readyz", 503).await;
+    wait_for_probe_status(cluster.node(1).address(), "/readyz", 503).await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     let response = ask(cluster.node(1).address(), "POST /v1/groups/test/count/commands", "", b"add 1").await;
@@ -196,14 +196,14 @@ async fn a_stopping_node_is_not_ready_but_serves_during_the_shutdown_delay() {
 }
 
 #[tokio::test]
-async fn an_isolated_node_is_alive_but_not_ready_until_it_reaches_a_quorum() {
+async fn isolated_node_is_live_but_unready_until_quorum_returns() {
     let cluster = Cluster::start().await;
     let address = cluster.node(1).address();
-    probe_returns(address, "/readyz", 200).await;
+    wait_for_probe_status(address, "/readyz", 200).await;
     cluster.node(2).pause();
     cluster.node(3).pause();
-    probe_returns(address, "/readyz", 503).await;
+    wait_for_probe_status(address, "/readyz", 503).await;
     assert_eq!(ask(address, "GET /healthz", "", b"").await.status, 200);
     cluster.node(2).resume();
-    probe_returns(address, "/readyz", 200).await;
+    wait_for_probe_status(address, "/readyz", 200).await;
 }

@@ -8,12 +8,12 @@ use quorate_proto::{
 use tonic::{Code, Request};
 
 #[tokio::test]
-async fn a_node_that_is_left_alone_says_so() {
+async fn lone_node_reports_no_quorum_and_serves_local_reads() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 3").await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
 

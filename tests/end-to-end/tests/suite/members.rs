@@ -8,7 +8,7 @@ use serde_json::Value;
 const TIMEOUT: &str = "60s";
 
 /// Starts four nodes, creates `test/group` on the first three, and submits three writes.
-async fn three_of_four(plugin: &str) -> Cluster {
+async fn group_on_three_of_four_nodes(plugin: &str) -> Cluster {
     let cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
     cluster.upload(plugin).await;
     cluster.create_on("group", plugin, &[1, 2, 3]).await;
@@ -24,12 +24,12 @@ async fn write(cluster: &Cluster, plugin: &str, number: u64) {
 }
 
 /// Asserts that the group's state includes the write with this number.
-async fn holds(cluster: &Cluster, plugin: &str, number: u64) {
+async fn assert_has_write(cluster: &Cluster, plugin: &str, number: u64) {
     let request = if plugin == "kv" { format!("get key-{number}") } else { "get".to_owned() };
-    assert_eq!(cluster.answer("group", &request).await, number.to_string());
+    assert_eq!(cluster.query_reply("group", &request).await, number.to_string());
 }
 
-fn members(cluster: &Cluster, arguments: &[&str]) -> Output {
+fn run_members_command(cluster: &Cluster, arguments: &[&str]) -> Output {
     let mut all = vec!["group", "members"];
     all.extend(arguments);
     all.extend(["--timeout", TIMEOUT, "--output", "json"]);
@@ -37,31 +37,31 @@ fn members(cluster: &Cluster, arguments: &[&str]) -> Output {
 }
 
 /// Returns the IDs of the nodes whose member has `role` in a `group members` report.
-fn nodes_of(report: &Value, role: &str) -> Vec<u64> {
+fn nodes_with_role(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
-    members.filter(|one| one["role"] == role).map(|one| one["node"].as_u64().expect("a node")).collect()
+    members.filter(|member| member["role"] == role).map(|member| member["node"].as_u64().expect("a node")).collect()
 }
 
 /// Returns the node, replica ID and role of each member, which only a membership change alters.
-fn placed(report: &Value) -> Vec<[&Value; 3]> {
+fn member_placements(report: &Value) -> Vec<[&Value; 3]> {
     let members = report["members"].as_array().expect("members").iter();
-    members.map(|one| ["node", "replica", "role"].map(|key| &one[key])).collect()
+    members.map(|member| ["node", "replica", "role"].map(|key| &member[key])).collect()
 }
 
-fn reason(output: &Output) -> String {
+fn error_reason(output: &Output) -> String {
     assert_eq!(output.code, 1, "{output:?}");
     let error: Value = serde_json::from_str(&output.stderr).expect("JSON");
     error["error"]["reason"].as_str().expect("a reason").to_owned()
 }
 
 #[tokio::test]
-async fn a_group_is_shown_with_its_leader_by_nodes_that_hold_no_replica_of_it() {
-    let cluster = three_of_four("counter").await;
+async fn node_without_replica_shows_group_leader() {
+    let cluster = group_on_three_of_four_nodes("counter").await;
     for arguments in [&["group", "list"][..], &["group", "describe", "test/group"]] {
-        let elsewhere = ["--server", cluster.node(4).address(), "--output", "json"];
+        let via_node_4 = ["--server", cluster.node(4).address(), "--output", "json"];
         wait::until("the leader is shown", async || {
             let leader = cluster.leader("group").await;
-            let shown = cluster.quorate(&[arguments, &elsewhere].concat()).json();
+            let shown = cluster.quorate(&[arguments, &via_node_4].concat()).json();
             let group = shown["groups"].get(0).unwrap_or(&shown);
             if group["leader_node"] == leader { Ok(()) } else { Err(format!("node {leader} leads: {shown}")) }
         })
@@ -71,15 +71,15 @@ async fn a_group_is_shown_with_its_leader_by_nodes_that_hold_no_replica_of_it() 
 
 /// Waits until a node has neither a replica nor snapshots of the group. The files of the shared Raft log are
 /// not checked.
-async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
+async fn wait_until_removed(cluster: &Cluster, node: u64, group: u64) {
     wait::until(&format!("node {node} holds nothing of the group"), || async {
         let status = cluster.status(node).await?;
         if status.replicas.iter().any(|replica| replica.group == group) {
             return Err("it holds a replica".to_owned());
         }
         let snapshots = cluster.node(node).data_directory().join("snapshots");
-        let folders = std::fs::read_dir(snapshots).map_err(|error| error.to_string())?;
-        let names: Vec<String> = folders
+        let directories = std::fs::read_dir(snapshots).map_err(|error| error.to_string())?;
+        let names: Vec<String> = directories
             .filter_map(|entry| Some(entry.ok()?.file_name().to_string_lossy().into_owned()))
             .collect();
         match names.iter().find(|name| name.trim_start_matches('0') == group.to_string()) {
@@ -90,119 +90,119 @@ async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
     .await;
 }
 
-async fn number_of(cluster: &Cluster) -> u64 {
+async fn group_id(cluster: &Cluster) -> u64 {
     cluster.replica(1, "group").await.expect("a replica").group
 }
 
-async fn a_node_joins_and_votes(plugin: &str) {
-    let mut cluster = three_of_four(plugin).await;
-    let report = members(&cluster, &["add", "test/group", "--node", "4"]).json();
-    assert_eq!(nodes_of(&report, "voter"), [1, 2, 3, 4], "{report}");
+async fn check_node_joins_as_voter(plugin: &str) {
+    let mut cluster = group_on_three_of_four_nodes(plugin).await;
+    let report = run_members_command(&cluster, &["add", "test/group", "--node", "4"]).json();
+    assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3, 4], "{report}");
     assert_eq!(report["change"], Value::Null, "{report}");
     write(&cluster, plugin, 4).await;
-    cluster.replicas_are_equal("group").await;
+    cluster.assert_replicas_converge("group").await;
     // With node 1 down, the new member is one of the three voters that a majority of four needs.
     cluster.node_mut(1).kill();
     write(&cluster, plugin, 5).await;
-    holds(&cluster, plugin, 5).await;
+    assert_has_write(&cluster, plugin, 5).await;
     cluster.node_mut(1).start();
     cluster.ready().await;
-    cluster.replicas_are_equal("group").await;
+    cluster.assert_replicas_converge("group").await;
 }
 
 #[tokio::test]
-async fn a_node_joins_a_memory_machine_and_votes() {
-    a_node_joins_and_votes("counter").await;
+async fn node_joins_memory_machine_as_voter() {
+    check_node_joins_as_voter("counter").await;
 }
 
 #[tokio::test]
-async fn a_node_joins_a_store_machine_and_votes() {
-    a_node_joins_and_votes("kv").await;
+async fn node_joins_store_machine_as_voter() {
+    check_node_joins_as_voter("kv").await;
 }
 
 #[tokio::test]
 async fn a_learner_follows_and_is_promoted() {
-    let cluster = three_of_four("counter").await;
-    let report = members(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
-    assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "learner")), (vec![1, 2, 3], vec![4]));
-    cluster.replicas_are_equal("group").await;
+    let cluster = group_on_three_of_four_nodes("counter").await;
+    let report = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
+    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "learner")), (vec![1, 2, 3], vec![4]));
+    cluster.assert_replicas_converge("group").await;
     assert_eq!(cluster.replica(4, "group").await.expect("a replica").role(), ReplicaRole::Learner);
     // Adding the learner again changes nothing, and `add` cannot change its role.
-    let again = members(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
-    assert_eq!((placed(&again), &again["change"]), (placed(&report), &Value::Null), "{again}");
-    assert_eq!(reason(&members(&cluster, &["add", "test/group", "--node", "4"])), "INVALID_ARGUMENT");
-    let report = members(&cluster, &["promote", "test/group", "--node", "4"]).json();
-    assert_eq!(nodes_of(&report, "voter"), [1, 2, 3, 4]);
+    let again = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
+    assert_eq!((member_placements(&again), &again["change"]), (member_placements(&report), &Value::Null), "{again}");
+    assert_eq!(error_reason(&run_members_command(&cluster, &["add", "test/group", "--node", "4"])), "INVALID_ARGUMENT");
+    let report = run_members_command(&cluster, &["promote", "test/group", "--node", "4"]).json();
+    assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3, 4]);
     cluster.hand_to("group", 4).await;
     assert_eq!(cluster.reply("group", "add 1").await, "4");
 }
 
-fn report_of(cluster: &Cluster) -> Value {
-    members(cluster, &["list", "test/group"]).json()
+fn list_members(cluster: &Cluster) -> Value {
+    run_members_command(cluster, &["list", "test/group"]).json()
 }
 
 #[tokio::test]
-async fn a_replica_that_is_removed_is_destroyed_and_comes_back_as_another() {
-    let cluster = three_of_four("kv").await;
-    let group = number_of(&cluster).await;
+async fn removed_replica_is_destroyed_and_readded_with_new_id() {
+    let cluster = group_on_three_of_four_nodes("kv").await;
+    let group = group_id(&cluster).await;
     let output = cluster.quorate(&["group", "snapshot", "test/group"]);
     assert_eq!(output.code, 0, "{output:?}");
     for node in [3, 1] {
         let before = cluster.replica(node, "group").await.expect("a replica").replica;
         // Make the node the leader first, so that the test covers the removal of a leader.
         cluster.hand_to("group", node).await;
-        let report = members(&cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
-        assert_eq!(nodes_of(&report, "voter").len(), 2, "{report}");
-        is_gone_from(&cluster, node, group).await;
+        let report = run_members_command(&cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
+        assert_eq!(nodes_with_role(&report, "voter").len(), 2, "{report}");
+        wait_until_removed(&cluster, node, group).await;
         write(&cluster, "kv", 4).await;
-        let report = members(&cluster, &["add", "test/group", "--node", &node.to_string()]).json();
-        assert_eq!(nodes_of(&report, "voter"), [1, 2, 3], "{report}");
-        cluster.replicas_are_equal_on("group", &[1, 2, 3]).await;
+        let report = run_members_command(&cluster, &["add", "test/group", "--node", &node.to_string()]).json();
+        assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3], "{report}");
+        cluster.assert_replicas_converge_on("group", &[1, 2, 3]).await;
         let after = cluster.replica(node, "group").await.expect("a replica").replica;
         assert!(after > before, "{after} and {before}");
     }
-    holds(&cluster, "kv", 4).await;
+    assert_has_write(&cluster, "kv", 4).await;
 }
 
-async fn members_are_exchanged(plugin: &str, voters: &str, kept: &[u64]) {
-    let cluster = three_of_four(plugin).await;
-    let group = number_of(&cluster).await;
-    let report = members(&cluster, &["set", "test/group", "--voters", voters]).json();
-    assert_eq!(nodes_of(&report, "voter"), kept, "{report}");
+async fn check_voter_replacement(plugin: &str, voters: &str, expected_voters: &[u64]) {
+    let cluster = group_on_three_of_four_nodes(plugin).await;
+    let group = group_id(&cluster).await;
+    let report = run_members_command(&cluster, &["set", "test/group", "--voters", voters]).json();
+    assert_eq!(nodes_with_role(&report, "voter"), expected_voters, "{report}");
     write(&cluster, plugin, 4).await;
-    holds(&cluster, plugin, 4).await;
-    cluster.replicas_are_equal_on("group", kept).await;
-    for node in (1..=4).filter(|node| !kept.contains(node)) {
-        is_gone_from(&cluster, node, group).await;
+    assert_has_write(&cluster, plugin, 4).await;
+    cluster.assert_replicas_converge_on("group", expected_voters).await;
+    for node in (1..=4).filter(|node| !expected_voters.contains(node)) {
+        wait_until_removed(&cluster, node, group).await;
     }
 }
 
 #[tokio::test]
-async fn one_of_three_is_exchanged_in_one_change() {
-    members_are_exchanged("counter", "2,3,4", &[2, 3, 4]).await;
+async fn one_voter_is_replaced_in_single_change() {
+    check_voter_replacement("counter", "2,3,4", &[2, 3, 4]).await;
 }
 
 #[tokio::test]
 async fn a_whole_group_moves_to_another_node() {
-    members_are_exchanged("kv", "4", &[4]).await;
+    check_voter_replacement("kv", "4", &[4]).await;
 }
 
 #[tokio::test]
-async fn a_change_goes_on_when_leaders_die_and_nodes_are_down() {
-    let mut cluster = three_of_four("counter").await;
+async fn member_change_survives_leader_kills_and_down_node() {
+    let mut cluster = group_on_three_of_four_nodes("counter").await;
     cluster.node_mut(4).kill();
-    let taken = members(&cluster, &["add", "test/group", "--node", "4", "--no-wait"]).json();
-    assert_eq!(taken["under_way"], true, "{taken}");
+    let accepted = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--no-wait"]).json();
+    assert_eq!(accepted["under_way"], true, "{accepted}");
     wait::until("the change waits for the node that is down", || async {
-        let report = report_of(&cluster);
+        let report = list_members(&cluster);
         let waits_for = report["change"]["waits_for"].as_str().unwrap_or_default();
         if waits_for.contains("node 4") { Ok(()) } else { Err(report.to_string()) }
     })
     .await;
     // The command times out instead of waiting forever.
-    let impatient = ["group", "members", "add", "test/group", "--node", "4,3", "--timeout", "1s"];
+    let short_timeout_add = ["group", "members", "add", "test/group", "--node", "4,3", "--timeout", "1s"];
     wait::until("a command that times out reports that the change continues", async || {
-        let output = cluster.quorate(&impatient);
+        let output = cluster.quorate(&short_timeout_add);
         assert_ne!(output.code, 0, "{output:?}");
         // Retry, because a busy machine may not even record the change within the timeout.
         if output.stderr.contains("MEMBERS_CHANGING") { Ok(()) } else { Err(format!("{output:?}")) }
@@ -218,39 +218,39 @@ async fn a_change_goes_on_when_leaders_die_and_nodes_are_down() {
     cluster.node_mut(4).start();
     cluster.ready().await;
     wait::until("the change completes", || async {
-        let report = report_of(&cluster);
+        let report = list_members(&cluster);
         if report["change"].is_null() { Ok(()) } else { Err(report.to_string()) }
     })
     .await;
-    assert_eq!(nodes_of(&report_of(&cluster), "voter"), [1, 2, 3, 4]);
-    cluster.replicas_are_equal("group").await;
+    assert_eq!(nodes_with_role(&list_members(&cluster), "voter"), [1, 2, 3, 4]);
+    cluster.assert_replicas_converge("group").await;
 }
 
 #[tokio::test]
-async fn a_change_that_cannot_be_brought_about_is_taken_back() {
-    let mut cluster = three_of_four("counter").await;
-    let group = number_of(&cluster).await;
+async fn stuck_member_change_can_be_reverted() {
+    let mut cluster = group_on_three_of_four_nodes("counter").await;
+    let group = group_id(&cluster).await;
     cluster.node_mut(4).kill();
-    let taken = members(&cluster, &["add", "test/group", "--node", "4", "--no-wait"]).json();
-    assert_eq!(taken["voters"], serde_json::json!([1, 2, 3, 4]), "{taken}");
-    let report = members(&cluster, &["remove", "test/group", "--node", "4"]).json();
-    assert_eq!((nodes_of(&report, "voter"), &report["change"]), (vec![1, 2, 3], &Value::Null), "{report}");
+    let accepted = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--no-wait"]).json();
+    assert_eq!(accepted["voters"], serde_json::json!([1, 2, 3, 4]), "{accepted}");
+    let report = run_members_command(&cluster, &["remove", "test/group", "--node", "4"]).json();
+    assert_eq!((nodes_with_role(&report, "voter"), &report["change"]), (vec![1, 2, 3], &Value::Null), "{report}");
     cluster.node_mut(4).start();
     cluster.ready().await;
-    is_gone_from(&cluster, 4, group).await;
+    wait_until_removed(&cluster, 4, group).await;
     assert_eq!(cluster.reply("group", "add 1").await, "4");
 }
 
 #[tokio::test]
-async fn members_that_no_group_can_have_are_refused_with_a_reason() {
-    let mut cluster = three_of_four("counter").await;
-    let refused = |arguments: &[&str]| reason(&members(&cluster, arguments));
-    assert_eq!(refused(&["add", "test/group", "--node", "9"]), "NODE_NOT_FOUND");
-    assert_eq!(refused(&["add", "test/none", "--node", "4"]), "GROUP_NOT_FOUND");
-    assert_eq!(refused(&["remove", "test/group", "--node", "4"]), "MEMBER_NOT_FOUND");
-    assert_eq!(refused(&["promote", "test/group", "--node", "4"]), "MEMBER_NOT_FOUND");
-    assert_eq!(refused(&["remove", "test/group", "--node", "1,2,3"]), "INVALID_ARGUMENT");
-    assert_eq!(refused(&["set", "test/group", "--voters", "1,1"]), "INVALID_ARGUMENT");
+async fn invalid_member_changes_are_refused() {
+    let mut cluster = group_on_three_of_four_nodes("counter").await;
+    let refusal_reason = |arguments: &[&str]| error_reason(&run_members_command(&cluster, arguments));
+    assert_eq!(refusal_reason(&["add", "test/group", "--node", "9"]), "NODE_NOT_FOUND");
+    assert_eq!(refusal_reason(&["add", "test/none", "--node", "4"]), "GROUP_NOT_FOUND");
+    assert_eq!(refusal_reason(&["remove", "test/group", "--node", "4"]), "MEMBER_NOT_FOUND");
+    assert_eq!(refusal_reason(&["promote", "test/group", "--node", "4"]), "MEMBER_NOT_FOUND");
+    assert_eq!(refusal_reason(&["remove", "test/group", "--node", "1,2,3"]), "INVALID_ARGUMENT");
+    assert_eq!(refusal_reason(&["set", "test/group", "--voters", "1,1"]), "INVALID_ARGUMENT");
     cluster.node_mut(3).kill();
     for node in [1, 2, 4] {
         wait::until(&format!("node {node} misses the one that is down"), || async {
@@ -264,22 +264,22 @@ async fn members_that_no_group_can_have_are_refused_with_a_reason() {
         })
         .await;
     }
-    let refused = |arguments: &[&str]| reason(&members(&cluster, arguments));
-    assert_eq!(refused(&["remove", "test/group", "--node", "2"]), "NOT_ENOUGH_NODES");
+    let refusal_reason = |arguments: &[&str]| error_reason(&run_members_command(&cluster, arguments));
+    assert_eq!(refusal_reason(&["remove", "test/group", "--node", "2"]), "NOT_ENOUGH_NODES");
     // The node that is down can be removed, because the quorum does not need its vote.
-    let report = members(&cluster, &["remove", "test/group", "--node", "3"]).json();
-    assert_eq!(nodes_of(&report, "voter"), [1, 2]);
-    assert_eq!(report_of(&cluster)["change"], Value::Null);
+    let report = run_members_command(&cluster, &["remove", "test/group", "--node", "3"]).json();
+    assert_eq!(nodes_with_role(&report, "voter"), [1, 2]);
+    assert_eq!(list_members(&cluster)["change"], Value::Null);
     assert_eq!(cluster.reply("group", "add 1").await, "4");
-    let group = number_of(&cluster).await;
+    let group = group_id(&cluster).await;
     cluster.node_mut(3).start();
     cluster.ready().await;
-    is_gone_from(&cluster, 3, group).await;
+    wait_until_removed(&cluster, 3, group).await;
 }
 
 #[tokio::test]
-async fn a_group_that_sleeps_is_shown_as_such_and_changes_its_members_all_the_same() {
-    let cluster = three_of_four("kv").await;
+async fn hibernating_group_is_shown_and_can_change_members() {
+    let cluster = group_on_three_of_four_nodes("kv").await;
     wait::until("every replica hibernates, and is shown as hibernating", || async {
         for node in [1, 2, 3] {
             let replica = cluster.replica(node, "group").await?;
@@ -291,14 +291,14 @@ async fn a_group_that_sleeps_is_shown_as_such_and_changes_its_members_all_the_sa
         if shown.stdout.contains("hibernating") { Ok(()) } else { Err(format!("{shown:?}")) }
     })
     .await;
-    let report = members(&cluster, &["set", "test/group", "--voters", "2,3,4"]).json();
-    assert_eq!(nodes_of(&report, "voter"), [2, 3, 4], "{report}");
-    holds(&cluster, "kv", 3).await;
+    let report = run_members_command(&cluster, &["set", "test/group", "--voters", "2,3,4"]).json();
+    assert_eq!(nodes_with_role(&report, "voter"), [2, 3, 4], "{report}");
+    assert_has_write(&cluster, "kv", 3).await;
 }
 
 #[tokio::test]
-async fn a_group_that_lost_its_majority_in_its_sleep_is_shown_without_a_leader_and_recovered() {
-    let mut cluster = three_of_four("counter").await;
+async fn hibernating_group_without_quorum_shows_no_leader_and_recovers() {
+    let mut cluster = group_on_three_of_four_nodes("counter").await;
     wait::until("the group sleeps", || async {
         let replica = cluster.replica(1, "group").await?;
         if replica.asleep { Ok(()) } else { Err(format!("{replica:?}")) }

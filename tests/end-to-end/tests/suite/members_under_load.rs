@@ -12,57 +12,57 @@ use std::{
 
 const CLIENTS: usize = 3;
 /// The number of commands that must be acknowledged between two membership changes.
-const PHASE: u64 = 50;
+const COMMANDS_PER_PHASE: u64 = 50;
 /// The successive voter sets of the group. They include changes of several voters at a time, and a single
 /// voter.
-const ROUNDS: [&str; 6] = ["2,3,4", "1,4", "1,2,3,4", "2", "1,3,4", "1,2,3"];
+const VOTER_SETS: [&str; 6] = ["2,3,4", "1,4", "1,2,3,4", "2", "1,3,4", "1,2,3"];
 
 #[derive(Default)]
-struct Told {
+struct OutcomeCounts {
     applied: AtomicU64,
     unknown: AtomicU64,
 }
 
 /// Increments the counter until `stop` is set, and counts the outcomes.
-async fn increment(client: Client, told: Arc<Told>, stop: Arc<AtomicBool>) {
+async fn increment(client: Client, counts: Arc<OutcomeCounts>, stop: Arc<AtomicBool>) {
     while !stop.load(Ordering::Relaxed) {
         match client.submit("test/count", "add 1").await {
-            Ok(_) => told.applied.fetch_add(1, Ordering::Relaxed),
-            Err(error) if error.outcome_unknown() => told.unknown.fetch_add(1, Ordering::Relaxed),
+            Ok(_) => counts.applied.fetch_add(1, Ordering::Relaxed),
+            Err(error) if error.outcome_unknown() => counts.unknown.fetch_add(1, Ordering::Relaxed),
             Err(_) => 0,
         };
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_acknowledged_command_is_lost_while_members_change_and_leaders_die() {
+async fn member_changes_and_leader_kills_lose_no_command() {
     let mut cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create_on("count", "counter", &[1, 2, 3]).await;
 
-    let (told, stop) = (Arc::new(Told::default()), Arc::new(AtomicBool::new(false)));
+    let (counts, stop) = (Arc::new(OutcomeCounts::default()), Arc::new(AtomicBool::new(false)));
     let config = ClientConfig { deadline: Duration::from_secs(30), ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config).expect("addresses");
     let clients: Vec<_> =
-        (0..CLIENTS).map(|_| tokio::spawn(increment(client.clone(), told.clone(), stop.clone()))).collect();
+        (0..CLIENTS).map(|_| tokio::spawn(increment(client.clone(), counts.clone(), stop.clone()))).collect();
     let progress = async || {
-        let count = told.applied.load(Ordering::Relaxed) + PHASE;
+        let count = counts.applied.load(Ordering::Relaxed) + COMMANDS_PER_PHASE;
         wait::until("clients make progress", || async {
-            let applied = told.applied.load(Ordering::Relaxed);
+            let applied = counts.applied.load(Ordering::Relaxed);
             if applied >= count { Ok(()) } else { Err(format!("{applied} of {count}")) }
         })
         .await;
     };
 
-    for voters in ROUNDS {
+    for voters in VOTER_SETS {
         progress().await;
         wait::until(&format!("the members are to be {voters}"), || async {
             let set = ["group", "members", "set", "test/count", "--voters", voters, "--no-wait"];
-            let taken = cluster.quorate(&set);
+            let output = cluster.quorate(&set);
             // The node that was killed last may not be back yet.
-            let early = taken.stderr.contains("NOT_ENOUGH_NODES");
-            assert!(taken.code == 0 || early, "{taken:?}");
-            if early { Err(taken.stderr) } else { Ok(()) }
+            let is_too_early = output.stderr.contains("NOT_ENOUGH_NODES");
+            assert!(output.code == 0 || is_too_early, "{output:?}");
+            if is_too_early { Err(output.stderr) } else { Ok(()) }
         })
         .await;
         // Kill the leader at an arbitrary point of the change.
@@ -89,15 +89,15 @@ async fn no_acknowledged_command_is_lost_while_members_change_and_leaders_die() 
     }
 
     cluster.ready().await;
-    cluster.replicas_are_equal_on("count", &[1, 2, 3]).await;
-    let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
-    let (applied, unknown) = (told.applied.load(Ordering::Relaxed), told.unknown.load(Ordering::Relaxed));
+    cluster.assert_replicas_converge_on("count", &[1, 2, 3]).await;
+    let value: u64 = cluster.query_reply("count", "get").await.parse().expect("a number");
+    let (applied, unknown) = (counts.applied.load(Ordering::Relaxed), counts.unknown.load(Ordering::Relaxed));
     assert!(value >= applied, "{applied} increments were acknowledged, but the counter is {value}");
     assert!(value <= applied + unknown, "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
          unknown");
 }
 
-async fn a_node_dies_again_and_again_while_it_joins(plugin: &str) {
+async fn check_join_despite_kills(plugin: &str) {
     let configuration = "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned();
     let mut cluster = Cluster::start_with(Settings { nodes: 4, configuration, ..Settings::default() }).await;
     cluster.upload(plugin).await;
@@ -109,8 +109,8 @@ async fn a_node_dies_again_and_again_while_it_joins(plugin: &str) {
     let mut number = 0;
     for _ in 0..4 {
         let add = ["group", "members", "add", "test/group", "--node", "4", "--no-wait"];
-        let taken = cluster.quorate(&add);
-        assert_eq!(taken.code, 0, "{taken:?}");
+        let output = cluster.quorate(&add);
+        assert_eq!(output.code, 0, "{output:?}");
         // Each kill hits a different stage of the join, because the commands in between take a varying time.
         for _ in 0..3 {
             cluster.node_mut(4).kill();
@@ -124,21 +124,21 @@ async fn a_node_dies_again_and_again_while_it_joins(plugin: &str) {
             cluster.quorate(&["group", "members", "add", "test/group", "--node", "4", "--timeout", "60s"]);
         assert_eq!(done.code, 0, "{done:?}");
         cluster.ready().await;
-        cluster.replicas_are_equal("group").await;
+        cluster.assert_replicas_converge("group").await;
         let removed =
             cluster.quorate(&["group", "members", "remove", "test/group", "--node", "4", "--timeout", "60s"]);
         assert_eq!(removed.code, 0, "{removed:?}");
     }
     let request = if plugin == "kv" { format!("get key-{number}") } else { "get".to_owned() };
-    assert_eq!(cluster.answer("group", &request).await, number.to_string());
+    assert_eq!(cluster.query_reply("group", &request).await, number.to_string());
 }
 
 #[tokio::test]
-async fn a_node_dies_again_and_again_while_a_memory_machine_joins() {
-    a_node_dies_again_and_again_while_it_joins("counter").await;
+async fn node_joins_memory_machine_despite_repeated_kills() {
+    check_join_despite_kills("counter").await;
 }
 
 #[tokio::test]
-async fn a_node_dies_again_and_again_while_a_store_machine_joins() {
-    a_node_dies_again_and_again_while_it_joins("kv").await;
+async fn node_joins_store_machine_despite_repeated_kills() {
+    check_join_despite_kills("kv").await;
 }

@@ -5,7 +5,7 @@ use quorate_end_to_end::{Cluster, wait};
 use serde_json::Value;
 
 /// Starts three nodes with a counter group whose value is 1.
-async fn counting() -> Cluster {
+async fn cluster_with_counter() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -15,7 +15,7 @@ async fn counting() -> Cluster {
 
 /// Waits until every running node lists all nodes at their current addresses, and asserts that the next
 /// increment returns `expected`.
-async fn goes_on(cluster: &Cluster, expected: &str) {
+async fn assert_reconnected(cluster: &Cluster, expected: &str) {
     cluster.ready().await;
     wait::until("every node knows all current addresses", || async {
         for node in cluster.nodes().iter().filter(|node| node.is_running()) {
@@ -42,36 +42,36 @@ fn address(node: &Value) -> Option<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_comes_back_elsewhere_is_found_though_nobody_was_told() {
-    let mut cluster = counting().await;
-    for (node, place, expected) in [(3, 4, "2"), (1, 5, "3")] {
+async fn moved_node_is_found_without_reconfiguring_others() {
+    let mut cluster = cluster_with_counter().await;
+    for (node, slot, expected) in [(3, 4, "2"), (1, 5, "3")] {
         assert!(cluster.node_mut(node).terminate().success());
-        cluster.move_node(node, place);
+        cluster.move_node(node, slot);
         cluster.node_mut(node).start();
-        goes_on(&cluster, expected).await;
-        cluster.replicas_are_equal("count").await;
+        assert_reconnected(&cluster, expected).await;
+        cluster.assert_replicas_converge("count").await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_away_finds_those_that_have_moved_meanwhile() {
-    let mut cluster = counting().await;
+async fn restarted_node_finds_peers_that_moved_while_down() {
+    let mut cluster = cluster_with_counter().await;
     cluster.node_mut(3).kill();
-    for (node, place) in [(1, 4), (2, 5)] {
+    for (node, slot) in [(1, 4), (2, 5)] {
         cluster.node_mut(node).kill();
-        cluster.move_node(node, place);
+        cluster.move_node(node, slot);
     }
     // Node 3 knows only the others' old addresses, but they find it at its unchanged address.
     for node in [3, 1, 2] {
         cluster.node_mut(node).start();
     }
-    goes_on(&cluster, "2").await;
-    cluster.replicas_are_equal("count").await;
+    assert_reconnected(&cluster, "2").await;
+    cluster.assert_replicas_converge("count").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_move_at_once_and_one_file_is_enough_for_them_to_meet() {
-    let mut cluster = counting().await;
+async fn all_nodes_move_and_one_updated_config_suffices() {
+    let mut cluster = cluster_with_counter().await;
     let before = cluster.addresses();
     for node in 1..=3 {
         cluster.node_mut(node).kill();
@@ -83,18 +83,18 @@ async fn all_nodes_move_at_once_and_one_file_is_enough_for_them_to_meet() {
     for node in 1..=3 {
         cluster.node_mut(node).start();
     }
-    goes_on(&cluster, "2").await;
-    cluster.replicas_are_equal("count").await;
+    assert_reconnected(&cluster, "2").await;
+    cluster.assert_replicas_converge("count").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_exchange_their_addresses_are_told_apart() {
-    let mut cluster = counting().await;
+async fn nodes_that_swap_addresses_keep_their_identities() {
+    let mut cluster = cluster_with_counter().await;
     for node in 1..=3 {
         cluster.node_mut(node).kill();
         cluster.move_node(node, node % 3 + 1);
     }
     (1..=3).for_each(|node| cluster.node_mut(node).start());
-    goes_on(&cluster, "2").await;
-    cluster.replicas_are_equal("count").await;
+    assert_reconnected(&cluster, "2").await;
+    cluster.assert_replicas_converge("count").await;
 }

@@ -3,14 +3,14 @@
 use quorate_end_to_end::{Cluster, quorate, wait};
 
 #[tokio::test]
-async fn a_query_says_how_fresh_the_state_must_be() {
+async fn only_stale_queries_succeed_without_quorum() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 3").await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     let leader = cluster.leader("count").await;
-    let asked = |cluster: &Cluster, node: u64, timeout: &str, consistency: &[&str]| {
+    let query = |cluster: &Cluster, node: u64, timeout: &str, consistency: &[&str]| {
         let mut arguments = vec!["query", "test/count", "get", "--timeout", timeout];
         arguments.extend(consistency);
         quorate(cluster.node(node).address(), &arguments, "")
@@ -23,7 +23,7 @@ async fn a_query_says_how_fresh_the_state_must_be() {
             &["--consistency", "lease"],
             &["--consistency", "local"],
         ] {
-            let output = asked(&cluster, node, "60s", consistency);
+            let output = query(&cluster, node, "60s", consistency);
             assert_eq!((output.code, output.stdout.trim()), (0, "3"), "{output:?}");
         }
     }
@@ -39,13 +39,13 @@ async fn a_query_says_how_fresh_the_state_must_be() {
         &["--consistency", "bounded", "--max-staleness", "1ms"],
     ] {
         wait::until("the node says that it finds no majority", || async {
-            let output = asked(&cluster, leader, "4s", consistency);
+            let output = query(&cluster, leader, "4s", consistency);
             assert_ne!(output.code, 0, "{output:?}");
             // The node sends this error near the deadline, so the client may time out first.
             if output.stderr.contains("NO_QUORUM") { Ok(()) } else { Err(format!("{output:?}")) }
         })
         .await;
     }
-    let output = asked(&cluster, leader, "60s", &bounded);
+    let output = query(&cluster, leader, "60s", &bounded);
     assert_eq!((output.code, output.stdout.trim()), (0, "3"), "{output:?}");
 }

@@ -10,12 +10,12 @@ fn run(cluster: &Cluster, command: &str) -> Output {
     cluster.quorate(&command.split(' ').collect::<Vec<_>>())
 }
 
-fn json_of(cluster: &Cluster, command: &str) -> Value {
+fn run_json(cluster: &Cluster, command: &str) -> Value {
     run(cluster, &format!("{command} --output json")).json()
 }
 
 #[track_caller]
-fn refused(cluster: &Cluster, command: &str, text: &str) {
+fn assert_refused(cluster: &Cluster, command: &str, text: &str) {
     let output = run(cluster, command);
     assert!(output.code != 0 && output.stderr.contains(text), "{command}: {output:?}");
 }
@@ -28,7 +28,7 @@ async fn traps(cluster: &Cluster, command: &str) -> bool {
 }
 
 async fn executions(cluster: &Cluster) -> Vec<u32> {
-    cluster.replicas_are_equal("group").await;
+    cluster.assert_replicas_converge("group").await;
     let mut executions = Vec::new();
     for node in 1..=3 {
         executions.push(cluster.replica(node, "group").await.expect("a replica").execution);
@@ -48,7 +48,7 @@ async fn settings_change_on_all_replicas_and_survive_crashes() {
     // index.
     cluster.node_mut(3).kill();
     assert!(!traps(&cluster, "huge-reply 2000").await);
-    let set = json_of(&cluster, "group set test/group --execution 1 --limit reply_bytes_max=1024");
+    let set = run_json(&cluster, "group set test/group --execution 1 --limit reply_bytes_max=1024");
     assert_eq!(
         set["groups"][0]["reconfiguration"]["settings"],
         json!({ "execution": 1, "reply_bytes_max": 1024 })
@@ -70,18 +70,18 @@ async fn settings_change_on_all_replicas_and_survive_crashes() {
     cluster.ready().await;
     assert!(traps(&cluster, "huge-reply 2000").await, "the limit stays");
     assert_eq!(executions(&cluster).await, [2, 2, 2]);
-    assert_eq!(cluster.answer("group", "get").await, "kept");
+    assert_eq!(cluster.query_reply("group", "get").await, "kept");
     assert!(run(&cluster, "group set --all --execution 2").stdout.contains("already has these settings"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_settings_are_refused_by_name_and_change_nothing() {
+async fn invalid_settings_are_refused_and_change_nothing() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.create("group", "faulty").await;
     cluster.submit("group", "set kept").await;
     let settings = || {
-        let group = json_of(&cluster, "group describe test/group");
+        let group = run_json(&cluster, "group describe test/group");
         assert!(group["limits"].is_object(), "{group}");
         (group["execution"].clone(), group["limits"].clone())
     };
@@ -97,38 +97,38 @@ async fn bad_settings_are_refused_by_name_and_change_nothing() {
         // In range, but the plugin does not start in so little memory.
         ("test/group --execution 1 --limit memory_bytes_max=65536", "RECONFIGURATION_FAILED"),
     ] {
-        refused(&cluster, &format!("group set {arguments}"), text);
+        assert_refused(&cluster, &format!("group set {arguments}"), text);
     }
     assert_eq!(settings(), before);
-    assert_eq!(cluster.answer("group", "get").await, "kept");
+    assert_eq!(cluster.query_reply("group", "get").await, "kept");
     assert_eq!(cluster.reply("group", "set more").await, "ok");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_version_that_no_group_needs_is_removed() {
+async fn only_unused_plugin_version_can_be_removed() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
     let second = fs::read(component("second-counter")).unwrap();
     cluster.upload_bytes(1, "test/counter@2", &second).await.unwrap();
-    refused(&cluster, "plugin remove test/counter@1", "PLUGIN_IN_USE");
+    assert_refused(&cluster, "plugin remove test/counter@1", "PLUGIN_IN_USE");
     assert_eq!(run(&cluster, "group upgrade test/group test/counter@2 --timeout 2min").code, 0);
-    refused(&cluster, "plugin remove test/counter@1", "test/group");
+    assert_refused(&cluster, "plugin remove test/counter@1", "test/group");
 
     assert_eq!(run(&cluster, "group delete test/group").code, 0);
     assert_eq!(run(&cluster, "plugin remove test/counter@1").code, 0);
     let listed = run(&cluster, "plugin list").stdout;
     assert!(listed.contains("test/counter@2") && !listed.contains("test/counter@1"), "{listed}");
-    refused(&cluster, "plugin remove test/counter@1", "PLUGIN_NOT_FOUND");
+    assert_refused(&cluster, "plugin remove test/counter@1", "PLUGIN_NOT_FOUND");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_has_caught_up_once_it_has_applied_what_it_missed() {
+async fn node_is_caught_up_after_applying_missed_entries() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
-    cluster.replicas_are_equal("group").await;
-    let version = json_of(&cluster, "cluster finalize --timeout 2min");
+    cluster.assert_replicas_converge("group").await;
+    let version = run_json(&cluster, "cluster finalize --timeout 2min");
     assert_eq!(
         (&version["finalized"], &version["nodes"][2]["data_format"]),
         (&json!(true), &json!(12)),
@@ -136,10 +136,10 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed() {
     );
 
     cluster.node_mut(3).kill();
-    refused(&cluster, "node wait 3 --timeout 200ms", "NODE_NOT_READY");
-    let began = std::time::Instant::now();
-    refused(&cluster, "node wait 9 --timeout 2s", "NODE_NOT_FOUND");
-    assert!(began.elapsed().as_secs() >= 2, "a new node has time to register");
+    assert_refused(&cluster, "node wait 3 --timeout 200ms", "NODE_NOT_READY");
+    let start = std::time::Instant::now();
+    assert_refused(&cluster, "node wait 9 --timeout 2s", "NODE_NOT_FOUND");
+    assert!(start.elapsed().as_secs() >= 2, "a new node has time to register");
     let mut missed = 0;
     for _ in 0..50 {
         missed = cluster.submit("group", "add 1").await.position.unwrap().index;
@@ -156,5 +156,5 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed() {
         replica.state() == ReplicaState::Running && replica.applied >= missed,
         "{replica:?}, missed {missed}"
     );
-    assert_eq!(json_of(&cluster, "node wait 3")["unreachable_nodes"], json!([]));
+    assert_eq!(run_json(&cluster, "node wait 3")["unreachable_nodes"], json!([]));
 }

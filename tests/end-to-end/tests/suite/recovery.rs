@@ -3,17 +3,17 @@
 use quorate_end_to_end::{Cluster, Settings, ask, damage, quorate, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 
-const SURE: &str = "--i-know-that-data-may-be-lost";
+const ACCEPT_DATA_LOSS: &str = "--i-know-that-data-may-be-lost";
 
-fn arguments<'a>(group: &'a str, survivors: &'a str) -> [&'a str; 6] {
-    ["group", "recover", group, "--survivors", survivors, SURE]
+fn recover_arguments<'a>(group: &'a str, survivors: &'a str) -> [&'a str; 6] {
+    ["group", "recover", group, "--survivors", survivors, ACCEPT_DATA_LOSS]
 }
 
 /// Runs `quorate group recover`, and retries until the survivors have detected that the other voters are
 /// gone.
-pub(crate) async fn recovered(cluster: &Cluster, node: u64, group: &str, survivors: &str) {
+pub(crate) async fn recover(cluster: &Cluster, node: u64, group: &str, survivors: &str) {
     wait::until(&format!("{group} is recovered"), || async {
-        let output = quorate(cluster.node(node).address(), &arguments(group, survivors), "");
+        let output = quorate(cluster.node(node).address(), &recover_arguments(group, survivors), "");
         match output.code {
             0 => Ok(()),
             _ => Err(format!("{output:?}")),
@@ -23,22 +23,22 @@ pub(crate) async fn recovered(cluster: &Cluster, node: u64, group: &str, survivo
 }
 
 #[tokio::test]
-async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_they_were() {
+async fn sole_survivor_recovers_and_former_members_are_fenced() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     assert_eq!(cluster.reply("count", "add 3").await, "3");
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     let output = cluster.quorate(&["group", "recover", "test/count", "--survivors", "1"]);
     assert_eq!(output.code, 2, "recovery requires the data loss flag: {output:?}");
     for group in ["test/count", "quorate/catalog"] {
-        let output = cluster.quorate(&arguments(group, "1"));
+        let output = cluster.quorate(&recover_arguments(group, "1"));
         assert!(output.code == 1 && output.stderr.contains("RECOVERY_REFUSED"), "{output:?}");
     }
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
-    recovered(&cluster, 1, "quorate/catalog", "1").await;
-    recovered(&cluster, 1, "--all", "1").await;
+    recover(&cluster, 1, "quorate/catalog", "1").await;
+    recover(&cluster, 1, "--all", "1").await;
     assert_eq!(cluster.reply("count", "add 1").await, "4", "the survivor's state is preserved");
     cluster.create_on("more", "counter", &[1]).await;
     assert_eq!(cluster.reply("more", "add 1").await, "1");
@@ -50,8 +50,8 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
             let status = cluster.status(node).await?;
             let catalog = status.replicas.iter().find(|replica| replica.group == 0);
             let is_stopped = catalog.is_some_and(|replica| replica.state() == ReplicaState::Failed);
-            let serves = status.replicas.iter().any(|replica| replica.state() == ReplicaState::Running);
-            if is_stopped && !serves { Ok(()) } else { Err(format!("{status:?}")) }
+            let is_serving = status.replicas.iter().any(|replica| replica.state() == ReplicaState::Running);
+            if is_stopped && !is_serving { Ok(()) } else { Err(format!("{status:?}")) }
         })
         .await;
     }
@@ -68,24 +68,24 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
 }
 
 /// Waits until the replicas on nodes 3 and 4 have the same applied index and digest.
-async fn equal(cluster: &Cluster) {
+async fn wait_for_equal_replicas(cluster: &Cluster) {
     wait::until("both replicas have caught up", || async {
-        let (one, other) = (cluster.replica(3, "count").await?, cluster.replica(4, "count").await?);
-        let is_equal = one.applied == other.applied && one.digest == other.digest;
-        if is_equal { Ok(()) } else { Err(format!("{one:?} {other:?}")) }
+        let (first, second) = (cluster.replica(3, "count").await?, cluster.replica(4, "count").await?);
+        let is_equal = first.applied == second.applied && first.digest == second.digest;
+        if is_equal { Ok(()) } else { Err(format!("{first:?} {second:?}")) }
     })
     .await;
 }
 
 #[tokio::test]
-async fn what_is_lost_of_a_recovered_group_is_destroyed_when_its_node_comes_back() {
+async fn excluded_replica_is_destroyed_when_its_node_returns() {
     let mut cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create_on("count", "counter", &[3, 4]).await;
     assert_eq!(cluster.reply("count", "add 3").await, "3");
-    equal(&cluster).await;
+    wait_for_equal_replicas(&cluster).await;
     cluster.node_mut(4).kill();
-    recovered(&cluster, 1, "test/count", "3").await;
+    recover(&cluster, 1, "test/count", "3").await;
     assert_eq!(cluster.reply("count", "add 1").await, "4");
     let members = cluster.quorate(&["group", "members", "list", "test/count", "--output", "json"]).json();
     assert_eq!(members["members"].as_array().map(Vec::len), Some(1), "{members}");
@@ -93,26 +93,26 @@ async fn what_is_lost_of_a_recovered_group_is_destroyed_when_its_node_comes_back
     cluster.node_mut(4).start();
     wait::until("the excluded replica is destroyed", || async {
         let status = cluster.status(4).await?;
-        let held = status.replicas.iter().any(|replica| replica.group_name == "test/count");
+        let has_replica = status.replicas.iter().any(|replica| replica.group_name == "test/count");
         // A replica that still exists but is no longer placed here has no group name, so check the count too.
-        if held || status.replicas.len() != 1 { Err(format!("{status:?}")) } else { Ok(()) }
+        if has_replica || status.replicas.len() != 1 { Err(format!("{status:?}")) } else { Ok(()) }
     })
     .await;
     wait::until("the node can rejoin the group with a new replica", || async {
         let add = ["group", "members", "add", "test/count", "--node", "4", "--timeout", "60s"];
         let output = cluster.quorate(&add);
         // The other nodes may not have noticed yet that node 4 is back.
-        let early = output.stderr.contains("NOT_ENOUGH_NODES");
-        assert!(output.code == 0 || early, "{output:?}");
-        if early { Err(output.stderr) } else { Ok(()) }
+        let is_too_early = output.stderr.contains("NOT_ENOUGH_NODES");
+        assert!(output.code == 0 || is_too_early, "{output:?}");
+        if is_too_early { Err(output.stderr) } else { Ok(()) }
     })
     .await;
     assert_eq!(cluster.reply("count", "add 1").await, "5");
-    equal(&cluster).await;
+    wait_for_equal_replicas(&cluster).await;
 }
 
 #[tokio::test]
-async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live() {
+async fn group_with_damaged_majority_is_recovered_on_live_nodes() {
     let settings =
         Settings { configuration: "[replicas]\nrebuild = false\n".to_owned(), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
@@ -137,11 +137,11 @@ async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live(
     {
         assert_eq!(cluster.reply("pairs", &format!("put {key} {value}")).await, "ok");
     }
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
     for node in [2, 3] {
         assert!(cluster.node_mut(node).terminate().success());
         let raft = cluster.node(node).data_directory().join("raft");
-        damage::flip(&damage::file_with(&raft, ".segment", marker.as_bytes()), marker.as_bytes());
+        damage::flip_byte(&damage::file_containing(&raft, ".segment", marker.as_bytes()), marker.as_bytes());
     }
     for node in [2, 3] {
         cluster.node_mut(node).start();
@@ -154,7 +154,7 @@ async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live(
     cluster.ready().await;
     assert_eq!(cluster.reply("count", "add 1").await, "2", "the other group still works");
 
-    recovered(&cluster, 1, "test/pairs", "1").await;
+    recover(&cluster, 1, "test/pairs", "1").await;
     assert_eq!(cluster.reply("pairs", "put more value").await, "ok");
     let before =
         cluster.query_at(1, "pairs", "get before", Consistency::Linearizable).await.expect("an answer");
@@ -164,5 +164,5 @@ async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live(
         let output = cluster.quorate(&arguments);
         assert_eq!(output.code, 0, "{output:?}");
     }
-    cluster.replicas_are_equal("pairs").await;
+    cluster.assert_replicas_converge("pairs").await;
 }

@@ -8,7 +8,7 @@ use quorate_proto::{
 use tonic::Code;
 
 #[tokio::test]
-async fn what_is_unknown_or_taken_is_named_by_a_reason() {
+async fn unknown_taken_and_invalid_names_have_specific_reasons() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -34,9 +34,9 @@ async fn what_is_unknown_or_taken_is_named_by_a_reason() {
         (create("test/other", "counter", vec![]), reason::INVALID_NAME),
     ];
     for (request, expected) in cases {
-        let shown = format!("{request:?}");
-        let refused = client.create(request).await.expect_err(&shown);
-        assert_eq!(reason_of(&refused), expected, "{shown}: {refused:?}");
+        let description = format!("{request:?}");
+        let refused = client.create(request).await.expect_err(&description);
+        assert_eq!(reason_of(&refused), expected, "{description}: {refused:?}");
     }
     let refused = client
         .delete(DeleteGroupRequest { name: "test/nothing".to_owned(), purge: false })
@@ -47,10 +47,10 @@ async fn what_is_unknown_or_taken_is_named_by_a_reason() {
 }
 
 /// The highest allowed value of a group's `command_bytes_max`.
-const LARGEST: u64 = 16 << 20;
+const MAX_COMMAND_BYTES: u64 = 16 << 20;
 
 #[tokio::test]
-async fn a_command_over_the_limit_is_refused_and_one_at_the_limit_is_not() {
+async fn command_size_limit_is_exact() {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     let limits = GroupLimits { command_bytes_max: Some(100), ..Default::default() };
@@ -61,10 +61,10 @@ async fn a_command_over_the_limit_is_refused_and_one_at_the_limit_is_not() {
     let refused = cluster.submit_to(leader, "pairs", &command(101)).await.expect_err("too large");
     assert_eq!(reason_of(&refused), reason::COMMAND_TOO_LARGE, "{refused:?}");
 
-    let limits = GroupLimits { command_bytes_max: Some(LARGEST), ..Default::default() };
+    let limits = GroupLimits { command_bytes_max: Some(MAX_COMMAND_BYTES), ..Default::default() };
     cluster.create_with("large", "kv", limits).await;
     let leader = cluster.leader("large").await;
-    let mut largest = "x".repeat(usize::try_from(LARGEST).expect("fits in usize"));
+    let mut largest = "x".repeat(usize::try_from(MAX_COMMAND_BYTES).expect("fits in usize"));
     wait::until("the plugin answers", || async {
         let leader = cluster.leader("large").await;
         cluster.submit_to(leader, "large", &largest).await.map_err(|status| status.to_string())
@@ -76,14 +76,14 @@ async fn a_command_over_the_limit_is_refused_and_one_at_the_limit_is_not() {
 }
 
 #[tokio::test]
-async fn a_follower_names_the_leaders_address() {
+async fn follower_returns_leader_address() {
     use quorate_proto::reason::metadata;
     use tonic_types::StatusExt;
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 1").await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     wait::until("a follower returns the leader's address", || async {
         let leader = cluster.leader("count").await;
         let follower = if leader == 1 { 2 } else { 1 };
@@ -92,8 +92,8 @@ async fn a_follower_names_the_leaders_address() {
         };
         assert_eq!(reason_of(&refused), reason::NOT_LEADER, "{refused:?}");
         let info = refused.get_details_error_info().expect("an ErrorInfo");
-        let named = info.metadata.get(metadata::LEADER_ADDRESS).map(String::as_str);
-        if named == Some(cluster.node(leader).address()) { Ok(()) } else { Err(format!("{refused:?}")) }
+        let leader_address = info.metadata.get(metadata::LEADER_ADDRESS).map(String::as_str);
+        if leader_address == Some(cluster.node(leader).address()) { Ok(()) } else { Err(format!("{refused:?}")) }
     })
     .await;
 }

@@ -3,7 +3,7 @@
 use quorate_end_to_end::{Cluster, wait};
 
 #[tokio::test]
-async fn a_follower_that_is_killed_again_and_again_catches_up() {
+async fn repeatedly_killed_follower_catches_up() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.upload("kv").await;
@@ -19,14 +19,14 @@ async fn a_follower_that_is_killed_again_and_again_catches_up() {
         }
         cluster.node_mut(follower).start();
         cluster.ready().await;
-        cluster.replicas_are_equal("count").await;
-        cluster.replicas_are_equal("pairs").await;
+        cluster.assert_replicas_converge("count").await;
+        cluster.assert_replicas_converge("pairs").await;
     }
-    assert_eq!(cluster.answer("count", "get").await, "40");
+    assert_eq!(cluster.query_reply("count", "get").await, "40");
 }
 
 #[tokio::test]
-async fn all_nodes_are_killed_and_nothing_is_lost() {
+async fn killing_all_nodes_loses_nothing() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.upload("kv").await;
@@ -42,13 +42,13 @@ async fn all_nodes_are_killed_and_nothing_is_lost() {
     }
     cluster.ready().await;
     assert_eq!(cluster.reply("count", "add 1").await, "42");
-    assert_eq!(cluster.answer("pairs", "get before").await, "kill");
-    cluster.replicas_are_equal("count").await;
-    cluster.replicas_are_equal("pairs").await;
+    assert_eq!(cluster.query_reply("pairs", "get before").await, "kill");
+    cluster.assert_replicas_converge("count").await;
+    cluster.assert_replicas_converge("pairs").await;
 }
 
 #[tokio::test]
-async fn a_node_that_is_asked_to_end_does_so_in_good_order() {
+async fn terminated_node_shuts_down_gracefully() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -59,5 +59,5 @@ async fn a_node_that_is_asked_to_end_does_so_in_good_order() {
     assert_eq!(cluster.reply("count", "add 1").await, "2");
     cluster.node_mut(leader).start();
     wait::until("the node is back", || cluster.status(leader)).await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
 }

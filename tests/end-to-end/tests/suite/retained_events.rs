@@ -95,7 +95,7 @@ fn pending(cluster: &Cluster, plugin: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_cursors_and_consumers_survive_a_snapshot_transfer_and_a_crash_of_all_nodes() {
+async fn events_and_consumers_survive_snapshot_transfer_and_full_crash() {
     let mut cluster = cluster(3).await;
     let mut watchers = Vec::new();
     for plugin in PLUGINS {
@@ -129,7 +129,7 @@ async fn events_cursors_and_consumers_survive_a_snapshot_transfer_and_a_crash_of
             json(&cluster, &format!("consumer ack test/{plugin} billing {}", cursor(event)));
             assert_eq!(pending(&cluster, plugin), 60, "a consumer never moves back");
         }
-        cluster.replicas_are_equal(plugin).await;
+        cluster.assert_replicas_converge(plugin).await;
         let described = run(&cluster, &format!("group describe test/{plugin}")).stdout;
         assert!(
             described.contains("events  70 retained") && described.contains("1 consumer,"),
@@ -152,15 +152,15 @@ async fn fill(cluster: &Cluster, plugin: &str, last: u64) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_stream_refuses_commands_until_its_consumer_reads_skips_or_is_deleted() {
+async fn full_stream_refuses_commands_until_consumer_advances_or_is_deleted() {
     let cluster = cluster(1).await;
     for plugin in PLUGINS {
         json(&cluster, &format!("group keep-events test/{plugin} --bytes 1KiB"));
         json(&cluster, &format!("consumer create test/{plugin} slow"));
         let first = fill(&cluster, plugin, 0).await;
         let applied = match plugin {
-            "kv" => cluster.answer(plugin, "scan \"\"").await.lines().count().to_string(),
-            _ => cluster.answer(plugin, "get").await,
+            "kv" => cluster.query_reply(plugin, "scan \"\"").await.lines().count().to_string(),
+            _ => cluster.query_reply(plugin, "get").await,
         };
         assert_eq!(applied, first.to_string(), "the refused command changed nothing");
         let old = read(&cluster, plugin, "--consumer slow --ack", 1..=first);
@@ -185,7 +185,7 @@ async fn a_full_stream_refuses_commands_until_its_consumer_reads_skips_or_is_del
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_starting_point_outside_the_history_is_an_error() {
+async fn watch_start_outside_history_is_an_error() {
     let cluster = cluster(1).await;
     let watch = |start: &str| run(&cluster, &format!("watch test/counter --for 5s {start}"));
     for start in ["--from-oldest", "--after-index 1", "--consumer billing"] {
@@ -221,7 +221,7 @@ async fn a_starting_point_outside_the_history_is_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_acknowledges_filtered_events_but_none_that_it_could_not_print() {
+async fn watch_acks_filtered_events_but_not_unprinted_ones() {
     let cluster = cluster(1).await;
     json(&cluster, "group keep-events test/kv --for 1h");
     json(&cluster, "consumer create test/kv billing");
@@ -239,7 +239,7 @@ async fn a_watch_acknowledges_filtered_events_but_none_that_it_could_not_print()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_takes_a_new_snapshot_when_its_events_are_gone() {
+async fn follow_takes_new_snapshot_when_its_events_are_gone() {
     let mut cluster = cluster(1).await;
     json(&cluster, "group keep-events test/counter --bytes 1KiB");
     emit(&cluster, "counter", 1..=2).await;
@@ -259,7 +259,7 @@ async fn a_follower_takes_a_new_snapshot_when_its_events_are_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_that_cannot_resume_in_time_exits_with_its_cursor() {
+async fn watch_that_cannot_resume_exits_with_its_cursor() {
     let mut cluster = cluster(1).await;
     json(&cluster, "group keep-events test/counter --for 1h");
     emit(&cluster, "counter", 1..=1).await;

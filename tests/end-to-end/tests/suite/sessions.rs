@@ -24,7 +24,7 @@ const GROUPS: [[&str; 4]; 2] =
     [["count", "counter", "add 1", "get"], ["pairs", "kv", "allocate n 1", "sequence n"]];
 
 /// The reasons that a node returns if it is not the leader, or lost leadership before it had an outcome.
-const PASSING: [&str; 3] = [reason::NOT_LEADER, reason::GROUP_NOT_READY, reason::OUTCOME_UNKNOWN];
+const TRANSIENT_REASONS: [&str; 3] = [reason::NOT_LEADER, reason::GROUP_NOT_READY, reason::OUTCOME_UNKNOWN];
 
 /// Starts a cluster that takes snapshots often enough for a restarted node to need one.
 async fn cluster() -> Cluster {
@@ -46,10 +46,10 @@ fn client(cluster: &Cluster) -> Client {
 }
 
 /// Retries a command until its outcome is known, and counts deduplicated responses in `repeated`.
-async fn add(session: &Session, command: &'static str, repeated: &AtomicU64) {
-    let mut once = session.command(command).await;
+async fn submit_until_known(session: &Session, command: &'static str, repeated: &AtomicU64) {
+    let mut pending = session.command(command).await;
     loop {
-        match once.submit().await {
+        match pending.submit().await {
             Ok(submitted) => {
                 assert!(matches!(submitted.outcome, Outcome::Reply(_)), "{submitted:?}");
                 repeated.fetch_add(u64::from(submitted.repeated), Ordering::Relaxed);
@@ -63,16 +63,16 @@ async fn add(session: &Session, command: &'static str, repeated: &AtomicU64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_command_is_applied_once_while_leaders_are_killed() {
+async fn commands_apply_once_while_leaders_are_killed() {
     const CLIENTS: usize = 2;
     const IN_FLIGHT: usize = 4;
     const PHASE: u64 = 100;
     let mut cluster = cluster().await;
     let client = client(&cluster);
     let stop = Arc::new(AtomicBool::new(false));
-    let (done, repeated) = (GROUPS.map(|_| Arc::new(AtomicU64::new(0))), Arc::new(AtomicU64::new(0)));
-    let mut working = Vec::new();
-    for ([group, _, command, _], done) in GROUPS.iter().zip(&done) {
+    let (completed, repeated) = (GROUPS.map(|_| Arc::new(AtomicU64::new(0))), Arc::new(AtomicU64::new(0)));
+    let mut workers = Vec::new();
+    for ([group, _, command, _], completed) in GROUPS.iter().zip(&completed) {
         for _ in 0..CLIENTS {
             let opened = wait::until(&format!("a session of {group} is open"), async || {
                 let opened = client.open_session(&format!("test/{group}"), Duration::from_secs(300)).await;
@@ -82,59 +82,59 @@ async fn every_command_is_applied_once_while_leaders_are_killed() {
             let session = Arc::new(opened);
             for _ in 0..IN_FLIGHT {
                 let (session, stop) = (session.clone(), stop.clone());
-                let (done, repeated) = (done.clone(), repeated.clone());
-                working.push(tokio::spawn(async move {
+                let (completed, repeated) = (completed.clone(), repeated.clone());
+                workers.push(tokio::spawn(async move {
                     while !stop.load(Ordering::Relaxed) {
-                        add(&session, command, &repeated).await;
-                        done.fetch_add(1, Ordering::Relaxed);
+                        submit_until_known(&session, command, &repeated).await;
+                        completed.fetch_add(1, Ordering::Relaxed);
                     }
                 }));
             }
         }
     }
-    let progress = async || {
-        for done in &done {
-            let before = done.load(Ordering::Relaxed);
+    let wait_for_progress = async || {
+        for completed in &completed {
+            let before = completed.load(Ordering::Relaxed);
             wait::until("clients make progress", || async {
-                let more = done.load(Ordering::Relaxed) - before;
-                if more >= PHASE { Ok(()) } else { Err(format!("{more} of {PHASE}")) }
+                let progressed = completed.load(Ordering::Relaxed) - before;
+                if progressed >= PHASE { Ok(()) } else { Err(format!("{progressed} of {PHASE}")) }
             })
             .await;
         }
     };
     for round in 0..4 {
-        progress().await;
+        wait_for_progress().await;
         let leader = cluster.leader(GROUPS[round % 2][0]).await;
         cluster.node_mut(leader).kill();
-        progress().await;
+        wait_for_progress().await;
         cluster.node_mut(leader).start();
         wait::until(&format!("node {leader} is back"), || cluster.status(leader)).await;
     }
     stop.store(true, Ordering::Relaxed);
-    for task in working {
+    for task in workers {
         task.await.expect("no client panics");
     }
     cluster.ready().await;
-    for ([group, _, _, query], done) in GROUPS.iter().zip(&done) {
-        cluster.replicas_are_equal(group).await;
-        let sum: u64 = cluster.answer(group, query).await.parse().expect("a number");
-        let done = done.load(Ordering::Relaxed);
-        assert_eq!(sum, done, "{group}: {} responses were deduplicated retries", repeated.load(Ordering::Relaxed));
+    for ([group, _, _, query], completed) in GROUPS.iter().zip(&completed) {
+        cluster.assert_replicas_converge(group).await;
+        let sum: u64 = cluster.query_reply(group, query).await.parse().expect("a number");
+        let completed = completed.load(Ordering::Relaxed);
+        assert_eq!(sum, completed, "{group}: {} responses were deduplicated retries", repeated.load(Ordering::Relaxed));
     }
 }
 
 /// Sends a request to the group's current leader, and retries on `TRANSIENT_REASONS`. Returns any other
 /// result. The request must be safe to repeat.
-async fn at_leader<T, Asked: Future<Output = Result<T, Status>>>(
+async fn call_leader<T, Fut: Future<Output = Result<T, Status>>>(
     cluster: &Cluster,
     group: &str,
-    ask: impl Fn(CommandsClient<tonic::transport::Channel>) -> Asked,
+    call: impl Fn(CommandsClient<tonic::transport::Channel>) -> Fut,
 ) -> Result<T, Box<Status>> {
     wait::until("the leader answers", || async {
         let leader = cluster.leader(group).await;
-        match ask(CommandsClient::new(cluster.channel(leader).await)).await {
+        match call(CommandsClient::new(cluster.channel(leader).await)).await {
             Ok(answer) => Ok(Ok(answer)),
-            Err(status) if PASSING.contains(&&*reason_of(&status)) => Err(status.message().to_owned()),
+            Err(status) if TRANSIENT_REASONS.contains(&&*reason_of(&status)) => Err(status.message().to_owned()),
             Err(status) => Ok(Err(Box::new(status))),
         }
     })
@@ -143,14 +143,14 @@ async fn at_leader<T, Asked: Future<Output = Result<T, Status>>>(
 
 async fn open(cluster: &Cluster, group: &str, timeout_ms: u64) -> SessionId {
     let request = OpenSessionRequest { group: format!("test/{group}"), timeout_ms };
-    let opened = at_leader(cluster, group, |mut node| {
+    let opened = call_leader(cluster, group, |mut node| {
         let request = request.clone();
         async move { node.open_session(request).await }
     });
     opened.await.expect("the session opens").into_inner().session.expect("a session ID")
 }
 
-async fn once(
+async fn submit_with_ticket(
     cluster: &Cluster,
     group: &str,
     command: &'static str,
@@ -162,7 +162,7 @@ async fn once(
         ticket: Some(ticket),
         ..Default::default()
     };
-    let submitted = at_leader(cluster, group, |mut node| {
+    let submitted = call_leader(cluster, group, |mut node| {
         let request = request.clone();
         async move { node.submit(request).await }
     });
@@ -170,26 +170,26 @@ async fn once(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_repeat_is_answered_by_every_leader_also_after_a_snapshot_and_when_all_nodes_have_died() {
+async fn retry_is_deduplicated_after_failover_snapshot_and_full_crash() {
     let mut cluster = cluster().await;
     for [group, _, command, query] in GROUPS {
         let session = Some(open(&cluster, group, 300_000).await);
         let ticket = Ticket { session, sequence: 1, answered_below: 0 };
-        let first = once(&cluster, group, command, ticket).await.expect("applied");
+        let first = submit_with_ticket(&cluster, group, command, ticket).await.expect("applied");
         assert!(!first.repeated);
-        let again = SubmitResponse { repeated: true, ..first.clone() };
-        let is_repeated = async |cluster: &Cluster| {
-            let mut told = once(cluster, group, command, ticket).await.expect("the stored outcome");
+        let expected = SubmitResponse { repeated: true, ..first.clone() };
+        let assert_deduplicated = async |cluster: &Cluster| {
+            let mut response = submit_with_ticket(cluster, group, command, ticket).await.expect("the stored outcome");
             // A deduplicated command uses no fuel, so exclude the fuel from the comparison.
-            let outcome = told.outcome.as_mut().expect("an outcome");
-            outcome.fuel = again.outcome.as_ref().map_or(0, |outcome| outcome.fuel);
-            assert_eq!(told, again);
-            assert_eq!(cluster.answer(group, query).await, "1");
+            let outcome = response.outcome.as_mut().expect("an outcome");
+            outcome.fuel = expected.outcome.as_ref().map_or(0, |outcome| outcome.fuel);
+            assert_eq!(response, expected);
+            assert_eq!(cluster.query_reply(group, query).await, "1");
         };
-        is_repeated(&cluster).await;
+        assert_deduplicated(&cluster).await;
         let leader = cluster.leader(group).await;
         cluster.node_mut(leader).kill();
-        is_repeated(&cluster).await;
+        assert_deduplicated(&cluster).await;
         // After this snapshot, no log contains the entry.
         wait::until("a snapshot is taken", || async {
             let leader = cluster.leader(group).await;
@@ -207,19 +207,19 @@ async fn a_repeat_is_answered_by_every_leader_also_after_a_snapshot_and_when_all
             cluster.node_mut(id).start();
         }
         cluster.ready().await;
-        is_repeated(&cluster).await;
-        cluster.replicas_are_equal(group).await;
+        assert_deduplicated(&cluster).await;
+        cluster.assert_replicas_converge(group).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_that_has_expired_is_refused_and_nothing_is_applied() {
+async fn expired_session_is_refused_and_applies_nothing() {
     let cluster = cluster().await;
     for [group, _, command, query] in GROUPS {
         let ticket = wait::until("a session survives until its first command", async || {
             let session = Some(open(&cluster, group, 1_000).await);
             let ticket = Ticket { session, sequence: 1, answered_below: 0 };
-            match once(&cluster, group, command, ticket).await {
+            match submit_with_ticket(&cluster, group, command, ticket).await {
                 Err(status) if reason_of(&status) == reason::SESSION_EXPIRED => Err(status.to_string()),
                 submitted => Ok(submitted.map(|_| ticket).expect("applied")),
             }
@@ -234,26 +234,26 @@ async fn a_session_that_has_expired_is_refused_and_nothing_is_applied() {
             if sessions == 0 { Ok(()) } else { Err(format!("{sessions} sessions remain")) }
         })
         .await;
-        let applied = cluster.answer(group, query).await;
+        let applied = cluster.query_reply(group, query).await;
         for sequence in [1, 2] {
             let ticket = Ticket { sequence, ..ticket };
-            let status = once(&cluster, group, command, ticket).await.expect_err("the session has expired");
+            let status = submit_with_ticket(&cluster, group, command, ticket).await.expect_err("the session has expired");
             assert_eq!(reason_of(&status), reason::SESSION_EXPIRED, "{status:?}");
         }
         let keep =
             KeepSessionRequest { group: format!("test/{group}"), session: ticket.session, answered_below: 0 };
-        let kept = at_leader(&cluster, group, |mut node| {
+        let keep_alive = call_leader(&cluster, group, |mut node| {
             let keep = keep.clone();
             async move { node.keep_session(keep).await }
         });
-        assert_eq!(reason_of(&kept.await.expect_err("the session has expired")), reason::SESSION_EXPIRED);
-        assert_eq!(cluster.answer(group, query).await, applied);
-        cluster.replicas_are_equal(group).await;
+        assert_eq!(reason_of(&keep_alive.await.expect_err("the session has expired")), reason::SESSION_EXPIRED);
+        assert_eq!(cluster.query_reply(group, query).await, applied);
+        cluster.assert_replicas_converge(group).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_session_does_not_allow_is_refused_by_name() {
+async fn session_violations_have_specific_reasons() {
     let cluster = cluster().await;
     let limits = quorate_proto::v1::GroupLimits {
         sessions_max: Some(1),
@@ -264,7 +264,7 @@ async fn what_a_session_does_not_allow_is_refused_by_name() {
     cluster.create_with("narrow", "counter", limits).await;
     let open_with = async |timeout_ms| {
         let request = OpenSessionRequest { group: "test/narrow".to_owned(), timeout_ms };
-        let opened = at_leader(&cluster, "narrow", |mut node| {
+        let opened = call_leader(&cluster, "narrow", |mut node| {
             let request = request.clone();
             async move { node.open_session(request).await }
         });
@@ -274,37 +274,37 @@ async fn what_a_session_does_not_allow_is_refused_by_name() {
     assert_eq!(open_with(999).await.expect_err("too short"), reason::INVALID_ARGUMENT);
     let session = open_with(0).await.expect("a minute is allowed").into_inner().session;
     assert_eq!(open_with(0).await.expect_err("only one session is allowed"), reason::SESSIONS_FULL);
-    let told = async |command, sequence, answered_below| {
+    let submit_reason = async |command, sequence, answered_below| {
         let ticket = Ticket { session, sequence, answered_below };
-        let submitted = once(&cluster, "narrow", command, ticket).await;
+        let submitted = submit_with_ticket(&cluster, "narrow", command, ticket).await;
         submitted.map_or_else(|status| reason_of(&status), |_| String::new())
     };
-    assert_eq!(told("add 1", 1, 0).await, "");
-    assert_eq!(told("add 2", 1, 0).await, reason::SEQUENCE_REUSED);
-    assert_eq!(told("add 1", 3, 1).await, reason::SESSION_WINDOW_FULL);
-    assert_eq!(told("add 1", 3, 2).await, "");
-    assert_eq!(told("add 1", 1, 0).await, reason::SESSION_ANSWERED);
-    assert_eq!(told("add 1", 0, 0).await, reason::INVALID_ARGUMENT);
-    assert_eq!(told("add 1", 4, 5).await, reason::INVALID_ARGUMENT);
-    assert_eq!(cluster.answer("narrow", "get").await, "2");
+    assert_eq!(submit_reason("add 1", 1, 0).await, "");
+    assert_eq!(submit_reason("add 2", 1, 0).await, reason::SEQUENCE_REUSED);
+    assert_eq!(submit_reason("add 1", 3, 1).await, reason::SESSION_WINDOW_FULL);
+    assert_eq!(submit_reason("add 1", 3, 2).await, "");
+    assert_eq!(submit_reason("add 1", 1, 0).await, reason::SESSION_ANSWERED);
+    assert_eq!(submit_reason("add 1", 0, 0).await, reason::INVALID_ARGUMENT);
+    assert_eq!(submit_reason("add 1", 4, 5).await, reason::INVALID_ARGUMENT);
+    assert_eq!(cluster.query_reply("narrow", "get").await, "2");
 
     let close = CloseSessionRequest { group: "test/narrow".to_owned(), session };
     for _ in 0..2 {
-        let closed = at_leader(&cluster, "narrow", |mut node| {
+        let closed = call_leader(&cluster, "narrow", |mut node| {
             let close = close.clone();
             async move { node.close_session(close).await }
         });
         closed.await.expect("closing is idempotent");
     }
-    assert_eq!(told("add 1", 4, 2).await, reason::SESSION_EXPIRED);
+    assert_eq!(submit_reason("add 1", 4, 2).await, reason::SESSION_EXPIRED);
     open_with(0).await.expect("closing freed the slot");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_command_line_submits_once_and_shows_what_is_open() {
+async fn cli_submits_once_and_shows_open_sessions() {
     let cluster = cluster().await;
-    let done = cluster.quorate(&["submit", "test/count", "add 3", "--once"]);
-    assert_eq!((done.code, done.stdout.trim()), (0, "3"), "{done:?}");
+    let output = cluster.quorate(&["submit", "test/count", "add 3", "--once"]);
+    assert_eq!((output.code, output.stdout.trim()), (0, "3"), "{output:?}");
     let described = cluster.quorate(&["group", "describe", "test/count"]);
     assert!(described.code == 0 && !described.stdout.contains("sessions  "), "the session is closed: {described:?}");
     open(&cluster, "count", 60_000).await;
@@ -315,7 +315,7 @@ async fn the_command_line_submits_once_and_shows_what_is_open() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recreated_group_refuses_the_sessions_of_its_predecessor() {
+async fn recreated_group_refuses_old_sessions() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("counter").await;
     let first_ticket = async || {
@@ -326,8 +326,8 @@ async fn a_recreated_group_refuses_the_sessions_of_its_predecessor() {
     let deleted = cluster.quorate(&["group", "delete", "test/count"]);
     assert_eq!(deleted.code, 0, "{deleted:?}");
     let new = first_ticket().await;
-    let refused = once(&cluster, "count", "add 1", old).await.expect_err("the session's group was deleted");
+    let refused = submit_with_ticket(&cluster, "count", "add 1", old).await.expect_err("the session's group was deleted");
     assert_eq!(reason_of(&refused), reason::SESSION_EXPIRED);
-    assert!(!once(&cluster, "count", "add 1", new).await.expect("applied").repeated);
-    assert_eq!(cluster.answer("count", "get").await, "1");
+    assert!(!submit_with_ticket(&cluster, "count", "add 1", new).await.expect("applied").repeated);
+    assert_eq!(cluster.query_reply("count", "get").await, "1");
 }

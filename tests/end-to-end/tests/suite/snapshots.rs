@@ -4,7 +4,7 @@ use quorate_end_to_end::{Cluster, Settings, wait};
 use quorate_proto::v1::{SnapshotGroupRequest, groups_client::GroupsClient};
 
 /// Returns settings that take a snapshot every 20 entries.
-fn eager() -> Settings {
+fn frequent_snapshots() -> Settings {
     Settings {
         configuration: "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned(),
         ..Settings::default()
@@ -12,8 +12,8 @@ fn eager() -> Settings {
 }
 
 #[tokio::test]
-async fn a_follower_whose_entries_are_gone_gets_a_snapshot() {
-    let mut cluster = Cluster::start_with(eager()).await;
+async fn follower_behind_compacted_log_receives_snapshot() {
+    let mut cluster = Cluster::start_with(frequent_snapshots()).await;
     cluster.upload("counter").await;
     cluster.upload("kv").await;
     cluster.create("count", "counter").await;
@@ -21,22 +21,22 @@ async fn a_follower_whose_entries_are_gone_gets_a_snapshot() {
     for group in ["count", "pairs"] {
         let leader = cluster.leader(group).await;
         let follower = if leader == 1 { 2 } else { 1 };
-        let behind = cluster.replica(follower, group).await.expect("a replica").log_last;
+        let last_index = cluster.replica(follower, group).await.expect("a replica").log_last;
         cluster.node_mut(follower).kill();
         let command = |step: u64| {
             if group == "count" { "add 1".to_owned() } else { format!("put key-{step} value-{step}") }
         };
-        cluster.outgrow_log(group, behind, command).await;
+        cluster.submit_until_compacted(group, last_index, command).await;
         cluster.node_mut(follower).start();
         cluster.ready().await;
-        cluster.replicas_are_equal(group).await;
+        cluster.assert_replicas_converge(group).await;
         let restored = cluster.replica(follower, group).await.expect("a replica");
-        assert!(restored.log_first > behind + 1, "the entries were sent, not a snapshot: {restored:?}");
+        assert!(restored.log_first > last_index + 1, "the entries were sent, not a snapshot: {restored:?}");
     }
 }
 
 #[tokio::test]
-async fn a_snapshot_is_taken_on_demand_and_survives_a_restart() {
+async fn on_demand_snapshot_survives_restart() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.upload("kv").await;
@@ -48,16 +48,16 @@ async fn a_snapshot_is_taken_on_demand_and_survives_a_restart() {
                 if group == "count" { "add 1".to_owned() } else { format!("put key-{step} {step}") };
             cluster.submit(group, &command).await;
         }
-        let (leader, taken) = wait::until("a snapshot is taken", || async {
+        let (leader, snapshot) = wait::until("a snapshot is taken", || async {
             let leader = cluster.leader(group).await;
             let mut client = GroupsClient::new(cluster.channel(leader).await);
-            let taken = client.snapshot(SnapshotGroupRequest { name: format!("test/{group}") }).await;
-            taken.map(|taken| (leader, taken.into_inner())).map_err(|status| status.to_string())
+            let snapshot = client.snapshot(SnapshotGroupRequest { name: format!("test/{group}") }).await;
+            snapshot.map(|snapshot| (leader, snapshot.into_inner())).map_err(|status| status.to_string())
         })
         .await;
-        assert!(taken.index > 0 && taken.size_bytes > 0, "{taken:?}");
+        assert!(snapshot.index > 0 && snapshot.size_bytes > 0, "{snapshot:?}");
         let replica = cluster.replica(leader, group).await.expect("a replica");
-        assert!(replica.snapshot_index >= taken.index, "{replica:?}");
+        assert!(replica.snapshot_index >= snapshot.index, "{replica:?}");
         assert!(
             replica.log_bytes.is_some_and(|bytes| bytes > 25),
             "five commands are in the log: {replica:?}"
@@ -68,14 +68,14 @@ async fn a_snapshot_is_taken_on_demand_and_survives_a_restart() {
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    assert_eq!(cluster.answer("count", "get").await, "5");
-    assert_eq!(cluster.answer("pairs", "get key-5").await, "5");
-    cluster.replicas_are_equal("count").await;
-    cluster.replicas_are_equal("pairs").await;
+    assert_eq!(cluster.query_reply("count", "get").await, "5");
+    assert_eq!(cluster.query_reply("pairs", "get key-5").await, "5");
+    cluster.assert_replicas_converge("count").await;
+    cluster.assert_replicas_converge("pairs").await;
 }
 
 #[tokio::test]
-async fn snapshots_are_taken_when_time_has_passed_and_enough_is_new() {
+async fn periodic_snapshot_requires_enough_new_entries() {
     let settings = Settings {
         configuration: "[snapshots]\ninterval_ms = 1000\ninterval_entries_min = 10\n".to_owned(),
         ..Settings::default()
@@ -107,24 +107,24 @@ async fn snapshots_are_taken_when_time_has_passed_and_enough_is_new() {
 }
 
 #[tokio::test]
-async fn a_plugin_that_cannot_be_saved_is_an_alarm_everywhere_in_its_own_words() {
-    const WORDS: &str = "the-box-is-shut";
+async fn save_failure_raises_alarm_with_plugin_message_on_all_nodes() {
+    const PANIC_MESSAGE: &str = "the-box-is-shut";
     let cluster = Cluster::start().await;
     cluster.upload("faulty").await;
     // Node 3 holds no replica, but must show the alarm too.
     cluster.create_on("broken", "faulty", &[1, 2]).await;
-    cluster.submit("broken", &format!("on-save panic {WORDS}")).await;
-    let asked = cluster.quorate(&["group", "snapshot", "test/broken"]);
-    assert!(asked.code == 1 && asked.stderr.contains(WORDS), "{asked:?}");
+    cluster.submit("broken", &format!("on-save panic {PANIC_MESSAGE}")).await;
+    let output = cluster.quorate(&["group", "snapshot", "test/broken"]);
+    assert!(output.code == 1 && output.stderr.contains(PANIC_MESSAGE), "{output:?}");
     for (node, client) in cluster.node_clients() {
         wait::until(&format!("node {node} shows the alarm"), || async {
             let groups = client.list_groups(None).await.map_err(|error| error.message)?;
             let alarms: Vec<_> = groups.into_iter().flat_map(|group| group.alarms).collect();
-            let is_shown = alarms.iter().any(|alarm| alarm.what.contains(WORDS) && alarm.ended_ms == 0);
+            let is_shown = alarms.iter().any(|alarm| alarm.what.contains(PANIC_MESSAGE) && alarm.ended_ms == 0);
             if is_shown { Ok(()) } else { Err(format!("{alarms:?}")) }
         })
         .await;
     }
     let described = cluster.quorate(&["group", "describe", "test/broken"]);
-    assert!(described.stdout.contains(WORDS), "{described:?}");
+    assert!(described.stdout.contains(PANIC_MESSAGE), "{described:?}");
 }

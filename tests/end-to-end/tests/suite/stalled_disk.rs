@@ -8,7 +8,7 @@ use quorate_volatile_disk::{SyncFault, VolatileDisk};
 const VICTIM: u64 = 3;
 
 /// Returns the victim's failure reason as another node reports it, or an empty string if there is none.
-async fn told_of(cluster: &Cluster) -> String {
+async fn victim_failure_reason(cluster: &Cluster) -> String {
     let (_, client) = &cluster.node_clients()[0];
     let nodes = client.list_nodes().await.map(|listed| listed.nodes).unwrap_or_default();
     let victim = nodes.into_iter().find(|node| node.id == VICTIM);
@@ -20,7 +20,7 @@ async fn readiness(cluster: &Cluster) -> u16 {
 }
 
 #[tokio::test]
-async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
+async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
     let disk = match VolatileDisk::mount() {
         Ok(disk) => disk,
         Err(error) => return say_skipped("a disk that stalls", &error.to_string()),
@@ -53,7 +53,7 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
     .await;
     assert_eq!(cluster.reply("busy", "add 1").await, "3", "the unacknowledged command was applied");
     assert_eq!(cluster.reply("idle", "add 1").await, "2");
-    wait::until("the cluster reports the stall", async || match told_of(&cluster).await {
+    wait::until("the cluster reports the stall", async || match victim_failure_reason(&cluster).await {
         reason if reason == reason::STORAGE_STALLED => Ok(()),
         reason => Err(format!("the reported reason is {reason:?}")),
     })
@@ -72,13 +72,13 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
         status => Err(format!("it is not ready: {status}")),
     })
     .await;
-    cluster.replicas_are_equal("busy").await;
-    cluster.replicas_are_equal("idle").await;
-    assert_eq!(cluster.answer("busy", "get").await, "3");
+    cluster.assert_replicas_converge("busy").await;
+    cluster.assert_replicas_converge("idle").await;
+    assert_eq!(cluster.query_reply("busy", "get").await, "3");
 }
 
 #[tokio::test]
-async fn after_a_failed_sync_of_the_states_a_restart_is_advised_and_loses_nothing() {
+async fn failed_state_sync_advises_restart_and_loses_nothing() {
     let disk = match VolatileDisk::mount() {
         Ok(disk) => disk,
         Err(error) => return say_skipped("a sync that fails", &error.to_string()),
@@ -102,7 +102,7 @@ async fn after_a_failed_sync_of_the_states_a_restart_is_advised_and_loses_nothin
     .await;
     cluster.node_mut(1).kill();
     cluster.node_mut(1).start();
-    assert_eq!(cluster.answer("pairs", "get before").await, "1");
+    assert_eq!(cluster.query_reply("pairs", "get before").await, "1");
     cluster.reply("pairs", "put after 3").await;
     assert_eq!(cluster.quorate(&["group", "snapshot", "test/pairs"]).code, 0);
 }

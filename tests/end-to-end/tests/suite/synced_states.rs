@@ -11,16 +11,16 @@ const CONFIGURATION: &str = "[snapshots]\nentries = 20\nlog_margin_entries = 2\n
 const NODES: [u64; 3] = [1, 2, 3];
 const GROUP: &str = "pairs";
 /// The value of the key `first`, whose log entry is compacted.
-const FIRST: &str = "only-in-the-state";
+const FIRST_VALUE: &str = "only-in-the-state";
 
 /// Starts three nodes, on which the state database holds the only copy of the key `first`.
-async fn without_snapshots() -> Cluster {
+async fn cluster_without_snapshots() -> Cluster {
     let cluster =
         Cluster::start_with(Settings { configuration: CONFIGURATION.to_owned(), ..Settings::default() })
             .await;
     cluster.upload("kv").await;
     cluster.create(GROUP, "kv").await;
-    cluster.reply(GROUP, &format!("put first {FIRST}")).await;
+    cluster.reply(GROUP, &format!("put first {FIRST_VALUE}")).await;
     compact(&cluster, &NODES).await;
     cluster
 }
@@ -39,7 +39,7 @@ async fn snapshots(cluster: &Cluster, node: u64) -> Vec<u64> {
 
 /// Writes until these nodes have compacted all entries so far, and have no snapshot.
 async fn compact(cluster: &Cluster, nodes: &[u64]) {
-    let last = cluster.replicas_are_equal_on(GROUP, nodes).await;
+    let last = cluster.assert_replicas_converge_on(GROUP, nodes).await;
     wait::until("the logs are compacted without a snapshot", async || {
         for _ in 0..5 {
             cluster.reply(GROUP, "put filler x").await;
@@ -81,8 +81,8 @@ fn run(cluster: &Cluster, line: &str) -> Value {
 }
 
 #[tokio::test]
-async fn replicas_without_snapshots_restart_catch_up_and_are_rebuilt_from_a_peer() {
-    let mut cluster = without_snapshots().await;
+async fn replicas_without_snapshots_restart_catch_up_and_rebuild_from_peer() {
+    let mut cluster = cluster_without_snapshots().await;
     let mut before = Vec::new();
     for node in NODES {
         before.push(running(&cluster, node).await);
@@ -94,7 +94,7 @@ async fn replicas_without_snapshots_restart_catch_up_and_are_rebuilt_from_a_peer
         let after = running(&cluster, node).await;
         assert_eq!(after.replica, before.replica);
         assert!(after.snapshot_bytes > 0, "the size survives a restart: {after:?}");
-        assert_eq!(value_at(&cluster, node, "first").await, FIRST);
+        assert_eq!(value_at(&cluster, node, "first").await, FIRST_VALUE);
         assert_eq!(snapshots(&cluster, node).await, [0; 0], "a restart writes no snapshot");
     }
 
@@ -107,14 +107,14 @@ async fn replicas_without_snapshots_restart_catch_up_and_are_rebuilt_from_a_peer
     compact(&cluster, &NODES).await;
 
     damage_state(&mut cluster, 3).await;
-    assert_eq!(value_at(&cluster, 3, "first").await, FIRST);
+    assert_eq!(value_at(&cluster, 3, "first").await, FIRST_VALUE);
     assert_ne!(running(&cluster, 3).await.replica, before[2].replica);
-    cluster.replicas_are_equal(GROUP).await;
+    cluster.assert_replicas_converge(GROUP).await;
 }
 
 #[tokio::test]
-async fn a_group_that_shrinks_to_one_replica_keeps_snapshots_and_rebuilds_its_own_state() {
-    let mut cluster = without_snapshots().await;
+async fn group_shrunk_to_one_replica_keeps_snapshots_and_rebuilds_itself() {
+    let mut cluster = cluster_without_snapshots().await;
     run(&cluster, "group members remove test/pairs --node 3");
     run(&cluster, "group members remove test/pairs --node 2");
     wait::until("the idle replica has a snapshot", async || {
@@ -131,14 +131,14 @@ async fn a_group_that_shrinks_to_one_replica_keeps_snapshots_and_rebuilds_its_ow
     .await;
 
     damage_state(&mut cluster, 1).await;
-    assert_eq!(value_at(&cluster, 1, "first").await, FIRST);
+    assert_eq!(value_at(&cluster, 1, "first").await, FIRST_VALUE);
     assert_eq!(value_at(&cluster, 1, "alone").await, "yes");
     assert_eq!(running(&cluster, 1).await.replica, before.replica);
 }
 
 #[tokio::test]
-async fn state_databases_that_all_nodes_set_aside_can_be_put_back() {
-    let mut cluster = without_snapshots().await;
+async fn state_databases_quarantined_on_all_nodes_can_be_restored() {
+    let mut cluster = cluster_without_snapshots().await;
     let kill_all = |cluster: &mut Cluster| NODES.into_iter().for_each(|node| cluster.node_mut(node).kill());
     kill_all(&mut cluster);
     for node in NODES {
@@ -164,19 +164,19 @@ async fn state_databases_that_all_nodes_set_aside_can_be_put_back() {
     cluster.ready().await;
     cluster.reply(GROUP, "put after yes").await;
     for node in NODES {
-        assert_eq!(value_at(&cluster, node, "first").await, FIRST);
+        assert_eq!(value_at(&cluster, node, "first").await, FIRST_VALUE);
     }
 }
 
 #[tokio::test]
 async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot() {
-    let cluster = without_snapshots().await;
+    let cluster = cluster_without_snapshots().await;
     let key = cluster.directory().join("key").display().to_string();
     assert_eq!(cluster.quorate(&["backup", "key", "create", &key]).code, 0);
     run(&cluster, "backup create archive --key key test/pairs");
     cluster.reply(GROUP, "put first overwritten").await;
     run(&cluster, "backup restore archive --key key test/pairs --as test/restored");
-    assert_eq!(cluster.answer("restored", "get first").await, FIRST);
+    assert_eq!(cluster.query_reply("restored", "get first").await, FIRST_VALUE);
 
     // The next sync would delete the requested snapshot.
     for node in NODES {
@@ -218,9 +218,9 @@ async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot(
 }
 
 #[tokio::test]
-async fn the_storage_quota_counts_a_store_without_snapshots() {
+async fn storage_quota_counts_store_without_snapshots() {
     const QUOTA_BYTES: usize = 10_000;
-    let cluster = without_snapshots().await;
+    let cluster = cluster_without_snapshots().await;
     // Only the quota causes a measurement from here on, and no sync deletes a snapshot.
     for node in NODES {
         cluster.node(node).reconfigure("\nentries = 20", "\nentries = 10000");

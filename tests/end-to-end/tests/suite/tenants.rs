@@ -26,13 +26,13 @@ use tonic_types::StatusExt;
 const ROUNDS: u64 = 3;
 
 /// Returns the path of the named token's file, in the cluster's directory.
-fn file(cluster: &Cluster, name: &str) -> PathBuf {
+fn token_path(cluster: &Cluster, name: &str) -> PathBuf {
     cluster.directory().join(format!("{name}.token"))
 }
 
 /// Runs `quorate` against `servers`, authenticated with the named token.
 fn run_at(cluster: &Cluster, servers: &str, token: &str, arguments: &[&str]) -> Output {
-    let file = file(cluster, token);
+    let file = token_path(cluster, token);
     let file = ["--token-file", file.to_str().expect("a UTF-8 path")];
     quorate(servers, &[arguments, &file].concat(), "")
 }
@@ -42,19 +42,19 @@ fn run(cluster: &Cluster, token: &str, arguments: &[&str]) -> Output {
 }
 
 /// Reads the named token's secret from its file.
-fn text(cluster: &Cluster, name: &str) -> String {
-    fs::read_to_string(file(cluster, name)).expect("the token file exists")
+fn token_secret(cluster: &Cluster, name: &str) -> String {
+    fs::read_to_string(token_path(cluster, name)).expect("the token file exists")
 }
 
 /// Returns a client for these nodes that authenticates with the named token.
 fn client(cluster: &Cluster, nodes: &[u64], token: &str) -> Client {
     let client = patient(nodes.iter().map(|id| cluster.node(*id).address()));
-    client.replace_token(&text(cluster, token)).expect("a token");
+    client.replace_token(&token_secret(cluster, token)).expect("a token");
     client
 }
 
 /// Kills and restarts a node, and checks that the load makes progress after each step.
-async fn kill_and_start(cluster: &mut Cluster, id: u64, load: &Load) {
+async fn restart_under_load(cluster: &mut Cluster, id: u64, load: &Load) {
     cluster.node_mut(id).kill();
     load.goes_on().await;
     cluster.node_mut(id).start();
@@ -64,7 +64,7 @@ async fn kill_and_start(cluster: &mut Cluster, id: u64, load: &Load) {
 
 /// Waits until a node refuses requests without a token. Panics if the node serves such a request in the
 /// meantime.
-async fn asks_for_a_token(cluster: &Cluster, id: u64) {
+async fn wait_until_token_required(cluster: &Cluster, id: u64) {
     wait::until(&format!("node {id} asks for a token"), || async {
         match cluster.query_at(id, "group", "get", Consistency::Local).await {
             Ok(answer) => panic!("the node served a request without a token: {answer:?}"),
@@ -76,33 +76,33 @@ async fn asks_for_a_token(cluster: &Cluster, id: u64) {
 }
 
 /// A running `quorate audit list --follow`, with its output parsed line by line.
-struct Follow {
+struct AuditFollower {
     process: Child,
     lines: mpsc::Receiver<Value>,
 }
 
-impl Follow {
+impl AuditFollower {
     fn start(cluster: &Cluster, token: &str) -> Self {
         let mut process = Command::new(binary())
             .args(["audit", "list", "--follow", "--output", "json", "--token-file"])
-            .arg(file(cluster, token))
+            .arg(token_path(cluster, token))
             .env("QUORATE_SERVER", cluster.addresses().join(","))
             .stdout(Stdio::piped())
             .spawn()
             .expect("the binary can be started");
-        let (told, lines) = mpsc::channel();
+        let (sender, lines) = mpsc::channel();
         let output = BufReader::new(process.stdout.take().expect("stdout is piped"));
         thread::spawn(move || {
             for line in output.lines().map_while(Result::ok) {
                 // The test may have dropped the receiver.
-                let _ = told.send(serde_json::from_str(&line).expect("JSON"));
+                let _ = sender.send(serde_json::from_str(&line).expect("JSON"));
             }
         });
         Self { process, lines }
     }
 
     /// Returns the changes up to and including the first that contains `last`.
-    fn until(&self, last: &str) -> Vec<String> {
+    fn read_until(&self, last: &str) -> Vec<String> {
         let mut changes = Vec::new();
         while !changes.last().is_some_and(|change: &String| change.contains(last)) {
             let row = self.lines.recv_timeout(wait::WAIT_TIMEOUT).expect("another line");
@@ -112,7 +112,7 @@ impl Follow {
     }
 }
 
-impl Drop for Follow {
+impl Drop for AuditFollower {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.process.kill();
@@ -122,72 +122,72 @@ impl Drop for Follow {
 
 /// Creates a token, writes it to its file, and returns its ID. Authenticates with the token `creator`, or not
 /// at all if that is `None`.
-fn make(cluster: &Cluster, by: Option<&str>, name: &str, arguments: &[&str]) -> u64 {
-    let file = file(cluster, name);
+fn create_token(cluster: &Cluster, creator: Option<&str>, name: &str, arguments: &[&str]) -> u64 {
+    let file = token_path(cluster, name);
     let create =
         ["token", "create", name, "--output", "json", "--out", file.to_str().expect("a UTF-8 path")];
     let arguments = [&create, arguments].concat();
-    let made = match by {
-        Some(by) => run(cluster, by, &arguments),
+    let created = match creator {
+        Some(creator) => run(cluster, creator, &arguments),
         None => cluster.quorate(&arguments),
     };
-    let made = made.json();
-    assert_eq!(made["text"], Value::Null, "the secret is only in the file");
+    let created = created.json();
+    assert_eq!(created["text"], Value::Null, "the secret is only in the file");
     let mode = fs::metadata(&file).expect("the token file exists").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    made["id"].as_u64().expect("a number")
+    created["id"].as_u64().expect("a number")
 }
 
-fn code(output: &Output) -> String {
+fn error_code(output: &Output) -> String {
     let code = output.stderr.lines().find_map(|line| line.trim().strip_prefix("code: "));
     code.unwrap_or_else(|| panic!("{output:?}")).to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_right() {
+async fn new_token_works_immediately_on_every_node_and_is_audited() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     for tenant in ["test", "other"] {
         assert_eq!(cluster.quorate(&["tenant", "create", tenant]).code, 0);
     }
-    make(&cluster, None, "root", &["--role", "admin"]);
-    let follow = Follow::start(&cluster, "root");
+    create_token(&cluster, None, "root", &["--role", "admin"]);
+    let follow = AuditFollower::start(&cluster, "root");
     let nodes: Vec<String> = cluster.addresses();
     for round in 0..4 {
         let name = format!("ada-{round}");
         // In one round, the first node to receive a request has not yet applied the token's creation.
         let leader = cluster.status(1).await.expect("the node is running").catalog_leader_node;
-        let lags = (2..=3).find(|id| *id != leader && round == 1);
-        if let Some(lags) = lags {
-            cluster.node(lags).pause();
+        let lagging = (2..=3).find(|id| *id != leader && round == 1);
+        if let Some(lagging) = lagging {
+            cluster.node(lagging).pause();
         }
-        let id = make(&cluster, Some("root"), &name, &["--role", "publish", "--tenant", "test"]);
-        if let Some(lags) = lags {
-            cluster.node(lags).resume();
+        let id = create_token(&cluster, Some("root"), &name, &["--role", "publish", "--tenant", "test"]);
+        if let Some(lagging) = lagging {
+            cluster.node(lagging).resume();
         }
         let mut order: Vec<_> = nodes.iter().enumerate().collect();
-        order.sort_by_key(|(_, node)| lags.is_none_or(|lags| *node != cluster.node(lags).address()));
-        for (place, node) in order {
+        order.sort_by_key(|(_, node)| lagging.is_none_or(|lagging| *node != cluster.node(lagging).address()));
+        for (index, node) in order {
             // Two of the nodes forward the request to the catalog's leader.
-            let group = format!("test/g-{round}-{place}");
+            let group = format!("test/g-{round}-{index}");
             let create = ["group", "create", &group, "--plugin", "test/counter@1"];
             let created = run_at(&cluster, node, &name, &create);
             assert_eq!(created.code, 0, "{created:?}");
             let foreign =
                 run_at(&cluster, node, &name, &["group", "create", "other/x", "--plugin", "test/counter@1"]);
-            assert_eq!(code(&foreign), reason::PERMISSION_DENIED);
+            assert_eq!(error_code(&foreign), reason::PERMISSION_DENIED);
         }
         assert_eq!(run(&cluster, "root", &["token", "revoke", &id.to_string()]).code, 0);
         for node in &nodes {
             wait::until("the node learns of the revocation", || async {
                 let listed = run_at(&cluster, node, &name, &["group", "list"]);
-                if listed.code == 0 { Err("the token is still accepted".to_owned()) } else { Ok(code(&listed)) }
+                if listed.code == 0 { Err("the token is still accepted".to_owned()) } else { Ok(error_code(&listed)) }
             })
             .await;
         }
     }
     // Every node reports every change, but each must be printed only once.
-    let followed = follow.until("(ada-3) revoked");
+    let followed = follow.read_until("(ada-3) revoked");
     let created = |change: &&String| change.starts_with("group test/g-");
     assert_eq!(followed.iter().filter(created).count(), 12, "{followed:?}");
 
@@ -197,17 +197,17 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
         let wanted = |record: &&Value| record["actor"] == "ada-0" && record["outcome"] == outcome;
         records.iter().filter(wanted).map(|record| record["change"].as_str().expect("a string")).collect()
     };
-    let what = by_ada("done");
-    assert!(what.len() == 3 && what.iter().all(|change| change.contains("test/g-0-")), "{records:?}");
+    let changes = by_ada("done");
+    assert!(changes.len() == 3 && changes.iter().all(|change| change.contains("test/g-0-")), "{records:?}");
     // Each node records the requests that it denied.
     assert_eq!(by_ada(reason::PERMISSION_DENIED), ["quorate.v1.Groups/Create on other/x"; 3]);
     assert!(
         records.iter().all(|record| record["from"].as_str().is_some_and(|from| from.starts_with("127.")))
     );
     // Other tenants can run a tenant's plugins only after it shares them.
-    make(&cluster, Some("root"), "eve", &["--role", "publish", "--tenant", "other"]);
+    create_token(&cluster, Some("root"), "eve", &["--role", "publish", "--tenant", "other"]);
     let create = ["group", "create", "other/g", "--plugin", "test/counter@1"];
-    assert_eq!(code(&run(&cluster, "eve", &create)), reason::PERMISSION_DENIED);
+    assert_eq!(error_code(&run(&cluster, "eve", &create)), reason::PERMISSION_DENIED);
     assert_eq!(run(&cluster, "root", &["tenant", "share", "test"]).code, 0);
     wait::until("every node learns that the plugins are shared", || async {
         let created = run(&cluster, "eve", &create);
@@ -216,30 +216,30 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
     .await;
     // A refused deletion leaves the tenant's groups intact, whether its plugins are in use or the caller
     // lacks permission.
-    make(&cluster, Some("root"), "max", &["--role", "admin", "--tenant", "other"]);
+    create_token(&cluster, Some("root"), "max", &["--role", "admin", "--tenant", "other"]);
     let groups = || -> Vec<Value> {
         let listed = run(&cluster, "root", &["group", "list", "--output", "json"]).json();
         listed["groups"].as_array().expect("a list").iter().map(|group| group["name"].clone()).collect()
     };
     let before = groups();
-    for (by, tenant, why) in
+    for (caller, tenant, expected) in
         [("root", "test", reason::TENANT_IN_USE), ("max", "other", reason::PERMISSION_DENIED)]
     {
-        let refused = run(&cluster, by, &["tenant", "delete", tenant, "--yes"]);
-        assert_eq!(code(&refused), why, "{refused:?}");
+        let refused = run(&cluster, caller, &["tenant", "delete", tenant, "--yes"]);
+        assert_eq!(error_code(&refused), expected, "{refused:?}");
     }
     assert_eq!(groups(), before);
     // Deleting a tenant requires confirmation with `--yes`.
-    for (sure, code, left) in [(&[][..], 1, 2), (&["--yes"][..], 0, 1)] {
-        let deleted = run(&cluster, "root", &[&["tenant", "delete", "other"], sure].concat());
-        assert!(deleted.code == code && deleted.stdout.contains("other"), "{deleted:?}");
+    for (confirmation, exit_code, remaining) in [(&[][..], 1, 2), (&["--yes"][..], 0, 1)] {
+        let deleted = run(&cluster, "root", &[&["tenant", "delete", "other"], confirmation].concat());
+        assert!(deleted.code == exit_code && deleted.stdout.contains("other"), "{deleted:?}");
         let tenants = run(&cluster, "root", &["tenant", "list", "--output", "json"]).json();
-        assert_eq!(tenants["tenants"].as_array().map(Vec::len), Some(left), "{tenants}");
+        assert_eq!(tenants["tenants"].as_array().map(Vec::len), Some(remaining), "{tenants}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
+async fn authentication_is_enabled_under_load_and_survives_restarts() {
     let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.has_logged(1, "authentication is disabled: anyone").await;
@@ -250,9 +250,9 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     cluster.create_on("alone", "counter", &[1]).await;
     assert_eq!(cluster.reply("group", "add 1").await, "1");
     assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
-    make(&cluster, None, "root", &["--role", "admin"]);
+    create_token(&cluster, None, "root", &["--role", "admin"]);
     let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
-    let root = Client::connect_with_token(cluster.addresses(), config, &text(&cluster, "root")).await;
+    let root = Client::connect_with_token(cluster.addresses(), config, &token_secret(&cluster, "root")).await;
     let root = root.expect("a node is reachable");
 
     // A node that is down would serve unauthenticated clients when it returns. The change therefore waits for
@@ -262,27 +262,27 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     refused.expect_err("node 3 has not applied the change");
     root.set_security_without(SecurityStep::Required, &[3]).await.expect("node 3 is excluded");
     cluster.node_mut(3).start();
-    asks_for_a_token(&cluster, 3).await;
+    wait_until_token_required(&cluster, 3).await;
     // The command waits for reachable nodes, but only briefly for a node that node 1 has not reached yet.
     takes_part(&client(&cluster, &[1], "root")).await;
     assert_eq!(run(&cluster, "root", &["cluster", "open"]).code, 0);
 
     let writes = ["--role", "write", "--tenant", "test"];
-    let mut ada = make(&cluster, Some("root"), "ada", &writes);
+    let mut ada = create_token(&cluster, Some("root"), "ada", &writes);
     let load = Load::start(client(&cluster, &[1, 2, 3], "ada"), "test/load").await;
 
     // While there are calls without a token, `cluster secure` does not proceed, and lists the callers.
     let secure = ["cluster", "secure", "--quiet", "1h", "--no-wait", "--output", "json"];
     assert_eq!(cluster.quorate(&secure).code, 1, "the command itself has no token");
-    let told = root.security_at(cluster.node(1).address()).await.expect("the security status");
-    assert_eq!(told.step(), SecurityStep::Open);
-    let waits = run(&cluster, "root", &secure);
-    assert_eq!(waits.code, 1, "{waits:?}");
+    let found = root.security_at(cluster.node(1).address()).await.expect("the security status");
+    assert_eq!(found.step(), SecurityStep::Open);
+    let output = run(&cluster, "root", &secure);
+    assert_eq!(output.code, 1, "{output:?}");
     assert_eq!(cluster.reply("group", "add 1").await, "2");
-    let waits = run(&cluster, "root", &secure);
+    let output = run(&cluster, "root", &secure);
     let called = "127.0.0.1 called quorate.v1.Commands/Submit";
-    assert!(waits.stdout.contains(called), "{waits:?}");
-    kill_and_start(&mut cluster, 2, &load).await;
+    assert!(output.stdout.contains(called), "{output:?}");
+    restart_under_load(&mut cluster, 2, &load).await;
     let secured = run(&cluster, "root", &["cluster", "secure", "--quiet", "1ms"]);
     assert_eq!(secured.code, 0, "{secured:?}");
 
@@ -299,8 +299,8 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     }
     for round in 1..=ROUNDS {
         let name = format!("ada-{round}");
-        let next = make(&cluster, Some("root"), &name, &writes);
-        load.client.replace_token(&text(&cluster, &name)).expect("a token");
+        let next = create_token(&cluster, Some("root"), &name, &writes);
+        load.client.replace_token(&token_secret(&cluster, &name)).expect("a token");
         root.revoke_token(ada).await.expect("revoked");
         ada = next;
         if round == 1 {
@@ -320,7 +320,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
         let change =
             ChangeTenantRequest { name: "test".to_owned(), quotas, ..ChangeTenantRequest::default() };
         root.change_tenant(change).await.expect("the tenant exists");
-        kill_and_start(&mut cluster, round % 3 + 1, &load).await;
+        restart_under_load(&mut cluster, round % 3 + 1, &load).await;
     }
     load.end().await;
     cluster.has_logged(1, "clients must authenticate, but nodes need not").await;
@@ -328,10 +328,10 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     // A node with an empty data directory serves no requests until it has reached its peers.
     (1..=3).for_each(|id| cluster.node(id).pause());
     cluster.node_mut(4).start();
-    let stranger = patient([cluster.node(4).address()]).with_deadline(Duration::from_secs(1));
-    stranger.query("test/group", "get", quorate_client::Consistency::Local).await.expect_err("no token");
+    let anonymous = patient([cluster.node(4).address()]).with_deadline(Duration::from_secs(1));
+    anonymous.query("test/group", "get", quorate_client::Consistency::Local).await.expect_err("no token");
     (1..=3).for_each(|id| cluster.node(id).resume());
-    asks_for_a_token(&cluster, 4).await;
+    wait_until_token_required(&cluster, 4).await;
 
     // A token that the node already knows keeps working while the catalog has no quorum.
     (2..=3).for_each(|id| cluster.node_mut(id).kill());
@@ -346,30 +346,30 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     (2..=3).for_each(|id| cluster.node_mut(id).start());
 
     // A lost admin token can be replaced locally, on a node's machine.
-    let (folder, file) = (cluster.node(1).data_directory(), file(&cluster, "found"));
-    let recover = ["token", "recover", "--folder", folder.to_str().expect("a path"), "--out"];
+    let (directory, file) = (cluster.node(1).data_directory(), token_path(&cluster, "found"));
+    let recover = ["token", "recover", "--folder", directory.to_str().expect("a path"), "--out"];
     let recovered = wait::until("the catalog has a quorum", || async {
         let recovered = cluster.quorate(&[&recover[..], &[file.to_str().expect("a path")]].concat());
         if recovered.code == 0 { Ok(recovered) } else { Err(recovered.stderr) }
     })
     .await;
     assert!(!recovered.stdout.contains("quorate_"), "{recovered:?}");
-    assert_eq!(code(&run(&cluster, "root", &["group", "list"])), reason::TOKEN_INVALID);
+    assert_eq!(error_code(&run(&cluster, "root", &["group", "list"])), reason::TOKEN_INVALID);
     takes_part(&client(&cluster, &[1], "found")).await;
     let opened = run(&cluster, "found", &["cluster", "open"]);
     assert_eq!(opened.code, 0, "{opened:?}");
     assert_eq!(cluster.reply("group", "add 1").await, "4");
-    cluster.replicas_are_equal_on("load", &[1, 2, 3]).await;
+    cluster.assert_replicas_converge_on("load", &[1, 2, 3]).await;
     // No log contains a token's secret.
     for node in cluster.nodes() {
         let log = node.log();
-        let told = (1..=9).find(|token| log.contains(&format!("quorate_{token}_")));
-        assert_eq!(told, None, "node {}", node.id());
+        let found = (1..=9).find(|token| log.contains(&format!("quorate_{token}_")));
+        assert_eq!(found, None, "node {}", node.id());
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_timers_of_a_paused_group_wait_until_it_goes_on() {
+async fn paused_group_defers_timers_until_resumed() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("lock").await;
     cluster.create("locks", "lock").await;
@@ -398,18 +398,18 @@ async fn the_timers_of_a_paused_group_wait_until_it_goes_on() {
 }
 
 /// Returns the usage and quotas of the tenant `test`.
-fn described(cluster: &Cluster) -> Value {
+fn describe_tenant(cluster: &Cluster) -> Value {
     cluster.quorate(&["tenant", "describe", "test", "--output", "json"]).json()
 }
 
 /// Returns the name of the exceeded quota, if the error has one.
-fn used_up(refused: &Status) -> Option<String> {
+fn exceeded_quota(refused: &Status) -> Option<String> {
     refused.get_details_error_info()?.metadata.get(reason::metadata::QUOTA).cloned()
 }
 
 /// Checks that the tenant is charged for one snapshot of a memory machine, although each of the three
 /// replicas stores its own copy.
-async fn three_replicas_store_what_one_does(cluster: &Cluster) {
+async fn assert_storage_counts_one_replica(cluster: &Cluster) {
     cluster.reply("group", "add 1").await;
     assert_eq!(cluster.quorate(&["group", "snapshot", "test/group"]).code, 0);
     let snapshots = wait::until("each replica has its snapshot", || async {
@@ -421,7 +421,7 @@ async fn three_replicas_store_what_one_does(cluster: &Cluster) {
     })
     .await;
     wait::until("the tenant's stored bytes equal one replica's snapshot", || async {
-        let stored = described(cluster)["stored_bytes"].as_u64();
+        let stored = describe_tenant(cluster)["stored_bytes"].as_u64();
         if stored.is_some_and(|stored| snapshots.contains(&stored)) {
             Ok(())
         } else {
@@ -432,62 +432,62 @@ async fn three_replicas_store_what_one_does(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_and_timers() {
+async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
     /// A number of concurrent commands that exceeds the rate limit.
-    const MANY: usize = 16;
+    const BURST_SIZE: usize = 16;
     /// The shortest allowed session timeout.
-    const TIMEOUT: Duration = Duration::from_secs(1);
-    const TIMEOUTS: u32 = 10;
+    const SESSION_TIMEOUT: Duration = Duration::from_secs(1);
+    const SESSION_TIMEOUT_COUNT: u32 = 10;
     /// The interval between keep-alives. Each is sent with a command, which keeps the tenant above its rate
     /// limit.
-    const TICK: Duration = Duration::from_millis(50);
+    const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(50);
     let cluster = Cluster::start().await;
     for (group, plugin) in [("group", "counter"), ("locks", "lock")] {
         cluster.upload(plugin).await;
         cluster.create(group, plugin).await;
     }
     assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
-    three_replicas_store_what_one_does(&cluster).await;
+    assert_storage_counts_one_replica(&cluster).await;
     let quota = ["tenant", "quota", "test", "--commands-per-second", "1"];
     assert_eq!(cluster.quorate(&quota).code, 0);
-    let lifts_none = cluster.quorate(&["tenant", "quota", "test"]);
-    assert_eq!(lifts_none.code, 2, "{lifts_none:?}");
+    let without_options = cluster.quorate(&["tenant", "quota", "test"]);
+    assert_eq!(without_options.code, 2, "{without_options:?}");
     let refused = wait::until("the rate limit is enforced", || async {
         let leader = cluster.leader("group").await;
-        let many = (0..MANY).map(|_| cluster.submit_to(leader, "group", "add 1"));
-        let mut refused = join_all(many).await.into_iter().filter_map(Result::err);
+        let burst = (0..BURST_SIZE).map(|_| cluster.submit_to(leader, "group", "add 1"));
+        let mut refused = join_all(burst).await.into_iter().filter_map(Result::err);
         // The reason is `OVERLOADED`, so that clients of the first release back off too.
         let refused = refused.find(|status| reason_of(status) == reason::OVERLOADED);
         refused.ok_or_else(|| "all commands were accepted".to_owned())
     })
     .await;
-    let told = refused.get_details_error_info().expect("a reason");
-    assert_eq!(told.metadata[reason::metadata::QUOTA], "commands_per_second");
-    assert_eq!(told.metadata[reason::metadata::QUOTA_MAX], "1");
-    assert!(told.metadata[reason::metadata::RETRY_AFTER_MS].parse::<u64>().is_ok_and(|ms| ms > 0));
+    let info = refused.get_details_error_info().expect("a reason");
+    assert_eq!(info.metadata[reason::metadata::QUOTA], "commands_per_second");
+    assert_eq!(info.metadata[reason::metadata::QUOTA_MAX], "1");
+    assert!(info.metadata[reason::metadata::RETRY_AFTER_MS].parse::<u64>().is_ok_and(|ms| ms > 0));
 
     // Spend the tenant's rate on a lock, whose lease is ended by a timer, and on a session.
     assert!(cluster.reply("locks", "acquire backup ada 1000").await.starts_with("held "));
     let group = || "test/group".to_owned();
-    let (leader, client, mut kept, session) = wait::until("a session is open", || async {
+    let (leader, client, mut last_keep_alive, session) = wait::until("a session is open", || async {
         let leader = cluster.leader("group").await;
         let client = CommandsClient::new(cluster.channel(leader).await);
-        let (asked, open) = (Instant::now(), OpenSessionRequest { group: group(), timeout_ms: 1_000 });
+        let (sent_at, open) = (Instant::now(), OpenSessionRequest { group: group(), timeout_ms: 1_000 });
         let opened = client.clone().open_session(open).await.map_err(|status| status.to_string())?;
-        Ok((leader, client, asked, opened.into_inner().session))
+        Ok((leader, client, sent_at, opened.into_inner().session))
     })
     .await;
-    let (begun, mut ticks) = (Instant::now(), tokio::time::interval(TICK));
-    while begun.elapsed() < TIMEOUT * TIMEOUTS {
+    let (start, mut ticks) = (Instant::now(), tokio::time::interval(KEEP_ALIVE_INTERVAL));
+    while start.elapsed() < SESSION_TIMEOUT * SESSION_TIMEOUT_COUNT {
         ticks.tick().await;
         // It does not matter which of these commands are accepted.
         drop(cluster.submit_to(leader, "group", "add 1").await);
-        let (asked, keep) =
+        let (sent_at, keep) =
             (Instant::now(), KeepSessionRequest { group: group(), session, answered_below: 0 });
         match client.clone().keep_session(keep).await {
-            Ok(_) => kept = asked,
+            Ok(_) => last_keep_alive = sent_at,
             // The test machine stalled for longer than the session timeout.
-            Err(_) if kept.elapsed() >= TIMEOUT => break,
+            Err(_) if last_keep_alive.elapsed() >= SESSION_TIMEOUT => break,
             // The leadership has moved, or is moving.
             Err(refused)
                 if [reason::NOT_LEADER, reason::OUTCOME_UNKNOWN].contains(&reason_of(&refused).as_str()) =>
@@ -506,9 +506,9 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     })
     .await;
     let used = wait::until("the tenant's usage is reported", || async {
-        let described = described(&cluster);
-        let is_known = described["commands_per_second"].is_u64();
-        if is_known { Ok(described) } else { Err(described.to_string()) }
+        let tenant = describe_tenant(&cluster);
+        let is_known = tenant["commands_per_second"].is_u64();
+        if is_known { Ok(tenant) } else { Err(tenant.to_string()) }
     })
     .await;
     assert_eq!(used["commands_per_second_max"], 1);
@@ -531,7 +531,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     wait::until("the fuel quota is enforced", || async {
         let leader = cluster.leader("group").await;
         let submitted = cluster.submit_to(leader, "group", "add 1").await;
-        let quota = submitted.as_ref().err().and_then(|refused| used_up(refused));
+        let quota = submitted.as_ref().err().and_then(|refused| exceeded_quota(refused));
         if quota.as_deref() == Some("fuel_per_second") { Ok(()) } else { Err(format!("{submitted:?}")) }
     })
     .await;
@@ -543,7 +543,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
         // Wake the group, because a hibernating group uses no memory.
         cluster.reply("group", "add 1").await;
         let created = cluster.quorate(&["group", "create", "test/more", "--plugin", "test/counter@1"]);
-        if created.code != 0 && code(&created) == reason::QUOTA_EXCEEDED {
+        if created.code != 0 && error_code(&created) == reason::QUOTA_EXCEEDED {
             return Ok(created);
         }
         // The memory usage was not known yet, so undo the creation.
@@ -552,12 +552,12 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     })
     .await;
     assert!(refused.stderr.contains("1 for plugin_memory_bytes"), "{refused:?}");
-    cluster.answer("group", "get").await;
+    cluster.query_reply("group", "get").await;
     cluster.create("names", "lock").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messages_again() {
+async fn queue_above_storage_quota_drains_and_resumes_when_quota_is_raised() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("queue").await;
     cluster.create("work", "queue").await;
@@ -565,10 +565,10 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
     cluster.create("memory", "faulty").await;
     assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
     let enqueue = async || cluster.submit_to(1, "work", "enqueue mails hello").await;
-    let mut waiting = 0;
-    while waiting < 3 {
+    let mut enqueued = 0;
+    while enqueued < 3 {
         enqueue().await.expect("no quota is set yet");
-        waiting += 1;
+        enqueued += 1;
     }
     let quota = |bytes| cluster.quorate(&["tenant", "quota", "test", "--stored-bytes", bytes]).code;
     assert_eq!(quota("1"), 0);
@@ -589,15 +589,15 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
 
     // The queue keeps its messages and can be drained, although `dequeue` rewrites each message before `ack`
     // deletes it.
-    let mut got = 0;
+    let mut dequeued = 0;
     loop {
         let message = cluster.reply("work", "dequeue mails 3600000").await;
         let Some((id, rest)) = message.split_once(' ') else { break };
         let (delivery, _) = rest.split_once(' ').expect("a delivery and a payload");
         assert_eq!(cluster.reply("work", &format!("ack mails {id} {delivery}")).await, "ok");
-        got += 1;
+        dequeued += 1;
     }
-    assert!(got >= waiting, "{got} of at least {waiting}");
+    assert!(dequeued >= enqueued, "{dequeued} of at least {enqueued}");
     assert!(enqueue().await.is_err(), "the empty queue still exceeds a quota of one byte");
     assert_eq!(quota("100000000"), 0);
     wait::until("the queue accepts messages again", || async { enqueue().await.map_err(|status| status.to_string()) }).await;
@@ -609,13 +609,13 @@ async fn quota_that_stops_growth(cluster: &Cluster) -> String {
         // A checkpoint releases the memory of the previous attempt.
         drop(cluster.quorate(&["group", "snapshot", "test/memory"]));
         let submitted = cluster.submit_to(1, "memory", "allocate 4000000").await;
-        submitted.as_ref().err().and_then(|refused| used_up(refused)).ok_or_else(|| format!("{submitted:?}"))
+        submitted.as_ref().err().and_then(|refused| exceeded_quota(refused)).ok_or_else(|| format!("{submitted:?}"))
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_memory_quota_stops_growth_and_quotas_change_one_at_a_time() {
+async fn memory_quota_stops_growth_and_quotas_update_individually() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.create("memory", "faulty").await;
@@ -627,7 +627,7 @@ async fn the_memory_quota_stops_growth_and_quotas_change_one_at_a_time() {
     cluster.reply("memory", "set before").await;
     assert_eq!(quota("--plugin-memory-bytes 1 --groups 5 --weight 200 --limit timers_max=300").code, 0);
     assert_eq!(quota_that_stops_growth(&cluster).await, "plugin_memory_bytes");
-    assert_eq!(cluster.answer("memory", "get").await, "before");
+    assert_eq!(cluster.query_reply("memory", "get").await, "before");
     assert_eq!(cluster.reply("memory", "set after").await, "ok", "this command needs no additional memory");
 
     let updated = quota("--update --groups 6 --output json").json();

@@ -6,11 +6,11 @@ use tonic::Streaming;
 
 /// Waits until the list of held locks starts with `expected`. Queries change nothing, so only a timer can
 /// cause the change.
-async fn listed(cluster: &Cluster, expected: &str) {
+async fn wait_for_lock_list(cluster: &Cluster, expected: &str) {
     wait::until(&format!("{expected:?} is listed"), || async {
-        let list = cluster.answer("locks", "list").await;
-        let is_it = if expected.is_empty() { list.is_empty() } else { list.starts_with(expected) };
-        if is_it { Ok(()) } else { Err(list) }
+        let list = cluster.query_reply("locks", "list").await;
+        let is_match = if expected.is_empty() { list.is_empty() } else { list.starts_with(expected) };
+        if is_match { Ok(()) } else { Err(list) }
     })
     .await;
 }
@@ -29,7 +29,7 @@ async fn cluster_with_locks() -> Cluster {
 }
 
 #[tokio::test]
-async fn a_lease_ends_although_the_leader_that_gave_it_is_dead() {
+async fn lease_expires_after_granting_leader_dies() {
     let mut cluster = cluster_with_locks().await;
     let token = acquire(&cluster, "backup eve 600000").await;
     assert_eq!(cluster.reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
@@ -39,15 +39,15 @@ async fn a_lease_ends_although_the_leader_that_gave_it_is_dead() {
     // queued.
     assert_eq!(cluster.reply("locks", &format!("release backup {token}")).await, "ok");
     cluster.node_mut(leader).kill();
-    listed(&cluster, "backup ben ").await;
+    wait_for_lock_list(&cluster, "backup ben ").await;
     cluster.node_mut(leader).start();
     cluster.ready().await;
-    cluster.replicas_are_equal("locks").await;
-    listed(&cluster, "backup ben ").await;
+    cluster.assert_replicas_converge("locks").await;
+    wait_for_lock_list(&cluster, "backup ben ").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn timers_are_shown_by_who_lists_plugins_and_describes_groups() {
+async fn timers_are_shown_in_plugin_list_and_group_describe() {
     let cluster = cluster_with_locks().await;
     let listed = cluster.quorate(&["plugin", "list", "--output", "json"]).json();
     assert_eq!(listed["plugins"][0]["has_timers"], true, "{listed}");
@@ -59,17 +59,17 @@ async fn timers_are_shown_by_who_lists_plugins_and_describes_groups() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trapped_timers_raise_an_alarm_and_are_retried_on_request() {
+async fn trapped_timer_raises_alarm_and_is_retried_if_configured() {
     let cluster = cluster_with_locks().await;
     let run = |command: &str| {
         let output = cluster.quorate(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(output.code, 0, "{command}: {output:?}");
         output
     };
-    let backoff = |arguments: &str| {
+    let create_and_get_backoff = |arguments: &str| {
         run(&format!("group create {arguments} --output json")).json()["limits"]["timer_retry_ms_max"].clone()
     };
-    let described = async |text: &str, is_shown: bool| {
+    let wait_for_description = async |text: &str, is_shown: bool| {
         wait::until(text, || async {
             let output = run("group describe test/memory").stdout;
             if output.contains(text) == is_shown { Ok(()) } else { Err(output) }
@@ -77,27 +77,27 @@ async fn trapped_timers_raise_an_alarm_and_are_retried_on_request() {
         .await;
     };
     cluster.upload("faulty").await;
-    assert_eq!(backoff("test/locks --plugin test/lock@1"), 60_000, "the plugin requests retries");
-    assert_eq!(backoff("test/once --plugin test/lock@1 --limit timer_retry_ms_max=0"), 0);
-    assert_eq!(backoff("test/memory --plugin test/faulty@1 --limit events_per_command_max=0"), 0);
+    assert_eq!(create_and_get_backoff("test/locks --plugin test/lock@1"), 60_000, "the plugin requests retries");
+    assert_eq!(create_and_get_backoff("test/once --plugin test/lock@1 --limit timer_retry_ms_max=0"), 0);
+    assert_eq!(create_and_get_backoff("test/memory --plugin test/faulty@1 --limit events_per_command_max=0"), 0);
 
     // A timer of this plugin emits an event, which exceeds the limit.
     cluster.reply("memory", "set-timer 1 10").await;
-    described("alarm   timer 1 trapped and was dropped", true).await;
+    wait_for_description("alarm   timer 1 trapped and was dropped", true).await;
     run("group set test/memory --limit timer_retry_ms_max=60000");
     cluster.reply("memory", "set-timer 1 10").await;
-    described("and will be retried at ", true).await;
+    wait_for_description("and will be retried at ", true).await;
     run("group set test/memory --limit events_per_command_max=1");
-    noted(&cluster, "timer 1").await;
-    described("timer 1 trapped", false).await;
-    cluster.replicas_are_equal("memory").await;
+    wait_for_note(&cluster, "timer 1").await;
+    wait_for_description("timer 1 trapped", false).await;
+    cluster.assert_replicas_converge("memory").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fencing_tokens_rise_after_a_recovery_that_loses_grants() {
+async fn fencing_tokens_increase_after_lossy_recovery() {
     let mut cluster = cluster_with_locks().await;
     acquire(&cluster, "kept ada 600000").await;
-    cluster.replicas_are_equal("locks").await;
+    cluster.assert_replicas_converge("locks").await;
     cluster.node_mut(1).terminate();
     acquire(&cluster, "other ada 600000").await;
     let lost = acquire(&cluster, "backup ada 600000").await;
@@ -124,7 +124,7 @@ async fn fencing_tokens_rise_after_a_recovery_that_loses_grants() {
 
 /// A memory machine's timers are restored from its checkpoint, or recreated by replaying the log after it.
 #[tokio::test]
-async fn a_memory_machine_fires_after_its_leader_died_and_all_nodes_were_down() {
+async fn memory_machine_timers_survive_failover_and_full_crash() {
     let mut cluster = Cluster::start().await;
     cluster.upload("faulty").await;
     cluster.create("memory", "faulty").await;
@@ -134,7 +134,7 @@ async fn a_memory_machine_fires_after_its_leader_died_and_all_nodes_were_down() 
     assert_eq!(cluster.reply("memory", "cancel-timer 3").await, "ok");
     let leader = cluster.leader("memory").await;
     cluster.node_mut(leader).kill();
-    noted(&cluster, "timer 1").await;
+    wait_for_note(&cluster, "timer 1").await;
     let nodes: Vec<u64> = cluster.nodes().iter().map(Node::id).collect();
     for node in nodes.iter().filter(|node| **node != leader) {
         cluster.node_mut(*node).kill();
@@ -143,24 +143,24 @@ async fn a_memory_machine_fires_after_its_leader_died_and_all_nodes_were_down() 
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    noted(&cluster, "timer 2").await;
-    cluster.replicas_are_equal("memory").await;
-    let all = cluster.answer("memory", "noted").await;
+    wait_for_note(&cluster, "timer 2").await;
+    cluster.assert_replicas_converge("memory").await;
+    let all = cluster.query_reply("memory", "noted").await;
     let timers: Vec<&str> = all.lines().filter(|line| line.starts_with("timer")).collect();
     assert_eq!(timers, ["timer 1", "timer 2"], "each timer fires exactly once");
 }
 
 /// Waits until the `faulty` plugin's `noted` query returns the line `expected`.
-async fn noted(cluster: &Cluster, expected: &str) {
+async fn wait_for_note(cluster: &Cluster, expected: &str) {
     wait::until(&format!("{expected:?} is noted"), || async {
-        let noted = cluster.answer("memory", "noted").await;
-        if noted.lines().any(|line| line == expected) { Ok(()) } else { Err(noted) }
+        let notes = cluster.query_reply("memory", "noted").await;
+        if notes.lines().any(|line| line == expected) { Ok(()) } else { Err(notes) }
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_lease_ends_after_all_nodes_were_down() {
+async fn lease_expires_after_all_nodes_restart() {
     let mut cluster = cluster_with_locks().await;
     assert!(cluster.reply("locks", "acquire backup ada 2000").await.starts_with("held "));
     let token = acquire(&cluster, "other ada 600000").await;
@@ -172,9 +172,9 @@ async fn a_lease_ends_after_all_nodes_were_down() {
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    listed(&cluster, &format!("other ada {token} ")).await;
+    wait_for_lock_list(&cluster, &format!("other ada {token} ")).await;
     assert!(acquire(&cluster, "backup ben 600000").await > token);
-    cluster.replicas_are_equal("locks").await;
+    cluster.assert_replicas_converge("locks").await;
 }
 
 /// Starts a watch of the group's `ready` events on `node`, and consumes its `Started` message.
@@ -191,19 +191,19 @@ async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResp
         watched.map(tonic::Response::into_inner).map_err(|status| status.to_string())
     })
     .await;
-    let first = next(&mut events).await;
+    let first = next_message(&mut events).await;
     assert!(matches!(first, watch_response::Message::Started(_)), "{first:?}");
     events
 }
 
-async fn next(events: &mut Streaming<WatchResponse>) -> watch_response::Message {
+async fn next_message(events: &mut Streaming<WatchResponse>) -> watch_response::Message {
     let message = tokio::time::timeout(wait::WAIT_TIMEOUT, events.message()).await;
     let message = message.expect("an event in time").expect("the watch does not fail").expect("the watch does not end");
     message.message.expect("a message")
 }
 
 #[tokio::test]
-async fn a_message_comes_back_and_watchers_of_followers_are_told() {
+async fn redelivery_by_timer_notifies_watcher_on_follower() {
     let cluster = Cluster::start().await;
     cluster.upload("queue").await;
     cluster.create("work", "queue").await;
@@ -220,11 +220,11 @@ async fn a_message_comes_back_and_watchers_of_followers_are_told() {
     assert_delivery(cluster.reply("work", "dequeue jobs 1000").await, 1);
     // Expect one event from the enqueue, and one from the redelivery timer.
     for _ in 0..2 {
-        match next(&mut events).await {
+        match next_message(&mut events).await {
             watch_response::Message::Event(event) => assert_eq!(event.payload, "jobs"),
             other => panic!("an event was expected: {other:?}"),
         }
     }
     assert_delivery(cluster.reply("work", "dequeue jobs 600000").await, 2);
-    cluster.replicas_are_equal("work").await;
+    cluster.assert_replicas_converge("work").await;
 }

@@ -3,7 +3,7 @@
 use quorate_end_to_end::{Cluster, wait};
 
 #[tokio::test]
-async fn a_leadership_is_handed_to_the_node_that_is_named_and_no_command_is_lost() {
+async fn transfer_to_named_node_loses_no_command() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -25,11 +25,11 @@ async fn a_leadership_is_handed_to_the_node_that_is_named_and_no_command_is_lost
         }
     }
     assert_eq!(cluster.reply("count", "add 1").await, "10");
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
 }
 
 #[tokio::test]
-async fn without_a_name_the_leadership_goes_to_one_of_the_others() {
+async fn transfer_without_target_picks_another_node() {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
@@ -54,39 +54,39 @@ async fn without_a_name_the_leadership_goes_to_one_of_the_others() {
 }
 
 #[tokio::test]
-async fn the_node_of_the_highest_priority_leads_whenever_it_lives() {
+async fn highest_priority_node_leads_whenever_it_is_up() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 1").await;
-    let wanted = 1 + cluster.leader("count").await % 3;
-    let node = wanted.to_string();
+    let target = 1 + cluster.leader("count").await % 3;
+    let node = target.to_string();
     let arguments =
         ["group", "priority", "test/count", "--node", &node, "--priority", "200", "--output", "json"];
     assert_eq!(cluster.quorate(&arguments).json()["priority"], 200);
-    let leads = async |cluster: &Cluster| {
+    let wait_for_preferred_leader = async |cluster: &Cluster| {
         wait::until("the preferred node leads", || async {
             match cluster.leader("count").await {
-                leader if leader == wanted => Ok(()),
+                leader if leader == target => Ok(()),
                 leader => Err(format!("node {leader} leads")),
             }
         })
         .await;
     };
-    leads(&cluster).await;
+    wait_for_preferred_leader(&cluster).await;
     let described = cluster.quorate(&["group", "describe", "test/count", "--output", "json"]).json();
     let members = described["membership"]["members"].as_array().expect("members");
     let priority = |member: &serde_json::Value| (member["node"].as_u64(), member["priority"].as_u64());
-    assert!(members.iter().map(priority).any(|one| one == (Some(wanted), Some(200))), "{described}");
+    assert!(members.iter().map(priority).any(|entry| entry == (Some(target), Some(200))), "{described}");
 
-    cluster.node_mut(wanted).kill();
+    cluster.node_mut(target).kill();
     assert_eq!(cluster.reply("count", "add 1").await, "2", "another node leads while the preferred node is down");
-    cluster.node_mut(wanted).start();
-    leads(&cluster).await;
+    cluster.node_mut(target).start();
+    wait_for_preferred_leader(&cluster).await;
     assert_eq!(cluster.reply("count", "add 1").await, "3");
 
-    let strange = ["group", "priority", "test/count", "--node", "9", "--priority", "1"];
-    let output = cluster.quorate(&strange);
+    let unknown_member = ["group", "priority", "test/count", "--node", "9", "--priority", "1"];
+    let output = cluster.quorate(&unknown_member);
     assert!(output.code == 1 && output.stderr.contains("MEMBER_NOT_FOUND"), "{output:?}");
 }
 
@@ -102,12 +102,12 @@ async fn catalog_leader(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test]
-async fn the_catalog_is_led_by_whom_its_operator_wants() {
+async fn catalog_leader_follows_transfer_and_priority() {
     let cluster = Cluster::start().await;
-    let wanted = 1 + catalog_leader(&cluster).await % 3;
-    let moved = cluster.transfer(&["quorate/catalog", "--to", &wanted.to_string()]).await;
-    assert_eq!(moved["leader_node"], wanted, "{moved}");
-    let preferred = 1 + wanted % 3;
+    let target = 1 + catalog_leader(&cluster).await % 3;
+    let moved = cluster.transfer(&["quorate/catalog", "--to", &target.to_string()]).await;
+    assert_eq!(moved["leader_node"], target, "{moved}");
+    let preferred = 1 + target % 3;
     let node = preferred.to_string();
     let arguments = ["group", "priority", "quorate/catalog", "--node", &node, "--priority", "200"];
     assert_eq!(cluster.quorate(&arguments).code, 0);
@@ -121,19 +121,19 @@ async fn the_catalog_is_led_by_whom_its_operator_wants() {
     let described = cluster.quorate(&["group", "describe", "quorate/catalog", "--output", "json"]).json();
     let members = described["membership"]["members"].as_array().expect("members");
     let priority = |member: &serde_json::Value| (member["node"].as_u64(), member["priority"].as_u64());
-    assert!(members.iter().map(priority).any(|one| one == (Some(preferred), Some(200))), "{described}");
+    assert!(members.iter().map(priority).any(|entry| entry == (Some(preferred), Some(200))), "{described}");
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     assert_eq!(cluster.reply("count", "add 1").await, "1");
 }
 
 #[tokio::test]
-async fn a_leadership_stays_when_it_cannot_be_handed_over() {
+async fn failed_transfer_leaves_group_available() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 1").await;
-    let refused = |to: u64, cluster: &Cluster| {
+    let refusal_reason = |to: u64, cluster: &Cluster| {
         let output = cluster.quorate(&[
             "group",
             "transfer",
@@ -147,11 +147,11 @@ async fn a_leadership_stays_when_it_cannot_be_handed_over() {
         let error: serde_json::Value = serde_json::from_str(&output.stderr).expect("JSON");
         error["error"]["reason"].as_str().expect("a reason").to_owned()
     };
-    assert_eq!(refused(9, &cluster), "MEMBER_NOT_FOUND");
+    assert_eq!(refusal_reason(9, &cluster), "MEMBER_NOT_FOUND");
     let leader = cluster.leader("count").await;
-    let gone = if leader == 3 { 2 } else { 3 };
-    cluster.node_mut(gone).kill();
+    let dead_node = if leader == 3 { 2 } else { 3 };
+    cluster.node_mut(dead_node).kill();
     // While the dead node still counts as live, the transfer is attempted and then abandoned.
-    assert_eq!(refused(gone, &cluster), "TRANSFER_FAILED");
+    assert_eq!(refusal_reason(dead_node, &cluster), "TRANSFER_FAILED");
     assert_eq!(cluster.reply("count", "add 1").await, "2");
 }

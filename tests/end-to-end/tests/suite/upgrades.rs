@@ -14,10 +14,10 @@ use tokio::task::JoinHandle;
 
 const CLIENTS: u64 = 3;
 /// The number of commands to acknowledge between two version changes.
-const PHASE: u64 = 30;
+const PHASE_COMMANDS: u64 = 30;
 
 /// Returns the plugin with a custom section appended: the same behavior, but a different digest.
-fn same_but_other_bytes(plugin: &str, tag: u8) -> Vec<u8> {
+fn plugin_with_custom_section(plugin: &str, tag: u8) -> Vec<u8> {
     let mut bytes = fs::read(component(plugin)).expect("the component can be read");
     // Section ID 0 (custom), section length, name length, name, content.
     bytes.extend([0, 4, 2, b'n', b'o', tag]);
@@ -29,12 +29,12 @@ fn same_but_other_bytes(plugin: &str, tag: u8) -> Vec<u8> {
 struct Load {
     stop: Arc<AtomicBool>,
     answered: Arc<AtomicU64>,
-    clients: Vec<JoinHandle<Told>>,
+    clients: Vec<JoinHandle<Outcomes>>,
 }
 
 /// The outcomes of one client's commands.
 #[derive(Clone, Copy, Debug, Default)]
-struct Told {
+struct Outcomes {
     applied: u64,
     unknown: u64,
     /// The sequence number of the last acknowledged command.
@@ -53,21 +53,21 @@ impl Load {
         let run = |number| {
             let (client, stop, answered) = (client.clone(), stop.clone(), answered.clone());
             async move {
-                let mut told = Told::default();
+                let mut outcomes = Outcomes::default();
                 for count in 0.. {
                     if stop.load(Ordering::Relaxed) {
                         break;
                     }
                     match client.submit("test/group", command(plugin, number, count)).await {
                         Ok(_) => {
-                            (told.applied, told.last) = (told.applied + 1, Some(count));
+                            (outcomes.applied, outcomes.last) = (outcomes.applied + 1, Some(count));
                             answered.fetch_add(1, Ordering::Relaxed);
                         }
-                        Err(error) if error.outcome_unknown() => told.unknown += 1,
+                        Err(error) if error.outcome_unknown() => outcomes.unknown += 1,
                         Err(error) => panic!("unexpected client error: {error:?}"),
                     }
                 }
-                told
+                outcomes
             }
         };
         let clients = (0..CLIENTS).map(|number| tokio::spawn(run(number))).collect();
@@ -75,8 +75,8 @@ impl Load {
     }
 
     /// Waits until `PHASE_COMMANDS` more commands are acknowledged.
-    async fn phase(&self) {
-        let count = self.answered.load(Ordering::Relaxed) + PHASE;
+    async fn wait_for_phase(&self) {
+        let count = self.answered.load(Ordering::Relaxed) + PHASE_COMMANDS;
         wait::until("clients make progress", || async {
             let answered = self.answered.load(Ordering::Relaxed);
             if answered >= count { Ok(()) } else { Err(format!("{answered} of {count}")) }
@@ -85,13 +85,13 @@ impl Load {
     }
 
     /// Stops the clients, and returns the outcomes of each.
-    async fn end(self) -> Vec<Told> {
+    async fn finish(self) -> Vec<Outcomes> {
         self.stop.store(true, Ordering::Relaxed);
-        let mut all = Vec::new();
+        let mut results = Vec::new();
         for client in self.clients {
-            all.push(client.await.expect("no client panics"));
+            results.push(client.await.expect("no client panics"));
         }
-        all
+        results
     }
 }
 
@@ -103,20 +103,20 @@ fn command(plugin: &str, number: u64, count: u64) -> String {
 }
 
 /// Checks that every acknowledged command was applied exactly once. Returns the number of applied commands.
-async fn nothing_is_lost_or_doubled(cluster: &Cluster, plugin: &str, all: &[Told]) -> u64 {
+async fn assert_applied_once(cluster: &Cluster, plugin: &str, results: &[Outcomes]) -> u64 {
     if plugin == "kv" {
-        for (number, last) in (0..).zip(all).filter_map(|(number, told)| Some((number, told.last?))) {
-            let kept = cluster.answer("group", &format!("get client-{number}-{last}")).await;
-            assert_eq!(kept, last.to_string());
+        for (number, last) in (0..).zip(results).filter_map(|(number, outcomes)| Some((number, outcomes.last?))) {
+            let stored = cluster.query_reply("group", &format!("get client-{number}-{last}")).await;
+            assert_eq!(stored, last.to_string());
         }
     }
     let query = if plugin == "kv" { "sequence all" } else { "get" };
-    let held: u64 = cluster.answer("group", query).await.parse().expect("a number");
-    let applied = all.iter().map(|told| told.applied).sum::<u64>();
-    let unknown = all.iter().map(|told| told.unknown).sum::<u64>();
-    assert!(held >= applied, "{applied} commands were acknowledged, but only {held} were applied");
-    assert!(held <= applied + unknown, "{held} commands were applied, but only {applied} were acknowledged and {unknown} are unknown");
-    held
+    let total: u64 = cluster.query_reply("group", query).await.parse().expect("a number");
+    let applied = results.iter().map(|outcomes| outcomes.applied).sum::<u64>();
+    let unknown = results.iter().map(|outcomes| outcomes.unknown).sum::<u64>();
+    assert!(total >= applied, "{applied} commands were acknowledged, but only {total} were applied");
+    assert!(total <= applied + unknown, "{total} commands were applied, but only {applied} were acknowledged and {unknown} are unknown");
+    total
 }
 
 /// Returns the current term of the group's leader.
@@ -126,8 +126,8 @@ async fn term(cluster: &Cluster) -> u64 {
 }
 
 fn upgrade(cluster: &Cluster, reference: &str) {
-    let done = cluster.quorate(&["group", "upgrade", "test/group", reference, "--timeout", "60s"]);
-    assert_eq!(done.code, 0, "{done:?}");
+    let output = cluster.quorate(&["group", "upgrade", "test/group", reference, "--timeout", "60s"]);
+    assert_eq!(output.code, 0, "{output:?}");
 }
 
 /// Publishes the plugin's second version, which has a different state format, as `test/PLUGIN@2`.
@@ -138,28 +138,28 @@ async fn upload_second(cluster: &Cluster, plugin: &str) -> String {
     reference
 }
 
-async fn upgraded_and_rolled_back_under_load(plugin: &'static str) {
+async fn upgrade_and_roll_back_under_load(plugin: &'static str) {
     let mut cluster = Cluster::start().await;
     cluster.upload(plugin).await;
     let second = format!("test/{plugin}@2");
-    cluster.upload_bytes(2, &second, &same_but_other_bytes(plugin, 2)).await.expect("uploaded");
+    cluster.upload_bytes(2, &second, &plugin_with_custom_section(plugin, 2)).await.expect("uploaded");
     cluster.create("group", plugin).await;
 
-    let began_in = term(&cluster).await;
+    let initial_term = term(&cluster).await;
     let load = Load::start(&cluster, plugin);
-    load.phase().await;
+    load.wait_for_phase().await;
     upgrade(&cluster, &second);
-    load.phase().await;
-    let back = cluster.quorate(&["group", "rollback", "test/group", "--timeout", "60s"]);
-    assert_eq!(back.code, 0, "{back:?}");
-    load.phase().await;
+    load.wait_for_phase().await;
+    let rollback = cluster.quorate(&["group", "rollback", "test/group", "--timeout", "60s"]);
+    assert_eq!(rollback.code, 0, "{rollback:?}");
+    load.wait_for_phase().await;
     upgrade(&cluster, &second);
-    load.phase().await;
-    let all = load.end().await;
-    cluster.replicas_are_equal("group").await;
-    let is_known = all.iter().all(|told| told.unknown == 0);
-    assert!(is_known || term(&cluster).await > began_in, "outcomes are unknown although the leader did not change: {all:?}");
-    let held = nothing_is_lost_or_doubled(&cluster, plugin, &all).await;
+    load.wait_for_phase().await;
+    let results = load.finish().await;
+    cluster.assert_replicas_converge("group").await;
+    let all_outcomes_known = results.iter().all(|client_outcomes| client_outcomes.unknown == 0);
+    assert!(all_outcomes_known || term(&cluster).await > initial_term, "outcomes are unknown although the leader did not change: {results:?}");
+    let total = assert_applied_once(&cluster, plugin, &results).await;
 
     let history = cluster.quorate(&["group", "history", "test/group", "--output", "json"]).json();
     assert_eq!(history["plugin"], second);
@@ -176,35 +176,35 @@ async fn upgraded_and_rolled_back_under_load(plugin: &'static str) {
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    cluster.replicas_are_equal("group").await;
-    assert_eq!(nothing_is_lost_or_doubled(&cluster, plugin, &all).await, held);
-    let digests = versions(&cluster).await;
+    cluster.assert_replicas_converge("group").await;
+    assert_eq!(assert_applied_once(&cluster, plugin, &results).await, total);
+    let digests = plugin_digests(&cluster).await;
     assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
     assert_eq!(Some(digests[0].as_str()), outcomes[0]["digest"].as_str(), "the second version runs");
 }
 
 /// Returns the digest of the plugin that each replica runs.
-async fn versions(cluster: &Cluster) -> Vec<String> {
-    let mut versions = Vec::new();
+async fn plugin_digests(cluster: &Cluster) -> Vec<String> {
+    let mut digests = Vec::new();
     for node in 1..=3 {
         let replica = cluster.replica(node, "group").await.expect("a replica");
-        versions.push(replica.plugin_digest.iter().map(|byte| format!("{byte:02x}")).collect());
+        digests.push(replica.plugin_digest.iter().map(|byte| format!("{byte:02x}")).collect());
     }
-    versions
+    digests
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_machine_is_upgraded_and_rolled_back_under_load() {
-    upgraded_and_rolled_back_under_load("kv").await;
+async fn store_machine_is_upgraded_and_rolled_back_under_load() {
+    upgrade_and_roll_back_under_load("kv").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_memory_machine_is_upgraded_and_rolled_back_under_load() {
-    upgraded_and_rolled_back_under_load("counter").await;
+async fn memory_machine_is_upgraded_and_rolled_back_under_load() {
+    upgrade_and_roll_back_under_load("counter").await;
 }
 
 #[tokio::test]
-async fn a_replica_that_was_away_and_one_that_is_new_run_the_right_version() {
+async fn restarted_and_new_replicas_run_upgraded_version() {
     let configuration = "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned();
     for plugin in ["kv", "counter"] {
         let settings = Settings { nodes: 4, configuration: configuration.clone(), ..Settings::default() };
@@ -220,7 +220,7 @@ async fn a_replica_that_was_away_and_one_that_is_new_run_the_right_version() {
             cluster.submit("group", &command(number)).await;
         }
         cluster.node_mut(3).kill();
-        cluster.upload_bytes(2, &second, &same_but_other_bytes(plugin, 2)).await.expect("uploaded");
+        cluster.upload_bytes(2, &second, &plugin_with_custom_section(plugin, 2)).await.expect("uploaded");
         // The upgrade waits a while for the node that is down, and then proceeds without it.
         upgrade(&cluster, &second);
         for number in 10..15 {
@@ -228,7 +228,7 @@ async fn a_replica_that_was_away_and_one_that_is_new_run_the_right_version() {
         }
         cluster.node_mut(3).start();
         cluster.ready().await;
-        cluster.replicas_are_equal_on("group", &[1, 2, 3]).await;
+        cluster.assert_replicas_converge_on("group", &[1, 2, 3]).await;
         for number in 15..60 {
             cluster.submit("group", &command(number)).await;
         }
@@ -236,7 +236,7 @@ async fn a_replica_that_was_away_and_one_that_is_new_run_the_right_version() {
             ["group", "members", "add", "test/group", "--node", "4", "--learner", "--timeout", "60s"];
         let added = cluster.quorate(&learner);
         assert_eq!(added.code, 0, "{added:?}");
-        cluster.replicas_are_equal("group").await;
+        cluster.assert_replicas_converge("group").await;
         let leader = cluster.replica(1, "group").await.expect("a replica");
         for node in 2..=4 {
             let replica = cluster.replica(node, "group").await.expect("a replica");
@@ -247,90 +247,90 @@ async fn a_replica_that_was_away_and_one_that_is_new_run_the_right_version() {
     }
 }
 
-async fn migrated_under_load_while_leaders_die(plugin: &'static str) {
+async fn migrate_under_load_with_leader_crash(plugin: &'static str) {
     let mut cluster = Cluster::start().await;
     cluster.upload(plugin).await;
     let second = upload_second(&cluster, plugin).await;
     cluster.create("group", plugin).await;
     let load = Load::start(&cluster, plugin);
-    load.phase().await;
-    let asked = cluster.quorate(&["group", "upgrade", "test/group", &second, "--no-wait"]);
-    assert_eq!(asked.code, 0, "{asked:?}");
+    load.wait_for_phase().await;
+    let requested = cluster.quorate(&["group", "upgrade", "test/group", &second, "--no-wait"]);
+    assert_eq!(requested.code, 0, "{requested:?}");
     // Kill the leader at an arbitrary point of the upgrade.
     let leader = cluster.leader("group").await;
     cluster.node_mut(leader).kill();
-    load.phase().await;
+    load.wait_for_phase().await;
     cluster.node_mut(leader).start();
     // Repeating the request changes nothing, but waits for the upgrade to finish.
     upgrade(&cluster, &second);
-    load.phase().await;
-    let all = load.end().await;
+    load.wait_for_phase().await;
+    let results = load.finish().await;
     cluster.ready().await;
-    cluster.replicas_are_equal("group").await;
+    cluster.assert_replicas_converge("group").await;
     for node in 1..=3 {
         let replica = cluster.replica(node, "group").await.expect("a replica");
         assert_eq!(replica.state_version, 2, "node {node}");
     }
-    let held = nothing_is_lost_or_doubled(&cluster, plugin, &all).await;
+    let total = assert_applied_once(&cluster, plugin, &results).await;
 
     // A rollback is impossible, because the first version cannot read the second version's state.
-    let back = cluster.quorate(&["group", "rollback", "test/group", "--timeout", "60s"]);
-    assert_ne!(back.code, 0, "{back:?}");
-    assert!(back.stderr.contains("UPGRADE_FAILED") && back.stderr.contains("does not export"), "{back:?}");
-    assert_eq!(nothing_is_lost_or_doubled(&cluster, plugin, &all).await, held);
+    let rollback = cluster.quorate(&["group", "rollback", "test/group", "--timeout", "60s"]);
+    assert_ne!(rollback.code, 0, "{rollback:?}");
+    assert!(rollback.stderr.contains("UPGRADE_FAILED") && rollback.stderr.contains("does not export"), "{rollback:?}");
+    assert_eq!(assert_applied_once(&cluster, plugin, &results).await, total);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_machine_is_migrated_while_its_leader_dies() {
-    migrated_under_load_while_leaders_die("kv").await;
+async fn store_machine_migration_survives_leader_crash() {
+    migrate_under_load_with_leader_crash("kv").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_memory_machine_is_migrated_while_its_leader_dies() {
-    migrated_under_load_while_leaders_die("counter").await;
+async fn memory_machine_migration_survives_leader_crash() {
+    migrate_under_load_with_leader_crash("counter").await;
 }
 
 #[tokio::test]
-async fn a_version_whose_migration_traps_is_not_taken() {
-    const WORDS: &str = "a migration that traps, as asked";
+async fn upgrade_fails_if_migration_traps() {
+    const PANIC_MESSAGE: &str = "a migration that traps, as asked";
     for plugin in ["kv", "counter"] {
         let mut cluster = Cluster::start().await;
         cluster.upload(plugin).await;
         let second = upload_second(&cluster, plugin).await;
         cluster.create("group", plugin).await;
-        let (trap, mend, query) = match plugin {
+        let (trap, fix, query) = match plugin {
             "kv" => ("put trap-migrate yes", "delete trap-migrate", "get trap-migrate"),
             _ => ("add 13", "add 1", "get"),
         };
         cluster.reply("group", trap).await;
-        let before = cluster.answer("group", query).await;
-        let asked = ["group", "upgrade", "test/group", &second, "--timeout", "60s"];
-        let failed = cluster.quorate(&asked);
+        let before = cluster.query_reply("group", query).await;
+        let arguments = ["group", "upgrade", "test/group", &second, "--timeout", "60s"];
+        let failed = cluster.quorate(&arguments);
         assert_ne!(failed.code, 0, "{failed:?}");
         assert!(failed.stderr.contains("UPGRADE_FAILED"), "{failed:?}");
-        let told = &failed.stderr;
-        assert!(told.contains("the plugin trapped") && told.contains(WORDS), "{failed:?}");
-        assert_eq!(cluster.answer("group", query).await, before, "the first version keeps running");
-        cluster.replicas_are_equal("group").await;
+        let text = &failed.stderr;
+        assert!(text.contains("the plugin trapped") && text.contains(PANIC_MESSAGE), "{failed:?}");
+        assert_eq!(cluster.query_reply("group", query).await, before, "the first version keeps running");
+        cluster.assert_replicas_converge("group").await;
         for node in 1..=3 {
             cluster.node_mut(node).kill();
             cluster.node_mut(node).start();
         }
         cluster.ready().await;
-        cluster.replicas_are_equal("group").await;
+        cluster.assert_replicas_converge("group").await;
         let described = cluster.quorate(&["group", "describe", "test/group"]);
-        let told = &described.stdout;
-        assert!(told.contains("failed: the plugin trapped") && told.contains(WORDS), "{described:?}");
-        cluster.reply("group", mend).await;
+        let text = &described.stdout;
+        assert!(text.contains("failed: the plugin trapped") && text.contains(PANIC_MESSAGE), "{described:?}");
+        cluster.reply("group", fix).await;
         upgrade(&cluster, &second);
-        cluster.replicas_are_equal("group").await;
+        cluster.assert_replicas_converge("group").await;
         let replica = cluster.replica(1, "group").await.expect("a replica");
         assert_eq!(replica.state_version, 2);
     }
 }
 
 #[tokio::test]
-async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrade() {
+async fn group_freezes_after_traps_until_unfrozen_or_upgraded() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     let second = upload_second(&cluster, "counter").await;
@@ -347,7 +347,7 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
     cluster.submit("group", "add 1").await;
     cluster.submit("group", "trap").await;
     cluster.submit("group", "add 1").await;
-    let frozen = async |cluster: &Cluster| {
+    let freeze = async |cluster: &Cluster| {
         cluster.submit("group", "trap").await;
         cluster.submit("group", "trap").await;
         let refused = wait::until("the leader refuses a command", || async {
@@ -359,8 +359,8 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
         .await;
         assert_eq!(reason_of(&refused), "GROUP_FROZEN", "{refused:?}");
     };
-    frozen(&cluster).await;
-    assert_eq!(cluster.answer("group", "get").await, "2", "a frozen group answers queries");
+    freeze(&cluster).await;
+    assert_eq!(cluster.query_reply("group", "get").await, "2", "a frozen group answers queries");
     let described = cluster.quorate(&["group", "describe", "test/group"]);
     assert!(described.stdout.contains("frozen since entry"), "{described:?}");
     for node in 1..=3 {
@@ -368,14 +368,14 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    assert_eq!(cluster.answer("group", "get").await, "2", "the group has a leader again");
+    assert_eq!(cluster.query_reply("group", "get").await, "2", "the group has a leader again");
     let refused = cluster.quorate(&["submit", "test/group", "add 1"]);
     assert!(refused.stderr.contains("GROUP_FROZEN"), "{refused:?}");
 
     let unfrozen = cluster.quorate(&["group", "unfreeze", "test/group"]);
     assert_eq!(unfrozen.code, 0, "{unfrozen:?}");
     assert_eq!(cluster.reply("group", "add 1").await, "3");
-    frozen(&cluster).await;
+    freeze(&cluster).await;
     upgrade(&cluster, &second);
     assert_eq!(cluster.reply("group", "add 1").await, "4");
     let policy = cluster.quorate(&["group", "poison", "test/group", "--freeze-after", "0"]);
@@ -384,5 +384,5 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
         cluster.submit("group", "trap").await;
     }
     assert_eq!(cluster.reply("group", "add 1").await, "5");
-    cluster.replicas_are_equal("group").await;
+    cluster.assert_replicas_converge("group").await;
 }

@@ -17,7 +17,7 @@ async fn cluster(configuration: &str) -> Cluster {
             .await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     cluster
 }
 
@@ -28,7 +28,7 @@ fn client(cluster: &Cluster, node: u64) -> Client {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
+async fn watch_reports_gap_after_snapshot_restore() {
     // More commands than the leader sends to an unresponsive follower.
     const COMMANDS: u64 = 150;
     let cluster =
@@ -42,7 +42,7 @@ async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
         writer.submit(GROUP, "add 1").await.expect("applied");
     }
     cluster.node(follower).resume();
-    cluster.replicas_are_equal("count").await;
+    cluster.assert_replicas_converge("count").await;
     cluster.submit("count", "add 1").await;
     for expected in 1..=COMMANDS {
         match timeout(WAIT_TIMEOUT, watch.next()).await.expect("in time").expect("open").expect("no error") {
@@ -54,7 +54,7 @@ async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_isolated_node_ends_its_watches_and_refuses_new_ones_until_it_has_a_leader() {
+async fn isolated_node_ends_and_refuses_watches_until_it_has_leader() {
     let cluster = cluster("").await;
     let client = client(&cluster, 1);
     let mut watch = client.watch(GROUP, ["changed"]).await.expect("the watch starts");
@@ -68,8 +68,8 @@ async fn an_isolated_node_ends_its_watches_and_refuses_new_ones_until_it_has_a_l
     assert!(!matches!(again, Ok(Ok(_))), "the isolated node accepted a watch");
     cluster.node(2).resume();
     cluster.node(3).resume();
-    let begin = async || client.watch(GROUP, ["changed"]).await.map_err(|error| error.to_string());
-    let mut watch = wait::until("the node accepts watches again", begin).await;
+    let start_watch = async || client.watch(GROUP, ["changed"]).await.map_err(|error| error.to_string());
+    let mut watch = wait::until("the node accepts watches again", start_watch).await;
     cluster.submit("count", "add 7").await;
     let next = timeout(WAIT_TIMEOUT, watch.next()).await.expect("in time");
     assert!(matches!(&next, Some(Ok(Watched::Event(event))) if event.payload == "7"), "{next:?}");

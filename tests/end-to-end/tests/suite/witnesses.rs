@@ -6,30 +6,30 @@ use serde_json::Value;
 use std::fs;
 
 /// A command whose content must never reach a witness's disk.
-const SECRET: &str = "put where-the-treasure-is under-the-old-oak";
+const SECRET_COMMAND: &str = "put where-the-treasure-is under-the-old-oak";
 
 /// Returns the nodes of the members with this role in a `group members` report.
-fn nodes_of(report: &Value, role: &str) -> Vec<u64> {
+fn nodes_with_role(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
-    members.filter(|one| one["role"] == role).map(|one| one["node"].as_u64().expect("a node")).collect()
+    members.filter(|member| member["role"] == role).map(|member| member["node"].as_u64().expect("a node")).collect()
 }
 
 fn members(cluster: &Cluster, arguments: &[&str]) -> Value {
-    let mut all = vec!["group", "members"];
-    all.extend(arguments);
-    all.extend(["--timeout", "60s", "--output", "json"]);
-    cluster.quorate(&all).json()
+    let mut command = vec!["group", "members"];
+    command.extend(arguments);
+    command.extend(["--timeout", "60s", "--output", "json"]);
+    cluster.quorate(&command).json()
 }
 
 fn create(cluster: &Cluster, plugin: &str, arguments: &[&str]) -> quorate_end_to_end::Output {
     let plugin = format!("test/{plugin}@1");
-    let mut all = vec!["group", "create", "test/group", "--plugin", &plugin];
-    all.extend(arguments);
-    cluster.quorate(&all)
+    let mut command = vec!["group", "create", "test/group", "--plugin", &plugin];
+    command.extend(arguments);
+    cluster.quorate(&command)
 }
 
 /// Starts a cluster whose group has data replicas on nodes 1 and 2, and a witness on node 3.
-async fn with_witness() -> Cluster {
+async fn cluster_with_witness() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     let output = create(&cluster, "kv", &["--nodes", "1,2", "--witness-nodes", "3"]);
@@ -39,79 +39,79 @@ async fn with_witness() -> Cluster {
 }
 
 /// Returns the files in a node's data directory that contain `needle`.
-fn files_with(cluster: &Cluster, node: u64, needle: &str) -> Vec<String> {
+fn files_containing(cluster: &Cluster, node: u64, needle: &str) -> Vec<String> {
     let files = damage::files(&cluster.node(node).data_directory(), "");
-    let holds = |path: &std::path::PathBuf| {
+    let contains_needle = |path: &std::path::PathBuf| {
         let content = fs::read(path).unwrap_or_default();
         content.windows(needle.len()).any(|window| window == needle.as_bytes())
     };
-    files.into_iter().filter(holds).map(|path| path.display().to_string()).collect()
+    files.into_iter().filter(contains_needle).map(|path| path.display().to_string()).collect()
 }
 
 /// Waits until the witness on `node` has stored and committed as many entries as the longest log.
-async fn witness_has_all(cluster: &Cluster, node: u64) {
+async fn wait_for_witness_catch_up(cluster: &Cluster, node: u64) {
     wait::until("the witness has all entries", || async {
         let mut longest = 0;
-        for one in cluster.nodes().iter().filter(|one| one.is_running()) {
-            let replica = cluster.replica(one.id(), "group").await;
+        for peer in cluster.nodes().iter().filter(|peer| peer.is_running()) {
+            let replica = cluster.replica(peer.id(), "group").await;
             longest = longest.max(replica.map_or(0, |replica| replica.log_last));
         }
         let witness = cluster.replica(node, "group").await?;
-        let has_all = witness.log_last == longest && witness.committed == longest;
-        if has_all { Ok(()) } else { Err(format!("{} of {longest}", witness.log_last)) }
+        let is_caught_up = witness.log_last == longest && witness.committed == longest;
+        if is_caught_up { Ok(()) } else { Err(format!("{} of {longest}", witness.log_last)) }
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_witness_holds_no_command_and_a_data_node_may_be_lost() {
-    let mut cluster = with_witness().await;
-    cluster.submit("group", SECRET).await;
-    witness_has_all(&cluster, 3).await;
+async fn witness_stores_no_commands_and_group_survives_data_node_loss() {
+    let mut cluster = cluster_with_witness().await;
+    cluster.submit("group", SECRET_COMMAND).await;
+    wait_for_witness_catch_up(&cluster, 3).await;
     let needle = "under-the-old-oak";
-    assert_eq!(files_with(&cluster, 3, needle), Vec::<String>::new());
-    cluster.replicas_are_equal_on("group", &[1, 2]).await;
-    assert_ne!(files_with(&cluster, 1, needle), Vec::<String>::new(), "the search finds the command on a data replica");
+    assert_eq!(files_containing(&cluster, 3, needle), Vec::<String>::new());
+    cluster.assert_replicas_converge_on("group", &[1, 2]).await;
+    assert_ne!(files_containing(&cluster, 1, needle), Vec::<String>::new(), "the search finds the command on a data replica");
 
     let witness = cluster.replica(3, "group").await.expect("a witness");
     assert_eq!((witness.role(), witness.applied, witness.snapshot_bytes), (ReplicaRole::Witness, 0, 0));
     let report = members(&cluster, &["list", "test/group"]);
-    assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "witness")), (vec![1, 2], vec![3]));
+    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")), (vec![1, 2], vec![3]));
 
     // Kill each data node, but only after the other has caught up. Before that, an acknowledged command may
     // be on a single disk.
-    for gone in [1, 2] {
-        cluster.replicas_are_equal_on("group", &[1, 2]).await;
-        cluster.node_mut(gone).kill();
-        cluster.submit("group", &format!("put without-{gone} 1")).await;
-        assert_eq!(cluster.answer("group", "get where-the-treasure-is").await, "under-the-old-oak");
-        cluster.node_mut(gone).start();
+    for victim in [1, 2] {
+        cluster.assert_replicas_converge_on("group", &[1, 2]).await;
+        cluster.node_mut(victim).kill();
+        cluster.submit("group", &format!("put without-{victim} 1")).await;
+        assert_eq!(cluster.query_reply("group", "get where-the-treasure-is").await, "under-the-old-oak");
+        cluster.node_mut(victim).start();
         cluster.ready().await;
-        cluster.replicas_are_equal_on("group", &[1, 2]).await;
+        cluster.assert_replicas_converge_on("group", &[1, 2]).await;
         cluster.submit("group", "put both 1").await;
-        cluster.replicas_are_equal_on("group", &[1, 2]).await;
+        cluster.assert_replicas_converge_on("group", &[1, 2]).await;
     }
-    assert_eq!(files_with(&cluster, 3, needle), Vec::<String>::new());
+    assert_eq!(files_containing(&cluster, 3, needle), Vec::<String>::new());
 }
 
 #[tokio::test]
-async fn a_witness_may_be_lost_and_restarts() {
-    let mut cluster = with_witness().await;
+async fn group_survives_witness_crash_and_restart() {
+    let mut cluster = cluster_with_witness().await;
     cluster.node_mut(3).kill();
     cluster.submit("group", "put without-the-witness 1").await;
     cluster.node_mut(3).start();
     cluster.ready().await;
-    witness_has_all(&cluster, 3).await;
-    cluster.replicas_are_equal_on("group", &[1, 2]).await;
+    wait_for_witness_catch_up(&cluster, 3).await;
+    cluster.assert_replicas_converge_on("group", &[1, 2]).await;
     // The restarted witness counts towards the quorum again.
     cluster.node_mut(2).kill();
     cluster.submit("group", "put with-the-witness 1").await;
-    assert_eq!(cluster.answer("group", "get with-the-witness").await, "1");
+    assert_eq!(cluster.query_reply("group", "get with-the-witness").await, "1");
 }
 
 #[tokio::test]
-async fn a_witness_names_the_leader_and_never_leads() {
-    let cluster = with_witness().await;
+async fn witness_redirects_to_leader_and_never_leads() {
+    let cluster = cluster_with_witness().await;
     // A client that contacts only the witness is redirected to the leader.
     let witness = cluster.node(3).address().to_owned();
     for arguments in [["submit", "test/group", "put asked 3"], ["query", "test/group", "get before"]] {
@@ -139,7 +139,7 @@ async fn a_witness_names_the_leader_and_never_leads() {
 }
 
 #[tokio::test]
-async fn a_witness_is_added_to_a_group_and_removed() {
+async fn witness_is_added_and_removed() {
     let mut cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create_on("group", "counter", &[1, 2]).await;
@@ -147,17 +147,17 @@ async fn a_witness_is_added_to_a_group_and_removed() {
         cluster.submit("group", "add 1").await;
     }
     let report = members(&cluster, &["add", "test/group", "--node", "3", "--witness"]);
-    assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "witness")), (vec![1, 2], vec![3]));
+    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")), (vec![1, 2], vec![3]));
     // A second witness is refused, and so is promoting a witness.
     for arguments in [["add", "--witness"], ["promote", ""]] {
         let node = if arguments[0] == "add" { "4" } else { "3" };
-        let all = ["group", "members", arguments[0], "test/group", "--node", node, arguments[1]];
-        let all: Vec<&str> = all.into_iter().filter(|one| !one.is_empty()).collect();
-        let output = cluster.quorate(&all);
+        let command = ["group", "members", arguments[0], "test/group", "--node", node, arguments[1]];
+        let command: Vec<&str> = command.into_iter().filter(|argument| !argument.is_empty()).collect();
+        let output = cluster.quorate(&command);
         assert_eq!(output.code, 1, "{output:?}");
     }
-    witness_has_all(&cluster, 3).await;
-    cluster.replicas_are_equal_on("group", &[1, 2]).await;
+    wait_for_witness_catch_up(&cluster, 3).await;
+    cluster.assert_replicas_converge_on("group", &[1, 2]).await;
     cluster.node_mut(1).kill();
     assert_eq!(cluster.reply("group", "add 1").await, "4");
     cluster.node_mut(1).start();
@@ -165,19 +165,19 @@ async fn a_witness_is_added_to_a_group_and_removed() {
     // A single change adds a witness on node 4, and a data voter on the former witness's node.
     members(&cluster, &["remove", "test/group", "--node", "3"]);
     let report = members(&cluster, &["set", "test/group", "--voters", "1,2,3", "--witnesses", "4"]);
-    assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "witness")), (vec![1, 2, 3], vec![4]));
-    cluster.replicas_are_equal_on("group", &[1, 2, 3]).await;
+    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")), (vec![1, 2, 3], vec![4]));
+    cluster.assert_replicas_converge_on("group", &[1, 2, 3]).await;
     assert_eq!(cluster.reply("group", "add 1").await, "5");
 }
 
 #[tokio::test]
-async fn the_cluster_chooses_where_witnesses_are() {
+async fn cluster_places_witnesses_automatically() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     let output = create(&cluster, "counter", &["--witnesses", "1"]);
     assert_eq!(output.code, 0, "{output:?}");
     let report = members(&cluster, &["list", "test/group"]);
-    assert_eq!((nodes_of(&report, "voter").len(), nodes_of(&report, "witness").len()), (2, 1));
+    assert_eq!((nodes_with_role(&report, "voter").len(), nodes_with_role(&report, "witness").len()), (2, 1));
     assert_eq!(cluster.reply("group", "add 1").await, "1");
     let output = create(&cluster, "counter", &["--replicas", "2", "--witnesses", "2"]);
     assert_eq!(output.code, 1, "{output:?}");

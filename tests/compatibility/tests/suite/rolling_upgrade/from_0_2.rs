@@ -68,7 +68,7 @@ async fn retention_and_keys_are_refused_until_the_cluster_is_finalized() {
         assert_eq!(event["payload"], payload);
     }
     upgrade.wait_for_client_progress().await;
-    upgrade.cluster.replicas_are_equal("orders").await;
+    upgrade.cluster.assert_replicas_converge("orders").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -101,8 +101,8 @@ async fn plugins_can_use_new_interfaces_once_the_cluster_is_finalized() {
     let publish = json!({ "publish": { "config": { "data_id": "app" } } });
     upgrade.run(&format!("submit test/config {publish}\ncontent {as_ada}"));
     let history =
-        upgrade.cluster.answer("config", r#"{"past":{"config":{"data_id":"app"},"limit":1}}"#).await;
+        upgrade.cluster.query_reply("config", r#"{"past":{"config":{"data_id":"app"},"limit":1}}"#).await;
     assert!(history.contains(r#""author":{"name":"ada","role":"admin"}"#), "{history}");
     upgrade.wait_for_client_progress().await;
-    upgrade.cluster.replicas_are_equal("config").await;
+    upgrade.cluster.assert_replicas_converge("config").await;
 }

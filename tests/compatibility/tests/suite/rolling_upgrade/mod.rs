@@ -87,7 +87,7 @@ impl Upgrade {
             upgrade.run_program(previous, &["plugin", "example", plugin, "--out", &file]);
             upgrade.run_program(previous, &["plugin", "upload", &name, &file, "--timeout=2min"]);
             upgrade.cluster.create(plugin, plugin).await;
-            upgrade.cluster.replicas_are_equal(plugin).await;
+            upgrade.cluster.assert_replicas_converge(plugin).await;
             upgrade.clients.spawn(progress.count(client.clone(), format!("test/{plugin}"), command));
         }
         upgrade

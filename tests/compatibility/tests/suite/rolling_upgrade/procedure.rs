@@ -54,7 +54,7 @@ pub(super) async fn run_procedure(release: Release) {
         upgrade.cluster.node_mut(node).kill();
         upgrade.start_with(node, &previous).await;
     }
-    assert_eq!(upgrade.cluster.answer("later", "get").await, "7");
+    assert_eq!(upgrade.cluster.query_reply("later", "get").await, "7");
     tenants.iter().for_each(|tenant| features::check(&upgrade, &previous, tenant));
     upgrade.end_phase().await;
 
@@ -104,8 +104,8 @@ pub(super) async fn run_procedure(release: Release) {
     println!();
     for ((group, _, query), progress) in MACHINES.into_iter().zip(&upgrade.progress) {
         let acknowledged = progress.acknowledged.load(Relaxed).to_string();
-        assert_eq!(upgrade.cluster.answer(group, query).await, acknowledged);
-        upgrade.cluster.replicas_are_equal(group).await;
+        assert_eq!(upgrade.cluster.query_reply(group, query).await, acknowledged);
+        upgrade.cluster.assert_replicas_converge(group).await;
         println!(
             "test/{group}: {acknowledged} commands acknowledged, each applied once; its three replicas are equal"
         );

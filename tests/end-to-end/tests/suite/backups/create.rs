@@ -46,7 +46,7 @@ async fn backups_skip_unchanged_groups_and_survive_failed_nodes() {
     assert_eq!(partial["catalog"]["plugins"], 3);
 
     fixture.cluster.reply("count", "add 5").await;
-    fixture.cluster.replicas_are_equal_on("count", &[1, 2]).await;
+    fixture.cluster.assert_replicas_converge_on("count", &[1, 2]).await;
     fixture.cluster.node_mut(2).kill();
     let survivor = fixture.cluster.node(1).address();
     fixture.fails(&format!("backup create ARCHIVE test/count --timeout 1s --server {survivor}"), "--local");

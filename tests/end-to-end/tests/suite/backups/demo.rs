@@ -93,7 +93,7 @@ async fn a_destroyed_cluster_is_restored_and_a_bad_command_is_undone() {
     assert_eq!(show(&new, "query test/pairs 'get price/tea'"), "4");
     assert_eq!(show(&new, "query test/pairs 'sequence orders'"), orders.count_at(bad - 1).to_string());
     show(&new, "submit test/pairs 'put price/coffee 5'");
-    assert!(new.cluster.replicas_are_equal("pairs").await > bad);
+    assert!(new.cluster.assert_replicas_converge("pairs").await > bad);
     println!("the group accepts commands again, and its three replicas agree");
 }
 

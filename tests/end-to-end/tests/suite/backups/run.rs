@@ -125,7 +125,7 @@ async fn a_gap_leads_to_a_new_base_and_a_slow_base_does_not_delay_the_log() {
     let fixture = fixture(1, &format!("{SHORT_LOGS}[backups]\nexport_bytes_per_second_max = 0\n")).await;
     let index =
         fixture.json("backup create ARCHIVE test/pairs")["groups"][0]["index"].as_u64().expect("an index");
-    fixture.cluster.outgrow_log("pairs", index + 1, |number| format!("put key {number}")).await;
+    fixture.cluster.submit_until_compacted("pairs", index + 1, |number| format!("put key {number}")).await;
     let service = start(&fixture, LOG_ONLY).await;
     archive(&fixture, "pairs", "put key after-gap").await;
     metric(&service, "quorate_backup_gaps_total", |gaps| gaps == 1.0).await;

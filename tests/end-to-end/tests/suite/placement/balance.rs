@@ -5,7 +5,7 @@ use quorate_end_to_end::Settings;
 use serde_json::json;
 
 #[tokio::test]
-async fn restarts_move_only_leaders_and_a_settled_node_gets_its_share_with_the_fewest_moves() {
+async fn restarts_move_only_leaders_and_balancing_uses_fewest_moves() {
     let mut fixture = Fixture::start(settings(4), 3).await;
     fixture.create("pinned", "--nodes 1,2,3").await;
     for number in 1..12 {
@@ -45,7 +45,7 @@ async fn restarts_move_only_leaders_and_a_settled_node_gets_its_share_with_the_f
 }
 
 #[tokio::test]
-async fn replicas_leave_a_full_disk_and_return_only_when_it_has_room() {
+async fn replicas_leave_full_disk_and_return_when_space_is_free() {
     let configuration = format!("[placement]\n{LARGE_DISK}\n");
     let fixture = Fixture::start(Settings { configuration, ..settings(3) }, 3).await;
     fixture.cluster.upload("kv").await;
@@ -70,6 +70,6 @@ async fn replicas_leave_a_full_disk_and_return_only_when_it_has_room() {
     fixture.ok("node reload 3").await;
     fixture.plan_until("node 3 has its share", |plan| rests_at(plan, "replicas", &[3, 3, 2])).await;
     for name in ["a", "b", "c"] {
-        assert!(fixture.cluster.answer(name, "get key").await == value, "{name} lost its value");
+        assert!(fixture.cluster.query_reply(name, "get key").await == value, "{name} lost its value");
     }
 }

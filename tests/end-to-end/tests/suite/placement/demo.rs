@@ -19,7 +19,7 @@ const GROUPS: usize = 12;
 const COMMAND_INTERVAL: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_repairs_and_balances_itself_under_load() {
+async fn cluster_repairs_and_balances_itself_under_load() {
     println!("\n== Four nodes run {GROUPS} counters with three replicas each, and clients increment them");
     let mut fixture = Fixture::start(settings(5), 4).await;
     let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
@@ -37,11 +37,11 @@ async fn a_cluster_repairs_and_balances_itself_under_load() {
 
     println!("\n== Node 1 is killed, and never returns");
     fixture.cluster.node_mut(1).kill();
-    watch(&fixture, "the driver misses node 1", |plan| {
+    wait_and_show_plan(&fixture, "the driver misses node 1", |plan| {
         node(plan, 1)["health"] != "live" && !has(&plan["waits"], "reports")
     })
     .await;
-    watch(&fixture, "every group has three live replicas", |plan| {
+    wait_and_show_plan(&fixture, "every group has three live replicas", |plan| {
         rests_at(plan, "replicas", &[0, 12, 12, 12])
     })
     .await;
@@ -50,7 +50,7 @@ async fn a_cluster_repairs_and_balances_itself_under_load() {
     println!("\n== Node 5 joins with an empty disk");
     let repairs = list(&fixture.history("move").await).len();
     fixture.join([5]).await;
-    watch(&fixture, "replicas and leaders are balanced", |plan| {
+    wait_and_show_plan(&fixture, "replicas and leaders are balanced", |plan| {
         rests_at(plan, "replicas", &[0, 9, 9, 9, 9]) && rests_at(plan, "leaders", &[0, 3, 3, 3, 3])
     })
     .await;
@@ -66,10 +66,10 @@ async fn a_cluster_repairs_and_balances_itself_under_load() {
     stop.store(true, Ordering::Relaxed);
     let mut total = 0;
     for (name, acknowledged) in writers.join_all().await {
-        assert_eq!(fixture.cluster.answer(&name, "get").await, acknowledged.to_string(), "{name}");
+        assert_eq!(fixture.cluster.query_reply(&name, "get").await, acknowledged.to_string(), "{name}");
         let nodes = voters(&fixture.json(&format!("group members list test/{name}")).await);
         assert_eq!(nodes.len(), 3, "{name}");
-        fixture.cluster.replicas_are_equal_on(&name, &nodes).await;
+        fixture.cluster.assert_replicas_converge_on(&name, &nodes).await;
         total += acknowledged;
     }
     println!(
@@ -89,10 +89,10 @@ async fn increment(session: Session, stop: Arc<AtomicBool>) -> u64 {
     count
 }
 
-async fn watch(fixture: &Fixture, what: &str, holds: impl Fn(&Value) -> bool) {
+async fn wait_and_show_plan(fixture: &Fixture, description: &str, condition: impl Fn(&Value) -> bool) {
     let start = Instant::now();
-    fixture.plan_until(what, holds).await;
-    println!("{:.1} s later, {what}.", start.elapsed().as_secs_f64());
+    fixture.plan_until(description, condition).await;
+    println!("{:.1} s later, {description}.", start.elapsed().as_secs_f64());
     show(fixture, "placement plan").await;
 }
 

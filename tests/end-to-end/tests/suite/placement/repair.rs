@@ -5,14 +5,14 @@ use quorate_end_to_end::{Proxy, Settings, plain_http, wait};
 use serde_json::json;
 
 #[tokio::test]
-async fn repair_waits_for_a_pause_starts_with_the_most_endangered_group_and_outranks_spread() {
+async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() {
     let mut fixture = Fixture::start(Settings { zones: vec!["a", "b", "c"], ..settings(4) }, 4).await;
     fixture.create("three-copies", "--nodes 1,2,3 --spread zone --lead zone=c").await;
     fixture.create("two-copies", "--nodes 1,3").await;
     fixture.ok("group members add test/two-copies --node 2 --witness").await;
     for group in ["three-copies", "two-copies"] {
         fixture.cluster.submit(group, "add 7").await;
-        fixture.cluster.replicas_are_equal_on(group, &[1, 3]).await;
+        fixture.cluster.assert_replicas_converge_on(group, &[1, 3]).await;
     }
     fixture.ok("placement pause --for 1h").await;
     fixture.ok("placement set --dead-after 3s --moves-max 1 --moves-per-node-max 1").await;
@@ -60,7 +60,7 @@ async fn repair_waits_for_a_pause_starts_with_the_most_endangered_group_and_outr
     .await;
     for group in ["three-copies", "two-copies"] {
         assert_eq!(fixture.cluster.reply(group, "add 1").await, "8");
-        fixture.cluster.replicas_are_equal_on(group, &[1, 4]).await;
+        fixture.cluster.assert_replicas_converge_on(group, &[1, 4]).await;
     }
 }
 
@@ -76,7 +76,7 @@ async fn metric_sum(fixture: &Fixture, name: &str, label: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_one_way_partition_moves_no_replica() {
+async fn one_way_partition_moves_no_replica() {
     let mut fixture = Fixture::start(settings(5), 3).await;
     fixture.ok("group placement quorate/catalog --pin").await;
     let address = fixture.cluster.node(4).address();

@@ -1,7 +1,7 @@
 //! Tests of splits and merges combined with upgrades, quotas, the placement driver, crashes and recoveries.
 
 use super::*;
-use crate::{recovery::recovered, retained_events::crash};
+use crate::{recovery::recover, retained_events::crash};
 use quorate_client::{Consistency, Outcome};
 
 const KEYS: [&str; 8] = ["b", "e", "h", "k", "n", "q", "t", "w"];
@@ -29,13 +29,13 @@ async fn totals(cluster: &Cluster, name: &str) -> String {
 }
 
 /// Waits until no resharding is in flight, and the group has this many ranges.
-async fn settles_at(cluster: &Cluster, name: &str, ranges: u32) {
+async fn wait_for_range_count(cluster: &Cluster, name: &str, ranges: u32) {
     let client = cluster.client(Default::default()).expect("valid addresses");
     wait::until(&format!("{name} has {ranges} ranges"), async || {
         let listed =
             client.list_ranges(&format!("test/{name}"), true).await.map_err(|error| error.message)?;
         let is_settled =
-            listed.sharding.is_some_and(|whole| (whole.ranges, whole.reshardings) == (ranges, 0));
+            listed.sharding.is_some_and(|sharding| (sharding.ranges, sharding.reshardings) == (ranges, 0));
         if is_settled { Ok(()) } else { Err(format!("{listed:?}")) }
     })
     .await;
@@ -53,20 +53,20 @@ async fn upgrades_reach_new_ranges(cluster: &Cluster) {
         for range in [&ranges[0], &ranges[1]] {
             assert!(text(&range["plugin"]).ends_with(version), "{ranges}");
             let name = text(&range["name"]).trim_start_matches("test/");
-            assert_eq!(cluster.answer(name, "count").await, "4", "each range has half of the bytes");
-            cluster.replicas_are_equal(name).await;
+            assert_eq!(cluster.query_reply(name, "count").await, "4", "each range has half of the bytes");
+            cluster.assert_replicas_converge(name).await;
         }
     }
 }
 
-async fn a_tenant_at_its_storage_quota_can_split(cluster: &Cluster) {
+async fn tenant_at_storage_quota_can_split(cluster: &Cluster) {
     create_kv(cluster, "quota", "--ordered --fixed");
     pad(cluster, "quota", &KEYS).await;
     json(cluster, "tenant create test");
     json(cluster, "tenant quota test --groups 3 --stored-bytes 1");
     assert_fails(&run(cluster, "group split test/quota --at m"), reason::QUOTA_EXCEEDED);
     let (group, mut number) = (handle(cluster, "quota"), 0);
-    let mut becomes_full = async || {
+    let mut write_until_full = async || {
         wait::until("the last range is full", async || {
             number += 1;
             let put = group
@@ -79,16 +79,16 @@ async fn a_tenant_at_its_storage_quota_can_split(cluster: &Cluster) {
         })
         .await
     };
-    becomes_full().await;
+    write_until_full().await;
     json(cluster, "tenant quota test --update --groups 4");
     json(cluster, "group split test/quota --at m");
-    becomes_full().await;
+    write_until_full().await;
     json(cluster, "group merge test/quota --at m");
     assert_eq!(post(cluster, 1, "test/quota/queries?key=b-pad", "", "get b-pad").await.body.len(), 5_000);
     json(cluster, "tenant quota test --remove groups --remove stored-bytes");
 }
 
-async fn a_refused_slice_returns_to_its_source(cluster: &Cluster) {
+async fn refused_slice_returns_to_source(cluster: &Cluster) {
     create_ledger(cluster, "refused", "--ordered --fixed --replicas 1").await;
     let add =
         async || post(cluster, 1, "test/refused/commands?key=!refused", "", "add !refused 1").await.body;
@@ -99,7 +99,7 @@ async fn a_refused_slice_returns_to_its_source(cluster: &Cluster) {
     assert!(explained.stdout.contains("stays in the first range"), "{explained:?}");
 }
 
-async fn a_consumer_that_is_deleted_during_a_split_stays_deleted(cluster: &Cluster) {
+async fn consumer_deleted_during_split_stays_deleted(cluster: &Cluster) {
     create_ledger(cluster, "mail", "--ordered --fixed --replicas 1 --limit event_retention_ms=3600000").await;
     let group = handle(cluster, "mail");
     group.create_consumer("billing", false).await.expect("created");
@@ -108,16 +108,16 @@ async fn a_consumer_that_is_deleted_during_a_split_stays_deleted(cluster: &Clust
     let started = json(cluster, "group split test/mail --at x --no-wait");
     let at_source = format!("{}/queries?key=z", text(&started["source"]));
     wait::until("the slice is released", async || {
-        let told = post(cluster, 1, &at_source, "", "get z").await;
-        if told.status == 200 { Err(told.body) } else { Ok(()) }
+        let response = post(cluster, 1, &at_source, "", "get z").await;
+        if response.status == 200 { Err(response.body) } else { Ok(()) }
     })
     .await;
     group.delete_consumer("billing").await.expect("deleted");
-    settles_at(cluster, "mail", 2).await;
+    wait_for_range_count(cluster, "mail", 2).await;
     assert_eq!(group.list_consumers().await.expect("listed").consumers, []);
 }
 
-async fn the_driver_splits_by_size_and_by_load(cluster: &Cluster) {
+async fn driver_splits_by_size_and_by_load(cluster: &Cluster) {
     create_ledger(cluster, "large", "--ordered --split-size 30KiB --merge-after 1s").await;
     create_ledger(cluster, "busy", "--ordered --replicas 1 --split-load 1 --split-after 1ms").await;
     json(cluster, "placement set --mode act");
@@ -129,7 +129,7 @@ async fn the_driver_splits_by_size_and_by_load(cluster: &Cluster) {
         if history.stdout.contains("split-load") { Ok(()) } else { Err(format!("{history:?}")) }
     })
     .await;
-    settles_at(cluster, "large", 2).await;
+    wait_for_range_count(cluster, "large", 2).await;
     assert_eq!(totals(cluster, "large").await, "11111111");
     json(cluster, "placement set --mode advise");
 }
@@ -139,14 +139,14 @@ async fn ranges_are_upgraded_limited_and_split_automatically() {
     let cluster = cluster(3).await;
     cluster.upload("ledger-memory").await;
     upgrades_reach_new_ranges(&cluster).await;
-    a_tenant_at_its_storage_quota_can_split(&cluster).await;
-    a_refused_slice_returns_to_its_source(&cluster).await;
-    a_consumer_that_is_deleted_during_a_split_stays_deleted(&cluster).await;
-    the_driver_splits_by_size_and_by_load(&cluster).await;
+    tenant_at_storage_quota_can_split(&cluster).await;
+    refused_slice_returns_to_source(&cluster).await;
+    consumer_deleted_during_split_stays_deleted(&cluster).await;
+    driver_splits_by_size_and_by_load(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ranges_survive_crashes_and_the_loss_of_nodes() {
+async fn ranges_survive_crashes_and_node_loss() {
     let mut cluster = cluster(3).await;
     cluster.upload("ledger-memory").await;
     // The splits start one after the other, so the crash finds them at different steps.
@@ -162,7 +162,7 @@ async fn ranges_survive_crashes_and_the_loss_of_nodes() {
     }
     crash(&mut cluster).await;
     for name in names {
-        settles_at(&cluster, name, 2).await;
+        wait_for_range_count(&cluster, name, 2).await;
         assert_eq!(totals(&cluster, name).await, "11111111");
     }
 
@@ -170,11 +170,11 @@ async fn ranges_survive_crashes_and_the_loss_of_nodes() {
     assert_fails(&run(&cluster, &replace), reason::RESHARDING_REFUSED);
     let ranges = ["a", "z"].map(|key| range_of(&cluster, "first", key)["name"].take());
     for range in &ranges {
-        cluster.replicas_are_equal(text(range).trim_start_matches("test/")).await;
+        cluster.assert_replicas_converge(text(range).trim_start_matches("test/")).await;
     }
     (2..=3).for_each(|node| cluster.node_mut(node).kill());
     for group in ["quorate/catalog", text(&ranges[0]), text(&ranges[1])] {
-        recovered(&cluster, 1, group, "1").await;
+        recover(&cluster, 1, group, "1").await;
     }
     assert_eq!(totals(&cluster, "first").await, "11111111");
     json(&cluster, "group merge test/first --at c");
@@ -183,7 +183,7 @@ async fn ranges_survive_crashes_and_the_loss_of_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_range_that_becomes_large_in_a_split_writes_no_snapshot_of_it() {
+async fn range_grown_by_split_writes_no_large_snapshot() {
     const LARGE_BYTES: u64 = 20_000;
     let configuration =
         format!("[resharding]\nslice_bytes = 4096\n[snapshots]\nlocal_bytes_max = {LARGE_BYTES}\n");
