@@ -65,7 +65,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     let client = Client::lazy(cluster.addresses(), config).expect("valid addresses");
     // Create and use one group first, so that one-time costs are part of the baseline.
     cluster.create("first", machine.plugin()).await;
-    cluster.reply("first", machine.command()).await;
+    cluster.submit_reply("first", machine.command()).await;
     let processes: Vec<u32> = cluster.nodes().iter().filter_map(quorate_end_to_end::Node::process).collect();
     let resident = || processes.iter().map(|process| process::resident_bytes(*process)).collect::<Vec<_>>();
     let cpu = || processes.iter().map(|process| process::cpu_time(*process)).collect::<Vec<_>>();

@@ -27,8 +27,8 @@ impl ShiftedClock {
     /// # Panics
     /// If the C compiler fails.
     #[must_use]
-    pub fn compile(folder: &Path) -> Self {
-        let library = folder.join("clock.so");
+    pub fn compile(directory: &Path) -> Self {
+        let library = directory.join("clock.so");
         let output = Command::new("cc")
             .args(["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"])
             .arg(&library)
@@ -51,8 +51,8 @@ impl ShiftedClock {
     /// # Panics
     /// If the control file cannot be written.
     #[must_use]
-    pub fn suspensible(&self, node: u64) -> [(&'static str, OsString); 2] {
-        let suspension = self.suspension(node);
+    pub fn suspendable_env(&self, node: u64) -> [(&'static str, OsString); 2] {
+        let suspension = self.suspension_file(node);
         fs::write(&suspension, 0_i64.to_ne_bytes()).expect("the directory is writable");
         [("LD_PRELOAD", self.library.clone().into()), ("SUSPENSION", suspension.into())]
     }
@@ -63,12 +63,12 @@ impl ShiftedClock {
     /// If the node was not started with the environment from `suspendable_env`.
     pub fn suspend(&self, node: u64, seconds: i64) {
         // The file is overwritten in place, because the process has it memory-mapped.
-        let file = File::options().write(true).open(self.suspension(node));
+        let file = File::options().write(true).open(self.suspension_file(node));
         let written = file.and_then(|mut file| file.write_all(&seconds.to_ne_bytes()));
         written.expect("the node was started with a suspension file");
     }
 
-    fn suspension(&self, node: u64) -> PathBuf {
+    fn suspension_file(&self, node: u64) -> PathBuf {
         self.library.with_file_name(format!("suspension-{node}"))
     }
 
@@ -78,7 +78,7 @@ impl ShiftedClock {
     /// # Panics
     /// If `time_ms` or this machine's time is out of range.
     #[must_use]
-    pub fn beginning_at(&self, time_ms: u64) -> [(&'static str, OsString); 2] {
+    pub fn starting_at(&self, time_ms: u64) -> [(&'static str, OsString); 2] {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is after 1970").as_secs();
         let seconds = |time: u64| i64::try_from(time).expect("the time fits in an i64");
         self.ahead_by(seconds(time_ms / 1000) - seconds(now))

@@ -4,7 +4,7 @@
 //! wait is for a condition, never for a fixed time. [`wait::PATIENCE`] only fails a test that would otherwise
 //! hang.
 
-pub mod ask;
+pub mod requests;
 mod background;
 mod clock;
 mod cluster;

@@ -59,7 +59,7 @@ async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measurement {
     cluster.ready().await;
     cluster.upload("kv").await;
     cluster.create("first", "kv").await;
-    cluster.reply("first", "put key value").await;
+    cluster.submit_reply("first", "put key value").await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = quorate_client::Client::lazy(cluster.addresses(), config).expect("addresses");
     let cpu = || cluster.nodes().iter().filter_map(Node::process).map(process::cpu_time).collect::<Vec<_>>();

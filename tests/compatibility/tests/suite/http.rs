@@ -181,7 +181,7 @@ async fn http_keeps_its_routes_statuses_headers_and_fields() {
         &mut facts,
     );
 
-    let emit = async || drop(cluster.reply("faulty", "emit paid 19").await);
+    let emit = async || drop(cluster.submit_reply("faulty", "emit paid 19").await);
     add_stream("events", leader, &fill("GROUP/events?topic=paid"), "", emit, &mut facts).await;
     // Resumes near the start of the audit log, so the first event is the tenant's first upload.
     add_stream("audit", leader, "/v1/audit?tenant=test", "Last-Event-ID: 1.0\r\n", async || {}, &mut facts)

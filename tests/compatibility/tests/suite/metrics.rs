@@ -39,7 +39,7 @@ async fn metrics_keep_their_names_types_and_labels() {
     cluster.ready().await;
     cluster.upload("counter").await;
     cluster.create_on("count", "counter", &[1, 2]).await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     for command in ["tenant create acme", "tenant quota acme --groups 5"] {
         let output = cluster.quorate(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(output.code, 0, "{output:?}");

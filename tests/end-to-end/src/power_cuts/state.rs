@@ -1,7 +1,7 @@
 //! Makes the store machine depend on its state database when the power fails, and checks that the database survived.
 
 use super::{COUNT, PAIRS, PoweredCluster};
-use crate::{ask::reply, snapshot_indexes, wait};
+use crate::{requests::reply, snapshot_indexes, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 use quorate_volatile_disk::{Loss, SyncFault};
 use std::{path::PathBuf, time::Duration};
@@ -51,9 +51,9 @@ impl PoweredCluster {
     pub(super) async fn churn(&self, bytes: u64) {
         let command = format!("put filler {}", "x".repeat(FILLER_BYTES));
         for _ in 0..bytes / FILLER_BYTES as u64 {
-            self.cluster.reply(PAIRS, &command).await;
+            self.cluster.submit_reply(PAIRS, &command).await;
         }
-        self.cluster.reply(PAIRS, "put filler x").await;
+        self.cluster.submit_reply(PAIRS, "put filler x").await;
     }
 
     /// Cuts the power during a memtable flush, so that the newer write-ahead file survives and the older one loses its
@@ -70,9 +70,9 @@ impl PoweredCluster {
         let fill = async {
             for number in 0..FILLERS_MAX {
                 // The marker outlives the filler, which keeps the state small.
-                self.cluster.reply(PAIRS, &format!("put marker-{number} {}", self.cuts)).await;
+                self.cluster.submit_reply(PAIRS, &format!("put marker-{number} {}", self.cuts)).await;
                 acknowledged = number + 1;
-                self.cluster.reply(PAIRS, &format!("put filler {filler}")).await;
+                self.cluster.submit_reply(PAIRS, &format!("put filler {filler}")).await;
             }
         };
         let cut = async {

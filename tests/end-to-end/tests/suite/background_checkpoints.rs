@@ -76,7 +76,7 @@ async fn background_checkpoints_survive_node_restarts() {
     }
     cluster.ready().await;
     cluster.assert_replicas_converge("count").await;
-    assert_eq!(cluster.reply("count", "add 1").await, (total + 1).to_string());
+    assert_eq!(cluster.submit_reply("count", "add 1").await, (total + 1).to_string());
 }
 
 #[tokio::test]
@@ -92,7 +92,7 @@ async fn lagging_follower_receives_background_checkpoint() {
     cluster.assert_replicas_converge("count").await;
     let restored = cluster.replica(follower, "count").await.expect("a replica");
     assert!(restored.log_first > follower_last + 1, "the entries were sent, not a snapshot: {restored:?}");
-    assert_eq!(cluster.reply("count", "add 1").await, (total + 1).to_string());
+    assert_eq!(cluster.submit_reply("count", "add 1").await, (total + 1).to_string());
 }
 
 #[tokio::test]

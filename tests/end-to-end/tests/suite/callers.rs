@@ -43,7 +43,7 @@ async fn secured_cluster() -> Cluster {
         run(&cluster, &format!("plugin upload test/{name}@1 {name}"));
         cluster.create(name, name).await;
     }
-    assert_eq!(cluster.reply("who", "anonymous").await, "");
+    assert_eq!(cluster.submit_reply("who", "anonymous").await, "");
     for line in [
         "tenant create test",
         "token create ada --tenant test --role write --out ada",
@@ -103,7 +103,7 @@ async fn check_cached_replies(ada: &Client, bob: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_path_carries_the_verified_caller_through_failover_and_restart() {
+async fn verified_caller_survives_failover_and_restart() {
     let mut cluster = secured_cluster().await;
     let [ada, bob, root] = ["ada", "bob", "root"].map(|name| client(&cluster, name));
     tokio::join!(check_grpc(&ada, ADA), check_grpc(&bob, BOB), check_grpc(&root, "root/admin"));

@@ -1,7 +1,7 @@
 //! Tests of a node with a wrong wall clock: log time is unaffected, other nodes take over leadership, and
 //! every status view reports the alarm.
 
-use quorate_end_to_end::{Cluster, ShiftedClock, ask::reply, wait};
+use quorate_end_to_end::{Cluster, ShiftedClock, requests::reply, wait};
 use serde_json::Value;
 
 const HOUR_SECONDS: i64 = 3_600;
@@ -76,7 +76,7 @@ async fn wrong_clock_is_reported_and_does_not_affect_log_time() {
     cluster.upload("counter").await;
     for group in ["one", "two"] {
         cluster.create(group, "counter").await;
-        assert_eq!(cluster.reply(group, "add 1").await, "1");
+        assert_eq!(cluster.submit_reply(group, "add 1").await, "1");
     }
     let planned = cluster.quorate(&["group", "rebalance", "--dry-run", "--output", "json"]).json();
     let transfers = planned["hand_overs"].as_array().expect("a list of transfers");

@@ -195,7 +195,7 @@ async fn consensus_threads_may_differ_between_nodes_and_restarts() {
         cluster.ready().await;
         raft_workers(&cluster, node, threads).await;
         for group in groups {
-            assert_eq!(cluster.reply(group, "add 1").await, node.to_string());
+            assert_eq!(cluster.submit_reply(group, "add 1").await, node.to_string());
             cluster.assert_replicas_converge(group).await;
         }
     }

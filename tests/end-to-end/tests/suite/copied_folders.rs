@@ -8,7 +8,7 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1");
     assert!(cluster.node_mut(3).terminate().success());
     let mut copy = cluster.copy_node(3, 4);
     cluster.node_mut(3).start();
@@ -40,11 +40,11 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
     // The original node is now needed for a quorum, and is accepted even by a restarted node that has not yet
     // seen either process.
     cluster.node_mut(1).kill();
-    assert_eq!(cluster.reply("count", "add 1").await, "2");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "2");
     cluster.node_mut(1).start();
     cluster.ready().await;
     cluster.node_mut(2).kill();
-    assert_eq!(cluster.reply("count", "add 1").await, "3");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "3");
     cluster.node_mut(2).start();
     cluster.assert_replicas_converge("count").await;
 }

@@ -43,7 +43,7 @@ fn marker(key: u64) -> String {
 
 async fn put_pairs(cluster: &Cluster, keys: std::ops::Range<u64>) {
     for key in keys {
-        assert_eq!(cluster.reply("pairs", &format!("put key-{key} {}", value(key))).await, "ok");
+        assert_eq!(cluster.submit_reply("pairs", &format!("put key-{key} {}", value(key))).await, "ok");
     }
 }
 
@@ -61,7 +61,7 @@ async fn cluster_with_pairs_and_config(configuration: &str) -> Cluster {
     cluster.create("pairs", "kv").await;
     cluster.create("count", "counter").await;
     put_pairs(&cluster, 0..PAIR_COUNT).await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     cluster.assert_replicas_converge("pairs").await;
     cluster
 }
@@ -101,7 +101,7 @@ async fn assert_pairs_at(cluster: &Cluster, node: u64, pairs: u64) {
     for key in 0..pairs {
         let response = cluster.query_at(node, "pairs", &format!("get key-{key}"), Consistency::Local).await;
         let response = response.unwrap_or_else(|status| panic!("node {node}, key {key}: {status:?}"));
-        assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), value(key), "node {node}");
+        assert_eq!(quorate_end_to_end::requests::reply(response.outcome.as_ref()), value(key), "node {node}");
     }
 }
 
@@ -113,7 +113,7 @@ async fn assert_no_wrong_value(cluster: &Cluster, pairs: u64) -> u64 {
         match cluster.query_at(VICTIM, "pairs", &format!("get key-{key}"), Consistency::Local).await {
             Err(_) => errors += 1,
             Ok(response) => {
-                assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), value(key), "{key}");
+                assert_eq!(quorate_end_to_end::requests::reply(response.outcome.as_ref()), value(key), "{key}");
             }
         }
     }
@@ -122,8 +122,8 @@ async fn assert_no_wrong_value(cluster: &Cluster, pairs: u64) -> u64 {
 
 /// Asserts that the other two nodes still accept commands and have all the data.
 async fn assert_others_continue(cluster: &Cluster) {
-    assert_eq!(cluster.reply("pairs", "put after damage").await, "ok");
-    cluster.reply("count", "add 1").await;
+    assert_eq!(cluster.submit_reply("pairs", "put after damage").await, "ok");
+    cluster.submit_reply("count", "add 1").await;
     for node in [1, 2] {
         cluster.assert_replicas_converge_on("pairs", &[1, 2]).await;
         assert_pairs_at(cluster, node, PAIR_COUNT).await;
@@ -295,7 +295,7 @@ async fn corrupt_state_value_is_never_served_and_restart_repairs_it() {
             Err(status) if status.message().contains("to rebuild it from snapshots and logs") => Ok(()),
             Err(status) => Err(format!("it is not read yet: {status:?}")),
             Ok(response) => {
-                let reply = quorate_end_to_end::ask::reply(response.outcome.as_ref());
+                let reply = quorate_end_to_end::requests::reply(response.outcome.as_ref());
                 assert_eq!(reply, value(PAIR_COUNT / 2), "the damaged value was served");
                 Err("the value was not read from the damaged file".to_owned())
             }

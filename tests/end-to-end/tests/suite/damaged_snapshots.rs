@@ -14,7 +14,7 @@ async fn cluster_with_snapshots() -> Cluster {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     for _ in 0..COMMANDS {
-        cluster.reply("count", "add 1").await;
+        cluster.submit_reply("count", "add 1").await;
     }
     wait::until("every log is compacted", || async {
         for node in [1, 2, 3] {
@@ -44,18 +44,18 @@ fn snapshot_files(cluster: &Cluster, file: &str) -> Vec<PathBuf> {
 async fn assert_recovers(cluster: &mut Cluster) {
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     let expected = (COMMANDS + 1).to_string();
     wait::until("the replica serves the correct value", || async {
         let response = cluster.query_at(VICTIM, "count", "get", Consistency::Linearizable).await;
         let response = response.map_err(|status| format!("{status:?}"))?;
-        assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), expected);
+        assert_eq!(quorate_end_to_end::requests::reply(response.outcome.as_ref()), expected);
         Ok(())
     })
     .await;
     cluster.assert_replicas_converge("count").await;
     let response = cluster.query_at(VICTIM, "count", "get", Consistency::Local).await.expect("it runs");
-    assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), expected);
+    assert_eq!(quorate_end_to_end::requests::reply(response.outcome.as_ref()), expected);
 }
 
 #[tokio::test]
@@ -97,10 +97,10 @@ async fn lagging_replica_never_installs_damaged_leader_snapshot() {
     cluster.ready().await;
     // The growing log triggers a newer snapshot, from which the victim catches up.
     for _ in 0..60 {
-        cluster.reply("count", "add 1").await;
+        cluster.submit_reply("count", "add 1").await;
         count += 1;
     }
     cluster.assert_replicas_converge("count").await;
     let response = cluster.query_at(VICTIM, "count", "get", Consistency::Local).await.expect("it runs");
-    assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), count.to_string());
+    assert_eq!(quorate_end_to_end::requests::reply(response.outcome.as_ref()), count.to_string());
 }

@@ -1,6 +1,6 @@
 //! Tests that deleted groups are removed from all nodes and never reappear.
 
-use quorate_end_to_end::{Cluster, ask::reason_of, wait};
+use quorate_end_to_end::{Cluster, requests::reason_of, wait};
 use quorate_proto::{
     reason,
     v1::{DeleteGroupRequest, groups_client::GroupsClient},
@@ -13,8 +13,8 @@ async fn cluster_with_groups() -> Cluster {
     cluster.upload("kv").await;
     cluster.create("count", "counter").await;
     cluster.create("pairs", "kv").await;
-    cluster.reply("count", "add 7").await;
-    cluster.reply("pairs", "put before deletion").await;
+    cluster.submit_reply("count", "add 7").await;
+    cluster.submit_reply("pairs", "put before deletion").await;
     for group in ["test/count", "test/pairs"] {
         let output = cluster.quorate(&["group", "snapshot", group]);
         assert_eq!(output.code, 0, "{output:?}");
@@ -121,7 +121,7 @@ async fn restarted_node_removes_groups_deleted_while_down() {
     for down in [1, 2, 3] {
         let group = format!("group-{down}");
         cluster.create(&group, "counter").await;
-        cluster.reply(&group, "add 1").await;
+        cluster.submit_reply(&group, "add 1").await;
         cluster.assert_replicas_converge(&group).await;
         cluster.node_mut(down).kill();
         let other = if down == 1 { 2 } else { 1 };
@@ -157,7 +157,7 @@ async fn recreated_group_inherits_nothing() {
     assert_eq!(cluster.query_reply("count", "get").await, "0");
     let after = cluster.replica(1, "count").await.expect("a replica").group;
     assert!(after > before, "{after} and {before}");
-    assert_eq!(cluster.reply("count", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1");
     cluster.assert_replicas_converge("count").await;
     for node in [1, 2, 3] {
         wait_until_removed(&cluster, node, before).await;

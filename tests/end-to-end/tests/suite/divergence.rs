@@ -91,16 +91,16 @@ async fn assert_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &st
 #[tokio::test]
 async fn diverged_follower_is_stopped_and_replaced() {
     let mut cluster = cluster_with("kv").await;
-    cluster.reply("group", "put key right").await;
+    cluster.submit_reply("group", "put key right").await;
     let priority = cluster.quorate(&["group", "priority", "test/group", "--node", "3", "--priority", "0"]);
     assert_eq!(priority.code, 0, "{priority:?}");
     let before = corrupt_store(&mut cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    assert_eq!(cluster.reply("group", "swap key right").await, "right");
+    assert_eq!(cluster.submit_reply("group", "swap key right").await, "right");
     assert_replaced(&cluster, &before, "put other value").await;
     let response = cluster.query_at(VICTIM, "group", "get key", Consistency::Local).await.expect("it runs");
-    assert_eq!(quorate_end_to_end::ask::reply(response.outcome.as_ref()), "right");
+    assert_eq!(quorate_end_to_end::requests::reply(response.outcome.as_ref()), "right");
     let priority = wait::until("the leader lists the replacement", || async {
         let leader = cluster.replica(cluster.leader("group").await, "group").await?;
         let replacement =
@@ -114,7 +114,7 @@ async fn diverged_follower_is_stopped_and_replaced() {
 #[tokio::test]
 async fn diverged_leader_stops_only_itself() {
     let mut cluster = cluster_with("kv").await;
-    cluster.reply("group", "put key right").await;
+    cluster.submit_reply("group", "put key right").await;
     let before = corrupt_store(&mut cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
@@ -128,7 +128,7 @@ async fn diverged_leader_stops_only_itself() {
 #[tokio::test]
 async fn memory_machine_with_corrupted_snapshot_is_replaced() {
     let mut cluster = cluster_with("counter").await;
-    cluster.reply("group", "add 200").await;
+    cluster.submit_reply("group", "add 200").await;
     let output = cluster.quorate(&["group", "snapshot", "test/group"]);
     assert_eq!(output.code, 0, "{output:?}");
     let before = stop_victim(&mut cluster).await;
@@ -154,7 +154,7 @@ async fn memory_machine_with_corrupted_snapshot_is_replaced() {
 async fn agreeing_replicas_raise_no_alarm_and_hibernate() {
     let cluster = cluster_with("kv").await;
     for step in 0..40 {
-        cluster.reply("group", &format!("put key-{step} value")).await;
+        cluster.submit_reply("group", &format!("put key-{step} value")).await;
     }
     let term = cluster.replica(1, "group").await.expect("a replica").term;
     let index = cluster.assert_replicas_converge("group").await;

@@ -13,24 +13,24 @@ fn drain(cluster: &Cluster, arguments: &[&str]) -> Output {
 /// Returns each group in a drain report, with the node that its replica moved to, if any.
 fn moves(report: &Value) -> Vec<(String, Option<u64>)> {
     let moves = report["moves"].as_array().expect("moves").iter();
-    moves.map(|one| (one["group"].as_str().expect("a group").to_owned(), one["to_node"].as_u64())).collect()
+    moves.map(|row| (row["group"].as_str().expect("a group").to_owned(), row["to_node"].as_u64())).collect()
 }
 
-fn reason(output: &Output) -> String {
+fn error_reason(output: &Output) -> String {
     assert_eq!(output.code, 1, "{output:?}");
     let error: Value = serde_json::from_str(&output.stderr).expect("JSON");
     error["error"]["reason"].as_str().expect("a reason").to_owned()
 }
 
 /// Returns a node's row in `node list`.
-fn listed(cluster: &Cluster, node: u64) -> Value {
+fn node_row(cluster: &Cluster, node: u64) -> Value {
     let list = cluster.quorate(&["node", "list", "--output", "json"]).json();
     let nodes = list["nodes"].as_array().expect("nodes");
-    nodes.iter().find(|one| one["id"] == node).expect("the node").clone()
+    nodes.iter().find(|row| row["id"] == node).expect("the node").clone()
 }
 
 #[tokio::test]
-async fn a_node_that_is_drained_can_be_stopped_for_good() {
+async fn drained_node_can_be_stopped_permanently() {
     let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.node_mut(4).start();
@@ -40,11 +40,11 @@ async fn a_node_that_is_drained_can_be_stopped_for_good() {
     cluster.create_on("two", "counter", &[2, 3]).await;
     cluster.create_on("elsewhere", "counter", &[1, 2]).await;
     for group in ["one", "two"] {
-        assert_eq!(cluster.reply(group, "add 3").await, "3");
+        assert_eq!(cluster.submit_reply(group, "add 3").await, "3");
     }
 
     let planned = drain(&cluster, &["3", "--dry-run"]).json();
-    assert_eq!(listed(&cluster, 3)["draining"], false, "a dry run changes nothing");
+    assert_eq!(node_row(&cluster, 3)["draining"], false, "a dry run changes nothing");
     let report = drain(&cluster, &["3"]).json();
     let groups: Vec<String> = moves(&report).into_iter().map(|(group, _)| group).collect();
     assert_eq!(groups, ["test/one", "test/two", "quorate/catalog"], "{report}");
@@ -52,7 +52,7 @@ async fn a_node_that_is_drained_can_be_stopped_for_good() {
     assert_eq!(moves(&report)[2].1, Some(4), "node 4 takes over the catalog vote: {report}");
     assert_eq!(moves(&planned), moves(&report), "the drain matches its dry run");
 
-    let row = listed(&cluster, 3);
+    let row = node_row(&cluster, 3);
     assert_eq!((&row["draining"], row["replicas"].as_u64()), (&Value::Bool(true), Some(0)), "{row}");
     let refused = cluster.quorate(&[
         "group",
@@ -65,7 +65,7 @@ async fn a_node_that_is_drained_can_be_stopped_for_good() {
         "--output",
         "json",
     ]);
-    assert_eq!(reason(&refused), "NODE_DRAINING");
+    assert_eq!(error_reason(&refused), "NODE_DRAINING");
     wait::until("the drained node's data is removed", || async {
         let replicas = cluster.status(3).await?.replicas;
         if replicas.len() == 1 { Ok(()) } else { Err(format!("{replicas:?}")) }
@@ -73,27 +73,27 @@ async fn a_node_that_is_drained_can_be_stopped_for_good() {
     .await;
     cluster.node_mut(3).kill();
     for group in ["one", "two"] {
-        assert_eq!(cluster.reply(group, "add 1").await, "4", "nothing is missing");
+        assert_eq!(cluster.submit_reply(group, "add 1").await, "4", "nothing is missing");
     }
     cluster.create_on("later", "counter", &[1, 2, 4]).await;
-    assert_eq!(cluster.reply("later", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("later", "add 1").await, "1");
 }
 
 #[tokio::test]
-async fn what_finds_no_other_node_stays_and_keeps_nobody_from_leaving() {
+async fn unmovable_replica_stays_without_blocking_other_moves() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create_on("everywhere", "counter", &[1, 2, 3]).await;
     cluster.create_on("pair", "counter", &[1, 3]).await;
     let output = drain(&cluster, &["3"]);
-    assert_eq!(reason(&output), "NOT_ENOUGH_NODES");
+    assert_eq!(error_reason(&output), "NOT_ENOUGH_NODES");
     let report: Value = serde_json::from_str(&output.stdout).expect("JSON");
     let expected = [("test/everywhere", None), ("test/pair", Some(2)), ("quorate/catalog", None)];
     let moved = moves(&report);
     assert_eq!(moved.iter().map(|(group, to)| (group.as_str(), *to)).collect::<Vec<_>>(), expected);
-    assert_eq!(cluster.reply("everywhere", "add 1").await, "1", "the group still has three replicas");
-    assert_eq!(cluster.reply("pair", "add 1").await, "1");
-    assert_eq!(listed(&cluster, 3)["replicas"], 1);
+    assert_eq!(cluster.submit_reply("everywhere", "add 1").await, "1", "the group still has three replicas");
+    assert_eq!(cluster.submit_reply("pair", "add 1").await, "1");
+    assert_eq!(node_row(&cluster, 3)["replicas"], 1);
 
     // Automatic placement avoids the draining node until the node is activated again.
     let create = |name: &str, replicas: &str| {
@@ -101,15 +101,15 @@ async fn what_finds_no_other_node_stays_and_keeps_nobody_from_leaving() {
         let plugin = ["--plugin", "test/counter@1", "--replicas", replicas, "--output", "json"];
         cluster.quorate(&[&["group", "create", name.as_str()], plugin.as_slice()].concat())
     };
-    assert_eq!(reason(&create("three", "3")), "NOT_ENOUGH_NODES");
+    assert_eq!(error_reason(&create("three", "3")), "NOT_ENOUGH_NODES");
     assert_eq!(create("two", "2").code, 0);
     assert_eq!(cluster.quorate(&["node", "activate", "3"]).code, 0);
     assert_eq!(create("three", "3").code, 0);
-    assert_eq!(reason(&cluster.quorate(&["node", "drain", "9", "--output", "json"])), "NODE_NOT_FOUND");
+    assert_eq!(error_reason(&cluster.quorate(&["node", "drain", "9", "--output", "json"])), "NODE_NOT_FOUND");
 }
 
 #[tokio::test]
-async fn what_has_yet_to_leave_is_still_there_when_a_drain_is_run_again() {
+async fn repeated_drain_reports_unfinished_moves() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create_on("pair", "counter", &[1, 3]).await;
@@ -121,7 +121,7 @@ async fn what_has_yet_to_leave_is_still_there_when_a_drain_is_run_again() {
         let output = cluster.quorate(&arguments);
         let report: Value = serde_json::from_str(&output.stdout).expect("JSON");
         let mut moves = report["moves"].as_array().expect("moves").iter();
-        let pair = moves.find(|one| one["group"] == "test/pair").expect("the report lists the replica");
+        let pair = moves.find(|row| row["group"] == "test/pair").expect("the report lists the replica");
         assert_eq!(pair["error"]["reason"], "MEMBERS_CHANGING", "{report}");
         assert_eq!(output.code, 1, "{output:?}");
     }

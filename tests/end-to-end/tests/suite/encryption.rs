@@ -4,7 +4,7 @@ use crate::load::{Load, patient, takes_part};
 use prost::Message;
 use quorate_client::{Client, ClientConfig, Consistency, Outcome};
 use quorate_end_to_end::{
-    Cluster, Output, Proxy, Settings, Walk, ask::reason_of, binary, plain_http, quorate, wait,
+    Cluster, Output, Proxy, Settings, Walk, requests::reason_of, binary, plain_http, quorate, wait,
 };
 use quorate_proto::{
     peer::v1::{Hello, MeetRequest},
@@ -23,18 +23,18 @@ use std::{
 struct Certificates(PathBuf);
 
 impl Certificates {
-    fn of(cluster: &Cluster, name: &str) -> Self {
-        let made = Self(cluster.directory().join(name));
-        let output = made.create(cluster, &[]);
+    fn generate(cluster: &Cluster, name: &str) -> Self {
+        let certificates = Self(cluster.directory().join(name));
+        let output = certificates.create(cluster, &[]);
         assert_eq!(output.code, 0, "{output:?}");
-        made
+        certificates
     }
 
-    fn create(&self, cluster: &Cluster, more: &[&str]) -> Output {
+    fn create(&self, cluster: &Cluster, extra_arguments: &[&str]) -> Output {
         let config = cluster.node(1).config_file().display().to_string();
         let create =
             ["certificates", "create", "--config", &config, "--folder", self.0.to_str().expect("text")];
-        cluster.quorate(&[&create, more].concat())
+        cluster.quorate(&[&create, extra_arguments].concat())
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -82,8 +82,8 @@ fn curl(authorities: &Path, arguments: &[&str], address: &str) -> Option<Result<
     let mut command = Command::new("curl");
     command.args(["--silent", "--show-error", "--max-time", "60", "--cacert"]).arg(authorities);
     let output = command.args(arguments).arg(address).output();
-    if let Err(why) = &output {
-        quorate_end_to_end::say_skipped("requests with curl", &why.to_string());
+    if let Err(error) = &output {
+        quorate_end_to_end::say_skipped("requests with curl", &error.to_string());
     }
     let output = output.ok()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -91,14 +91,14 @@ fn curl(authorities: &Path, arguments: &[&str], address: &str) -> Option<Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_running_cluster_comes_to_speak_tls_alone() {
+async fn running_cluster_migrates_to_tls_only() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
     let load = Load::start(patient(cluster.addresses()), "test/group").await;
-    let made = Certificates::of(&cluster, "certificates");
-    let authorities = made.authorities();
-    made.configure(&cluster, "everybody");
+    let certificates = Certificates::generate(&cluster, "certificates");
+    let authorities = certificates.authorities();
+    certificates.configure(&cluster, "everybody");
     for id in 1..=3 {
         // Nodes with and without TLS coexist, and the clients still use plaintext.
         load.goes_on().await;
@@ -117,7 +117,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     load.client.replace_authorities(authorities.as_bytes()).expect("valid CA certificates");
     for (before, after) in [("everybody", "clients"), ("clients", "nobody")] {
         for id in 1..=3 {
-            let plain = |who: &str| format!("plain = \"{who}\"");
+            let plain = |value: &str| format!("plain = \"{value}\"");
             cluster.node(id).reconfigure(&plain(before), &plain(after));
             load.goes_on().await;
             restart(&mut cluster, id, Some(&authorities)).await;
@@ -131,7 +131,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     let address = cluster.node(1).address();
     assert_eq!(plain_http::ask(address, "GET /readyz", "", b"").await.status, 200);
     assert_eq!(plain_http::ask(address, "GET /metrics", "", b"").await.status, 409);
-    let file = made.file("authorities.pem").display().to_string();
+    let file = certificates.file("authorities.pem").display().to_string();
     // Retry, because `node status` skips a node that is slow to respond or has had no recent contact.
     wait::until("all nodes show their certificate's expiry", async || {
         let status = cluster.quorate(&["node", "status", "--authorities", &file]);
@@ -139,22 +139,22 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
         if certified == 3 { Ok(()) } else { Err(format!("{status:?}")) }
     })
     .await;
-    follow_the_page(&cluster).await;
-    everybody_is_answered(&cluster, &made).await;
-    a_gateway_serves(&cluster, &file).await;
+    run_encryption_page(&cluster).await;
+    check_http_versions(&cluster, &certificates).await;
+    check_gateway_over_tls(&cluster, &file).await;
 }
 
 /// Runs the commands of the encryption page, in a directory that holds a node's configuration.
-async fn follow_the_page(cluster: &Cluster) {
+async fn run_encryption_page(cluster: &Cluster) {
     fs::copy(cluster.node(1).config_file(), cluster.directory().join("node.toml")).expect("the file is copied");
-    let walk = Walk::through(&["docs/operate/encryption.md"], &[], cluster);
-    let outputs = tokio::task::spawn_blocking(move || walk.done()).await.expect("the walkthrough does not panic");
+    let walkthrough = Walk::through(&["docs/operate/encryption.md"], &[], cluster);
+    let outputs = tokio::task::spawn_blocking(move || walkthrough.done()).await.expect("the walkthrough does not panic");
     assert!(outputs.len() > 1, "{outputs:?}");
 }
 
 /// Checks that every node serves clients that offer HTTP/1.1, HTTP/2, both or neither in the TLS handshake.
 /// Followers forward the command to the leader.
-async fn everybody_is_answered(cluster: &Cluster, made: &Certificates) {
+async fn check_http_versions(cluster: &Cluster, certificates: &Certificates) {
     for (offer, version) in [
         ("--http1.1", "1.1"),
         ("--http2-prior-knowledge", "2"),
@@ -166,22 +166,22 @@ async fn everybody_is_answered(cluster: &Cluster, made: &Certificates) {
             let address = format!("https://{}/v1/groups/test/group/commands", node.address());
             let arguments = [offer, "--data-binary", "add 0", "--write-out", " by %{http_version}"];
             // A node that has just started may still be opening its replica.
-            let asked = wait::until("a node answers", async || {
-                let Some(answer) = curl(&made.file("authorities.pem"), &arguments, &address) else {
+            let attempt = wait::until("a node answers", async || {
+                let Some(answer) = curl(&certificates.file("authorities.pem"), &arguments, &address) else {
                     return Ok(None);
                 };
                 let answer = answer.unwrap_or_else(|error| panic!("{offer}: {error}"));
                 let is_sum = answer.starts_with(|first: char| first.is_ascii_digit());
                 if is_sum { Ok(Some(answer)) } else { Err(format!("{offer}: {answer}")) }
             });
-            let Some(answer) = asked.await else { return };
+            let Some(answer) = attempt.await else { return };
             assert!(answer.ends_with(&format!(" by {version}")), "{offer}: {answer}");
         }
     }
 }
 
 /// Checks that the Nacos gateway creates its groups over TLS and becomes ready.
-async fn a_gateway_serves(cluster: &Cluster, authorities: &str) {
+async fn check_gateway_over_tls(cluster: &Cluster, authorities: &str) {
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let port = (30_000..31_000).find(|port| is_free(*port) && is_free(port + 1000)).expect("a free port");
     let listen = format!("127.0.0.1:{port}");
@@ -196,8 +196,8 @@ async fn a_gateway_serves(cluster: &Cluster, authorities: &str) {
         // The gateway accepts connections before it can respond, so the request needs a timeout.
         let mut ready = Command::new("curl");
         ready.args(["--silent", "--fail", "--max-time", "5"]);
-        let asked = ready.arg(format!("http://{listen}/nacos/v1/console/health/readiness")).output();
-        match asked {
+        let attempt = ready.arg(format!("http://{listen}/nacos/v1/console/health/readiness")).output();
+        match attempt {
             Ok(output) if !output.status.success() => Err(format!("{output:?}")),
             _ => Ok(()),
         }
@@ -208,46 +208,46 @@ async fn a_gateway_serves(cluster: &Cluster, authorities: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_authority_of_a_running_cluster_is_exchanged() {
+async fn ca_is_rotated_on_running_cluster() {
     let mut cluster = Cluster::prepare(&Settings::default());
-    let proxies = behind_proxies(&cluster).await;
-    let (made, other) = (Certificates::of(&cluster, "first"), Certificates::of(&cluster, "second"));
-    made.configure(&cluster, "clients");
+    let proxies = start_proxies(&cluster).await;
+    let (certificates, other) = (Certificates::generate(&cluster, "first"), Certificates::generate(&cluster, "second"));
+    certificates.configure(&cluster, "clients");
     cluster.start_initial_nodes().expect("the nodes start");
     cluster.ready().await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
     let load = Load::start(patient(proxies.iter().map(Proxy::address)), "test/group").await;
-    let (old, new) = (made.authorities(), other.authorities());
+    let (old, new) = (certificates.authorities(), other.authorities());
     let both = format!("{old}{new}");
     load.client.replace_authorities(both.as_bytes()).expect("valid CA certificates");
-    let mut changes = 0;
-    let mut taken_over = async |cut: &[Proxy]| {
-        changes += 1;
+    let mut reloads = 0;
+    let mut await_reload = async |proxies_to_cut: &[Proxy]| {
+        reloads += 1;
         for node in cluster.nodes() {
             wait::until("the node has reloaded its certificates", || async {
                 let count = node.log().matches("reloaded the TLS certificates").count();
-                if count >= changes { Ok(()) } else { Err(format!("{count} of {changes}")) }
+                if count >= reloads { Ok(()) } else { Err(format!("{count} of {reloads}")) }
             })
             .await;
         }
-        cut.iter().for_each(Proxy::cut);
+        proxies_to_cut.iter().for_each(Proxy::cut);
         load.goes_on().await;
     };
-    fs::write(made.file("authorities.pem"), &both).expect("the file is writable");
-    taken_over(&proxies).await;
+    fs::write(certificates.file("authorities.pem"), &both).expect("the file is writable");
+    await_reload(&proxies).await;
     for id in 1..=3 {
         // A node that reloads between the two copies finds a mismatched pair, and ignores it.
         for kind in ["key", "pem"] {
             let name = format!("node-{id}.{kind}");
-            fs::copy(other.file(&name), made.file(&name)).expect("the file is copied");
+            fs::copy(other.file(&name), certificates.file(&name)).expect("the file is copied");
         }
     }
     // Only connections to node 1 are cut. The others keep using the old certificates until their CA is
     // removed.
-    taken_over(&proxies[..1]).await;
-    fs::write(made.file("authorities.pem"), &new).expect("the file is writable");
-    taken_over(&[]).await;
+    await_reload(&proxies[..1]).await;
+    fs::write(certificates.file("authorities.pem"), &new).expect("the file is writable");
+    await_reload(&[]).await;
     // Removing the old CA closes the connections between nodes that relied on it, and the nodes reconnect.
     wait::until("the old connections are closed", || async {
         let has_ended = |log: String| log.contains("its CA is no longer trusted");
@@ -266,28 +266,28 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     for id in 1..=3 {
         cluster.node_mut(id).terminate();
     }
-    fs::copy(other.file("authority.key"), made.file("authority.key")).expect("the file is copied");
-    assert_eq!(made.create(&cluster, &["--renew", "--valid", "1s"]).code, 0);
+    fs::copy(other.file("authority.key"), certificates.file("authority.key")).expect("the file is copied");
+    assert_eq!(certificates.create(&cluster, &["--renew", "--valid", "1s"]).code, 0);
     tokio::time::sleep(Duration::from_secs(3)).await;
     let config = cluster.node(1).config_file().display().to_string();
     let refused = quorate("", &["serve", "--config", &config, "--stop-with-input"], "");
     assert!(refused.code != 0 && refused.stderr.contains("expired"), "{refused:?}");
     // The CA's own certificate is renewed too, with the same key.
-    fs::remove_file(made.file("authorities.pem")).expect("the CA file exists");
-    assert_eq!(made.create(&cluster, &["--renew"]).code, 0);
+    fs::remove_file(certificates.file("authorities.pem")).expect("the CA file exists");
+    assert_eq!(certificates.create(&cluster, &["--renew"]).code, 0);
     for id in 1..=3 {
         cluster.node_mut(id).start();
     }
     cluster.ready().await;
     let client = patient(cluster.addresses());
-    client.replace_authorities(made.authorities().as_bytes()).expect("valid CA certificates");
+    client.replace_authorities(certificates.authorities().as_bytes()).expect("valid CA certificates");
     let queried = client.query("test/group", "get", Consistency::Linearizable).await.expect("an answer");
     assert_eq!(queried.outcome, Outcome::Reply(sum.into()));
 }
 
 /// Puts a proxy in front of each node, and configures the nodes to reach each other through the proxies. Must
 /// be called before their first start.
-async fn behind_proxies(cluster: &Cluster) -> Vec<Proxy> {
+async fn start_proxies(cluster: &Cluster) -> Vec<Proxy> {
     let mut proxies = Vec::new();
     for node in cluster.nodes() {
         proxies.push(Proxy::to(node.address()).await);
@@ -304,10 +304,10 @@ async fn behind_proxies(cluster: &Cluster) -> Vec<Proxy> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_passes_for_a_node() {
+async fn peer_without_node_certificate_is_refused() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
-    let made = Certificates::of(&cluster, "certificates");
-    made.configure(&cluster, "clients");
+    let certificates = Certificates::generate(&cluster, "certificates");
+    certificates.configure(&cluster, "clients");
     cluster.start_initial_nodes().expect("the node starts");
     cluster.ready().await;
     let token = cluster.quorate(&["token", "create", "ada", "--role", "admin", "--output", "json"]).json();
@@ -318,17 +318,17 @@ async fn nobody_passes_for_a_node() {
         Hello { cluster: "end-to-end".to_owned(), from: 2, to: 1, protocol_version: 1, ..Hello::default() };
     let message = MeetRequest { hello: Some(hello) }.encode_to_vec();
     let length = u32::try_from(message.len()).expect("the message is small").to_be_bytes();
-    let body = made.file("hello");
+    let body = certificates.file("hello");
     fs::write(&body, [&[0], length.as_slice(), &message].concat()).expect("the file is writable");
     let data = format!("@{}", body.display());
 
-    let key = fs::read_to_string(made.file("authority.key")).expect("the CA key exists");
+    let key = fs::read_to_string(certificates.file("authority.key")).expect("the CA key exists");
     let (authority, _) = CertificateAuthority::with_key("end-to-end", &key).expect("the CA key is valid");
     let address = cluster.node(1).address().to_owned();
     let (_, port) = address.rsplit_once(':').expect("a port");
     let (own_name, resolved) =
         ("node-1.end-to-end.quorate", format!("node-1.end-to-end.quorate:{port}:127.0.0.1"));
-    let greet = |host: &str, names: &[&str]| {
+    let handshake = |host: &str, names: &[&str]| {
         let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
         let mut arguments = vec!["--http2", "--include", "--resolve", &resolved, "--data-binary", &data];
         arguments.extend([
@@ -340,31 +340,31 @@ async fn nobody_passes_for_a_node() {
             &token,
         ]);
         let (certificate, key) =
-            (made.file("shown.pem").display().to_string(), made.file("shown.key").display().to_string());
+            (certificates.file("shown.pem").display().to_string(), certificates.file("shown.key").display().to_string());
         if !names.is_empty() {
-            let shown = authority.issue(names, Duration::from_secs(3600)).expect("a certificate");
-            fs::write(&certificate, &shown.certificate).expect("the file is writable");
-            fs::write(&key, &shown.key).expect("the file is writable");
+            let issued = authority.issue(names, Duration::from_secs(3600)).expect("a certificate");
+            fs::write(&certificate, &issued.certificate).expect("the file is writable");
+            fs::write(&key, &issued.key).expect("the file is writable");
             arguments.extend(["--cert", &certificate, "--key", &key]);
         }
         curl(
-            &made.file("authorities.pem"),
+            &certificates.file("authorities.pem"),
             &arguments,
             &format!("https://{host}:{port}/quorate.peer.v1.Peer/Meet"),
         )
     };
-    let Some(met) = greet(own_name, &["node-2.end-to-end.quorate"]) else { return };
-    let met = met.expect("an answer");
-    assert!(!met.contains("KIND_UNPROVEN"), "{met}");
+    let Some(accepted) = handshake(own_name, &["node-2.end-to-end.quorate"]) else { return };
+    let accepted = accepted.expect("an answer");
+    assert!(!accepted.contains("KIND_UNPROVEN"), "{accepted}");
     for names in [["ada"], ["node-3.end-to-end.quorate"], ["node-2.other.quorate"], ["node-2"]] {
-        let refused = greet(own_name, &names).expect("curl is installed").expect("an answer");
+        let refused = handshake(own_name, &names).expect("curl is installed").expect("an answer");
         assert!(refused.contains("KIND_UNPROVEN"), "{names:?}: {refused}");
     }
     // The server name for peers requires a client certificate. Under any other name, no client is treated as
     // a node.
-    greet(own_name, &[]).expect("curl is installed").expect_err("no client certificate is presented");
+    handshake(own_name, &[]).expect("curl is installed").expect_err("no client certificate is presented");
     for names in [[].as_slice(), &["node-2.end-to-end.quorate"]] {
-        let refused = greet("127.0.0.1", names).expect("curl is installed").expect("an answer");
+        let refused = handshake("127.0.0.1", names).expect("curl is installed").expect("an answer");
         assert!(refused.contains("KIND_UNPROVEN"), "{names:?}: {refused}");
     }
 }

@@ -2,7 +2,7 @@
 
 use quorate_end_to_end::{
     Cluster,
-    ask::{reason_of, reply},
+    requests::{reason_of, reply},
     component, wait,
 };
 use quorate_proto::{
@@ -42,9 +42,9 @@ async fn commands_change_state_and_every_node_answers_queries() {
     cluster.upload("kv").await;
     cluster.create("count", "counter").await;
     cluster.create("pairs", "kv").await;
-    assert_eq!(cluster.reply("count", "add 5").await, "5");
-    assert_eq!(cluster.reply("count", "subtract 2").await, "3");
-    assert_eq!(cluster.reply("pairs", "put city Berlin").await, "ok");
+    assert_eq!(cluster.submit_reply("count", "add 5").await, "5");
+    assert_eq!(cluster.submit_reply("count", "subtract 2").await, "3");
+    assert_eq!(cluster.submit_reply("pairs", "put city Berlin").await, "ok");
     for node in [1, 2, 3] {
         for (group, request, expected) in [("count", "get", "3"), ("pairs", "get city", "Berlin")] {
             let answer = wait::until("a node answers", || async {
@@ -64,7 +64,7 @@ async fn a_rejection_is_an_answer_and_changes_nothing() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     let rejected = cluster.submit("count", "subtract 2").await.outcome.expect("an outcome");
     let Some(outcome::Result::Rejection(why)) = rejected.result else { panic!("{rejected:?}") };
     assert!(String::from_utf8_lossy(&why).contains("cannot subtract 2"), "{why:?}");
@@ -76,10 +76,10 @@ async fn a_trap_is_the_commands_outcome_and_the_group_goes_on() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 7").await;
+    cluster.submit_reply("count", "add 7").await;
     let trapped = cluster.submit("count", "trap").await.outcome.expect("an outcome");
     assert!(matches!(trapped.result, Some(outcome::Result::Trapped(_))), "{trapped:?}");
-    assert_eq!(cluster.reply("count", "add 1").await, "8");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "8");
     cluster.assert_replicas_converge("count").await;
 }
 
@@ -125,7 +125,7 @@ async fn a_group_is_described_with_every_replica() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     cluster.assert_replicas_converge("count").await;
     let replicas = wait::until("all replicas follow one leader", async || {
         let mut replicas = Vec::new();
@@ -156,7 +156,7 @@ async fn a_deleted_group_is_gone_and_its_name_is_free() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 5").await;
+    cluster.submit_reply("count", "add 5").await;
     let mut client = GroupsClient::new(cluster.channel(2).await);
     let deleted = client
         .delete(DeleteGroupRequest { name: "test/count".to_owned(), purge: true })

@@ -62,7 +62,7 @@ async fn a_cluster_of_one_grows_to_three_that_all_vote() {
     let mut cluster = Cluster::start_with(settings).await;
     cluster.upload("counter").await;
     cluster.create("alone", "counter").await;
-    assert_eq!(cluster.reply("alone", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("alone", "add 1").await, "1");
     assert!(cluster.node_mut(1).terminate().success());
     let addresses = cluster.addresses();
     for node in cluster.nodes() {
@@ -80,7 +80,7 @@ async fn a_cluster_of_one_grows_to_three_that_all_vote() {
         if voters == 3 { Ok(()) } else { Err(output.stdout) }
     })
     .await;
-    assert_eq!(cluster.reply("alone", "add 1").await, "2");
+    assert_eq!(cluster.submit_reply("alone", "add 1").await, "2");
     // Two of the three nodes are now a quorum.
     cluster.node_mut(2).kill();
     cluster.create_on("later", "counter", &[1, 3]).await;

@@ -1,7 +1,7 @@
 //! Tests of a node whose disk is full.
 
 use crate::broken_states::Report;
-use quorate_end_to_end::{Cluster, Settings, ask, binary, plain_http, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, requests, binary, plain_http, say_skipped, wait};
 use quorate_proto::{reason, v1::Consistency};
 use std::{
     fs::{self, File},
@@ -89,7 +89,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     cluster.ready().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
-    assert_eq!(cluster.reply("pairs", "put before full").await, "ok");
+    assert_eq!(cluster.submit_reply("pairs", "put before full").await, "ok");
     cluster.assert_replicas_converge("pairs").await;
     keep_victim_from_leading(&cluster).await;
 
@@ -100,13 +100,13 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     let mut acknowledged = 0;
     let failure_status = loop {
         assert_eq!(
-            cluster.reply("pairs", &format!("put key-{acknowledged} {value}{acknowledged}")).await,
+            cluster.submit_reply("pairs", &format!("put key-{acknowledged} {value}{acknowledged}")).await,
             "ok"
         );
         acknowledged += 1;
         assert!(acknowledged < 5000, "the disk is never full");
         if let Err(status) = cluster.query_at(VICTIM, "pairs", "get before", Consistency::Local).await
-            && [reason::STORAGE_FULL, reason::REPLICA_FAILED].contains(&ask::reason_of(&status).as_str())
+            && [reason::STORAGE_FULL, reason::REPLICA_FAILED].contains(&requests::reason_of(&status).as_str())
         {
             break status;
         }
@@ -173,6 +173,6 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
             response.map_err(|status| status.message().to_owned())
         })
         .await;
-        assert_eq!(ask::reply(response.outcome.as_ref()), format!("{value}{key}"));
+        assert_eq!(requests::reply(response.outcome.as_ref()), format!("{value}{key}"));
     }
 }

@@ -3,7 +3,7 @@
 use crate::load::patient;
 use futures::future::join_all;
 use quorate_client::{Client, CreateGroupRequest, GroupLimits, Watched};
-use quorate_end_to_end::{Cluster, Settings, ask::reason_of, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, Settings, requests::reason_of, plain_http::ask, wait};
 use quorate_proto::{
     reason,
     v1::{DeleteGroupRequest, groups_client::GroupsClient},
@@ -91,7 +91,7 @@ async fn management_calls_are_paced_only_while_another_tenant_is_active() {
     cluster.create("steady", "counter").await;
     let groups = GroupsClient::new(cluster.channel(1).await);
     let refused_of_flood = async |name: &str| {
-        cluster.reply("steady", "add 1").await;
+        cluster.submit_reply("steady", "add 1").await;
         let calls = (0..CALLS).map(|_| async {
             let mut request = tonic::Request::new(DeleteGroupRequest { name: name.to_owned(), purge: true });
             request.set_timeout(Duration::from_secs(1));

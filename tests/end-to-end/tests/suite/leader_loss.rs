@@ -1,6 +1,6 @@
 //! Tests of a leader that is killed under load, paused or suspended.
 
-use quorate_end_to_end::{Cluster, Node, Settings, ShiftedClock, ask::reason_of, quorate, wait};
+use quorate_end_to_end::{Cluster, Node, Settings, ShiftedClock, requests::reason_of, quorate, wait};
 use quorate_proto::{
     reason,
     v1::{Consistency, SubmitRequest, commands_client::CommandsClient},
@@ -109,13 +109,13 @@ async fn paused_or_suspended_leader_serves_no_stale_lease_read() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let clock = ShiftedClock::compile(cluster.directory());
     for node in 1..=3 {
-        cluster.node_mut(node).set_environment(clock.suspensible(node));
+        cluster.node_mut(node).set_environment(clock.suspendable_env(node));
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1");
     let paused = cluster.leader("count").await;
     cluster.node(paused).pause();
     let other = paused % 3 + 1;

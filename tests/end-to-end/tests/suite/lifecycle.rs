@@ -53,7 +53,7 @@ async fn plugin_receives_every_lifecycle_callback() {
     let mut cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.create_on("group", "faulty", &[1, 2, 3]).await;
-    cluster.reply("group", "set text").await;
+    cluster.submit_reply("group", "set text").await;
     let leader = cluster.leader("group").await;
     let follower = if leader == 1 { 2 } else { 1 };
     wait_for_callback(&cluster, leader, "leader-start").await;
@@ -88,7 +88,7 @@ async fn plugin_receives_every_lifecycle_callback() {
     files.iter().for_each(|file| damage::flip_middle_byte(file));
     let trapped = cluster.submit("group", "panic").await;
     assert!(trapped.outcome.is_some_and(|outcome| outcome.result.is_some()));
-    cluster.reply("group", "set again").await;
+    cluster.submit_reply("group", "set again").await;
     wait_for_callback(&cluster, leader, "error ").await;
 
     assert!(cluster.node_mut(follower).terminate().success());

@@ -1,6 +1,6 @@
 //! Tests of a node whose cluster has lost its quorum.
 
-use quorate_end_to_end::{Cluster, ask::reason_of, wait};
+use quorate_end_to_end::{Cluster, requests::reason_of, wait};
 use quorate_proto::{
     reason,
     v1::{Consistency, QueryRequest, commands_client::CommandsClient},
@@ -12,7 +12,7 @@ async fn lone_node_reports_no_quorum_and_serves_local_reads() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 3").await;
+    cluster.submit_reply("count", "add 3").await;
     cluster.assert_replicas_converge("count").await;
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
@@ -31,9 +31,9 @@ async fn lone_node_reports_no_quorum_and_serves_local_reads() {
     assert_eq!(refused.code(), Code::Unavailable);
 
     let local = cluster.query_at(1, "count", "get", Consistency::Local).await.expect("a local answer");
-    assert_eq!(quorate_end_to_end::ask::reply(local.outcome.as_ref()), "3");
+    assert_eq!(quorate_end_to_end::requests::reply(local.outcome.as_ref()), "3");
 
     cluster.node_mut(2).start();
     wait::until("node 2 is back", || cluster.status(2)).await;
-    assert_eq!(cluster.reply("count", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "4");
 }

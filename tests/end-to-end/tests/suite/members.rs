@@ -134,7 +134,7 @@ async fn a_learner_follows_and_is_promoted() {
     let report = run_members_command(&cluster, &["promote", "test/group", "--node", "4"]).json();
     assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3, 4]);
     cluster.hand_to("group", 4).await;
-    assert_eq!(cluster.reply("group", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
 }
 
 fn list_members(cluster: &Cluster) -> Value {
@@ -214,7 +214,7 @@ async fn member_change_survives_leader_kills_and_down_node() {
         cluster.node_mut(leader).kill();
         cluster.node_mut(leader).start();
     }
-    cluster.reply("group", "add 1").await;
+    cluster.submit_reply("group", "add 1").await;
     cluster.node_mut(4).start();
     cluster.ready().await;
     wait::until("the change completes", || async {
@@ -238,7 +238,7 @@ async fn stuck_member_change_can_be_reverted() {
     cluster.node_mut(4).start();
     cluster.ready().await;
     wait_until_removed(&cluster, 4, group).await;
-    assert_eq!(cluster.reply("group", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
 }
 
 #[tokio::test]
@@ -270,7 +270,7 @@ async fn invalid_member_changes_are_refused() {
     let report = run_members_command(&cluster, &["remove", "test/group", "--node", "3"]).json();
     assert_eq!(nodes_with_role(&report, "voter"), [1, 2]);
     assert_eq!(list_members(&cluster)["change"], Value::Null);
-    assert_eq!(cluster.reply("group", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
     let group = group_id(&cluster).await;
     cluster.node_mut(3).start();
     cluster.ready().await;
@@ -316,5 +316,5 @@ async fn hibernating_group_without_quorum_shows_no_leader_and_recovers() {
         let output = cluster.quorate(&[&["group", "recover", group][..], &survivor].concat());
         assert_eq!(output.code, 0, "the first attempt succeeds: {output:?}");
     }
-    assert_eq!(cluster.reply("group", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
 }

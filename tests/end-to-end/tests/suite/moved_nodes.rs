@@ -9,7 +9,7 @@ async fn cluster_with_counter() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1");
     cluster
 }
 
@@ -34,7 +34,7 @@ async fn assert_reconnected(cluster: &Cluster, expected: &str) {
         Ok(())
     })
     .await;
-    assert_eq!(cluster.reply("count", "add 1").await, expected);
+    assert_eq!(cluster.submit_reply("count", "add 1").await, expected);
 }
 
 fn address(node: &Value) -> Option<&str> {

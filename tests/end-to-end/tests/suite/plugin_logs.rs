@@ -7,12 +7,12 @@ use std::{
 };
 
 #[tokio::test]
-async fn lines_past_so_many_a_second_are_dropped_told_and_counted() {
+async fn lines_above_rate_limit_are_dropped_reported_and_counted() {
     let configuration = "[limits]\nplugin_log_lines_per_second_max = 1\n".to_owned();
     let cluster = Cluster::start_with(Settings { nodes: 1, configuration, ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.create("loud", "faulty").await;
-    cluster.reply("loud", "log 60").await;
+    cluster.submit_reply("loud", "log 60").await;
     let described = cluster.quorate(&["group", "describe", "test/loud", "--output", "json"]).json();
     let dropped = described["replicas"][0]["log_lines_dropped"].as_u64().expect("a number");
     // The limit allows a burst of ten lines, plus one for each elapsed second.
@@ -25,21 +25,21 @@ async fn lines_past_so_many_a_second_are_dropped_told_and_counted() {
 }
 
 #[tokio::test]
-async fn what_a_plugin_says_while_it_is_saved_is_in_the_log() {
-    const WORDS: &str = "the-box-is-shut";
+async fn panic_message_during_save_is_logged() {
+    const PANIC_MESSAGE: &str = "the-box-is-shut";
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.create("shut", "faulty").await;
-    cluster.submit("shut", &format!("on-save panic {WORDS}")).await;
-    let asked = cluster.quorate(&["group", "snapshot", "test/shut"]);
-    assert!(asked.code == 1 && asked.stderr.contains(WORDS), "{asked:?}");
-    cluster.has_logged(1, &format!("{WORDS} tenant=test group=test/shut index=")).await;
+    cluster.submit("shut", &format!("on-save panic {PANIC_MESSAGE}")).await;
+    let output = cluster.quorate(&["group", "snapshot", "test/shut"]);
+    assert!(output.code == 1 && output.stderr.contains(PANIC_MESSAGE), "{output:?}");
+    cluster.has_logged(1, &format!("{PANIC_MESSAGE} tenant=test group=test/shut index=")).await;
 }
 
 /// A `quorate dev` process, which is killed on drop.
-struct Dev(Child);
+struct DevProcess(Child);
 
-impl Drop for Dev {
+impl Drop for DevProcess {
     fn drop(&mut self) {
         // The process may have exited already, and a drop must not panic.
         let _ = self.0.kill().and_then(|()| self.0.wait());
@@ -47,14 +47,14 @@ impl Drop for Dev {
 }
 
 #[tokio::test]
-async fn whoever_develops_a_plugin_reads_its_words_in_the_terminal_and_in_the_answer() {
+async fn dev_mode_shows_plugin_output_in_terminal_and_response() {
     // The cluster is never started. It only reserves an unused address.
     let cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let (address, terminal) = (cluster.node(1).address(), cluster.directory().join("terminal"));
     let mut dev = Command::new(binary());
     dev.args(["dev", "--listen", address, "--folder"]).arg(cluster.directory().join("dev"));
     dev.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&terminal).expect("a file"));
-    let _dev = Dev(dev.spawn().expect("the binary can be started"));
+    let _dev = DevProcess(dev.spawn().expect("the binary can be started"));
     let faulty = component("faulty").display().to_string();
     wait::until("the node accepts a plugin", || async {
         let uploaded = quorate(address, &["plugin", "upload", "me/faulty@1", &faulty], "");
@@ -68,8 +68,8 @@ async fn whoever_develops_a_plugin_reads_its_words_in_the_terminal_and_in_the_an
     let trapped = run(&["submit", "me/words", "panic all is lost"]);
     assert!(trapped.stdout.contains("all is lost"), "{trapped:?}");
     wait::until("the terminal shows the log line and the panic message", || async {
-        let said = fs::read_to_string(&terminal).map_err(|error| error.to_string())?;
-        if said.contains("line 0") && said.contains("all is lost") { Ok(()) } else { Err(said) }
+        let log = fs::read_to_string(&terminal).map_err(|error| error.to_string())?;
+        if log.contains("line 0") && log.contains("all is lost") { Ok(()) } else { Err(log) }
     })
     .await;
 }

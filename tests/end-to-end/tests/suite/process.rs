@@ -212,7 +212,7 @@ async fn node_out_of_file_descriptors_transfers_leadership_and_recovers() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1");
     let leader = cluster.leader("count").await;
     let other = leader % 3 + 1;
 

@@ -7,7 +7,7 @@ async fn only_stale_queries_succeed_without_quorum() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 3").await;
+    cluster.submit_reply("count", "add 3").await;
     cluster.assert_replicas_converge("count").await;
     let leader = cluster.leader("count").await;
     let query = |cluster: &Cluster, node: u64, timeout: &str, consistency: &[&str]| {

@@ -8,7 +8,7 @@ const GROUPS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const CONFIGURATION: &str = "[timeouts]\nelection_ms = 5000\n";
 
 /// Starts three nodes with six groups, all led by node 1.
-async fn all_led_by_one() -> Cluster {
+async fn cluster_led_by_node_1() -> Cluster {
     let settings = Settings { configuration: CONFIGURATION.to_owned(), ..Settings::default() };
     let cluster = Cluster::start_with(settings).await;
     cluster.upload("counter").await;
@@ -20,65 +20,65 @@ async fn all_led_by_one() -> Cluster {
     cluster
 }
 
-fn led(report: &Value, when: &str) -> Vec<u64> {
+fn reported_leader_counts(report: &Value, field: &str) -> Vec<u64> {
     let nodes = report["nodes"].as_array().expect("nodes").iter();
-    nodes.map(|node| node[when].as_u64().expect("a number")).collect()
+    nodes.map(|node| node[field].as_u64().expect("a number")).collect()
 }
 
-fn hand_overs(report: &Value) -> usize {
+fn transfer_count(report: &Value) -> usize {
     report["hand_overs"].as_array().expect("a list of transfers").len()
 }
 
-async fn leaders(cluster: &Cluster) -> Vec<u64> {
-    let mut led = vec![0; 3];
+async fn leader_counts(cluster: &Cluster) -> Vec<u64> {
+    let mut counts = vec![0; 3];
     for group in GROUPS {
         let leader = cluster.leader(group).await;
-        led[usize::try_from(leader - 1).expect("a valid node ID")] += 1;
+        counts[usize::try_from(leader - 1).expect("a valid node ID")] += 1;
     }
-    led
+    counts
 }
 
 #[tokio::test]
-async fn leaderships_are_spread_one_by_one_within_a_bound() {
-    let cluster = all_led_by_one().await;
-    let rebalance = |more: &[&str]| {
-        cluster.quorate(&[&["group", "rebalance", "--output", "json"][..], more].concat()).json()
+async fn rebalance_spreads_leaders_and_respects_max() {
+    let cluster = cluster_led_by_node_1().await;
+    let rebalance = |extra_args: &[&str]| {
+        cluster.quorate(&[&["group", "rebalance", "--output", "json"][..], extra_args].concat()).json()
     };
     let planned = rebalance(&["--dry-run"]);
-    assert_eq!((hand_overs(&planned), led(&planned, "before")), (4, vec![6, 0, 0]), "{planned}");
-    assert_eq!(leaders(&cluster).await, [6, 0, 0], "a dry run changes nothing");
+    assert_eq!((transfer_count(&planned), reported_leader_counts(&planned, "before")), (4, vec![6, 0, 0]), "{planned}");
+    assert_eq!(leader_counts(&cluster).await, [6, 0, 0], "a dry run changes nothing");
 
-    let some = rebalance(&["--max", "1"]);
-    assert_eq!(led(&some, "after").iter().filter(|led| **led == 1).count(), 1, "{some}");
+    let limited = rebalance(&["--max", "1"]);
+    assert_eq!(reported_leader_counts(&limited, "after").iter().filter(|count| **count == 1).count(), 1, "{limited}");
     let rest = rebalance(&[]);
-    assert_eq!((hand_overs(&rest), led(&rest, "after")), (3, vec![2, 2, 2]), "{rest}");
-    assert_eq!(leaders(&cluster).await, [2, 2, 2]);
-    assert_eq!(hand_overs(&rebalance(&[])), 0);
+    assert_eq!((transfer_count(&rest), reported_leader_counts(&rest, "after")), (3, vec![2, 2, 2]), "{rest}");
+    assert_eq!(leader_counts(&cluster).await, [2, 2, 2]);
+    assert_eq!(transfer_count(&rebalance(&[])), 0);
     for group in GROUPS {
-        assert_eq!(cluster.reply(group, "add 1").await, "2");
+        assert_eq!(cluster.submit_reply(group, "add 1").await, "2");
     }
     let others = cluster.quorate(&["group", "rebalance", "--tenant", "other"]);
     assert!(others.stdout.contains("nothing to transfer"), "{others:?}");
 }
 
 #[tokio::test]
-async fn a_node_that_is_down_is_handed_nothing() {
-    let mut cluster = all_led_by_one().await;
+async fn rebalance_skips_unreachable_node() {
+    let mut cluster = cluster_led_by_node_1().await;
     cluster.node_mut(3).kill();
     let report = quorate_end_to_end::wait::until("the killed node is reported as silent", || async {
         let output = cluster.quorate(&["group", "rebalance", "--dry-run", "--output", "json"]);
         let report = output.json();
-        let to_it = report["hand_overs"].as_array().expect("a list of transfers").iter().any(|one| one["to_node"] == 3);
-        if to_it || report["silent_nodes"] != serde_json::json!([3]) {
+        let targets_down_node = report["hand_overs"].as_array().expect("a list of transfers").iter().any(|transfer| transfer["to_node"] == 3);
+        if targets_down_node || report["silent_nodes"] != serde_json::json!([3]) {
             Err(report.to_string())
         } else {
             Ok(report)
         }
     })
     .await;
-    assert_eq!(hand_overs(&report), 3, "{report}");
+    assert_eq!(transfer_count(&report), 3, "{report}");
     let output = cluster.quorate(&["group", "rebalance"]);
     assert_eq!(output.code, 0, "{output:?}");
     assert!(output.stdout.contains("node 3 did not answer"), "{output:?}");
-    assert_eq!(leaders(&cluster).await, [3, 3, 0]);
+    assert_eq!(leader_counts(&cluster).await, [3, 3, 0]);
 }

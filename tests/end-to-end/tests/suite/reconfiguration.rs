@@ -101,7 +101,7 @@ async fn invalid_settings_are_refused_and_change_nothing() {
     }
     assert_eq!(settings(), before);
     assert_eq!(cluster.query_reply("group", "get").await, "kept");
-    assert_eq!(cluster.reply("group", "set more").await, "ok");
+    assert_eq!(cluster.submit_reply("group", "set more").await, "ok");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,6 +1,6 @@
 //! Tests of recovering groups that have permanently lost a majority of their voters.
 
-use quorate_end_to_end::{Cluster, Settings, ask, damage, quorate, wait};
+use quorate_end_to_end::{Cluster, Settings, requests, damage, quorate, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 
 const ACCEPT_DATA_LOSS: &str = "--i-know-that-data-may-be-lost";
@@ -27,7 +27,7 @@ async fn sole_survivor_recovers_and_former_members_are_fenced() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.reply("count", "add 3").await, "3");
+    assert_eq!(cluster.submit_reply("count", "add 3").await, "3");
     cluster.assert_replicas_converge("count").await;
     let output = cluster.quorate(&["group", "recover", "test/count", "--survivors", "1"]);
     assert_eq!(output.code, 2, "recovery requires the data loss flag: {output:?}");
@@ -39,9 +39,9 @@ async fn sole_survivor_recovers_and_former_members_are_fenced() {
     cluster.node_mut(3).kill();
     recover(&cluster, 1, "quorate/catalog", "1").await;
     recover(&cluster, 1, "--all", "1").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "4", "the survivor's state is preserved");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "4", "the survivor's state is preserved");
     cluster.create_on("more", "counter", &[1]).await;
-    assert_eq!(cluster.reply("more", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("more", "add 1").await, "1");
 
     cluster.node_mut(2).start();
     cluster.node_mut(3).start();
@@ -82,11 +82,11 @@ async fn excluded_replica_is_destroyed_when_its_node_returns() {
     let mut cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create_on("count", "counter", &[3, 4]).await;
-    assert_eq!(cluster.reply("count", "add 3").await, "3");
+    assert_eq!(cluster.submit_reply("count", "add 3").await, "3");
     wait_for_equal_replicas(&cluster).await;
     cluster.node_mut(4).kill();
     recover(&cluster, 1, "test/count", "3").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "4");
     let members = cluster.quorate(&["group", "members", "list", "test/count", "--output", "json"]).json();
     assert_eq!(members["members"].as_array().map(Vec::len), Some(1), "{members}");
 
@@ -107,7 +107,7 @@ async fn excluded_replica_is_destroyed_when_its_node_returns() {
         if is_too_early { Err(output.stderr) } else { Ok(()) }
     })
     .await;
-    assert_eq!(cluster.reply("count", "add 1").await, "5");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "5");
     wait_for_equal_replicas(&cluster).await;
 }
 
@@ -131,11 +131,11 @@ async fn group_with_damaged_majority_is_recovered_on_live_nodes() {
         };
         (0..1_000).map(|_| next()).collect::<String>()
     };
-    assert_eq!(cluster.reply("count", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1");
     for (key, value) in
         [("before", noise(1)), ("damaged", format!("{marker}{}", noise(2))), ("after", noise(3))]
     {
-        assert_eq!(cluster.reply("pairs", &format!("put {key} {value}")).await, "ok");
+        assert_eq!(cluster.submit_reply("pairs", &format!("put {key} {value}")).await, "ok");
     }
     cluster.assert_replicas_converge("pairs").await;
     for node in [2, 3] {
@@ -152,13 +152,13 @@ async fn group_with_damaged_majority_is_recovered_on_live_nodes() {
         .await;
     }
     cluster.ready().await;
-    assert_eq!(cluster.reply("count", "add 1").await, "2", "the other group still works");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "2", "the other group still works");
 
     recover(&cluster, 1, "test/pairs", "1").await;
-    assert_eq!(cluster.reply("pairs", "put more value").await, "ok");
+    assert_eq!(cluster.submit_reply("pairs", "put more value").await, "ok");
     let before =
         cluster.query_at(1, "pairs", "get before", Consistency::Linearizable).await.expect("an answer");
-    assert_eq!(ask::reply(before.outcome.as_ref()), noise(1));
+    assert_eq!(requests::reply(before.outcome.as_ref()), noise(1));
     for node in ["2", "3"] {
         let arguments = ["group", "members", "add", "test/pairs", "--node", node, "--timeout", "60s"];
         let output = cluster.quorate(&arguments);

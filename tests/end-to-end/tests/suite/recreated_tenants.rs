@@ -1,6 +1,6 @@
 //! Tests that a tenant shares nothing with a deleted tenant of the same name.
 
-use quorate_end_to_end::{Cluster, Settings, ask::reason_of};
+use quorate_end_to_end::{Cluster, Settings, requests::reason_of};
 use quorate_proto::{
     reason,
     v1::{self, access_client::AccessClient, watch_audit_response::Message},
@@ -17,7 +17,7 @@ struct Admin {
 
 impl Admin {
     /// Creates the tenant and a token with this name, and makes one call that is denied.
-    async fn of_new_tenant(cluster: &Cluster, name: &str) -> Self {
+    async fn with_new_tenant(cluster: &Cluster, name: &str) -> Self {
         let mut client = AccessClient::new(cluster.channel(1).await);
         client.create_tenant(v1::CreateTenantRequest { name: TENANT.into() }).await.expect("created");
         let role = v1::TokenRole::Admin.into();
@@ -41,14 +41,14 @@ impl Admin {
 }
 
 #[tokio::test]
-async fn a_recreated_tenant_shares_no_records_streams_or_connections_with_its_predecessor() {
+async fn recreated_tenant_inherits_no_records_streams_or_connections() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let mut root = AccessClient::new(cluster.channel(1).await);
-    let mut old = Admin::of_new_tenant(&cluster, "old").await;
+    let mut old = Admin::with_new_tenant(&cluster, "old").await;
     let request = old.request(v1::WatchAuditRequest::default());
     let mut old_stream = old.client.watch_audit(request).await.expect("a stream").into_inner();
     root.delete_tenant(v1::DeleteTenantRequest { name: TENANT.into() }).await.expect("deleted");
-    let mut new = Admin::of_new_tenant(&cluster, "new").await;
+    let mut new = Admin::with_new_tenant(&cluster, "new").await;
 
     let request = new.request(v1::ListAuditRequest::default());
     let records = new.client.list_audit(request).await.expect("a list").into_inner().records;

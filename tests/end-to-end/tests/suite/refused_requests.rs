@@ -1,6 +1,6 @@
 //! Tests of invalid requests and the reasons with which they are refused.
 
-use quorate_end_to_end::{Cluster, ask::reason_of, wait};
+use quorate_end_to_end::{Cluster, requests::reason_of, wait};
 use quorate_proto::{
     reason,
     v1::{Consistency, CreateGroupRequest, DeleteGroupRequest, GroupLimits, groups_client::GroupsClient},
@@ -43,7 +43,7 @@ async fn unknown_taken_and_invalid_names_have_specific_reasons() {
         .await
         .expect_err("no such group");
     assert_eq!(reason_of(&refused), reason::GROUP_NOT_FOUND);
-    assert_eq!(cluster.reply("count", "add 1").await, "1", "the refused requests did not change the group");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1", "the refused requests did not change the group");
 }
 
 /// The highest allowed value of a group's `command_bytes_max`.
@@ -56,7 +56,7 @@ async fn command_size_limit_is_exact() {
     let limits = GroupLimits { command_bytes_max: Some(100), ..Default::default() };
     cluster.create_with("pairs", "kv", limits).await;
     let command = |bytes: usize| format!("put key {}", "x".repeat(bytes - "put key ".len()));
-    assert_eq!(cluster.reply("pairs", &command(100)).await, "ok");
+    assert_eq!(cluster.submit_reply("pairs", &command(100)).await, "ok");
     let leader = cluster.leader("pairs").await;
     let refused = cluster.submit_to(leader, "pairs", &command(101)).await.expect_err("too large");
     assert_eq!(reason_of(&refused), reason::COMMAND_TOO_LARGE, "{refused:?}");
@@ -82,7 +82,7 @@ async fn follower_returns_leader_address() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     cluster.assert_replicas_converge("count").await;
     wait::until("a follower returns the leader's address", || async {
         let leader = cluster.leader("count").await;

@@ -3,12 +3,12 @@
 use quorate_end_to_end::{Cluster, Output, Settings, quorate, wait};
 use std::fs;
 
-fn node(cluster: &Cluster, arguments: &[&str]) -> Output {
+fn node_command(cluster: &Cluster, arguments: &[&str]) -> Output {
     cluster.quorate(&[&["node"], arguments].concat())
 }
 
 /// Waits until the node itself reports that it was removed.
-async fn hears_of_it(cluster: &Cluster, id: u64) {
+async fn wait_until_removed(cluster: &Cluster, id: u64) {
     wait::until("the node learns that it was removed", || async {
         let listed = quorate(cluster.node(id).address(), &["node", "list"], "");
         if listed.stdout.contains("NODE_REMOVED") { Ok(()) } else { Err(format!("{listed:?}")) }
@@ -17,7 +17,7 @@ async fn hears_of_it(cluster: &Cluster, id: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_number() {
+async fn removed_node_can_rejoin_only_under_new_id() {
     let mut cluster =
         Cluster::start_with(Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() }).await;
     cluster.node_mut(4).start();
@@ -25,19 +25,19 @@ async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_num
     cluster.upload("counter").await;
     cluster.create_on("group", "counter", &[2, 3, 4]).await;
 
-    for (id, why) in [("1", "quorate/catalog"), ("4", "test/group")] {
-        let refused = node(&cluster, &["remove", id]);
+    for (id, blocking_group) in [("1", "quorate/catalog"), ("4", "test/group")] {
+        let refused = node_command(&cluster, &["remove", id]);
         let text = &refused.stderr;
-        assert!(refused.code == 1 && text.contains("NODE_IN_USE") && text.contains(why), "{refused:?}");
+        assert!(refused.code == 1 && text.contains("NODE_IN_USE") && text.contains(blocking_group), "{refused:?}");
         assert!(text.contains(&format!("quorate node drain {id}")), "{refused:?}");
     }
-    let drained = node(&cluster, &["drain", "4"]);
+    let drained = node_command(&cluster, &["drain", "4"]);
     assert_eq!(drained.code, 0, "{drained:?}");
     for _ in 0..2 {
-        let removed = node(&cluster, &["remove", "4"]);
+        let removed = node_command(&cluster, &["remove", "4"]);
         assert_eq!(removed.code, 0, "{removed:?}");
     }
-    hears_of_it(&cluster, 4).await;
+    wait_until_removed(&cluster, 4).await;
 
     cluster.node_mut(4).kill();
     wait::until("the removed node is not reported as missing", || async {
@@ -49,7 +49,7 @@ async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_num
     // The node cannot rejoin with an empty disk either.
     fs::remove_dir_all(cluster.node(4).data_directory()).expect("the data directory exists");
     cluster.node_mut(4).start();
-    hears_of_it(&cluster, 4).await;
+    wait_until_removed(&cluster, 4).await;
 
     // Rejoin at the same address, as node 5.
     cluster.node_mut(4).kill();
@@ -60,11 +60,11 @@ async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_num
     let set = ["group", "members", "set", "test/group", "--voters", "2,3,5", "--timeout", "60s"];
     let moved = cluster.quorate(&set);
     assert_eq!(moved.code, 0, "{moved:?}");
-    assert_eq!(cluster.reply("group", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn groups_that_are_created_at_a_node_that_joined_have_three_replicas() {
+async fn groups_created_on_joined_node_have_three_replicas() {
     let mut cluster =
         Cluster::start_with(Settings { nodes: 3, initial_nodes: Some(1), ..Settings::default() }).await;
     (2..=3).for_each(|id| cluster.node_mut(id).start());
@@ -87,8 +87,8 @@ async fn groups_that_are_created_at_a_node_that_joined_have_three_replicas() {
     let (_, client) = clients.iter().find(|(node, _)| *node == 3).expect("node 3 has a client");
     wait::until("node 3 misses the one that is down", async || {
         let nodes = client.list_nodes().await.map_err(|error| error.message)?.nodes;
-        let is_missed = nodes.iter().any(|node| node.id == 2 && !node.reachable);
-        if is_missed { Ok(()) } else { Err(format!("{nodes:?}")) }
+        let is_unreachable = nodes.iter().any(|node| node.id == 2 && !node.reachable);
+        if is_unreachable { Ok(()) } else { Err(format!("{nodes:?}")) }
     })
     .await;
     let refused = create(&cluster, "test/other");

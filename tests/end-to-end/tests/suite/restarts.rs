@@ -32,8 +32,8 @@ async fn killing_all_nodes_loses_nothing() {
     cluster.upload("kv").await;
     cluster.create("count", "counter").await;
     cluster.create("pairs", "kv").await;
-    cluster.reply("count", "add 41").await;
-    cluster.reply("pairs", "put before kill").await;
+    cluster.submit_reply("count", "add 41").await;
+    cluster.submit_reply("pairs", "put before kill").await;
     for node in [1, 2, 3] {
         cluster.node_mut(node).kill();
     }
@@ -41,7 +41,7 @@ async fn killing_all_nodes_loses_nothing() {
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    assert_eq!(cluster.reply("count", "add 1").await, "42");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "42");
     assert_eq!(cluster.query_reply("pairs", "get before").await, "kill");
     cluster.assert_replicas_converge("count").await;
     cluster.assert_replicas_converge("pairs").await;
@@ -52,11 +52,11 @@ async fn terminated_node_shuts_down_gracefully() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     let leader = cluster.leader("count").await;
     let status = cluster.node_mut(leader).terminate();
     assert!(status.success(), "{status}");
-    assert_eq!(cluster.reply("count", "add 1").await, "2");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "2");
     cluster.node_mut(leader).start();
     wait::until("the node is back", || cluster.status(leader)).await;
     cluster.assert_replicas_converge("count").await;

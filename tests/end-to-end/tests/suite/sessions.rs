@@ -1,7 +1,7 @@
 //! Tests that commands in sessions are applied exactly once, despite node failures and lost responses.
 
 use quorate_client::{Client, ClientConfig, Outcome, Session};
-use quorate_end_to_end::{Cluster, Settings, ask::reason_of, wait};
+use quorate_end_to_end::{Cluster, Settings, requests::reason_of, wait};
 use quorate_proto::{
     reason,
     v1::{

@@ -36,7 +36,7 @@ async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
     cluster.upload("counter").await;
     for group in ["busy", "idle"] {
         cluster.create(group, "counter").await;
-        assert_eq!(cluster.reply(group, "add 1").await, "1");
+        assert_eq!(cluster.submit_reply(group, "add 1").await, "1");
     }
     for group in ["busy", "idle"] {
         cluster.hand_to(group, VICTIM).await;
@@ -51,8 +51,8 @@ async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
         if leaders.contains(&VICTIM) { Err(format!("nodes {leaders:?} lead")) } else { Ok(()) }
     })
     .await;
-    assert_eq!(cluster.reply("busy", "add 1").await, "3", "the unacknowledged command was applied");
-    assert_eq!(cluster.reply("idle", "add 1").await, "2");
+    assert_eq!(cluster.submit_reply("busy", "add 1").await, "3", "the unacknowledged command was applied");
+    assert_eq!(cluster.submit_reply("idle", "add 1").await, "2");
     wait::until("the cluster reports the stall", async || match victim_failure_reason(&cluster).await {
         reason if reason == reason::STORAGE_STALLED => Ok(()),
         reason => Err(format!("the reported reason is {reason:?}")),
@@ -90,7 +90,7 @@ async fn failed_state_sync_advises_restart_and_loses_nothing() {
     cluster.ready().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
-    cluster.reply("pairs", "put before 1").await;
+    cluster.submit_reply("pairs", "put before 1").await;
 
     disk.fail_next_sync("data/state".as_ref(), "log", SyncFault::Error).expect("the node has a state");
     assert_ne!(cluster.quorate(&["group", "snapshot", "test/pairs"]).code, 0);
@@ -103,6 +103,6 @@ async fn failed_state_sync_advises_restart_and_loses_nothing() {
     cluster.node_mut(1).kill();
     cluster.node_mut(1).start();
     assert_eq!(cluster.query_reply("pairs", "get before").await, "1");
-    cluster.reply("pairs", "put after 3").await;
+    cluster.submit_reply("pairs", "put after 3").await;
     assert_eq!(cluster.quorate(&["group", "snapshot", "test/pairs"]).code, 0);
 }

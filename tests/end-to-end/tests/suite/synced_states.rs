@@ -1,7 +1,7 @@
 //! Tests that large store machines compact their logs up to the synced state, and keep no local snapshots.
 
 use quorate_client::reason;
-use quorate_end_to_end::{Cluster, Settings, ask, component, snapshot_indexes, wait};
+use quorate_end_to_end::{Cluster, Settings, requests, component, snapshot_indexes, wait};
 use quorate_proto::v1::{Consistency, ReplicaState, ReplicaStatus};
 use serde_json::Value;
 use std::fs;
@@ -20,7 +20,7 @@ async fn cluster_without_snapshots() -> Cluster {
             .await;
     cluster.upload("kv").await;
     cluster.create(GROUP, "kv").await;
-    cluster.reply(GROUP, &format!("put first {FIRST_VALUE}")).await;
+    cluster.submit_reply(GROUP, &format!("put first {FIRST_VALUE}")).await;
     compact(&cluster, &NODES).await;
     cluster
 }
@@ -42,7 +42,7 @@ async fn compact(cluster: &Cluster, nodes: &[u64]) {
     let last = cluster.assert_replicas_converge_on(GROUP, nodes).await;
     wait::until("the logs are compacted without a snapshot", async || {
         for _ in 0..5 {
-            cluster.reply(GROUP, "put filler x").await;
+            cluster.submit_reply(GROUP, "put filler x").await;
         }
         for &node in nodes {
             let (first, snapshots) = (running(cluster, node).await.log_first, snapshots(cluster, node).await);
@@ -59,7 +59,7 @@ async fn compact(cluster: &Cluster, nodes: &[u64]) {
 async fn value_at(cluster: &Cluster, node: u64, key: &str) -> String {
     wait::until("the replica answers", async || {
         let answer = cluster.query_at(node, GROUP, &format!("get {key}"), Consistency::Linearizable).await;
-        answer.map(|answer| ask::reply(answer.outcome.as_ref())).map_err(|status| status.to_string())
+        answer.map(|answer| requests::reply(answer.outcome.as_ref())).map_err(|status| status.to_string())
     })
     .await
 }
@@ -99,7 +99,7 @@ async fn replicas_without_snapshots_restart_catch_up_and_rebuild_from_peer() {
     }
 
     // Node 3 misses entries that no log holds any more.
-    cluster.reply(GROUP, "put missed yes").await;
+    cluster.submit_reply(GROUP, "put missed yes").await;
     compact(&cluster, &[1, 2]).await;
     cluster.node_mut(3).start();
     assert_eq!(value_at(&cluster, 3, "missed").await, "yes");
@@ -122,9 +122,9 @@ async fn group_shrunk_to_one_replica_keeps_snapshots_and_rebuilds_itself() {
     })
     .await;
     let before = running(&cluster, 1).await;
-    cluster.reply(GROUP, "put alone yes").await;
+    cluster.submit_reply(GROUP, "put alone yes").await;
     wait::until("the log is compacted again", async || {
-        cluster.reply(GROUP, "put filler x").await;
+        cluster.submit_reply(GROUP, "put filler x").await;
         let replica = running(&cluster, 1).await;
         if replica.log_first > before.log_last + 2 { Ok(()) } else { Err(format!("{replica:?}")) }
     })
@@ -162,7 +162,7 @@ async fn state_databases_quarantined_on_all_nodes_can_be_restored() {
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    cluster.reply(GROUP, "put after yes").await;
+    cluster.submit_reply(GROUP, "put after yes").await;
     for node in NODES {
         assert_eq!(value_at(&cluster, node, "first").await, FIRST_VALUE);
     }
@@ -174,7 +174,7 @@ async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot(
     let key = cluster.directory().join("key").display().to_string();
     assert_eq!(cluster.quorate(&["backup", "key", "create", &key]).code, 0);
     run(&cluster, "backup create archive --key key test/pairs");
-    cluster.reply(GROUP, "put first overwritten").await;
+    cluster.submit_reply(GROUP, "put first overwritten").await;
     run(&cluster, "backup restore archive --key key test/pairs --as test/restored");
     assert_eq!(cluster.query_reply("restored", "get first").await, FIRST_VALUE);
 
@@ -204,7 +204,7 @@ async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot(
     // Only the leader takes the snapshot, and the leadership may move.
     let (taken, report) = wait::until("the upgrade is verified", async || {
         let taken = run(&cluster, "group snapshot test/pairs");
-        cluster.reply(GROUP, "swap first again").await;
+        cluster.submit_reply(GROUP, "swap first again").await;
         let verified = verify();
         if verified.code == 0 { Ok((taken, verified.json())) } else { Err(verified.stderr) }
     })
@@ -226,14 +226,14 @@ async fn storage_quota_counts_store_without_snapshots() {
         cluster.node(node).reconfigure("\nentries = 20", "\nentries = 10000");
         run(&cluster, &format!("node reload {node}"));
     }
-    cluster.reply(GROUP, &format!("put large {}", "x".repeat(2 * QUOTA_BYTES))).await;
+    cluster.submit_reply(GROUP, &format!("put large {}", "x".repeat(2 * QUOTA_BYTES))).await;
     run(&cluster, "tenant create test");
     run(&cluster, &format!("tenant quota test --stored-bytes {QUOTA_BYTES}"));
     let mut key = 0;
     wait::until("the store may not grow", async || {
         key += 1;
         match cluster.submit_to(cluster.leader(GROUP).await, GROUP, &format!("put key-{key} x")).await {
-            Err(status) if ask::reason_of(&status) == reason::QUOTA_EXCEEDED => Ok(()),
+            Err(status) if requests::reason_of(&status) == reason::QUOTA_EXCEEDED => Ok(()),
             other => Err(format!("{other:?}")),
         }
     })

@@ -3,7 +3,7 @@
 use crate::load::{Load, patient, takes_part};
 use futures::future::join_all;
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, Quotas, SecurityStep, TokenRole, Watched};
-use quorate_end_to_end::{Cluster, Output, Settings, ask::reason_of, binary, plain_http::ask, quorate, wait};
+use quorate_end_to_end::{Cluster, Output, Settings, requests::reason_of, binary, plain_http::ask, quorate, wait};
 use quorate_proto::{
     reason,
     v1::{Consistency, KeepSessionRequest, OpenSessionRequest, commands_client::CommandsClient},
@@ -248,7 +248,7 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
         cluster.create(group, "counter").await;
     }
     cluster.create_on("alone", "counter", &[1]).await;
-    assert_eq!(cluster.reply("group", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "1");
     assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
     create_token(&cluster, None, "root", &["--role", "admin"]);
     let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
@@ -278,7 +278,7 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
     assert_eq!(found.step(), SecurityStep::Open);
     let output = run(&cluster, "root", &secure);
     assert_eq!(output.code, 1, "{output:?}");
-    assert_eq!(cluster.reply("group", "add 1").await, "2");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "2");
     let output = run(&cluster, "root", &secure);
     let called = "127.0.0.1 called quorate.v1.Commands/Submit";
     assert!(output.stdout.contains(called), "{output:?}");
@@ -358,7 +358,7 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
     takes_part(&client(&cluster, &[1], "found")).await;
     let opened = run(&cluster, "found", &["cluster", "open"]);
     assert_eq!(opened.code, 0, "{opened:?}");
-    assert_eq!(cluster.reply("group", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
     cluster.assert_replicas_converge_on("load", &[1, 2, 3]).await;
     // No log contains a token's secret.
     for node in cluster.nodes() {
@@ -373,7 +373,7 @@ async fn paused_group_defers_timers_until_resumed() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("lock").await;
     cluster.create("locks", "lock").await;
-    assert!(cluster.reply("locks", "acquire backup ada 15000").await.starts_with("held "));
+    assert!(cluster.submit_reply("locks", "acquire backup ada 15000").await.starts_with("held "));
     assert_eq!(cluster.quorate(&["group", "pause", "test/locks"]).code, 0);
     let due = cluster.replica(1, "locks").await.expect("a replica").timer_next_ms.expect("a timer is set");
     let pending = wait::until("the lock's lease is overdue", || async {
@@ -410,7 +410,7 @@ fn exceeded_quota(refused: &Status) -> Option<String> {
 /// Checks that the tenant is charged for one snapshot of a memory machine, although each of the three
 /// replicas stores its own copy.
 async fn assert_storage_counts_one_replica(cluster: &Cluster) {
-    cluster.reply("group", "add 1").await;
+    cluster.submit_reply("group", "add 1").await;
     assert_eq!(cluster.quorate(&["group", "snapshot", "test/group"]).code, 0);
     let snapshots = wait::until("each replica has its snapshot", || async {
         let mut snapshots = Vec::new();
@@ -467,7 +467,7 @@ async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
     assert!(info.metadata[reason::metadata::RETRY_AFTER_MS].parse::<u64>().is_ok_and(|ms| ms > 0));
 
     // Spend the tenant's rate on a lock, whose lease is ended by a timer, and on a session.
-    assert!(cluster.reply("locks", "acquire backup ada 1000").await.starts_with("held "));
+    assert!(cluster.submit_reply("locks", "acquire backup ada 1000").await.starts_with("held "));
     let group = || "test/group".to_owned();
     let (leader, client, mut last_keep_alive, session) = wait::until("a session is open", || async {
         let leader = cluster.leader("group").await;
@@ -541,7 +541,7 @@ async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
     assert_eq!(cluster.quorate(&["tenant", "quota", "test", "--plugin-memory-bytes", "1"]).code, 0);
     let refused = wait::until("the memory quota is enforced", || async {
         // Wake the group, because a hibernating group uses no memory.
-        cluster.reply("group", "add 1").await;
+        cluster.submit_reply("group", "add 1").await;
         let created = cluster.quorate(&["group", "create", "test/more", "--plugin", "test/counter@1"]);
         if created.code != 0 && error_code(&created) == reason::QUOTA_EXCEEDED {
             return Ok(created);
@@ -591,10 +591,10 @@ async fn queue_above_storage_quota_drains_and_resumes_when_quota_is_raised() {
     // deletes it.
     let mut dequeued = 0;
     loop {
-        let message = cluster.reply("work", "dequeue mails 3600000").await;
+        let message = cluster.submit_reply("work", "dequeue mails 3600000").await;
         let Some((id, rest)) = message.split_once(' ') else { break };
         let (delivery, _) = rest.split_once(' ').expect("a delivery and a payload");
-        assert_eq!(cluster.reply("work", &format!("ack mails {id} {delivery}")).await, "ok");
+        assert_eq!(cluster.submit_reply("work", &format!("ack mails {id} {delivery}")).await, "ok");
         dequeued += 1;
     }
     assert!(dequeued >= enqueued, "{dequeued} of at least {enqueued}");
@@ -624,11 +624,11 @@ async fn memory_quota_stops_growth_and_quotas_update_individually() {
         let command = format!("tenant quota test {options}");
         cluster.quorate(&command.split(' ').collect::<Vec<_>>())
     };
-    cluster.reply("memory", "set before").await;
+    cluster.submit_reply("memory", "set before").await;
     assert_eq!(quota("--plugin-memory-bytes 1 --groups 5 --weight 200 --limit timers_max=300").code, 0);
     assert_eq!(quota_that_stops_growth(&cluster).await, "plugin_memory_bytes");
     assert_eq!(cluster.query_reply("memory", "get").await, "before");
-    assert_eq!(cluster.reply("memory", "set after").await, "ok", "this command needs no additional memory");
+    assert_eq!(cluster.submit_reply("memory", "set after").await, "ok", "this command needs no additional memory");
 
     let updated = quota("--update --groups 6 --output json").json();
     assert_eq!((&updated["groups_max"], &updated["removed_quotas"]), (&json!(6), &json!({})));

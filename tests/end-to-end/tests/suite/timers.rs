@@ -17,7 +17,7 @@ async fn wait_for_lock_list(cluster: &Cluster, expected: &str) {
 
 /// Acquires a free lock, and returns its fencing token.
 async fn acquire(cluster: &Cluster, arguments: &str) -> u64 {
-    let reply = cluster.reply("locks", &format!("acquire {arguments}")).await;
+    let reply = cluster.submit_reply("locks", &format!("acquire {arguments}")).await;
     reply.strip_prefix("held ").and_then(|rest| rest.split(' ').next()?.parse().ok()).expect(&reply)
 }
 
@@ -32,12 +32,12 @@ async fn cluster_with_locks() -> Cluster {
 async fn lease_expires_after_granting_leader_dies() {
     let mut cluster = cluster_with_locks().await;
     let token = acquire(&cluster, "backup eve 600000").await;
-    assert_eq!(cluster.reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
-    assert_eq!(cluster.reply("locks", "acquire backup ben 600000 600000").await, "waiting 2");
+    assert_eq!(cluster.submit_reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
+    assert_eq!(cluster.submit_reply("locks", "acquire backup ben 600000 600000").await, "waiting 2");
     let leader = cluster.leader("locks").await;
     // The release starts ada's short lease. Starting it only now ensures that it cannot expire before ben is
     // queued.
-    assert_eq!(cluster.reply("locks", &format!("release backup {token}")).await, "ok");
+    assert_eq!(cluster.submit_reply("locks", &format!("release backup {token}")).await, "ok");
     cluster.node_mut(leader).kill();
     wait_for_lock_list(&cluster, "backup ben ").await;
     cluster.node_mut(leader).start();
@@ -53,7 +53,7 @@ async fn timers_are_shown_in_plugin_list_and_group_describe() {
     assert_eq!(listed["plugins"][0]["has_timers"], true, "{listed}");
     let described = cluster.quorate(&["group", "describe", "test/locks"]);
     assert!(described.code == 0 && !described.stdout.contains("pending"), "{described:?}");
-    assert!(cluster.reply("locks", "acquire backup ada 600000").await.starts_with("held "));
+    assert!(cluster.submit_reply("locks", "acquire backup ada 600000").await.starts_with("held "));
     let described = cluster.quorate(&["group", "describe", "test/locks"]);
     assert!(described.stdout.contains("timers  1 pending, the first due "), "{described:?}");
 }
@@ -82,10 +82,10 @@ async fn trapped_timer_raises_alarm_and_is_retried_if_configured() {
     assert_eq!(create_and_get_backoff("test/memory --plugin test/faulty@1 --limit events_per_command_max=0"), 0);
 
     // A timer of this plugin emits an event, which exceeds the limit.
-    cluster.reply("memory", "set-timer 1 10").await;
+    cluster.submit_reply("memory", "set-timer 1 10").await;
     wait_for_description("alarm   timer 1 trapped and was dropped", true).await;
     run("group set test/memory --limit timer_retry_ms_max=60000");
-    cluster.reply("memory", "set-timer 1 10").await;
+    cluster.submit_reply("memory", "set-timer 1 10").await;
     wait_for_description("and will be retried at ", true).await;
     run("group set test/memory --limit events_per_command_max=1");
     wait_for_note(&cluster, "timer 1").await;
@@ -129,9 +129,9 @@ async fn memory_machine_timers_survive_failover_and_full_crash() {
     cluster.upload("faulty").await;
     cluster.create("memory", "faulty").await;
     for (id, delay_ms) in [(1, 1_000), (2, 4_000), (3, 600_000)] {
-        assert_eq!(cluster.reply("memory", &format!("set-timer {id} {delay_ms}")).await, "ok");
+        assert_eq!(cluster.submit_reply("memory", &format!("set-timer {id} {delay_ms}")).await, "ok");
     }
-    assert_eq!(cluster.reply("memory", "cancel-timer 3").await, "ok");
+    assert_eq!(cluster.submit_reply("memory", "cancel-timer 3").await, "ok");
     let leader = cluster.leader("memory").await;
     cluster.node_mut(leader).kill();
     wait_for_note(&cluster, "timer 1").await;
@@ -162,7 +162,7 @@ async fn wait_for_note(cluster: &Cluster, expected: &str) {
 #[tokio::test]
 async fn lease_expires_after_all_nodes_restart() {
     let mut cluster = cluster_with_locks().await;
-    assert!(cluster.reply("locks", "acquire backup ada 2000").await.starts_with("held "));
+    assert!(cluster.submit_reply("locks", "acquire backup ada 2000").await.starts_with("held "));
     let token = acquire(&cluster, "other ada 600000").await;
     let nodes: Vec<u64> = cluster.nodes().iter().map(Node::id).collect();
     for node in &nodes {
@@ -210,14 +210,14 @@ async fn redelivery_by_timer_notifies_watcher_on_follower() {
     let leader = cluster.leader("work").await;
     let follower = cluster.nodes().iter().map(Node::id).find(|node| *node != leader).expect("a follower");
     let mut events = watch(&cluster, follower, "work").await;
-    let id = cluster.reply("work", "enqueue jobs first").await;
+    let id = cluster.submit_reply("work", "enqueue jobs first").await;
     let assert_delivery = |reply: String, count: u64| {
         assert!(
             reply.starts_with(&format!("{id} ")) && reply.ends_with(&format!("{count:03} first")),
             "{reply}"
         );
     };
-    assert_delivery(cluster.reply("work", "dequeue jobs 1000").await, 1);
+    assert_delivery(cluster.submit_reply("work", "dequeue jobs 1000").await, 1);
     // Expect one event from the enqueue, and one from the redelivery timer.
     for _ in 0..2 {
         match next_message(&mut events).await {
@@ -225,6 +225,6 @@ async fn redelivery_by_timer_notifies_watcher_on_follower() {
             other => panic!("an event was expected: {other:?}"),
         }
     }
-    assert_delivery(cluster.reply("work", "dequeue jobs 600000").await, 2);
+    assert_delivery(cluster.submit_reply("work", "dequeue jobs 600000").await, 2);
     cluster.assert_replicas_converge("work").await;
 }

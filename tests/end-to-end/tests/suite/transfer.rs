@@ -12,7 +12,7 @@ async fn transfer_to_named_node_loses_no_command() {
     for _ in 0..3 {
         for node in [1, 2, 3] {
             count += 1;
-            assert_eq!(cluster.reply("count", "add 1").await, count.to_string());
+            assert_eq!(cluster.submit_reply("count", "add 1").await, count.to_string());
             // The node that reports the leader may learn of the transfer later than the previous leader.
             wait::until("the other nodes know the new leader", || async {
                 cluster.hand_to("count", node).await;
@@ -24,7 +24,7 @@ async fn transfer_to_named_node_loses_no_command() {
             .await;
         }
     }
-    assert_eq!(cluster.reply("count", "add 1").await, "10");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "10");
     cluster.assert_replicas_converge("count").await;
 }
 
@@ -58,7 +58,7 @@ async fn highest_priority_node_leads_whenever_it_is_up() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     let target = 1 + cluster.leader("count").await % 3;
     let node = target.to_string();
     let arguments =
@@ -80,10 +80,10 @@ async fn highest_priority_node_leads_whenever_it_is_up() {
     assert!(members.iter().map(priority).any(|entry| entry == (Some(target), Some(200))), "{described}");
 
     cluster.node_mut(target).kill();
-    assert_eq!(cluster.reply("count", "add 1").await, "2", "another node leads while the preferred node is down");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "2", "another node leads while the preferred node is down");
     cluster.node_mut(target).start();
     wait_for_preferred_leader(&cluster).await;
-    assert_eq!(cluster.reply("count", "add 1").await, "3");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "3");
 
     let unknown_member = ["group", "priority", "test/count", "--node", "9", "--priority", "1"];
     let output = cluster.quorate(&unknown_member);
@@ -124,7 +124,7 @@ async fn catalog_leader_follows_transfer_and_priority() {
     assert!(members.iter().map(priority).any(|entry| entry == (Some(preferred), Some(200))), "{described}");
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "1");
 }
 
 #[tokio::test]
@@ -132,7 +132,7 @@ async fn failed_transfer_leaves_group_available() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    cluster.reply("count", "add 1").await;
+    cluster.submit_reply("count", "add 1").await;
     let refusal_reason = |to: u64, cluster: &Cluster| {
         let output = cluster.quorate(&[
             "group",
@@ -153,5 +153,5 @@ async fn failed_transfer_leaves_group_available() {
     cluster.node_mut(dead_node).kill();
     // While the dead node still counts as live, the transfer is attempted and then abandoned.
     assert_eq!(refusal_reason(dead_node, &cluster), "TRANSFER_FAILED");
-    assert_eq!(cluster.reply("count", "add 1").await, "2");
+    assert_eq!(cluster.submit_reply("count", "add 1").await, "2");
 }

@@ -1,7 +1,7 @@
 //! Tests of plugin upgrades, rollbacks and migrations, while clients submit commands.
 
 use quorate_client::{Client, ClientConfig};
-use quorate_end_to_end::{Cluster, Settings, ask::reason_of, component, wait};
+use quorate_end_to_end::{Cluster, Settings, requests::reason_of, component, wait};
 use std::{
     fs,
     sync::{
@@ -302,7 +302,7 @@ async fn upgrade_fails_if_migration_traps() {
             "kv" => ("put trap-migrate yes", "delete trap-migrate", "get trap-migrate"),
             _ => ("add 13", "add 1", "get"),
         };
-        cluster.reply("group", trap).await;
+        cluster.submit_reply("group", trap).await;
         let before = cluster.query_reply("group", query).await;
         let arguments = ["group", "upgrade", "test/group", &second, "--timeout", "60s"];
         let failed = cluster.quorate(&arguments);
@@ -321,7 +321,7 @@ async fn upgrade_fails_if_migration_traps() {
         let described = cluster.quorate(&["group", "describe", "test/group"]);
         let text = &described.stdout;
         assert!(text.contains("failed: the plugin trapped") && text.contains(PANIC_MESSAGE), "{described:?}");
-        cluster.reply("group", fix).await;
+        cluster.submit_reply("group", fix).await;
         upgrade(&cluster, &second);
         cluster.assert_replicas_converge("group").await;
         let replica = cluster.replica(1, "group").await.expect("a replica");
@@ -374,15 +374,15 @@ async fn group_freezes_after_traps_until_unfrozen_or_upgraded() {
 
     let unfrozen = cluster.quorate(&["group", "unfreeze", "test/group"]);
     assert_eq!(unfrozen.code, 0, "{unfrozen:?}");
-    assert_eq!(cluster.reply("group", "add 1").await, "3");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "3");
     freeze(&cluster).await;
     upgrade(&cluster, &second);
-    assert_eq!(cluster.reply("group", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
     let policy = cluster.quorate(&["group", "poison", "test/group", "--freeze-after", "0"]);
     assert_eq!(policy.code, 0, "{policy:?}");
     for _ in 0..5 {
         cluster.submit("group", "trap").await;
     }
-    assert_eq!(cluster.reply("group", "add 1").await, "5");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "5");
     cluster.assert_replicas_converge("group").await;
 }

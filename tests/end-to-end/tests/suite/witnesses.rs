@@ -159,7 +159,7 @@ async fn witness_is_added_and_removed() {
     wait_for_witness_catch_up(&cluster, 3).await;
     cluster.assert_replicas_converge_on("group", &[1, 2]).await;
     cluster.node_mut(1).kill();
-    assert_eq!(cluster.reply("group", "add 1").await, "4");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
     cluster.node_mut(1).start();
     cluster.ready().await;
     // A single change adds a witness on node 4, and a data voter on the former witness's node.
@@ -167,7 +167,7 @@ async fn witness_is_added_and_removed() {
     let report = members(&cluster, &["set", "test/group", "--voters", "1,2,3", "--witnesses", "4"]);
     assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")), (vec![1, 2, 3], vec![4]));
     cluster.assert_replicas_converge_on("group", &[1, 2, 3]).await;
-    assert_eq!(cluster.reply("group", "add 1").await, "5");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "5");
 }
 
 #[tokio::test]
@@ -178,7 +178,7 @@ async fn cluster_places_witnesses_automatically() {
     assert_eq!(output.code, 0, "{output:?}");
     let report = members(&cluster, &["list", "test/group"]);
     assert_eq!((nodes_with_role(&report, "voter").len(), nodes_with_role(&report, "witness").len()), (2, 1));
-    assert_eq!(cluster.reply("group", "add 1").await, "1");
+    assert_eq!(cluster.submit_reply("group", "add 1").await, "1");
     let output = create(&cluster, "counter", &["--replicas", "2", "--witnesses", "2"]);
     assert_eq!(output.code, 1, "{output:?}");
 }

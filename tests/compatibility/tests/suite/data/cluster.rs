@@ -102,7 +102,7 @@ impl ReleasedCluster {
         // The node stops when its standard input closes, so it cannot outlive this process.
         node.args(["serve", "--stop-with-input", "--config"]).arg(directory.join("node.toml"));
         node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
-        node.envs(self.clock.beginning_at(time_ms));
+        node.envs(self.clock.starting_at(time_ms));
         node.spawn().expect("the binary can be started")
     }
 

@@ -15,8 +15,8 @@ async fn backups_skip_unchanged_groups_and_survive_failed_nodes() {
     fixture.cluster.create_on("single", "counter", &[3]).await;
     fixture.cluster.upload("greeter").await;
     fixture.cluster.hand_to("count", 1).await;
-    fixture.cluster.reply("count", "add 3").await;
-    fixture.cluster.reply("pairs", "put color blue").await;
+    fixture.cluster.submit_reply("count", "add 3").await;
+    fixture.cluster.submit_reply("pairs", "put color blue").await;
     fixture.fails("backup create ARCHIVE test/missing", "GROUP_NOT_FOUND");
     fixture.fails("backup create ARCHIVE --tenant missing", "TENANT_NOT_FOUND");
 
@@ -37,7 +37,7 @@ async fn backups_skip_unchanged_groups_and_survive_failed_nodes() {
     assert!(fixture.objects("/chunks/").len() > chunks);
 
     fixture.cluster.node_mut(3).kill();
-    fixture.cluster.reply("count", "add 4").await;
+    fixture.cluster.submit_reply("count", "add 4").await;
     let partial = fixture.run("backup create ARCHIVE --cluster --output json");
     assert!(partial.code == 1 && partial.stderr.contains("BACKUP_INCOMPLETE"), "{partial:?}");
     let partial: Value = serde_json::from_str(&partial.stdout).expect("JSON");
@@ -45,7 +45,7 @@ async fn backups_skip_unchanged_groups_and_survive_failed_nodes() {
     assert_eq!(partial["groups"][0]["status"], "archived");
     assert_eq!(partial["catalog"]["plugins"], 3);
 
-    fixture.cluster.reply("count", "add 5").await;
+    fixture.cluster.submit_reply("count", "add 5").await;
     fixture.cluster.assert_replicas_converge_on("count", &[1, 2]).await;
     fixture.cluster.node_mut(2).kill();
     let survivor = fixture.cluster.node(1).address();

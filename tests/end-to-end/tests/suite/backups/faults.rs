@@ -28,10 +28,10 @@ const CONFIGURATION: &str =
 /// the kill.
 const ATTEMPTS_MAX: u32 = 6;
 
-const CREATE: &str = "backup create ARCHIVE --tenant test --full";
-const RUN: &str = "backup run ARCHIVE --tenant test --continuous --poll-interval 1s";
+const CREATE_COMMAND: &str = "backup create ARCHIVE --tenant test --full";
+const RUN_COMMAND: &str = "backup run ARCHIVE --tenant test --continuous --poll-interval 1s";
 /// The name of the restored copy. It is in another tenant, so that the copy is not backed up.
-const COPY: &str = "scratch/copy";
+const COPY_NAME: &str = "scratch/copy";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Victim {
@@ -41,12 +41,12 @@ enum Victim {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_listed_restores_after_clients_and_nodes_are_killed() {
+async fn archive_stays_restorable_after_client_and_node_kills() {
     Scenario::start(3, None).await.run(&[Victim::Client, Victim::Node]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_listed_restores_from_s3_after_the_only_node_and_the_store_are_killed() {
+async fn s3_archive_stays_restorable_after_node_and_store_kills() {
     let Some(s3) = S3Server::start("killing the object store").await else { return };
     Scenario::start(1, Some(s3)).await.run(&[Victim::Client, Victim::Node, Victim::Store]).await;
 }
@@ -59,7 +59,7 @@ impl Random {
         (self.0 >> 32) % bound
     }
 
-    fn part_of(&mut self, duration: Duration) -> Duration {
+    fn random_fraction_of(&mut self, duration: Duration) -> Duration {
         duration.mul_f64(self.below(1000) as f64 / 1000.0)
     }
 }
@@ -86,7 +86,7 @@ impl Scenario {
         for key in 0..BALLAST_VALUES {
             let value: String =
                 (0..BALLAST_VALUE_BYTES / 8).map(|_| format!("{:08x}", random.below(1 << 32))).collect();
-            fixture.cluster.reply("pairs", &format!("put ballast/{key} {value}")).await;
+            fixture.cluster.submit_reply("pairs", &format!("put ballast/{key} {value}")).await;
             ballast.push(value);
         }
         Self { fixture, s3, workload: Workload::new(), random, ballast, checked: BTreeSet::new() }
@@ -96,17 +96,17 @@ impl Scenario {
         // The first write to a new S3 server can take many seconds, and must not be timed.
         self.fixture.ok("backup create ARCHIVE test/count");
         // Delays are fractions of undisturbed runs, so kills land inside the operations on any machine.
-        let [create, restore] = [CREATE.to_owned(), format!("backup restore ARCHIVE test/pairs --as {COPY}")]
+        let [create, restore] = [CREATE_COMMAND.to_owned(), format!("backup restore ARCHIVE test/pairs --as {COPY_NAME}")]
             .map(|line| {
                 let started = Instant::now();
                 self.fixture.ok(&line);
                 started.elapsed()
             });
-        self.fixture.ok(&format!("group delete {COPY} --purge"));
+        self.fixture.ok(&format!("group delete {COPY_NAME} --purge"));
         for victim in victims {
             for attempt in 0.. {
                 assert!(attempt < ATTEMPTS_MAX, "{victim:?} was never killed during all three operations");
-                let delays = [create, restore].map(|duration| self.random.part_of(duration) / (1 << attempt));
+                let delays = [create, restore].map(|duration| self.random.random_fraction_of(duration) / (1 << attempt));
                 let interrupted_all = self.round(*victim, delays).await;
                 self.check_archive();
                 if interrupted_all {
@@ -123,9 +123,9 @@ impl Scenario {
     async fn round(&mut self, victim: Victim, [create_time, restore_time]: [Duration; 2]) -> bool {
         let listing = self.fixture.json("backup list ARCHIVE");
         let index = listed(&listing, "test/pairs", "ranges", "last_index").pop().expect("a range");
-        let restore_line = format!("backup restore ARCHIVE test/pairs --index {index} --as {COPY}");
+        let restore_line = format!("backup restore ARCHIVE test/pairs --index {index} --as {COPY_NAME}");
         self.workload.start(&self.fixture).await;
-        let mut run = self.fixture.spawn(RUN);
+        let mut run = self.fixture.spawn(RUN_COMMAND);
         self.workload.advance(5).await;
         self.workload.archived(&self.fixture).await;
 
@@ -137,7 +137,7 @@ impl Scenario {
             process
         };
         let (mut create, mut restore) =
-            tokio::join!(start(CREATE, create_time), start(&restore_line, restore_time));
+            tokio::join!(start(CREATE_COMMAND, create_time), start(&restore_line, restore_time));
         assert!(run.is_running(), "{}", run.log());
         let interrupted_all = create.is_running() && restore.is_running();
 
@@ -215,7 +215,7 @@ impl Scenario {
             for index in indexes {
                 if self.checked.insert((group, index)) {
                     self.fixture.ok(&format!(
-                        "backup restore ARCHIVE {group} --index {index} --as {COPY} --replicas 1"
+                        "backup restore ARCHIVE {group} --index {index} --as {COPY_NAME} --replicas 1"
                     ));
                     self.check_and_delete_copy(model, index);
                 }
@@ -224,7 +224,7 @@ impl Scenario {
     }
 
     fn check_and_delete_copy(&self, model: &Model, index: u64) {
-        let answer = |query: &str| self.fixture.ok(&format!("query {COPY} '{query}' --timeout 2m"));
+        let answer = |query: &str| self.fixture.ok(&format!("query {COPY_NAME} '{query}' --timeout 2m"));
         assert_eq!(
             answer(model.count_query),
             model.count_at(index).to_string(),
@@ -236,6 +236,6 @@ impl Scenario {
                 assert!(answer(&format!("get ballast/{key}")) == *value, "ballast/{key} differs at {index}");
             }
         }
-        self.fixture.ok(&format!("group delete {COPY} --purge"));
+        self.fixture.ok(&format!("group delete {COPY_NAME} --purge"));
     }
 }

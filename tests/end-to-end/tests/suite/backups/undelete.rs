@@ -1,11 +1,11 @@
 //! Tests that deleted groups are retained and can be undeleted.
 
 use super::Fixture;
-use quorate_end_to_end::{ask::reason_of, wait};
+use quorate_end_to_end::{requests::reason_of, wait};
 use quorate_proto::v1::{WatchRequest, commands_client::CommandsClient};
 use serde_json::json;
 
-async fn until_listed(fixture: &Fixture, expected: &[&str]) {
+async fn wait_until_listed(fixture: &Fixture, expected: &[&str]) {
     wait::until(&format!("the groups are {expected:?}"), async || {
         let listed = fixture.json("group list --all");
         let names: Vec<_> =
@@ -16,7 +16,7 @@ async fn until_listed(fixture: &Fixture, expected: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_group_survives_a_drain_and_is_undeleted_whole() {
+async fn deleted_group_survives_drain_and_undeletes() {
     let fixture = Fixture::start(3).await;
     let cluster = &fixture.cluster;
     cluster.upload("counter").await;
@@ -44,7 +44,7 @@ async fn a_deleted_group_survives_a_drain_and_is_undeleted_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retained_data_goes_on_request_at_a_quota_and_when_it_expires() {
+async fn retained_group_is_purged_by_request_quota_or_expiry() {
     let fixture = Fixture::start(1).await.with_groups().await;
     fixture.ok("group delete test/count");
     fixture.cluster.create("count", "counter").await;
@@ -55,14 +55,14 @@ async fn retained_data_goes_on_request_at_a_quota_and_when_it_expires() {
 
     fixture.ok(&format!("submit test/pairs 'put large {}'", "x".repeat(5_000)));
     fixture.ok("group delete test/pairs");
-    until_listed(&fixture, &["test/pairs~1"]).await;
+    wait_until_listed(&fixture, &["test/pairs~1"]).await;
     fixture.ok("tenant create test");
     fixture.ok("tenant quota test --stored-bytes 1000");
-    until_listed(&fixture, &[]).await;
+    wait_until_listed(&fixture, &[]).await;
 
     fixture.fails("cluster delete-retention 31d", "INVALID_ARGUMENT");
     assert_eq!(fixture.json("cluster delete-retention 1ms"), json!({ "retention_ms": 1 }));
     fixture.cluster.create("count", "counter").await;
     assert!(fixture.json("group delete test/count")["retained_until_ms"].is_u64());
-    until_listed(&fixture, &[]).await;
+    wait_until_listed(&fixture, &[]).await;
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 use std::process::Command;
 
 #[tokio::test]
-async fn a_drain_outlives_its_command_and_the_catalog_leader_even_in_advise_mode() {
+async fn drain_survives_cli_exit_and_catalog_failover_in_advise_mode() {
     let mut fixture = Fixture::start(Settings { placement_acts: false, ..settings(5) }, 5).await;
     for (name, nodes) in [("quick", "1,2,4"), ("blocked", "4,5")] {
         fixture.create(name, &format!("--nodes {nodes}")).await;
@@ -45,12 +45,12 @@ async fn a_drain_outlives_its_command_and_the_catalog_leader_even_in_advise_mode
     assert_eq!(texts(&history["decisions"], "rule"), ["drain"; 2], "{history}");
     fixture.cluster.node_mut(4).kill();
     for name in ["quick", "blocked"] {
-        assert_eq!(fixture.cluster.reply(name, "add 1").await, "8");
+        assert_eq!(fixture.cluster.submit_reply(name, "add 1").await, "8");
     }
 }
 
 #[tokio::test]
-async fn full_disks_accept_new_groups_but_stop_a_drain_until_there_is_room() {
+async fn full_disks_accept_new_groups_but_block_drain() {
     let configuration = format!("[placement]\n{SMALL_DISK}\n");
     let fixture = Fixture::start(Settings { configuration, initial_nodes: Some(1), ..settings(2) }, 2).await;
     fixture.cluster.upload("kv").await;

@@ -59,7 +59,7 @@ async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() 
     })
     .await;
     for group in ["three-copies", "two-copies"] {
-        assert_eq!(fixture.cluster.reply(group, "add 1").await, "8");
+        assert_eq!(fixture.cluster.submit_reply(group, "add 1").await, "8");
         fixture.cluster.assert_replicas_converge_on(group, &[1, 4]).await;
     }
 }

@@ -32,7 +32,7 @@ async fn replicas_are_spread_at_creation_and_follow_changed_labels() {
 }
 
 #[tokio::test]
-async fn preferences_are_met_as_far_as_the_nodes_allow() {
+async fn placement_preferences_are_best_effort() {
     let mut fixture = Fixture::start(Settings { zones: vec!["a", "a", "b", "c"], ..settings(4) }, 3).await;
     let created = fixture.create("orders", "--spread zone --lead zone=c").await;
     let explain = "placement explain test/orders";
@@ -41,7 +41,7 @@ async fn preferences_are_met_as_far_as_the_nodes_allow() {
         assert!(has(&created["warnings"], missing), "{created}");
         assert!(has(&explained["problems"], missing), "{explained}");
     }
-    assert_eq!(fixture.cluster.reply("orders", "add 1").await, "1");
+    assert_eq!(fixture.cluster.submit_reply("orders", "add 1").await, "1");
 
     fixture.ok("placement set --settle 0s").await;
     fixture.join([4]).await;
@@ -68,7 +68,7 @@ async fn preferences_are_met_as_far_as_the_nodes_allow() {
 }
 
 #[tokio::test]
-async fn invalid_input_is_refused_and_an_unknown_label_only_warns() {
+async fn invalid_input_is_refused_and_unknown_label_only_warns() {
     let fixture = Fixture::start(Settings { initial_nodes: None, ..settings(1) }, 1).await;
     fixture.create("orders", "").await;
     let before = fixture.json("placement set").await;

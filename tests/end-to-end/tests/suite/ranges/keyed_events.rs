@@ -15,7 +15,7 @@ fn retained(cluster: &Cluster, options: &str, count: usize) -> BTreeSet<(String,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ids_survive_splits_and_restarts_and_a_watch_selects_one_key() {
+async fn event_ids_survive_splits_and_restarts_and_watch_filters_by_key() {
     const KEYS: [&str; 3] = ["ada", "bob", "zoe"];
     let mut cluster = cluster(1).await;
     create_kv(&cluster, "rooms", "--ordered --split-at m");
@@ -40,8 +40,8 @@ async fn ids_survive_splits_and_restarts_and_a_watch_selects_one_key() {
     cluster.node_mut(1).start();
     cluster.ready().await;
     assert_eq!(retained(&cluster, "--consumer billing", 12), first);
-    let of_bob: BTreeSet<_> = first.into_iter().filter(|(_, key)| key.contains("bob")).collect();
-    assert_eq!(retained(&cluster, "--from-oldest --key bob", 4), of_bob);
+    let bob_events: BTreeSet<_> = first.into_iter().filter(|(_, key)| key.contains("bob")).collect();
+    assert_eq!(retained(&cluster, "--from-oldest --key bob", 4), bob_events);
 }
 
 async fn next_event(watch: &mut EventStream) -> Event {
@@ -52,7 +52,7 @@ async fn next_event(watch: &mut EventStream) -> Event {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_events_of_scheduled_calls_have_their_key_in_every_language() {
+async fn scheduled_call_events_carry_their_key_in_every_language() {
     let cluster = cluster(1).await;
     for (toolchain, probe) in
         [("rust", "probe-rust"), ("go", "probe-go"), ("js", "probe-typescript"), ("python", "probe-python")]
@@ -68,7 +68,7 @@ async fn the_events_of_scheduled_calls_have_their_key_in_every_language() {
         json(&cluster, &format!("group create test/{probe} --plugin {reference} --hashed 1"));
         let group = handle(&cluster, probe);
         let mut all = group.watch(WatchOptions::default()).await.expect("the watch starts");
-        let mut of_zoe = group.watch(WatchOptions::default().key("zoë")).await.expect("the watch starts");
+        let mut zoe_watch = group.watch(WatchOptions::default().key("zoë")).await.expect("the watch starts");
         for key in ["ada", "zoë"] {
             let args = serde_json::json!({ "route": key, "id": "a", "at": "2020-01-01T00:00:00.000Z" });
             let plan = serde_json::json!({ "method": "plan", "args": args }).to_string();
@@ -76,12 +76,12 @@ async fn the_events_of_scheduled_calls_have_their_key_in_every_language() {
             assert!(matches!(answer.outcome, Outcome::Reply(_)), "{probe}: {answer:?}");
             assert_eq!(next_event(&mut all).await.key, Some(key.into()), "{probe}");
         }
-        assert_eq!(next_event(&mut of_zoe).await.key, Some("zoë".into()), "{probe}");
+        assert_eq!(next_event(&mut zoe_watch).await.key, Some("zoë".into()), "{probe}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_watch_of_a_deleted_group_says_that_it_is_gone() {
+async fn watch_of_deleted_group_ends_with_not_found() {
     let cluster = cluster(1).await;
     for (name, options) in [("plain", "--replicas 1"), ("sharded", "--hashed 2")] {
         create_kv(&cluster, name, options);
@@ -91,6 +91,6 @@ async fn the_watch_of_a_deleted_group_says_that_it_is_gone() {
         watch.message().await.expect("the first message arrives");
         json(&cluster, &format!("group delete test/{name}"));
         let ended = watch.message().await.expect_err("the watch ends");
-        assert_eq!(quorate_end_to_end::ask::reason_of(&ended), reason::GROUP_NOT_FOUND, "{name}: {ended:?}");
+        assert_eq!(quorate_end_to_end::requests::reason_of(&ended), reason::GROUP_NOT_FOUND, "{name}: {ended:?}");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate_end_to_end::ask::reply;
+use quorate_end_to_end::requests::reply;
 use quorate_proto::v1::{self, batched_answer, commands_client::CommandsClient, submit_stream_response};
 use std::collections::BTreeMap;
 

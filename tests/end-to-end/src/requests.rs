@@ -262,7 +262,7 @@ impl Cluster {
     ///
     /// # Panics
     /// If the outcome is not a reply.
-    pub async fn reply(&self, group: &str, command: &str) -> String {
+    pub async fn submit_reply(&self, group: &str, command: &str) -> String {
         reply(self.submit(group, command).await.outcome.as_ref())
     }
 
