@@ -89,7 +89,7 @@ fn save(source: &Path, template: &str, number: u16) -> String {
 }
 
 async fn first_answer(dev: &mut DevLoop, started: Instant, marker: &str) -> Sample {
-    let event = dev.outcome("deployed").await;
+    let event = dev.expect_outcome("deployed").await;
     let outcome = dev.client.submit("dev/bench", COMMAND).await.expect("the group runs").outcome;
     let total = started.elapsed();
     let is_new =

@@ -19,8 +19,8 @@ pub(crate) async fn run(arguments: &Arguments) {
     let mut round = 0;
     let kills = kills::rounds(arguments.rounds, arguments.seed, |kill| {
         round += 1;
-        let role = if kill.led { "leader" } else { "follower" };
-        let timeouts = ratio(kill.pause, ELECTION_TIMEOUT);
+        let role = if kill.was_leader { "leader" } else { "follower" };
+        let timeouts = ratio(kill.downtime, ELECTION_TIMEOUT);
         log_progress(&format!(
             "{round} of {}: node {}, {role}: {timeouts:.2} election timeouts",
             arguments.rounds, kill.node
@@ -40,7 +40,7 @@ pub(crate) async fn run(arguments: &Arguments) {
 }
 
 fn report(name: &str, kills: &[Kill], was_leader: bool) {
-    let pauses: Vec<Duration> = kills.iter().filter(|kill| kill.led == was_leader).map(|kill| kill.pause).collect();
+    let pauses: Vec<Duration> = kills.iter().filter(|kill| kill.was_leader == was_leader).map(|kill| kill.downtime).collect();
     let [median, worst] = [50, 100].map(|percent| ratio(percentile(&pauses, percent), ELECTION_TIMEOUT));
     print_line(&format!("  {name}: {} times, median {median:.2}, worst {worst:.2}", pauses.len()));
 }

@@ -12,18 +12,18 @@ use std::{
 ///
 /// All methods panic if the operating system refuses the operation.
 #[derive(Debug)]
-pub struct Background {
+pub struct BackgroundProcess {
     child: Child,
     stdout: PathBuf,
     stderr: PathBuf,
 }
 
-impl Background {
+impl BackgroundProcess {
     /// Starts `command`, and writes its output to new files in `directory`.
     #[must_use]
     pub fn spawn(command: &mut Command, directory: &Path) -> Self {
-        static STARTED: AtomicU32 = AtomicU32::new(0);
-        let number = STARTED.fetch_add(1, Ordering::Relaxed);
+        static SPAWN_COUNT: AtomicU32 = AtomicU32::new(0);
+        let number = SPAWN_COUNT.fetch_add(1, Ordering::Relaxed);
         let [stdout, stderr] = ["out", "err"].map(|kind| directory.join(format!("process-{number}.{kind}")));
         let create = |path| File::create(path).expect("the directory is writable");
         let child = command.stdin(Stdio::null()).stdout(create(&stdout)).stderr(create(&stderr)).spawn();
@@ -75,7 +75,7 @@ impl Background {
     }
 }
 
-impl Drop for Background {
+impl Drop for BackgroundProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -105,7 +105,7 @@ impl Cluster {
     ///
     /// # Panics
     /// If the text never appears.
-    pub async fn has_logged(&self, node: u64, text: &str) {
+    pub async fn wait_for_log(&self, node: u64, text: &str) {
         wait::until(&format!("node {node} has logged {text:?}"), async || {
             let log = self.node(node).log();
             if log.contains(text) { Ok(()) } else { Err(log) }

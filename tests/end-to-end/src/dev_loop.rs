@@ -45,15 +45,15 @@ impl DevLoop {
             .spawn()
             .expect("the program starts");
         let mut events = BufReader::new(child.stdout.take().expect("it is piped")).lines();
-        let address = next(&mut events, &log).await["address"].as_str().expect("an address").to_owned();
+        let address = next_event(&mut events, &log).await["address"].as_str().expect("an address").to_owned();
         let client = Client::lazy(vec![address], ClientConfig::default()).expect("the address is valid");
         Self { client, child, events, log }
     }
 
     /// Returns the next `deployed` or `failed` event, and asserts that it is of the `expected` kind.
-    pub async fn outcome(&mut self, expected: &str) -> Value {
+    pub async fn expect_outcome(&mut self, expected: &str) -> Value {
         loop {
-            let event = next(&mut self.events, &self.log).await;
+            let event = next_event(&mut self.events, &self.log).await;
             if event["event"] == "deployed" || event["event"] == "failed" {
                 assert_eq!(event["event"], expected, "{event}\n{}", self.log());
                 return event;
@@ -78,7 +78,7 @@ impl DevLoop {
     }
 }
 
-async fn next(events: &mut Lines<BufReader<ChildStdout>>, log: &Path) -> Value {
+async fn next_event(events: &mut Lines<BufReader<ChildStdout>>, log: &Path) -> Value {
     match timeout(EVENT_TIMEOUT, events.next_line()).await {
         Ok(Ok(Some(line))) => line.parse().expect("every line is JSON"),
         other => panic!("no event: {other:?}\n{}", fs::read_to_string(log).unwrap_or_default()),

@@ -3,7 +3,7 @@
 use quorate_skip::say_skipped;
 use std::{env, fs, path::PathBuf, process::Command};
 
-fn required(name: &str) -> PathBuf {
+fn required_path(name: &str) -> PathBuf {
     let value = env::var_os(name).unwrap_or_else(|| {
         panic!("{name} is not set: these tests are run by `cargo xtask test`, which builds what they need")
     });
@@ -18,7 +18,7 @@ fn required(name: &str) -> PathBuf {
 /// If `QUORATE_BINARY` is unset or its path does not exist.
 #[must_use]
 pub fn binary() -> PathBuf {
-    required("QUORATE_BINARY")
+    required_path("QUORATE_BINARY")
 }
 
 /// Returns the directory that holds the repository's plugins, built as components.
@@ -26,8 +26,8 @@ pub fn binary() -> PathBuf {
 /// # Panics
 /// If `QUORATE_PLUGINS` is unset or its path does not exist.
 #[must_use]
-fn plugins() -> PathBuf {
-    required("QUORATE_PLUGINS")
+fn plugins_directory() -> PathBuf {
+    required_path("QUORATE_PLUGINS")
 }
 
 /// Returns whether this machine cannot build plugins in `language`. If so, reports the test as skipped.
@@ -35,31 +35,31 @@ fn plugins() -> PathBuf {
 /// # Panics
 /// If `QUORATE_PLUGINS` is unset or its path does not exist.
 #[must_use]
-pub fn skipped(language: &str) -> bool {
-    let why = fs::read_to_string(plugins().join(format!("{language}.skipped")));
-    if let Ok(why) = &why {
-        say_skipped(&format!("plugins in {language}"), why);
+pub fn skip_if_unbuildable(language: &str) -> bool {
+    let reason = fs::read_to_string(plugins_directory().join(format!("{language}.skipped")));
+    if let Ok(reason) = &reason {
+        say_skipped(&format!("plugins in {language}"), reason);
     }
-    why.is_ok()
+    reason.is_ok()
 }
 
 /// Returns a command for `prometheus` or `promtool`, from the directory in `QUORATE_PROMETHEUS` or else from
 /// `PATH`. Reports a skipped test and returns `None` if the program does not run.
 #[must_use]
 pub fn prometheus(program: &str) -> Option<Command> {
-    optional(program, "QUORATE_PROMETHEUS", "--version")
+    optional_program(program, "QUORATE_PROMETHEUS", "--version")
 }
 
 /// Returns a command for nginx, from the directory in `QUORATE_NGINX` or else from `PATH`. Reports a skipped
 /// test and returns `None` if it does not run.
 #[must_use]
 pub fn nginx() -> Option<Command> {
-    optional("nginx", "QUORATE_NGINX", "-v")
+    optional_program("nginx", "QUORATE_NGINX", "-v")
 }
 
-fn optional(program: &str, variable: &str, version_flag: &str) -> Option<Command> {
-    let folder = env::var_os(variable).map(PathBuf::from).unwrap_or_default();
-    let path = folder.join(program);
+fn optional_program(program: &str, variable: &str, version_flag: &str) -> Option<Command> {
+    let directory = env::var_os(variable).map(PathBuf::from).unwrap_or_default();
+    let path = directory.join(program);
     match Command::new(&path).arg(version_flag).output() {
         Ok(output) if output.status.success() => Some(Command::new(path)),
         // An unpacked program may lack a shared library.
@@ -67,8 +67,8 @@ fn optional(program: &str, variable: &str, version_flag: &str) -> Option<Command
             say_skipped(program, &String::from_utf8_lossy(&output.stderr));
             None
         }
-        Err(why) => {
-            say_skipped(program, &why.to_string());
+        Err(reason) => {
+            say_skipped(program, &reason.to_string());
             None
         }
     }
@@ -80,7 +80,7 @@ fn optional(program: &str, variable: &str, version_flag: &str) -> Option<Command
 /// If the directory in `QUORATE_PLUGINS` does not contain it.
 #[must_use]
 pub fn component(name: &str) -> PathBuf {
-    let path = plugins().join(format!("{name}.wasm"));
+    let path = plugins_directory().join(format!("{name}.wasm"));
     assert!(path.exists(), "{} does not exist: run `cargo xtask test`", path.display());
     path
 }

@@ -19,11 +19,11 @@ pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of clients for each of the two groups.
 const CLIENTS: u64 = 3;
 /// The number of commands that each group must acknowledge between two kills.
-const COMMANDS_BETWEEN: u64 = 20;
+const COMMANDS_BETWEEN_KILLS: u64 = 20;
 /// How long a client retries one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(30);
 /// The number of keys that one query reads.
-const KEYS_ASKED: usize = 200;
+const KEYS_PER_QUERY: usize = 200;
 
 /// The measurement of one kill.
 #[derive(Clone, Copy, Debug)]
@@ -31,14 +31,14 @@ pub struct Kill {
     /// The ID of the killed node.
     pub node: u64,
     /// Whether the node led the measured group.
-    pub led: bool,
+    pub was_leader: bool,
     /// The time from the kill to the first acknowledgment of a command that was sent after it.
-    pub pause: Duration,
+    pub downtime: Duration,
 }
 
 /// The results of a series of kills.
 #[derive(Clone, Debug, Default)]
-pub struct Kills {
+pub struct KillReport {
     /// The kills, in chronological order.
     pub kills: Vec<Kill>,
     /// The number of acknowledged commands, all of which were found in the final state.
@@ -49,50 +49,50 @@ pub struct Kills {
 
 /// The outcomes that the clients of both groups have received.
 #[derive(Default)]
-struct Told {
-    added: AtomicU64,
-    added_unknown: AtomicU64,
-    put: Mutex<BTreeSet<String>>,
-    put_unknown: AtomicU64,
+struct Workload {
+    adds_acknowledged: AtomicU64,
+    adds_unknown: AtomicU64,
+    put_keys: Mutex<BTreeSet<String>>,
+    puts_unknown: AtomicU64,
     /// The latest send time of an acknowledged counter command.
     last_sent: watch::Sender<Option<Instant>>,
     stop: AtomicBool,
 }
 
-impl Told {
+impl Workload {
     fn counts(&self) -> (u64, u64) {
-        let put = self.put.lock().unwrap_or_else(PoisonError::into_inner).len();
-        (self.added.load(Ordering::Relaxed), put as u64)
+        let put = self.put_keys.lock().unwrap_or_else(PoisonError::into_inner).len();
+        (self.adds_acknowledged.load(Ordering::Relaxed), put as u64)
     }
 
-    async fn add(self: Arc<Self>, client: Client) {
+    async fn run_counter_client(self: Arc<Self>, client: Client) {
         while !self.stop.load(Ordering::Relaxed) {
             let sent = Instant::now();
             match client.submit("test/count", "add 1").await {
                 Ok(_) => {
-                    self.added.fetch_add(1, Ordering::Relaxed);
+                    self.adds_acknowledged.fetch_add(1, Ordering::Relaxed);
                     self.last_sent.send_modify(|last| *last = (*last).max(Some(sent)));
                 }
                 Err(error) if error.outcome_unknown() => {
-                    self.added_unknown.fetch_add(1, Ordering::Relaxed);
+                    self.adds_unknown.fetch_add(1, Ordering::Relaxed);
                 }
                 Err(_) => {}
             }
         }
     }
 
-    async fn put(self: Arc<Self>, client: Client, number: u64) {
+    async fn put_keys(self: Arc<Self>, client: Client, client_id: u64) {
         for step in 0_u64.. {
             if self.stop.load(Ordering::Relaxed) {
                 return;
             }
-            let key = format!("key-{number}-{step}");
+            let key = format!("key-{client_id}-{step}");
             match client.submit("test/pairs", format!("put {key} {key}")).await {
                 Ok(_) => {
-                    self.put.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
+                    self.put_keys.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
                 }
                 Err(error) if error.outcome_unknown() => {
-                    self.put_unknown.fetch_add(1, Ordering::Relaxed);
+                    self.puts_unknown.fetch_add(1, Ordering::Relaxed);
                 }
                 Err(_) => {}
             }
@@ -106,7 +106,7 @@ impl Told {
 /// # Panics
 /// If an acknowledged command is lost or applied twice, replicas diverge, or a node does not rejoin by
 /// itself.
-pub async fn rounds(rounds: u64, seed: u64, mut heard: impl FnMut(&Kill)) -> Kills {
+pub async fn rounds(rounds: u64, seed: u64, mut on_kill: impl FnMut(&Kill)) -> KillReport {
     let election_ms = ELECTION_TIMEOUT.as_millis();
     let configuration = format!(
         "[timeouts]\nelection_ms = {election_ms}\n[snapshots]\nentries = 500\nlog_margin_entries = 50\n"
@@ -119,61 +119,61 @@ pub async fn rounds(rounds: u64, seed: u64, mut heard: impl FnMut(&Kill)) -> Kil
 
     let config = ClientConfig { deadline: COMMAND_DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config).expect("addresses");
-    let told = Arc::new(Told::default());
+    let workload = Arc::new(Workload::default());
     let mut clients = JoinSet::new();
-    for number in 0..CLIENTS {
-        clients.spawn(told.clone().add(client.clone()));
-        clients.spawn(told.clone().put(client.clone(), number));
+    for client_id in 0..CLIENTS {
+        clients.spawn(workload.clone().run_counter_client(client.clone()));
+        clients.spawn(workload.clone().put_keys(client.clone(), client_id));
     }
 
     let mut random = seed;
-    let mut kills = Kills::default();
+    let mut kills = KillReport::default();
     for _ in 0..rounds {
-        progress(&told).await;
+        wait_for_progress(&workload).await;
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let node = (random >> 33) % 3 + 1;
-        let led = cluster.leader("count").await == node;
-        let killed = Instant::now();
+        let was_leader = cluster.leader("count").await == node;
+        let killed_at = Instant::now();
         cluster.node_mut(node).kill();
-        let mut last_sent = told.last_sent.subscribe();
-        let acknowledged = last_sent.wait_for(|sent| sent.is_some_and(|sent| sent > killed));
+        let mut last_sent = workload.last_sent.subscribe();
+        let acknowledged = last_sent.wait_for(|sent| sent.is_some_and(|sent| sent > killed_at));
         // The returned guard locks the channel, so it must be dropped immediately.
         let is_acknowledged = tokio::time::timeout(wait::WAIT_TIMEOUT, acknowledged).await.is_ok();
         assert!(is_acknowledged, "no command is acknowledged after node {node} was killed");
-        let kill = Kill { node, led, pause: killed.elapsed() };
-        heard(&kill);
+        let kill = Kill { node, was_leader, downtime: killed_at.elapsed() };
+        on_kill(&kill);
         kills.kills.push(kill);
         cluster.node_mut(node).start();
-        caught_up(&cluster, node).await;
+        wait_for_catch_up(&cluster, node).await;
     }
-    progress(&told).await;
-    told.stop.store(true, Ordering::Relaxed);
+    wait_for_progress(&workload).await;
+    workload.stop.store(true, Ordering::Relaxed);
     clients.join_all().await;
 
     cluster.ready().await;
     cluster.assert_replicas_converge("count").await;
     cluster.assert_replicas_converge("pairs").await;
-    check(&cluster, &client, &told).await;
-    let (added, put) = told.counts();
+    check_state(&cluster, &client, &workload).await;
+    let (added, put) = workload.counts();
     kills.acknowledged = added + put;
-    kills.unknown = told.added_unknown.load(Ordering::Relaxed) + told.put_unknown.load(Ordering::Relaxed);
+    kills.unknown = workload.adds_unknown.load(Ordering::Relaxed) + workload.puts_unknown.load(Ordering::Relaxed);
     kills
 }
 
 /// Waits until both groups have acknowledged `COMMANDS_BETWEEN_KILLS` more commands.
-async fn progress(told: &Told) {
-    let (added, put) = told.counts();
+async fn wait_for_progress(workload: &Workload) {
+    let (added, put) = workload.counts();
     wait::until("clients make progress", || async {
-        let now = told.counts();
-        let is_there = now.0 >= added + COMMANDS_BETWEEN && now.1 >= put + COMMANDS_BETWEEN;
-        if is_there { Ok(()) } else { Err(format!("{now:?} after {:?}", (added, put))) }
+        let now = workload.counts();
+        let has_progressed = now.0 >= added + COMMANDS_BETWEEN_KILLS && now.1 >= put + COMMANDS_BETWEEN_KILLS;
+        if has_progressed { Ok(()) } else { Err(format!("{now:?} after {:?}", (added, put))) }
     })
     .await;
 }
 
 /// Waits until a restarted node has applied everything that the others had applied, because the next kill
 /// must leave a majority.
-async fn caught_up(cluster: &Cluster, node: u64) {
+async fn wait_for_catch_up(cluster: &Cluster, node: u64) {
     cluster.ready().await;
     for group in ["count", "pairs"] {
         let others = cluster.nodes().iter().map(crate::Node::id).filter(|other| *other != node);
@@ -183,23 +183,23 @@ async fn caught_up(cluster: &Cluster, node: u64) {
         }
         wait::until(&format!("node {node} has caught up with {group}"), || async {
             let replica = cluster.replica(node, group).await?;
-            let is_well = replica.state() == ReplicaState::Running && replica.applied >= applied;
-            if is_well { Ok(()) } else { Err(format!("{replica:?}, and others were at {applied}")) }
+            let is_caught_up = replica.state() == ReplicaState::Running && replica.applied >= applied;
+            if is_caught_up { Ok(()) } else { Err(format!("{replica:?}, and others were at {applied}")) }
         })
         .await;
     }
 }
 
 /// Checks the state of both groups against the acknowledged commands.
-async fn check(cluster: &Cluster, client: &Client, told: &Told) {
+async fn check_state(cluster: &Cluster, client: &Client, workload: &Workload) {
     let value: u64 = cluster.query_reply("count", "get").await.parse().expect("a number");
-    let added = told.added.load(Ordering::Relaxed);
-    let unknown = told.added_unknown.load(Ordering::Relaxed);
+    let added = workload.adds_acknowledged.load(Ordering::Relaxed);
+    let unknown = workload.adds_unknown.load(Ordering::Relaxed);
     assert!(value >= added, "{added} increments were acknowledged, but the counter is {value}");
     assert!(value <= added + unknown, "the counter is {value}, but only {added} increments were acknowledged and {unknown} are \
          unknown");
-    let put: Vec<String> = told.put.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect();
-    for keys in put.chunks(KEYS_ASKED) {
+    let put: Vec<String> = workload.put_keys.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect();
+    for keys in put.chunks(KEYS_PER_QUERY) {
         let request = format!("multi-get {}", keys.join(" "));
         let queried = client.query("test/pairs", request, Consistency::Linearizable).await.expect("answered");
         let Outcome::Reply(answer) = queried.outcome else { panic!("{queried:?}") };

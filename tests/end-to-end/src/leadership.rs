@@ -5,15 +5,15 @@ use serde_json::Value;
 
 /// The error reasons after which a transfer is retried: the target has not opened its replica yet, or a busy
 /// machine delayed the transfer or its response.
-const PASSING: [&str; 2] = ["TRANSFER_FAILED", "OUTCOME_UNKNOWN"];
+const TRANSIENT_REASONS: [&str; 2] = ["TRANSFER_FAILED", "OUTCOME_UNKNOWN"];
 
 impl Cluster {
     /// Makes `node` the leader of the group `test/GROUP`.
     ///
     /// # Panics
     /// If the transfer never succeeds, or is refused with a permanent error.
-    pub async fn hand_to(&self, group: &str, node: u64) {
-        let moved = self.transfer(&[&format!("test/{group}"), "--to", &node.to_string()]).await;
+    pub async fn transfer_leadership(&self, group: &str, node: u64) {
+        let moved = self.run_transfer(&[&format!("test/{group}"), "--to", &node.to_string()]).await;
         assert_eq!(moved["leader_node"], node, "{moved}");
     }
 
@@ -21,10 +21,10 @@ impl Cluster {
     ///
     /// # Panics
     /// If the transfer never succeeds, or is refused with a permanent error.
-    pub async fn transfer(&self, arguments: &[&str]) -> Value {
+    pub async fn run_transfer(&self, arguments: &[&str]) -> Value {
         wait::until(&format!("a leadership is handed over: {arguments:?}"), async || {
             let moved = self.quorate(&[&["group", "transfer", "--output", "json"][..], arguments].concat());
-            if moved.code != 0 && PASSING.iter().any(|reason| moved.stderr.contains(reason)) {
+            if moved.code != 0 && TRANSIENT_REASONS.iter().any(|reason| moved.stderr.contains(reason)) {
                 return Err(moved.stderr);
             }
             Ok(moved.json())

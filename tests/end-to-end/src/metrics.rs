@@ -2,11 +2,11 @@
 
 /// Labels that scrape configurations add themselves. Prometheus renames a metric's label if it has one of
 /// these names.
-const TAKEN: [&str; 7] = ["job", "instance", "node", "namespace", "pod", "service", "container"];
+const RESERVED_LABELS: [&str; 7] = ["job", "instance", "node", "namespace", "pod", "service", "container"];
 
 /// Returns the labels on a metrics page that clash with those that scrape configurations add.
 #[must_use]
-pub fn taken_labels(page: &str) -> Vec<&str> {
+pub fn reserved_labels(page: &str) -> Vec<&str> {
     let labels = page.split(['{', ',']).filter_map(|part| Some(part.split_once("=\"")?.0));
-    labels.filter(|label| TAKEN.contains(label)).collect()
+    labels.filter(|label| RESERVED_LABELS.contains(label)).collect()
 }

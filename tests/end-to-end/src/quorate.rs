@@ -43,8 +43,8 @@ pub fn quorate<A: AsRef<OsStr>>(servers: &str, arguments: &[A], input: &str) -> 
 ///
 /// # Panics
 /// If the binary cannot be started.
-pub fn quorate_in<A: AsRef<OsStr>>(folder: &Path, servers: &str, arguments: &[A], input: &str) -> Output {
-    run_in(&binary(), folder, servers, arguments, input)
+pub fn quorate_in<A: AsRef<OsStr>>(directory: &Path, servers: &str, arguments: &[A], input: &str) -> Output {
+    run_in(&binary(), directory, servers, arguments, input)
 }
 
 /// Like [`quorate_in`], but runs `program`, which is another build of `quorate`.
@@ -53,14 +53,14 @@ pub fn quorate_in<A: AsRef<OsStr>>(folder: &Path, servers: &str, arguments: &[A]
 /// If the binary cannot be started.
 pub fn run_in<A: AsRef<OsStr>>(
     program: &Path,
-    folder: &Path,
+    directory: &Path,
     servers: &str,
     arguments: &[A],
     input: &str,
 ) -> Output {
     let mut child = Command::new(program)
         .args(arguments)
-        .current_dir(folder)
+        .current_dir(directory)
         .env("QUORATE_SERVER", servers)
         .env_remove("RUST_LOG")
         .stdin(Stdio::piped())

@@ -1,6 +1,6 @@
 //! Executes the instructions on documentation pages exactly as they are written.
 
-use crate::{Cluster, Output, binary, skipped, wait};
+use crate::{Cluster, Output, binary, skip_if_unbuildable, wait};
 use std::{
     env, fs, iter,
     path::{Path, PathBuf},
@@ -45,7 +45,7 @@ impl Walk {
     /// If the page is missing, or `cargo xtask test` has not prepared the machine.
     #[must_use]
     pub fn of(language: &str, heading: &str, cluster: &Cluster) -> Option<Self> {
-        if skipped(language) {
+        if skip_if_unbuildable(language) {
             return None;
         }
         let repository = repository().canonicalize().expect("the repository exists");

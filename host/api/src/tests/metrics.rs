@@ -5,7 +5,7 @@ use super::{
     test_server::{TestServer, serve, serve_with},
 };
 use futures::{StreamExt, stream};
-use quorate_end_to_end::{metrics::taken_labels, plain_http::ask};
+use quorate_end_to_end::{metrics::reserved_labels, plain_http::ask};
 use quorate_proto::{
     errors,
     v1::{
@@ -109,7 +109,7 @@ async fn group_series_are_removed_with_their_group() {
     assert!(
         value(&page, "quorate_hop_duration_seconds_count{hop=\"disk\"}").is_some_and(|writes| writes > 0.0)
     );
-    assert!(taken_labels(&page).is_empty(), "{:?}", taken_labels(&page));
+    assert!(reserved_labels(&page).is_empty(), "{:?}", reserved_labels(&page));
 
     delete(&server, "acme/goes").await;
     let lifecycles = (0..SHORT_LIVED_GROUPS).map(|number| create_use_and_delete(&server, format!("acme/goes-{number}")));

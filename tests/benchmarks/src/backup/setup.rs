@@ -3,7 +3,7 @@
 use crate::{figures::log_progress, large_state, process};
 use futures::{StreamExt, stream};
 use quorate_client::{Client, ClientConfig, Outcome};
-use quorate_end_to_end::{Background, Cluster, Settings, binary, memory, quorate_in, wait};
+use quorate_end_to_end::{BackgroundProcess, Cluster, Settings, binary, memory, quorate_in, wait};
 use std::{
     fs,
     path::Path,
@@ -99,11 +99,11 @@ impl Setup {
     }
 
     /// Starts `quorate backup` with these space-separated arguments.
-    pub(super) fn spawn(&self, arguments: &str) -> Background {
+    pub(super) fn spawn(&self, arguments: &str) -> BackgroundProcess {
         let mut command = Command::new(binary());
         command.arg("backup").args(arguments.split_whitespace()).args(["--key", "backup.key"]);
         command.env("QUORATE_SERVER", self.cluster.node(1).address()).current_dir(self.cluster.directory());
-        Background::spawn(&mut command, self.cluster.directory())
+        BackgroundProcess::spawn(&mut command, self.cluster.directory())
     }
 
     /// Runs `quorate backup`, which must succeed.

@@ -9,7 +9,7 @@ use crate::{
     process::cpu_time,
 };
 use clap::{Args, ValueEnum};
-use quorate_end_to_end::long_life::{Life, LongLife};
+use quorate_end_to_end::long_life::{ChurnKind, ChurnWorkload};
 use std::time::{Duration, Instant};
 
 /// The number of rounds in one measured block.
@@ -69,17 +69,17 @@ pub(super) async fn run(arguments: &Arguments) -> bool {
     let mut passed = true;
     for workload in workloads {
         let (name, life) = match workload {
-            Workload::Queue => ("queue", Life::Queue),
-            Workload::Lock => ("lock", Life::Lock),
-            Workload::Sessions => ("sessions", Life::Sessions),
+            Workload::Queue => ("queue", ChurnKind::Queue),
+            Workload::Lock => ("lock", ChurnKind::Lock),
+            Workload::Sessions => ("sessions", ChurnKind::Sessions),
         };
         passed &= check_limits(name, &soak(name, life, arguments.rounds.div_ceil(BLOCK_ROUNDS)).await);
     }
     passed
 }
 
-async fn soak(name: &str, life: Life, blocks: u64) -> Measurements {
-    let mut group = LongLife::start(life, "").await;
+async fn soak(name: &str, life: ChurnKind, blocks: u64) -> Measurements {
+    let mut group = ChurnWorkload::start(life, "").await;
     let mut measurements = Measurements { rounds: blocks * BLOCK_ROUNDS, ..Measurements::default() };
     let compared = COMPARED_BLOCKS.min(blocks);
     for number in 1..=blocks - compared {
@@ -89,7 +89,7 @@ async fn soak(name: &str, life: Life, blocks: u64) -> Measurements {
             measurements.stored_bytes[0] = group.stored_bytes();
         }
     }
-    let mut new = LongLife::start(life, "").await;
+    let mut new = ChurnWorkload::start(life, "").await;
     for _ in 0..compared {
         measurements.last.push(run_block(&mut group, name).await);
         measurements.first.push(run_block(&mut new, "a new group").await);
@@ -99,16 +99,16 @@ async fn soak(name: &str, life: Life, blocks: u64) -> Measurements {
     measurements
 }
 
-async fn run_block(group: &mut LongLife, name: &str) -> Block {
-    let (start, before) = (Instant::now(), cpu_time(group.process()));
-    group.work_off(BLOCK_ROUNDS).await;
-    let block = Block { cpu: cpu_time(group.process()) - before, elapsed: start.elapsed() };
+async fn run_block(group: &mut ChurnWorkload, name: &str) -> Block {
+    let (start, before) = (Instant::now(), cpu_time(group.pid()));
+    group.run_rounds(BLOCK_ROUNDS).await;
+    let block = Block { cpu: cpu_time(group.pid()) - before, elapsed: start.elapsed() };
     log_progress(&format!(
         "{name}, {} rounds: {:.1} s elapsed, {:.1} s of node CPU time; {:.1} MiB on disk",
         group.rounds(),
         block.elapsed.as_secs_f64(),
         block.cpu.as_secs_f64(),
-        mebibytes(group.folder_bytes())
+        mebibytes(group.directory_bytes())
     ));
     block
 }

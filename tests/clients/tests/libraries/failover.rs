@@ -164,7 +164,7 @@ impl Workload {
 async fn make_leader(cluster: &Cluster, node: u64) {
     for group in ["retained", "plain"] {
         cluster.assert_replicas_converge(group).await;
-        cluster.hand_to(group, node).await;
+        cluster.transfer_leadership(group, node).await;
     }
 }
 
@@ -198,7 +198,7 @@ async fn commands_count_once_and_watchers_miss_nothing() {
     workload.round(|| cluster.node_mut(3).kill()).await;
 
     // Node 1 got some of the events and keys from the snapshot. Each library resends another library's keys.
-    cluster.hand_to("retained", 1).await;
+    cluster.transfer_leadership("retained", 1).await;
     let others = workload.participants.iter().cycle().skip(1);
     join_all(drivers.iter().zip(others).map(|(driver, other)| async {
         let client = Client::connect(driver, &addresses[..1], RETAINED, json!({})).await;

@@ -138,7 +138,7 @@ async fn cluster_upgrades_under_load_and_can_roll_back_until_last_node() {
 
     // A new node that runs the released version cannot join until it is upgraded.
     cluster.node_mut(4).start();
-    cluster.has_logged(4, "run the same release on both").await;
+    cluster.wait_for_log(4, "run the same release on both").await;
     cluster.node_mut(4).kill();
     cluster.node_mut(4).set_binary(&new);
     cluster.node_mut(4).start();

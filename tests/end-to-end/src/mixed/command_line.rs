@@ -1,12 +1,12 @@
 //! Runs `quorate` commands, and retries them while nodes fail.
 
-use crate::{Background, Cluster, binary, quorate_in, wait};
+use crate::{BackgroundProcess, Cluster, binary, quorate_in, wait};
 use quorate_proto::reason;
 use serde_json::Value;
 use std::{fmt, path::PathBuf, process::Command};
 
 /// The reasons of transient errors that a killed or frozen node can cause, and that a retry overcomes.
-const PASSING: [&str; 10] = [
+const TRANSIENT_REASONS: [&str; 10] = [
     reason::DEADLINE_EXCEEDED,
     reason::GROUP_NOT_READY,
     reason::NOT_ENOUGH_NODES,
@@ -50,10 +50,10 @@ impl CommandLine {
     }
 
     /// Starts a long-running command in the background. `line` must name its own token.
-    pub(super) fn spawn(&self, line: &str) -> Background {
+    pub(super) fn spawn(&self, line: &str) -> BackgroundProcess {
         let mut command = Command::new(binary());
         command.args(line.split(' ')).current_dir(&self.directory).env("QUORATE_SERVER", &self.servers);
-        Background::spawn(&mut command, &self.directory)
+        BackgroundProcess::spawn(&mut command, &self.directory)
     }
 
     /// Runs a command once, and returns the last line of its JSON output, with standard error as the field `stderr`.
@@ -83,11 +83,11 @@ impl CommandLine {
 
     /// Retries a command after transient errors and those in `retryable`. Returns `None` for an error in
     /// `refusals`.
-    pub(super) async fn settle(&self, line: &str, repeated: &[&str], refusals: &[&str]) -> Option<Value> {
+    pub(super) async fn retry(&self, line: &str, retryable: &[&str], refusals: &[&str]) -> Option<Value> {
         wait::until(&format!("`quorate {line}` succeeds"), async || match self.run(line).await {
             Ok(output) => Ok(Some(output)),
             Err(failure) if refusals.contains(&&*failure.reason) => Ok(None),
-            Err(failure) if PASSING.iter().chain(repeated).any(|reason| *reason == failure.reason) => {
+            Err(failure) if TRANSIENT_REASONS.iter().chain(retryable).any(|reason| *reason == failure.reason) => {
                 Err(failure.text)
             }
             Err(failure) => panic!("{failure}"),
@@ -97,6 +97,6 @@ impl CommandLine {
 
     /// Retries a command until it succeeds.
     pub(super) async fn ok(&self, line: &str) -> Value {
-        self.settle(line, &[], &[]).await.unwrap_or_default()
+        self.retry(line, &[], &[]).await.unwrap_or_default()
     }
 }

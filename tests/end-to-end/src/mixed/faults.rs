@@ -1,38 +1,38 @@
 //! Kills and freezes nodes, one at a time, and restarts the backup service.
 
-use super::Run;
+use super::MixedRun;
 use fastrand::Rng;
 use std::{ops::Range, time::Duration};
 use tokio::time::sleep;
 
 /// The time between two faults, in milliseconds.
-const PAUSE_MS: Range<u64> = 2_000..9_000;
-const LENGTH_MS: Range<u64> = 200..3_000;
+const FAULT_INTERVAL_MS: Range<u64> = 2_000..9_000;
+const FAULT_DURATION_MS: Range<u64> = 200..3_000;
 
-impl Run {
+impl MixedRun {
     pub(super) async fn inject_faults(&self, mut random: Rng) {
         while !self.is_ending.get() {
-            sleep(Duration::from_millis(random.u64(PAUSE_MS))).await;
+            sleep(Duration::from_millis(random.u64(FAULT_INTERVAL_MS))).await;
             // The service exits if the cluster is unavailable when it starts. Restart it, as a service
             // manager would.
             if self.backup_service.borrow_mut().as_mut().is_some_and(|service| !service.is_running()) {
                 self.restart_backup_service();
             }
             let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
-            let length = Duration::from_millis(random.u64(LENGTH_MS));
+            let length = Duration::from_millis(random.u64(FAULT_DURATION_MS));
             match random.u8(..5) {
                 0 => {
-                    self.note("restart the backup service", "");
+                    self.record("restart the backup service", "");
                     self.restart_backup_service();
                 }
                 1 | 2 => {
-                    self.note("kill", &format!("node {node} for {length:?}"));
+                    self.record("kill", &format!("node {node} for {length:?}"));
                     self.cluster.borrow_mut().node_mut(node).kill();
                     sleep(length).await;
                     self.cluster.borrow_mut().node_mut(node).start();
                 }
                 _ => {
-                    self.note("freeze", &format!("node {node} for {length:?}"));
+                    self.record("freeze", &format!("node {node} for {length:?}"));
                     self.cluster.borrow().node(node).pause();
                     sleep(length).await;
                     self.cluster.borrow().node(node).resume();

@@ -11,7 +11,7 @@ mod operator;
 mod restores;
 mod workload;
 
-use crate::{Background, Cluster, Settings, component};
+use crate::{BackgroundProcess, Cluster, Settings, component};
 use command_line::CommandLine;
 use fastrand::Rng;
 use futures::{future::join_all, join};
@@ -22,10 +22,10 @@ use std::{
     fs, thread,
     time::{Duration, Instant},
 };
-use workload::{Plugin, Subject};
+use workload::{Plugin, TrackedGroup};
 
 /// The number of nodes that bootstrap the cluster. The remaining nodes, up to `NODES`, can join later.
-const FOUNDERS: u64 = 4;
+const INITIAL_NODES: u64 = 4;
 const NODES: u64 = 7;
 /// Small slices, snapshot intervals and log margins, which trigger every mechanism within seconds.
 const CONFIGURATION: &str = "[timeouts]\nelection_ms = 1000\n[snapshots]\nentries = 200\nlog_margin_entries = 20\n\
@@ -45,17 +45,17 @@ pub struct Totals {
 }
 
 /// The state that the concurrent parts of a run share. They run in one task.
-struct Run {
+struct MixedRun {
     seed: u64,
-    began: Instant,
+    started_at: Instant,
     cluster: RefCell<Cluster>,
     /// The nodes that belong to the cluster and may be made to fail.
     members: RefCell<BTreeSet<u64>>,
     admin: CommandLine,
     /// An application's client, which has only the role `write`.
     client: Client,
-    backup_service: RefCell<Option<Background>>,
-    subjects: Vec<Subject>,
+    backup_service: RefCell<Option<BackgroundProcess>>,
+    tracked_groups: Vec<TrackedGroup>,
     is_ending: Cell<bool>,
     totals: RefCell<Totals>,
     log: RefCell<Vec<String>>,
@@ -66,30 +66,30 @@ struct Run {
 /// # Panics
 /// If an answer contradicts the model, or the cluster stops making progress. The seed and the actions are printed.
 pub async fn run(seed: u64, duration: Duration) -> Totals {
-    let (run, mut seeds) = (Run::start(seed).await, Rng::with_seed(seed));
+    let (run, mut seeds) = (MixedRun::start(seed).await, Rng::with_seed(seed));
     let mut random = || seeds.fork();
-    let keys = run.subjects.iter().flat_map(|subject| (0..subject.keys.len()).map(move |key| (subject, key)));
-    let writers = join_all(keys.map(|(subject, key)| run.write(subject, key, random())));
-    let readers = join_all(run.subjects.iter().map(|subject| run.consume(subject, random())));
+    let keys = run.tracked_groups.iter().flat_map(|tracked| (0..tracked.keys.len()).map(move |key| (tracked, key)));
+    let writers = join_all(keys.map(|(tracked, key)| run.write(tracked, key, random())));
+    let readers = join_all(run.tracked_groups.iter().map(|tracked| run.consume(tracked, random())));
     join!(writers, readers, run.inject_faults(random()), run.operate(random(), duration));
-    for subject in &run.subjects {
-        run.audit(subject).await;
+    for tracked in &run.tracked_groups {
+        run.audit(tracked).await;
     }
     run.await_health().await;
     run.totals.take()
 }
 
-impl Run {
+impl MixedRun {
     async fn start(seed: u64) -> Self {
         let settings = Settings {
             nodes: NODES,
-            initial_nodes: Some(FOUNDERS),
+            initial_nodes: Some(INITIAL_NODES),
             configuration: CONFIGURATION.to_owned(),
             placement_acts: true,
             ..Settings::default()
         };
         let cluster = Cluster::start_with(settings).await;
-        let admin = CommandLine::new(&cluster, FOUNDERS);
+        let admin = CommandLine::new(&cluster, INITIAL_NODES);
         for plugin in [Plugin::Kv, Plugin::Counter, Plugin::Typed].map(Plugin::name) {
             let mut bytes = fs::read(component(plugin)).expect("the component can be read");
             for version in [1, 2] {
@@ -115,29 +115,29 @@ impl Run {
         client.replace_token(token.trim()).expect("a valid token");
         let mut run = Self {
             seed,
-            began: Instant::now(),
+            started_at: Instant::now(),
             cluster: RefCell::new(cluster),
-            members: RefCell::new((1..=FOUNDERS).collect()),
+            members: RefCell::new((1..=INITIAL_NODES).collect()),
             admin,
             client,
             backup_service: RefCell::default(),
-            subjects: Subject::all(),
+            tracked_groups: TrackedGroup::all(),
             is_ending: Cell::new(false),
             totals: RefCell::default(),
             log: RefCell::default(),
         };
-        for subject in &run.subjects {
-            run.create(subject).await;
+        for tracked in &run.tracked_groups {
+            run.create(tracked).await;
         }
         run.restart_backup_service();
-        run.began = Instant::now();
+        run.started_at = Instant::now();
         run
     }
 
     /// Records an action or a fault in the run's log and totals.
-    fn note(&self, kind: &str, detail: &str) {
+    fn record(&self, kind: &str, detail: &str) {
         *self.totals.borrow_mut().actions.entry(kind.to_owned()).or_default() += 1;
-        self.log.borrow_mut().push(format!("{:7.1} s  {kind} {detail}", self.began.elapsed().as_secs_f64()));
+        self.log.borrow_mut().push(format!("{:7.1} s  {kind} {detail}", self.started_at.elapsed().as_secs_f64()));
     }
 
     /// Waits until the cluster reports no problem, such as a diverged replica. Called after the faults have
@@ -156,7 +156,7 @@ impl Run {
     }
 }
 
-impl Drop for Run {
+impl Drop for MixedRun {
     #[allow(clippy::print_stderr, reason = "the report of a failed test")]
     fn drop(&mut self) {
         if thread::panicking() {

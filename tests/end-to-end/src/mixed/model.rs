@@ -17,7 +17,7 @@ pub(super) struct Write {
 #[derive(Debug)]
 pub(super) struct Delivery {
     /// The watch's key filter.
-    pub(super) only: Option<usize>,
+    pub(super) key_filter: Option<usize>,
     pub(super) events: Vec<Event>,
     pub(super) is_acknowledged: bool,
 }
@@ -88,12 +88,12 @@ impl Model {
     /// Checks that each watch began after the acknowledged events, and continued in order and without a gap.
     /// `timer_of` names the timer of an event, if a timer emitted it.
     pub(super) fn check_deliveries(&mut self, group: &str, timer_of: impl Fn(&Event) -> Option<String>) {
-        for Delivery { only, events, is_acknowledged } in std::mem::take(&mut self.deliveries) {
+        for Delivery { key_filter, events, is_acknowledged } in std::mem::take(&mut self.deliveries) {
             let mut next: Vec<_> = self.keys.iter().map(|key| key.consumed.clone()).collect();
             for event in &events {
                 let is_selected =
-                    |only: usize| event.key.as_ref().is_none_or(|key| key == self.keys[only].name);
-                assert!(only.is_none_or(is_selected), "{group}: the watch of key {only:?} got {event:?}");
+                    |key_filter: usize| event.key.as_ref().is_none_or(|key| key == self.keys[key_filter].name);
+                assert!(key_filter.is_none_or(is_selected), "{group}: the watch of key {key_filter:?} got {event:?}");
                 match timer_of(event) {
                     Some(timer) => self.check_timer(group, &timer, event),
                     None => self.check_write(group, event, &mut next),

@@ -1,9 +1,9 @@
 //! Performs the operator's random actions. All except those that replace a group's state run under load.
 
 use super::{
-    FOUNDERS, NODES, Run,
+    INITIAL_NODES, NODES, MixedRun,
     model::Model,
-    workload::{CONSUMER, KEYS, Plugin, Subject, now_ms},
+    workload::{CONSUMER, KEYS, Plugin, TrackedGroup, now_ms},
 };
 use crate::wait;
 use fastrand::Rng;
@@ -58,47 +58,47 @@ const DECK: [Action; 19] = [
     Audit,
 ];
 /// The error reasons returned when an earlier attempt has already started the change.
-const IN_PROGRESS: [&str; 2] = [reason::CHANGE_IN_PROGRESS, reason::UPGRADE_UNDER_WAY];
+const IN_PROGRESS_REASONS: [&str; 2] = [reason::CHANGE_IN_PROGRESS, reason::UPGRADE_UNDER_WAY];
 
-impl Run {
+impl MixedRun {
     pub(super) async fn operate(&self, mut random: Rng, duration: Duration) {
         let mut deck = Vec::new();
-        while self.began.elapsed() < duration {
+        while self.started_at.elapsed() < duration {
             if deck.is_empty() {
                 deck.extend(DECK);
                 random.shuffle(&mut deck);
             }
             let Some(action) = deck.pop() else { break };
             let is_suitable =
-                |subject: &&Subject| ![Split, Merge].contains(&action) || subject.plugin != Plugin::Counter;
-            let subjects: Vec<_> = self.subjects.iter().filter(is_suitable).collect();
-            let subject = subjects[random.usize(..subjects.len())];
+                |tracked: &&TrackedGroup| ![Split, Merge].contains(&action) || tracked.plugin != Plugin::Counter;
+            let candidates: Vec<_> = self.tracked_groups.iter().filter(is_suitable).collect();
+            let tracked = candidates[random.usize(..candidates.len())];
             // Each action gets its own generator, because its number of draws depends on timing and must not
             // affect later actions.
             let random = &mut random.fork();
-            self.note(
+            self.record(
                 &format!("{action:?}"),
-                if [Drain, AddNode].contains(&action) { "" } else { subject.name },
+                if [Drain, AddNode].contains(&action) { "" } else { tracked.name },
             );
-            Box::pin(self.act(action, subject, random)).await;
+            Box::pin(self.act(action, tracked, random)).await;
             sleep(Duration::from_millis(random.u64(..500))).await;
         }
         self.is_ending.set(true);
     }
 
-    async fn act(&self, action: Action, subject: &Subject, random: &mut Rng) {
-        let (admin, name) = (&self.admin, subject.name);
+    async fn act(&self, action: Action, tracked: &TrackedGroup, random: &mut Rng) {
+        let (admin, name) = (&self.admin, tracked.name);
         match action {
             Upgrade => {
-                let plugin = format!("test/{}@{}", subject.plugin.name(), random.u8(1..=2));
-                admin.settle(&format!("group upgrade {name} {plugin}"), &IN_PROGRESS, &[]).await;
+                let plugin = format!("test/{}@{}", tracked.plugin.name(), random.u8(1..=2));
+                admin.retry(&format!("group upgrade {name} {plugin}"), &IN_PROGRESS_REASONS, &[]).await;
                 self.await_described(name, "/plugin", plugin.into()).await;
             }
-            Rollback => self.roll_back(subject).await,
+            Rollback => self.roll_back(tracked).await,
             Reconfigure => {
                 let fuel = random.u64(100_000_000..300_000_000);
                 admin
-                    .settle(&format!("group set {name} --limit fuel_per_command={fuel}"), &IN_PROGRESS, &[])
+                    .retry(&format!("group set {name} --limit fuel_per_command={fuel}"), &IN_PROGRESS_REASONS, &[])
                     .await;
                 self.await_described(name, "/limits/fuel_per_command", fuel.into()).await;
             }
@@ -112,43 +112,43 @@ impl Run {
                 admin.ok(&format!("group resume {name}")).await;
             }
             Undelete => {
-                let _exclusive = self.quiesce(subject).await;
+                let _exclusive = self.quiesce(tracked).await;
                 self.delete(name, "").await;
                 // An attempt with an unknown outcome may have succeeded.
                 admin
-                    .settle(
+                    .retry(
                         &format!("group undelete {name}"),
                         &[],
                         &[reason::NAME_TAKEN, reason::GROUP_NOT_FOUND],
                     )
                     .await;
-                self.await_described(name, "/id", subject.identity.get().0.into()).await;
+                self.await_described(name, "/id", tracked.identity.get().0.into()).await;
             }
             Recreate => {
-                self.audit(subject).await;
-                let _exclusive = self.quiesce(subject).await;
+                self.audit(tracked).await;
+                let _exclusive = self.quiesce(tracked).await;
                 self.delete(name, if random.bool() { "--purge" } else { "" }).await;
-                self.create(subject).await;
+                self.create(tracked).await;
             }
-            Fork => self.fork(subject).await,
-            Restore => self.restore_copy(subject, random).await,
-            Replace => self.restore_in_place(subject, random).await,
-            Audit => self.audit(subject).await,
+            Fork => self.fork(tracked).await,
+            Restore => self.restore_copy(tracked, random).await,
+            Replace => self.restore_in_place(tracked, random).await,
+            Audit => self.audit(tracked).await,
         }
     }
 
     /// Creates the subject's group and its consumer, with an empty model.
-    pub(super) async fn create(&self, subject: &Subject) {
-        let Subject { name, plugin, options, .. } = subject;
+    pub(super) async fn create(&self, tracked: &TrackedGroup) {
+        let TrackedGroup { name, plugin, options, .. } = tracked;
         let line = format!("group create {name} --plugin test/{}@1 {options}", plugin.name());
         let created = self.admin.ok(&format!("{line} --limit event_retention_ms=3600000")).await;
         self.admin.ok(&format!("consumer create {name} {CONSUMER}")).await;
-        subject.identity.set((created["id"].as_u64().expect("an ID"), now_ms()));
-        subject.model.replace(Model::new(subject.keys));
+        tracked.identity.set((created["id"].as_u64().expect("an ID"), now_ms()));
+        tracked.model.replace(Model::new(tracked.keys));
     }
 
     pub(super) async fn delete(&self, name: &str, options: &str) {
-        self.admin.settle(&format!("group delete {name} {options}"), &[], &[reason::GROUP_NOT_FOUND]).await;
+        self.admin.retry(&format!("group delete {name} {options}"), &[], &[reason::GROUP_NOT_FOUND]).await;
     }
 
     async fn await_described(&self, name: &str, pointer: &str, expected: serde_json::Value) {
@@ -160,17 +160,17 @@ impl Run {
         .await;
     }
 
-    async fn roll_back(&self, subject: &Subject) {
-        let name = subject.name;
+    async fn roll_back(&self, tracked: &TrackedGroup) {
+        let name = tracked.name;
         // Only a first attempt has a known target, because each success goes back one more version.
         let before = self.admin.ok(&format!("group describe {name}")).await["plugin"].take();
         let line = format!("group rollback {name}");
         if self.admin.run(&line).await.is_ok() {
             let other = if before.as_str().is_some_and(|plugin| plugin.ends_with("@1")) { 2 } else { 1 };
-            self.await_described(name, "/plugin", format!("test/{}@{other}", subject.plugin.name()).into())
+            self.await_described(name, "/plugin", format!("test/{}@{other}", tracked.plugin.name()).into())
                 .await;
         } else {
-            self.admin.settle(&line, &IN_PROGRESS, &[reason::NOTHING_TO_ROLL_BACK]).await;
+            self.admin.retry(&line, &IN_PROGRESS_REASONS, &[reason::NOTHING_TO_ROLL_BACK]).await;
         }
     }
 
@@ -195,7 +195,7 @@ impl Run {
     async fn reshard(&self, name: &str, is_split: bool, random: &mut Rng) {
         // The driver splits and merges too, so the range may be busy, or its bounds may have changed.
         let refusals = [reason::RESHARDING_REFUSED, reason::RESHARDING_IN_PROGRESS, reason::GROUP_NOT_FOUND];
-        self.admin.settle(&format!("group shard {name}"), &IN_PROGRESS, &[]).await;
+        self.admin.retry(&format!("group shard {name}"), &IN_PROGRESS_REASONS, &[]).await;
         let key = KEYS[random.usize(..KEYS.len())];
         let line = if is_split {
             format!("group split {name} --at {key}")
@@ -209,8 +209,8 @@ impl Run {
         };
         // With `--no-wait`, the next action often overlaps the resharding.
         let wait = if random.bool() { "--no-wait" } else { "" };
-        if self.admin.settle(&format!("{line} {wait}"), &[], &refusals).await.is_some() {
-            self.note("resharded", &line);
+        if self.admin.retry(&format!("{line} {wait}"), &[], &refusals).await.is_some() {
+            self.record("resharded", &line);
         }
     }
 
@@ -219,17 +219,17 @@ impl Run {
         let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
         // A group with a replica on every node has nowhere to move it, so the drain need not finish.
         let is_empty = self.admin.run(&format!("node drain {node} --wait 10s")).await.is_ok();
-        self.note(if is_empty { "drained" } else { "drained partly" }, &format!("node {node}"));
+        self.record(if is_empty { "drained" } else { "drained partly" }, &format!("node {node}"));
         self.admin.ok(&format!("node activate {node}")).await;
     }
 
     async fn add_node(&self) {
-        let Some(node) = (FOUNDERS..=NODES).find(|node| !self.members.borrow().contains(node)) else {
+        let Some(node) = (INITIAL_NODES..=NODES).find(|node| !self.members.borrow().contains(node)) else {
             return;
         };
         self.cluster.borrow_mut().node_mut(node).start();
         self.admin
-            .settle(&format!("node wait {node}"), &[reason::NODE_NOT_READY, reason::NODE_NOT_FOUND], &[])
+            .retry(&format!("node wait {node}"), &[reason::NODE_NOT_READY, reason::NODE_NOT_FOUND], &[])
             .await;
         self.members.borrow_mut().insert(node);
     }

@@ -1,8 +1,8 @@
 //! Forks and restores groups, and checks their states against the model at the corresponding time.
 
 use super::{
-    Run,
-    workload::{CONSUMER, Subject, now_ms, time_text},
+    MixedRun,
+    workload::{CONSUMER, TrackedGroup, now_ms, format_time},
 };
 use crate::wait;
 use fastrand::Rng;
@@ -13,49 +13,49 @@ use tokio::time::sleep;
 
 /// The group name of forks and restored copies. Their commands pass `--replace`, which makes them safe to
 /// retry.
-const COPY: &str = "test/copy";
+const COPY_NAME: &str = "test/copy";
 /// How far into the past a restore reaches, in milliseconds.
 const AGE_MS_MAX: u64 = 15_000;
-const ARCHIVE_POLL_PAUSE: Duration = Duration::from_secs(1);
+const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-impl Run {
+impl MixedRun {
     /// Forks a group, and checks that the fork has every write acknowledged before it began, and at most the
     /// write in flight when it ended.
-    pub(super) async fn fork(&self, subject: &Subject) {
+    pub(super) async fn fork(&self, tracked: &TrackedGroup) {
         let values = || {
-            (0..subject.keys.len()).map(|key| subject.model.borrow().writes(key).len()).collect::<Vec<_>>()
+            (0..tracked.keys.len()).map(|key| tracked.model.borrow().writes(key).len()).collect::<Vec<_>>()
         };
         let before = values();
-        self.admin.ok(&format!("group fork {} {COPY} --replace", subject.name)).await;
-        drop(self.quiesce(subject).await);
+        self.admin.ok(&format!("group fork {} {COPY_NAME} --replace", tracked.name)).await;
+        drop(self.quiesce(tracked).await);
         let expected = before.into_iter().zip(values()).map(|(least, most)| least..=most);
-        self.check_state(subject, COPY, expected).await;
-        self.delete(COPY, "--purge").await;
+        self.check_state(tracked, COPY_NAME, expected).await;
+        self.delete(COPY_NAME, "--purge").await;
     }
 
-    pub(super) async fn restore_copy(&self, subject: &Subject, random: &mut Rng) {
-        let (period, _) = self.restore(subject, COPY, random).await;
+    pub(super) async fn restore_copy(&self, tracked: &TrackedGroup, random: &mut Rng) {
+        let (period, _) = self.restore(tracked, COPY_NAME, random).await;
         // After quiescing, the model includes the writes that were in flight at that time.
-        drop(self.quiesce(subject).await);
-        self.check_state(subject, COPY, subject.values_in(&period)).await;
-        self.delete(COPY, "--purge").await;
+        drop(self.quiesce(tracked).await);
+        self.check_state(tracked, COPY_NAME, tracked.values_in(&period)).await;
+        self.delete(COPY_NAME, "--purge").await;
     }
 
     /// Restores a group in place, which undoes its most recent commands. Its clients then continue from the
     /// restored state.
-    pub(super) async fn restore_in_place(&self, subject: &Subject, random: &mut Rng) {
-        let _exclusive = self.quiesce(subject).await;
-        let (period, report) = self.restore(subject, subject.name, random).await;
-        subject.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
-        let values = self.check_state(subject, subject.name, subject.values_in(&period)).await;
-        subject.model.borrow_mut().rewind(&values);
+    pub(super) async fn restore_in_place(&self, tracked: &TrackedGroup, random: &mut Rng) {
+        let _exclusive = self.quiesce(tracked).await;
+        let (period, report) = self.restore(tracked, tracked.name, random).await;
+        tracked.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
+        let values = self.check_state(tracked, tracked.name, tracked.values_in(&period)).await;
+        tracked.model.borrow_mut().rewind(&values);
         // The archive can lack a range that a merge has emptied, and the restore must then report that.
         if report["stderr"].to_string().contains("lacks range") {
-            self.note("re-create the consumer", &report["stderr"].to_string());
+            self.record("re-create the consumer", &report["stderr"].to_string());
             for verb in ["delete", "create"] {
-                self.admin.ok(&format!("consumer {verb} {} {CONSUMER}", subject.name)).await;
+                self.admin.ok(&format!("consumer {verb} {} {CONSUMER}", tracked.name)).await;
             }
-            subject.model.borrow_mut().skip_events();
+            tracked.model.borrow_mut().skip_events();
         }
     }
 
@@ -63,33 +63,33 @@ impl Run {
     /// and the command's report.
     async fn restore(
         &self,
-        subject: &Subject,
+        tracked: &TrackedGroup,
         target: &str,
         random: &mut Rng,
     ) -> (RangeInclusive<u64>, Value) {
-        let (id, since_ms) = subject.identity.get();
+        let (id, since_ms) = tracked.identity.get();
         let mut age_ms = random.u64(..AGE_MS_MAX);
-        wait::until(&format!("{} is restored", subject.name), async || {
+        wait::until(&format!("{} is restored", tracked.name), async || {
             // A new group or range is not restorable before its first base, so a retry selects the current
             // time.
             let time_ms = (now_ms() - std::mem::take(&mut age_ms)).max(since_ms);
             self.await_archive(time_ms).await;
             let option = if random.bool() { "--at" } else { "--before" };
             let line =
-                format!("backup restore archive {} --key backup.key --as {target} --replace", subject.name);
+                format!("backup restore archive {} --key backup.key --as {target} --replace", tracked.name);
             let uncovered = [reason::BACKUP_POINT_NOT_COVERED, reason::BACKUP_NOT_FOUND];
             let report =
-                self.admin.settle(&format!("{line} {option} {}", time_text(time_ms)), &[], &uncovered).await;
+                self.admin.retry(&format!("{line} {option} {}", format_time(time_ms)), &[], &uncovered).await;
             let mut whole = report.ok_or(format!("{option} {time_ms} is not covered"))?;
             let mut report = whole["groups"][0].take();
             report["stderr"] = whole["stderr"].take();
-            self.note("restored", &format!("{option} {time_ms}: {report}"));
+            self.record("restored", &format!("{option} {time_ms}: {report}"));
             let source = |field: &str| report["source"][field].as_u64().expect("a number");
             // A sharded group's source is its first range, which is never older than the group.
             assert!(source("id") >= id, "a predecessor of group {id} was restored: {report}");
             assert!(source("time_ms") <= time_ms, "the state is later than {time_ms}: {report}");
             // No write may be missing up to the requested time, except in the gaps that `--before` passes over.
-            let has_gaps = !report["ranges"].is_null() || self.has_gap(subject).await;
+            let has_gaps = !report["ranges"].is_null() || self.has_gap(tracked).await;
             let complete_ms = if option == "--before" && has_gaps { source("time_ms") } else { time_ms };
             Ok((complete_ms..=time_ms, report))
         })
@@ -97,10 +97,10 @@ impl Run {
     }
 
     /// Returns whether part of the group's log was compacted before it was archived.
-    async fn has_gap(&self, subject: &Subject) -> bool {
-        let listed = self.admin.ok(&format!("backup list archive {} --key backup.key", subject.name)).await;
+    async fn has_gap(&self, tracked: &TrackedGroup) -> bool {
+        let listed = self.admin.ok(&format!("backup list archive {} --key backup.key", tracked.name)).await;
         let mut groups = listed["groups"].as_array().expect("a list").iter();
-        groups.any(|group| group["id"] == subject.identity.get().0 && !group["ranges"][1].is_null())
+        groups.any(|group| group["id"] == tracked.identity.get().0 && !group["ranges"][1].is_null())
     }
 
     /// Waits until the backup service has archived the cluster up to this time.
@@ -114,7 +114,7 @@ impl Run {
             if listed["runs"][0]["archived_until_ms"].as_u64() >= Some(time_ms) {
                 return Ok(());
             }
-            sleep(ARCHIVE_POLL_PAUSE).await;
+            sleep(ARCHIVE_POLL_INTERVAL).await;
             Err(listed["runs"].to_string())
         })
         .await;
@@ -123,20 +123,20 @@ impl Run {
     /// Checks the values of a new group, and that it recognizes each key's last command. Returns the values.
     async fn check_state(
         &self,
-        subject: &Subject,
+        tracked: &TrackedGroup,
         group: &str,
         expected: impl IntoIterator<Item = RangeInclusive<usize>>,
     ) -> Vec<usize> {
         let mut values = Vec::new();
         for (key, expected) in expected.into_iter().enumerate() {
-            let value = self.read(subject, group, key).await;
+            let value = self.read(tracked, group, key).await;
             assert!(
                 expected.contains(&value),
                 "key {key} of {} is {value} in {group}, not {expected:?}",
-                subject.name
+                tracked.name
             );
             if let Some(last) = value.checked_sub(1) {
-                self.repeat(subject, group, key, last).await;
+                self.resend(tracked, group, key, last).await;
             }
             values.push(value);
         }
@@ -144,7 +144,7 @@ impl Run {
     }
 }
 
-impl Subject {
+impl TrackedGroup {
     fn values_in(&self, period: &RangeInclusive<u64>) -> Vec<RangeInclusive<usize>> {
         (0..self.keys.len()).map(|key| self.model.borrow().values_in(key, period)).collect()
     }

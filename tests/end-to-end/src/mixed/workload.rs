@@ -1,7 +1,7 @@
 //! Defines the groups of a mixed run, and the clients that write to them and consume their events.
 
 use super::{
-    Run,
+    MixedRun,
     model::{Delivery, Model, Write},
 };
 use crate::wait;
@@ -24,12 +24,12 @@ use tokio::{
 pub(super) const CONSUMER: &str = "billing";
 /// The delay between a writer's operations, in milliseconds. It keeps the load low enough for a machine with
 /// two cores.
-const WRITE_PAUSE_MS: Range<u64> = 50..700;
-const READ_PAUSE_MS: Range<u64> = 200..2_000;
+const WRITE_INTERVAL_MS: Range<u64> = 50..700;
+const CONSUME_INTERVAL_MS: Range<u64> = 200..2_000;
 const TIMER_DELAY_MS: Range<u64> = 1..3_000;
 /// How long a watch waits for its first event before it ends.
 const FIRST_EVENT_WAIT: Duration = Duration::from_secs(1);
-const QUIET: Duration = Duration::from_millis(150);
+const NEXT_EVENT_WAIT: Duration = Duration::from_millis(150);
 const DELIVERY_EVENTS_MAX: usize = 500;
 /// The size of a `kv` value. The values of all keys together exceed the split size.
 const VALUE_BYTES: usize = 5_000;
@@ -80,7 +80,7 @@ impl Plugin {
 }
 
 /// A group name under test, and the model of the group that currently has that name.
-pub(super) struct Subject {
+pub(super) struct TrackedGroup {
     pub(super) name: &'static str,
     pub(super) plugin: Plugin,
     /// The options of `group create`.
@@ -93,7 +93,7 @@ pub(super) struct Subject {
     gate: RwLock<()>,
 }
 
-impl Subject {
+impl TrackedGroup {
     pub(super) fn all() -> Vec<Self> {
         let new = |name, plugin, options, keys| Self {
             name,
@@ -118,104 +118,104 @@ pub(super) fn now_ms() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_millis().try_into().unwrap_or(u64::MAX))
 }
 
-pub(super) fn time_text(time_ms: u64) -> String {
+pub(super) fn format_time(time_ms: u64) -> String {
     humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + Duration::from_millis(time_ms)).to_string()
 }
 
 /// Retries a call until it succeeds, as long as it fails because of a fault or a paused group.
-async fn persist<T>(what: &str, mut call: impl AsyncFnMut() -> Result<T, ClientError>) -> T {
-    wait::until(what, async || match call().await {
+async fn retry<T>(description: &str, mut call: impl AsyncFnMut() -> Result<T, ClientError>) -> T {
+    wait::until(description, async || match call().await {
         Ok(answer) => Ok(answer),
-        Err(error) if is_passing(&error) => Err(error.to_string()),
-        Err(error) => panic!("{what}: {error:?}"),
+        Err(error) if is_retryable(&error) => Err(error.to_string()),
+        Err(error) => panic!("{description}: {error:?}"),
     })
     .await
 }
 
-fn is_passing(error: &ClientError) -> bool {
+fn is_retryable(error: &ClientError) -> bool {
     error.is_transient() || error.outcome_unknown() || error.reason == reason::PAUSED
 }
 
 /// Parses the first number in a reply.
-fn number(outcome: &Outcome) -> usize {
+fn parse_number(outcome: &Outcome) -> usize {
     let Outcome::Reply(reply) = outcome else { panic!("expected a reply: {outcome:?}") };
     let text = String::from_utf8_lossy(reply);
     let digits = text.split(|letter: char| !letter.is_ascii_digit()).find(|digits| !digits.is_empty());
     digits.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("expected a number: {text}"))
 }
 
-impl Run {
+impl MixedRun {
     /// Runs the writer of one key until the run ends.
-    pub(super) async fn write(&self, subject: &Subject, key: usize, mut random: Rng) {
+    pub(super) async fn write(&self, tracked: &TrackedGroup, key: usize, mut random: Rng) {
         while !self.is_ending.get() {
-            sleep(Duration::from_millis(random.u64(WRITE_PAUSE_MS))).await;
-            let _shared = subject.gate.read().await;
-            let value = subject.model.borrow().writes(key).len();
+            sleep(Duration::from_millis(random.u64(WRITE_INTERVAL_MS))).await;
+            let _shared = tracked.gate.read().await;
+            let value = tracked.model.borrow().writes(key).len();
             match random.u8(..10) {
-                0 if value > 0 => self.repeat(subject, subject.name, key, random.usize(..value)).await,
-                1 if subject.plugin != Plugin::Counter => self.set_timer(subject, &mut random).await,
-                2 | 3 if subject.plugin != Plugin::Typed => {
+                0 if value > 0 => self.resend(tracked, tracked.name, key, random.usize(..value)).await,
+                1 if tracked.plugin != Plugin::Counter => self.set_timer(tracked, &mut random).await,
+                2 | 3 if tracked.plugin != Plugin::Typed => {
                     assert_eq!(
-                        self.read(subject, subject.name, key).await,
+                        self.read(tracked, tracked.name, key).await,
                         value,
                         "{}, key {key}",
-                        subject.name
+                        tracked.name
                     );
                 }
-                _ => self.increment(subject, key).await,
+                _ => self.increment(tracked, key).await,
             }
         }
     }
 
     async fn submit(&self, group: &str, key: &str, idempotency_key: &str, command: &str) -> Submitted {
         let range = self.client.group(group).for_key(key.to_owned());
-        let what = format!("{group} applies {idempotency_key}");
-        persist(&what, async || range.submit_with_key(idempotency_key, command.to_owned()).await).await
+        let description = format!("{group} applies {idempotency_key}");
+        retry(&description, async || range.submit_with_key(idempotency_key, command.to_owned()).await).await
     }
 
     /// Returns a name that no other command of the run has.
-    fn unique(&self, prefix: &str) -> String {
+    fn unique_name(&self, prefix: &str) -> String {
         let commands = &mut self.totals.borrow_mut().commands;
         *commands += 1;
         format!("{prefix}-{commands}")
     }
 
-    async fn increment(&self, subject: &Subject, key: usize) {
-        let (name, idempotency_key) = (subject.keys[key], self.unique("write"));
-        let answer = self.submit(subject.name, name, &idempotency_key, &subject.plugin.increment(name)).await;
-        let mut model = subject.model.borrow_mut();
+    async fn increment(&self, tracked: &TrackedGroup, key: usize) {
+        let (name, idempotency_key) = (tracked.keys[key], self.unique_name("write"));
+        let answer = self.submit(tracked.name, name, &idempotency_key, &tracked.plugin.increment(name)).await;
+        let mut model = tracked.model.borrow_mut();
         model.add_write(key, Write { idempotency_key, position: answer.position });
         assert_eq!(
-            number(&answer.outcome),
+            parse_number(&answer.outcome),
             model.writes(key).len(),
             "{}, key {name:?}: {answer:?}",
-            subject.name
+            tracked.name
         );
     }
 
     /// Resends an acknowledged command, to the tracked group or to a copy, and expects its original outcome.
-    pub(super) async fn repeat(&self, subject: &Subject, group: &str, key: usize, index: usize) {
-        let (name, first) = (subject.keys[key], subject.model.borrow().writes(key)[index].clone());
-        let answer = self.submit(group, name, &first.idempotency_key, &subject.plugin.increment(name)).await;
+    pub(super) async fn resend(&self, tracked: &TrackedGroup, group: &str, key: usize, index: usize) {
+        let (name, first) = (tracked.keys[key], tracked.model.borrow().writes(key)[index].clone());
+        let answer = self.submit(group, name, &first.idempotency_key, &tracked.plugin.increment(name)).await;
         let expected = (true, index + 1, first.position);
         assert_eq!(
-            (answer.repeated, number(&answer.outcome), answer.position),
+            (answer.repeated, parse_number(&answer.outcome), answer.position),
             expected,
             "{group}: {first:?}"
         );
     }
 
     /// Reads a key's value from the tracked group or from a copy.
-    pub(super) async fn read(&self, subject: &Subject, group: &str, key: usize) -> usize {
-        let name = subject.keys[key];
-        let request = match subject.plugin {
+    pub(super) async fn read(&self, tracked: &TrackedGroup, group: &str, key: usize) -> usize {
+        let name = tracked.keys[key];
+        let request = match tracked.plugin {
             Plugin::Kv => format!("sequence {name}"),
             Plugin::Counter => "get".to_owned(),
             // The probe has no query for its counters. A rejection reports the total, and has no effect.
             Plugin::Typed => {
                 const BELOW: i64 = 1 << 40;
                 let command = json!({"method": "add", "args": {"name": "n", "amount": -BELOW}}).to_string();
-                let outcome = self.submit(group, name, &self.unique("read"), &command).await.outcome;
+                let outcome = self.submit(group, name, &self.unique_name("read"), &command).await.outcome;
                 let Outcome::Rejection(text) = outcome else { panic!("expected a rejection: {outcome:?}") };
                 let rejection: Value = serde_json::from_slice(&text).expect("JSON");
                 let total =
@@ -225,44 +225,44 @@ impl Run {
         };
         let range = self.client.group(group).for_key(name);
         let query = async || range.query(request.clone(), Consistency::Linearizable).await;
-        number(&persist(&format!("{group} answers {request}"), query).await.outcome)
+        parse_number(&retry(&format!("{group} answers {request}"), query).await.outcome)
     }
 
-    async fn set_timer(&self, subject: &Subject, random: &mut Rng) {
+    async fn set_timer(&self, tracked: &TrackedGroup, random: &mut Rng) {
         let (route, delay_ms) = (KEYS[random.usize(..KEYS.len())], random.u64(TIMER_DELAY_MS));
-        let name = self.unique(route);
-        let (key, command, event_key) = if subject.plugin == Plugin::Typed {
-            let arguments = json!({"route": route, "id": name, "at": time_text(now_ms() + delay_ms)});
+        let name = self.unique_name(route);
+        let (key, command, event_key) = if tracked.plugin == Plugin::Typed {
+            let arguments = json!({"route": route, "id": name, "at": format_time(now_ms() + delay_ms)});
             (route, json!({"method": "plan", "args": arguments}).to_string(), Some(route))
         } else {
             (&*name, format!("put-expiring {name} x {delay_ms}"), None)
         };
-        let answer = self.submit(subject.name, key, &name, &command).await;
+        let answer = self.submit(tracked.name, key, &name, &command).await;
         assert!(matches!(answer.outcome, Outcome::Reply(_)), "{command}: {answer:?}");
-        subject.model.borrow_mut().add_timer(name, event_key);
+        tracked.model.borrow_mut().add_timer(name, event_key);
     }
 
     /// Runs a consumer that restarts constantly, often before it has acknowledged its events.
-    pub(super) async fn consume(&self, subject: &Subject, mut random: Rng) {
+    pub(super) async fn consume(&self, tracked: &TrackedGroup, mut random: Rng) {
         while !self.is_ending.get() {
-            sleep(Duration::from_millis(random.u64(READ_PAUSE_MS))).await;
-            let _shared = subject.gate.read().await;
-            let only = (random.u8(..4) == 0).then(|| random.usize(..subject.keys.len()));
-            self.deliver(subject, only, only.is_none() && random.bool()).await;
+            sleep(Duration::from_millis(random.u64(CONSUME_INTERVAL_MS))).await;
+            let _shared = tracked.gate.read().await;
+            let key_filter = (random.u8(..4) == 0).then(|| random.usize(..tracked.keys.len()));
+            self.deliver(tracked, key_filter, key_filter.is_none() && random.bool()).await;
         }
     }
 
-    async fn deliver(&self, subject: &Subject, only: Option<usize>, acknowledges: bool) {
-        let (name, group) = (subject.name, self.client.group(subject.name));
+    async fn deliver(&self, tracked: &TrackedGroup, key_filter: Option<usize>, acknowledges: bool) {
+        let (name, group) = (tracked.name, self.client.group(tracked.name));
         let options = WatchOptions::default().start(WatchStart::Consumer(CONSUMER.to_owned()));
-        let options = only.into_iter().fold(options, |options, key| options.key(subject.keys[key]));
+        let options = key_filter.into_iter().fold(options, |options, key| options.key(tracked.keys[key]));
         let mut watch =
-            persist(&format!("{name} is watched"), async || group.watch(options.clone()).await).await;
+            retry(&format!("{name} is watched"), async || group.watch(options.clone()).await).await;
         let mut events = Vec::new();
         while events.len() < DELIVERY_EVENTS_MAX {
-            match timeout(if events.is_empty() { FIRST_EVENT_WAIT } else { QUIET }, watch.next()).await {
+            match timeout(if events.is_empty() { FIRST_EVENT_WAIT } else { NEXT_EVENT_WAIT }, watch.next()).await {
                 Ok(Some(Ok(WatchItem::Event(event)))) => events.push(event),
-                Ok(Some(Err(error))) if is_passing(&error) => break,
+                Ok(Some(Err(error))) if is_retryable(&error) => break,
                 Ok(other) => panic!("{name}: expected an event: {other:?}"),
                 Err(_) => break,
             }
@@ -270,46 +270,46 @@ impl Run {
         let last = events.last().filter(|_| acknowledges);
         if let Some(last) = last {
             let acknowledge = async || group.acknowledge(CONSUMER, &last.cursor).await;
-            persist(&format!("{name} takes an acknowledgement"), acknowledge).await;
+            retry(&format!("{name} takes an acknowledgement"), acknowledge).await;
         }
         self.totals.borrow_mut().events += events.len() as u64;
-        let delivery = Delivery { only, is_acknowledged: last.is_some(), events };
-        subject.model.borrow_mut().deliveries.push(delivery);
+        let delivery = Delivery { key_filter, is_acknowledged: last.is_some(), events };
+        tracked.model.borrow_mut().deliveries.push(delivery);
     }
 
     /// Pauses the group's clients until the guard is dropped, and checks the events that they have received.
-    pub(super) async fn quiesce<'a>(&self, subject: &'a Subject) -> RwLockWriteGuard<'a, ()> {
-        let exclusive = subject.gate.write().await;
-        subject.check_deliveries();
+    pub(super) async fn quiesce<'a>(&self, tracked: &'a TrackedGroup) -> RwLockWriteGuard<'a, ()> {
+        let exclusive = tracked.gate.write().await;
+        tracked.check_deliveries();
         exclusive
     }
 
     /// Checks that no value, event or timer is missing.
-    pub(super) async fn audit(&self, subject: &Subject) {
-        let _exclusive = self.quiesce(subject).await;
+    pub(super) async fn audit(&self, tracked: &TrackedGroup) {
+        let _exclusive = self.quiesce(tracked).await;
         // Writing each key once more shows the consumer's progress through the event, and the key's value
         // through the reply.
-        for key in 0..subject.keys.len() {
-            self.increment(subject, key).await;
+        for key in 0..tracked.keys.len() {
+            self.increment(tracked, key).await;
         }
-        wait::until(&format!("a watch of one key of {} gets its event", subject.name), async || {
-            self.deliver(subject, Some(0), false).await;
-            let model = subject.model.borrow();
+        wait::until(&format!("a watch of one key of {} gets its event", tracked.name), async || {
+            self.deliver(tracked, Some(0), false).await;
+            let model = tracked.model.borrow();
             let newest = model.writes(0).last().map(|write| write.position);
             let mut events = model.deliveries.iter().flat_map(|delivery| &delivery.events);
             if events.any(|event| event.position == newest) { Ok(()) } else { Err(format!("not {newest:?}")) }
         })
         .await;
-        wait::until(&format!("the consumer of {} has received everything", subject.name), async || {
-            self.deliver(subject, None, true).await;
-            subject.check_deliveries();
-            subject.model.borrow().check_consumed()
+        wait::until(&format!("the consumer of {} has received everything", tracked.name), async || {
+            self.deliver(tracked, None, true).await;
+            tracked.check_deliveries();
+            tracked.model.borrow().check_consumed()
         })
         .await;
     }
 }
 
-impl Subject {
+impl TrackedGroup {
     fn check_deliveries(&self) {
         self.model.borrow_mut().check_deliveries(self.name, |event| self.plugin.timer_of(event));
     }

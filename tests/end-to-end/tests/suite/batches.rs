@@ -94,7 +94,7 @@ async fn shared_client_survives_leader_transfers_and_kills() {
         .await;
         assert_eq!(missing_group.expect_err("no such group").reason, reason::GROUP_NOT_FOUND);
         assert!(matches!(rejected.expect("an answer").outcome, Outcome::Rejection(_)));
-        cluster.transfer(&[&format!("test/count-{group}")]).await;
+        cluster.run_transfer(&[&format!("test/count-{group}")]).await;
         progress().await;
     }
     for round in 0..2 {
@@ -129,7 +129,7 @@ async fn unavailable_group_does_not_block_others() {
     cluster.upload("counter").await;
     cluster.create("stuck", "counter").await;
     cluster.create_on("well", "counter", &[1]).await;
-    cluster.hand_to("stuck", 1).await;
+    cluster.transfer_leadership("stuck", 1).await;
     let client = Client::connect([cluster.node(1).address()]).await.expect("it runs");
     client.submit("test/stuck", "add 1").await.expect("applied");
     for node in [2, 3] {

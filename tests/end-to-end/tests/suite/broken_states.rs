@@ -3,7 +3,7 @@
 
 use crate::retained_events::{handle, json, run};
 use quorate_end_to_end::{
-    Background, Cluster, Node, Settings, binary, component, plain_http, prometheus, wait,
+    BackgroundProcess, Cluster, Node, Settings, binary, component, plain_http, prometheus, wait,
 };
 use serde_json::{Value, json};
 use std::{fs, net::TcpStream, path::Path, process::Command};
@@ -181,7 +181,7 @@ const STATES: [(&str, BrokenState); 13] = [
 const SPARE: u64 = 5;
 
 /// Runs a command line, or a step that starts with `!`. Returns the process that the step has started, if any.
-async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Background> {
+async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<BackgroundProcess> {
     let (group, step) = (format!("test/{name}"), step.replace("GROUP", &format!("test/{name}")));
     match step.strip_prefix('!') {
         None => drop(json(cluster, &step)),
@@ -206,7 +206,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
                 "--server",
                 cluster.node(1).address(),
             ]);
-            return Some(Background::spawn(command.current_dir(cluster.directory()), cluster.directory()));
+            return Some(BackgroundProcess::spawn(command.current_dir(cluster.directory()), cluster.directory()));
         }
         Some("session") => {
             let client = cluster.client(quorate_client::ClientConfig::default()).expect("valid addresses");

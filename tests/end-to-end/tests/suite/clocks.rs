@@ -38,7 +38,7 @@ async fn wrong_clock_is_reported_and_does_not_affect_log_time() {
     restart_with_clock(&mut cluster, skewed_node, &clock, HOUR_SECONDS).await;
     // Make the node with the wrong clock lead, so that it timestamps a command.
     let after = wait::until("the node leads briefly", async || {
-        cluster.hand_to("locks", skewed_node).await;
+        cluster.transfer_leadership("locks", skewed_node).await;
         let submitted = cluster.submit_to(skewed_node, "locks", "acquire backup ben 1000 1000").await;
         submitted.map_err(|status| status.to_string())
     })

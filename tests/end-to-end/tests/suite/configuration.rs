@@ -50,7 +50,7 @@ async fn variables_override_the_file_at_start_and_on_reload() {
     cluster.node_mut(1).start();
     cluster.ready().await;
     let cores = available_parallelism().map_or(1, usize::from).clamp(2, 256);
-    cluster.has_logged(1, &format!("apply_threads=3 observer_threads={cores} ")).await;
+    cluster.wait_for_log(1, &format!("apply_threads=3 observer_threads={cores} ")).await;
     cluster.node(1).reconfigure("uploads_max = 1", "uploads_max = 3");
     assert_eq!(reload(&cluster).json(), json!({ "node": 1, "changes": [] }));
 }

@@ -307,8 +307,8 @@ async fn corrupt_state_value_is_never_served_and_restart_repairs_it() {
     assert_others_continue(&cluster).await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     restart_and_verify(&mut cluster).await;
-    cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
-    cluster.has_logged(VICTIM, "state.damaged").await;
+    cluster.wait_for_log(VICTIM, "rebuilding it from snapshots and logs").await;
+    cluster.wait_for_log(VICTIM, "state.damaged").await;
     CORRUPT_STATE.wait(&cluster, false).await;
 }
 
@@ -320,7 +320,7 @@ async fn state_with_missing_table_file_is_rebuilt() {
         .expect("the file is removed");
     assert_others_continue(&cluster).await;
     restart_and_verify(&mut cluster).await;
-    cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
+    cluster.wait_for_log(VICTIM, "rebuilding it from snapshots and logs").await;
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Tests of `quorate dev PLUGIN_DIR`. The plugins are written in C, because those build fastest.
 
 use quorate_client::{Consistency, CreateGroupRequest, Outcome};
-use quorate_end_to_end::{DevLoop, quorate_in, skipped, wait};
+use quorate_end_to_end::{DevLoop, quorate_in, skip_if_unbuildable, wait};
 use serde_json::{Value, json};
 use std::{
     fs::{self, Permissions},
@@ -94,18 +94,18 @@ fn assert_mentions(value: &Value, parts: &[&str]) {
 
 #[tokio::test]
 async fn saves_keep_the_state_and_failures_keep_the_old_version() {
-    if skipped("c") {
+    if skip_if_unbuildable("c") {
         return;
     }
     let project = Project::counter();
     project.edit("+ 1", "+ typo");
     let mut dev = project.dev(&[]).await;
-    assert_mentions(&dev.outcome("failed").await, &["PLUGIN_DOES_NOT_BUILD", "machine.c", "typo"]);
+    assert_mentions(&dev.expect_outcome("failed").await, &["PLUGIN_DOES_NOT_BUILD", "machine.c", "typo"]);
     project.edit("+ typo", "+ 1");
-    assert_eq!(dev.outcome("deployed").await["action"], "created");
+    assert_eq!(dev.expect_outcome("deployed").await["action"], "created");
     assert_eq!(count(&dev, GROUP).await, "first 1");
     project.edit("first", "second");
-    assert_eq!(dev.outcome("deployed").await["action"], "upgraded");
+    assert_eq!(dev.expect_outcome("deployed").await["action"], "upgraded");
     assert_eq!(count(&dev, GROUP).await, "second 2");
 
     let crash = r#"quorate_log(QUORATE_ERROR, "bad setup"); if (1)"#;
@@ -115,16 +115,16 @@ async fn saves_keep_the_state_and_failures_keep_the_old_version() {
         ("if (command.data[0] == '!')", crash, ["PLUGIN_DOES_NOT_RUN", "bad setup"]),
     ]) {
         project.edit(good, bad);
-        let failed = dev.outcome("failed").await;
+        let failed = dev.expect_outcome("failed").await;
         assert_mentions(&failed["error"], &expected);
         assert_eq!(failed["running"], "dev/tally@dev-2");
         assert_eq!(count(&dev, GROUP).await, format!("second {total}"));
         project.edit(bad, good);
-        assert_eq!(dev.outcome("deployed").await["action"], "unchanged");
+        assert_eq!(dev.expect_outcome("deployed").await["action"], "unchanged");
     }
 
     project.edit("second", "third");
-    dev.outcome("deployed").await;
+    dev.expect_outcome("deployed").await;
     wait::until("only the running version and its rollback target remain", async || {
         let plugins = dev.client.list_plugins(Some("dev")).await.expect("a list");
         let names: Vec<_> = plugins.into_iter().map(|plugin| plugin.reference).collect();
@@ -135,27 +135,27 @@ async fn saves_keep_the_state_and_failures_keep_the_old_version() {
 }
 
 #[tokio::test]
-async fn clients_breaking_changes_and_the_log_follow_the_plugin() {
-    if skipped("c") {
+async fn plugin_change_updates_clients_warnings_and_log() {
+    if skip_if_unbuildable("c") {
         return;
     }
     let project = Project::counter();
     let mut dev = project.dev(&["--client", "api.ts", "--client", "api.py"]).await;
-    let created = dev.outcome("deployed").await;
+    let created = dev.expect_outcome("deployed").await;
     assert_eq!(created["clients"], json!(["api.ts", "api.py"]), "{created}");
     assert!(project.read("api.ts").contains("class Tally "));
 
     project.edit("increment", "bump");
-    let warnings = dev.outcome("deployed").await["warnings"].to_string();
+    let warnings = dev.expect_outcome("deployed").await["warnings"].to_string();
     assert!(warnings.contains("increment") && !warnings.contains("--reset"), "{warnings}");
     assert!(project.read("api.ts").contains("bump(") && project.read("api.py").contains("def bump("));
 
     project.edit("integer", "boolean");
-    let upgraded = dev.outcome("deployed").await;
+    let upgraded = dev.expect_outcome("deployed").await;
     assert_mentions(&upgraded["warnings"], &["totals", "migrate", "--reset"]);
     assert_eq!(upgraded["clients"], json!([]));
     project.edit("boolean", "integer");
-    assert_eq!(dev.outcome("deployed").await["warnings"], json!([]));
+    assert_eq!(dev.expect_outcome("deployed").await["warnings"], json!([]));
 
     for command in ["!", "@"] {
         dev.client.submit(GROUP, command).await.expect("the group runs");
@@ -174,12 +174,12 @@ async fn clients_breaking_changes_and_the_log_follow_the_plugin() {
 
 #[tokio::test]
 async fn a_restart_resumes_and_a_reset_recreates_one_group_once() {
-    if skipped("c") {
+    if skip_if_unbuildable("c") {
         return;
     }
     let project = Project::template();
     let mut dev = project.dev(&["--group=shop/words", "--client=api.ts"]).await;
-    assert_mentions(&dev.outcome("deployed").await["warnings"], &["api.ts", "not typed"]);
+    assert_mentions(&dev.expect_outcome("deployed").await["warnings"], &["api.ts", "not typed"]);
     let (name, plugin) = ("shop/other".to_owned(), "shop/tally@dev-1".to_owned());
     dev.client
         .create_group(CreateGroupRequest { name, plugin, ..Default::default() })
@@ -189,19 +189,19 @@ async fn a_restart_resumes_and_a_reset_recreates_one_group_once() {
     dev.interrupt().await;
 
     let mut dev = project.dev(&["--group=shop/words"]).await;
-    assert_eq!(dev.outcome("deployed").await["action"], "unchanged");
+    assert_eq!(dev.expect_outcome("deployed").await["action"], "unchanged");
     assert_eq!(count(&dev, "shop/words").await, "2");
     dev.interrupt().await;
 
     project.edit("+ 1", "+ typo");
     let mut dev = project.dev(&["--group=shop/words", "--reset"]).await;
-    dev.outcome("failed").await;
+    dev.expect_outcome("failed").await;
     assert_eq!(count(&dev, "shop/words").await, "3");
     project.edit("+ typo", "+ 1");
-    assert_eq!(dev.outcome("deployed").await["action"], "reset");
+    assert_eq!(dev.expect_outcome("deployed").await["action"], "reset");
     assert_eq!(count(&dev, "shop/words").await, "1");
     project.edit("+ 1", "+ 10");
-    assert_eq!(dev.outcome("deployed").await["plugin"], "shop/tally@dev-3");
+    assert_eq!(dev.expect_outcome("deployed").await["plugin"], "shop/tally@dev-3");
     assert_eq!([count(&dev, "shop/words").await, count(&dev, "shop/other").await], ["11", "2"]);
     dev.interrupt().await;
 }
@@ -213,7 +213,7 @@ case "$*" in *plugin.wasm*) mktemp; echo $$ > ../pid; while [ -e ../pid ]; do sl
 "#;
 
 #[tokio::test]
-async fn a_save_during_a_build_repeats_it_and_an_interrupt_leaves_nothing_behind() {
+async fn save_during_build_rebuilds_and_interrupt_cleans_up() {
     let project = Project::template();
     let [root, temporary, compiler] = ["..", "../tmp", "../bin/clang"].map(|name| project.path(name));
     for directory in [&temporary, &root.join("bin")] {

@@ -118,7 +118,7 @@ async fn diverged_leader_stops_only_itself() {
     let before = corrupt_store(&mut cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    cluster.hand_to("group", VICTIM).await;
+    cluster.transfer_leadership("group", VICTIM).await;
     // The leader replies from its corrupted state, because the divergence has not been detected yet.
     cluster.submit("group", "swap key right").await;
     assert_replaced(&cluster, &before, "put other value").await;

@@ -93,8 +93,8 @@ async fn nodes_of_two_clusters_of_one_name_keep_apart_and_both_say_so() {
     (1..=2).for_each(|node| here.node_mut(node).kill());
     here.node(2).reconfigure(here.node(1).address(), there.node(1).address());
     here.node_mut(2).start();
-    here.has_logged(2, "not to this node's cluster; correct").await;
-    there.has_logged(1, "it belongs to another cluster of the same name").await;
+    here.wait_for_log(2, "not to this node's cluster; correct").await;
+    there.wait_for_log(1, "it belongs to another cluster of the same name").await;
 
     here.node_mut(1).start();
     here.ready().await;

@@ -145,7 +145,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     cluster.node_mut(VICTIM).kill();
     fill_disk(&ballast);
     cluster.node_mut(VICTIM).start();
-    cluster.has_logged(VICTIM, "free up space on that disk; retrying").await;
+    cluster.wait_for_log(VICTIM, "free up space on that disk; retrying").await;
 
     // The node restarts with its running binary, even if that file was replaced.
     fs::remove_file(&installed).expect("it exists");

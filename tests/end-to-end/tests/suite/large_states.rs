@@ -71,7 +71,7 @@ async fn large_snapshot_transfer_survives_receiver_crash() {
     cluster.node_mut(NEW_NODE).start();
     cluster.ready().await;
     cluster.assert_replicas_converge("pairs").await;
-    cluster.has_logged(NEW_NODE, "state database is damaged; rebuilding it").await;
+    cluster.wait_for_log(NEW_NODE, "state database is damaged; rebuilding it").await;
     assert!(snapshot_files(&cluster, "0.sst").len() == 1, "the snapshot still exists");
 }
 
@@ -86,13 +86,13 @@ async fn slow_snapshot_transfer_survives_leader_changes() {
     for number in 0..VALUES {
         cluster.submit("pairs", &format!("put key-{number} {}", value(number))).await;
     }
-    cluster.hand_to("pairs", 1).await;
+    cluster.transfer_leadership("pairs", 1).await;
     let node = NEW_NODE.to_string();
     let added = cluster.quorate(&["group", "members", "add", "test/pairs", "--node", &node, "--no-wait"]);
     assert_eq!(added.code, 0, "{added:?}");
     let has_begun = async || snapshot_files(&cluster, "0.sst").pop().ok_or_else(|| "no data yet".to_owned());
     wait::until("the transfer has begun", has_begun).await;
-    cluster.hand_to("pairs", 2).await;
-    cluster.hand_to("pairs", 1).await;
+    cluster.transfer_leadership("pairs", 2).await;
+    cluster.transfer_leadership("pairs", 1).await;
     cluster.assert_replicas_converge_on("pairs", &[1, 2, NEW_NODE]).await;
 }

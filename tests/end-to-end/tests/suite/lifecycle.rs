@@ -45,7 +45,7 @@ async fn store_machine_is_notified_of_leader_change() {
 
 /// Waits until the node's log shows that the plugin's `callback` was called.
 async fn wait_for_callback(cluster: &Cluster, node: u64, callback: &str) {
-    cluster.has_logged(node, &format!("lifecycle: {callback}")).await;
+    cluster.wait_for_log(node, &format!("lifecycle: {callback}")).await;
 }
 
 #[tokio::test]
@@ -65,7 +65,7 @@ async fn plugin_receives_every_lifecycle_callback() {
     })
     .await;
 
-    cluster.hand_to("group", follower).await;
+    cluster.transfer_leadership("group", follower).await;
     wait_for_callback(&cluster, leader, "leader-stop").await;
     wait_for_callback(&cluster, leader, "start-following").await;
     wait_for_callback(&cluster, follower, "stop-following").await;

@@ -1,7 +1,7 @@
 //! Tests that data that is continually created and removed does not accumulate on disk.
 
 use quorate_end_to_end::{
-    long_life::{Life, LongLife},
+    long_life::{ChurnKind, ChurnWorkload},
     wait,
 };
 
@@ -13,12 +13,12 @@ const TIMES: u64 = 6;
 /// commands.
 const CONFIGURATION: &str = "[snapshots]\nentries = 10\nlog_margin_entries = 1\n";
 
-async fn lives(life: Life) {
-    let mut group = LongLife::start(life, CONFIGURATION).await;
-    group.work_off(ROUNDS).await;
+async fn lives(life: ChurnKind) {
+    let mut group = ChurnWorkload::start(life, CONFIGURATION).await;
+    group.run_rounds(ROUNDS).await;
     group.restart().await;
     let early = group.stored_bytes();
-    group.work_off(ROUNDS * (TIMES - 1)).await;
+    group.run_rounds(ROUNDS * (TIMES - 1)).await;
     group.restart().await;
     // A database deletes obsolete files with a delay. Leaked messages would more than double the size.
     wait::until(&format!("{life:?} takes little more than {early} bytes"), || async {
@@ -30,15 +30,15 @@ async fn lives(life: Life) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_that_are_acknowledged_leave_nothing_behind() {
-    lives(Life::Queue).await;
+    lives(ChurnKind::Queue).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn locks_that_are_released_or_expire_leave_nothing_behind() {
-    lives(Life::Lock).await;
+    lives(ChurnKind::Lock).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_that_are_closed_or_abandoned_leave_nothing_behind() {
-    lives(Life::Sessions).await;
+    lives(ChurnKind::Sessions).await;
 }

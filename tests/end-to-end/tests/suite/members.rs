@@ -133,7 +133,7 @@ async fn a_learner_follows_and_is_promoted() {
     assert_eq!(error_reason(&run_members_command(&cluster, &["add", "test/group", "--node", "4"])), "INVALID_ARGUMENT");
     let report = run_members_command(&cluster, &["promote", "test/group", "--node", "4"]).json();
     assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3, 4]);
-    cluster.hand_to("group", 4).await;
+    cluster.transfer_leadership("group", 4).await;
     assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
 }
 
@@ -150,7 +150,7 @@ async fn removed_replica_is_destroyed_and_readded_with_new_id() {
     for node in [3, 1] {
         let before = cluster.replica(node, "group").await.expect("a replica").replica;
         // Make the node the leader first, so that the test covers the removal of a leader.
-        cluster.hand_to("group", node).await;
+        cluster.transfer_leadership("group", node).await;
         let report = run_members_command(&cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
         assert_eq!(nodes_with_role(&report, "voter").len(), 2, "{report}");
         wait_until_removed(&cluster, node, group).await;

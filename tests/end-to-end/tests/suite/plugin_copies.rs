@@ -4,12 +4,12 @@ use crate::retained_events::json;
 use quorate_end_to_end::{Cluster, Settings};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_node_fetches_the_plugins_that_no_replica_runs() {
+async fn new_node_fetches_unused_plugins() {
     let mut cluster =
         Cluster::start_with(Settings { nodes: 2, initial_nodes: Some(1), ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.node_mut(2).start();
-    cluster.has_logged(2, "plugin fetched").await;
+    cluster.wait_for_log(2, "plugin fetched").await;
     for line in ["node wait 2", "node drain 1"] {
         json(&cluster, line);
     }

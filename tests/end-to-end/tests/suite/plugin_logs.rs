@@ -18,7 +18,7 @@ async fn lines_above_rate_limit_are_dropped_reported_and_counted() {
     // The limit allows a burst of ten lines, plus one for each elapsed second.
     assert!((1..60).contains(&dropped), "{described}");
     for line in ["log rate limit of 1 lines per second", "line 0 tenant=test group=test/loud index="] {
-        cluster.has_logged(1, line).await;
+        cluster.wait_for_log(1, line).await;
     }
     let text = cluster.quorate(&["group", "describe", "test/loud"]).stdout;
     assert!(text.contains("lines of plugin log output"), "{text}");
@@ -33,7 +33,7 @@ async fn panic_message_during_save_is_logged() {
     cluster.submit("shut", &format!("on-save panic {PANIC_MESSAGE}")).await;
     let output = cluster.quorate(&["group", "snapshot", "test/shut"]);
     assert!(output.code == 1 && output.stderr.contains(PANIC_MESSAGE), "{output:?}");
-    cluster.has_logged(1, &format!("{PANIC_MESSAGE} tenant=test group=test/shut index=")).await;
+    cluster.wait_for_log(1, &format!("{PANIC_MESSAGE} tenant=test group=test/shut index=")).await;
 }
 
 /// A `quorate dev` process, which is killed on drop.

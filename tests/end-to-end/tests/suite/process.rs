@@ -227,7 +227,7 @@ async fn node_out_of_file_descriptors_transfers_leadership_and_recovers() {
         if has_new_leader { Ok(()) } else { Err(format!("node {} leads", replica.leader_node)) }
     })
     .await;
-    cluster.has_logged(leader, "client connections are being refused").await;
+    cluster.wait_for_log(leader, "client connections are being refused").await;
     let (elapsed, used) = (start.elapsed(), cpu_time(process) - used_before);
     // Retrying a failing `accept` in a tight loop would keep a core busy.
     assert!(used < elapsed / 2, "the node used {used:?} of CPU time in {elapsed:?}");

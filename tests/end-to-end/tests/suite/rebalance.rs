@@ -15,7 +15,7 @@ async fn cluster_led_by_node_1() -> Cluster {
     for group in GROUPS {
         cluster.create(group, "counter").await;
         cluster.submit(group, "add 1").await;
-        cluster.hand_to(group, 1).await;
+        cluster.transfer_leadership(group, 1).await;
     }
     cluster
 }

@@ -2,7 +2,7 @@
 
 use quorate_client::{ClientConfig, FollowItem, GroupHandle, Outcome};
 use quorate_end_to_end::{
-    Background, Cluster, Output, Settings, binary,
+    BackgroundProcess, Cluster, Output, Settings, binary,
     wait::{self, WAIT_TIMEOUT},
 };
 use quorate_proto::reason;
@@ -105,7 +105,7 @@ async fn events_and_consumers_survive_snapshot_transfer_and_full_crash() {
         let third = read(&cluster, plugin, "--consumer billing --ack", 1..=3);
         let mut command =
             watcher(&cluster, &format!("test/{plugin} --from-oldest --count 70 --timeout 2min"));
-        let running = Background::spawn(&mut command, cluster.directory());
+        let running = BackgroundProcess::spawn(&mut command, cluster.directory());
         let has_read =
             async || if running.log().contains(r#""payload":"5""#) { Ok(()) } else { Err(running.log()) };
         wait::until("the watcher has caught up", has_read).await;
@@ -232,7 +232,7 @@ async fn watch_acks_filtered_events_but_not_unprinted_ones() {
     assert_eq!(pending(&cluster, "kv"), 3);
 
     let mut filtered = watcher(&cluster, "test/kv --consumer billing --ack --topic delete");
-    let running = Background::spawn(&mut filtered, cluster.directory());
+    let running = BackgroundProcess::spawn(&mut filtered, cluster.directory());
     let is_done = async || if pending(&cluster, "kv") == 0 { Ok(()) } else { Err(running.log()) };
     wait::until("the skipped events are acknowledged", is_done).await;
     assert_eq!(running.kill().stdout, "");
@@ -265,7 +265,7 @@ async fn watch_that_cannot_resume_exits_with_its_cursor() {
     emit(&cluster, "counter", 1..=1).await;
     let first = read(&cluster, "counter", "--from-oldest", 1..=1);
     let mut command = watcher(&cluster, "test/counter --from-oldest --count 2 --timeout 5s");
-    let running = Background::spawn(&mut command, cluster.directory());
+    let running = BackgroundProcess::spawn(&mut command, cluster.directory());
     let has_read = async || if running.log().contains(cursor(&first)) { Ok(()) } else { Err(running.log()) };
     wait::until("the watcher has caught up", has_read).await;
     cluster.node_mut(1).kill();

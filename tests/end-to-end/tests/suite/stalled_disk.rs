@@ -39,7 +39,7 @@ async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
         assert_eq!(cluster.submit_reply(group, "add 1").await, "1");
     }
     for group in ["busy", "idle"] {
-        cluster.hand_to(group, VICTIM).await;
+        cluster.transfer_leadership(group, VICTIM).await;
     }
 
     let frozen = disk.freeze();

@@ -70,7 +70,7 @@ async fn damage_state(cluster: &mut Cluster, node: u64) {
     fs::remove_file(cluster.node(node).data_directory().join("state/CURRENT")).expect("a file of the node");
     cluster.node_mut(node).start();
     cluster.ready().await;
-    cluster.has_logged(node, "state database is damaged").await;
+    cluster.wait_for_log(node, "state database is damaged").await;
 }
 
 /// Runs a command that must succeed, in the cluster's directory.

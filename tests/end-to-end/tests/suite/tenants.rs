@@ -242,7 +242,7 @@ async fn new_token_works_immediately_on_every_node_and_is_audited() {
 async fn authentication_is_enabled_under_load_and_survives_restarts() {
     let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
-    cluster.has_logged(1, "authentication is disabled: anyone").await;
+    cluster.wait_for_log(1, "authentication is disabled: anyone").await;
     cluster.upload("counter").await;
     for group in ["group", "load"] {
         cluster.create(group, "counter").await;
@@ -323,7 +323,7 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
         restart_under_load(&mut cluster, round % 3 + 1, &load).await;
     }
     load.end().await;
-    cluster.has_logged(1, "clients must authenticate, but nodes need not").await;
+    cluster.wait_for_log(1, "clients must authenticate, but nodes need not").await;
 
     // A node with an empty data directory serves no requests until it has reached its peers.
     (1..=3).for_each(|id| cluster.node(id).pause());

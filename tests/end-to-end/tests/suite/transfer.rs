@@ -15,7 +15,7 @@ async fn transfer_to_named_node_loses_no_command() {
             assert_eq!(cluster.submit_reply("count", "add 1").await, count.to_string());
             // The node that reports the leader may learn of the transfer later than the previous leader.
             wait::until("the other nodes know the new leader", || async {
-                cluster.hand_to("count", node).await;
+                cluster.transfer_leadership("count", node).await;
                 match cluster.leader("count").await {
                     leader if leader == node => Ok(()),
                     leader => Err(format!("node {leader} leads")),
@@ -35,7 +35,7 @@ async fn transfer_without_target_picks_another_node() {
     cluster.create("pairs", "kv").await;
     let leader = wait::until("another node leads", || async {
         let before = cluster.leader("pairs").await;
-        let moved = cluster.transfer(&["test/pairs"]).await;
+        let moved = cluster.run_transfer(&["test/pairs"]).await;
         assert_ne!(moved["leader_node"], moved["from_node"], "{moved}");
         // An election may have happened between the lookup and the transfer.
         if moved["from_node"] == before {
@@ -105,7 +105,7 @@ async fn catalog_leader(cluster: &Cluster) -> u64 {
 async fn catalog_leader_follows_transfer_and_priority() {
     let cluster = Cluster::start().await;
     let target = 1 + catalog_leader(&cluster).await % 3;
-    let moved = cluster.transfer(&["quorate/catalog", "--to", &target.to_string()]).await;
+    let moved = cluster.run_transfer(&["quorate/catalog", "--to", &target.to_string()]).await;
     assert_eq!(moved["leader_node"], target, "{moved}");
     let preferred = 1 + target % 3;
     let node = preferred.to_string();

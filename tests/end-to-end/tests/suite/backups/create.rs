@@ -14,7 +14,7 @@ async fn backups_skip_unchanged_groups_and_survive_failed_nodes() {
     let mut fixture = Fixture::start(3).await.with_groups().await;
     fixture.cluster.create_on("single", "counter", &[3]).await;
     fixture.cluster.upload("greeter").await;
-    fixture.cluster.hand_to("count", 1).await;
+    fixture.cluster.transfer_leadership("count", 1).await;
     fixture.cluster.submit_reply("count", "add 3").await;
     fixture.cluster.submit_reply("pairs", "put color blue").await;
     fixture.fails("backup create ARCHIVE test/missing", "GROUP_NOT_FOUND");

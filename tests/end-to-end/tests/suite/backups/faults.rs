@@ -11,7 +11,7 @@ use super::{
     secrets::assert_no_secret,
     workload::{Model, Workload, listed},
 };
-use quorate_end_to_end::{Background, Output, Settings};
+use quorate_end_to_end::{BackgroundProcess, Output, Settings};
 use std::{
     collections::BTreeSet,
     env,
@@ -130,7 +130,7 @@ impl Scenario {
         self.workload.archived(&self.fixture).await;
 
         let until_kill = create_time.max(restore_time);
-        let start = async |line: &str, time: Duration| -> Background {
+        let start = async |line: &str, time: Duration| -> BackgroundProcess {
             tokio::time::sleep(until_kill - time).await;
             let process = self.fixture.spawn(line);
             tokio::time::sleep(time).await;

@@ -20,7 +20,7 @@ mod sharded;
 mod undelete;
 mod workload;
 
-use quorate_end_to_end::{Background, Cluster, Output, Settings, binary, quorate_in};
+use quorate_end_to_end::{BackgroundProcess, Cluster, Output, Settings, binary, quorate_in};
 use serde_json::Value;
 use std::{
     fs, mem,
@@ -119,11 +119,11 @@ impl Fixture {
     }
 
     /// Starts a command without waiting for it.
-    fn spawn(&self, line: &str) -> Background {
+    fn spawn(&self, line: &str) -> BackgroundProcess {
         let mut command = Command::new(binary());
         command.args(self.arguments(line)).current_dir(self.cluster.directory());
         command.env("QUORATE_SERVER", self.cluster.addresses().join(",")).env_remove("RUST_LOG");
-        Background::spawn(&mut command, self.cluster.directory())
+        BackgroundProcess::spawn(&mut command, self.cluster.directory())
     }
 
     fn arguments(&self, line: &str) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! Tests of the backup service, `quorate backup run`.
 
 use super::Fixture;
-use quorate_end_to_end::{Background, Settings, component, plain_http::ask, wait};
+use quorate_end_to_end::{BackgroundProcess, Settings, component, plain_http::ask, wait};
 use serde_json::Value;
 use std::fs;
 
@@ -15,7 +15,7 @@ async fn fixture(nodes: u64, configuration: &str) -> Fixture {
     Fixture::start_with(settings).await.with_groups().await
 }
 
-pub(super) async fn logged(service: &Background, text: &str, times: usize) {
+pub(super) async fn logged(service: &BackgroundProcess, text: &str, times: usize) {
     wait::until(text, async || {
         (service.log().matches(text).count() >= times).then_some(()).ok_or_else(|| service.log())
     })
@@ -23,18 +23,18 @@ pub(super) async fn logged(service: &Background, text: &str, times: usize) {
 }
 
 /// Starts a backup service, and waits for its first complete backup.
-pub(super) async fn start(fixture: &Fixture, options: &str) -> Background {
+pub(super) async fn start(fixture: &Fixture, options: &str) -> BackgroundProcess {
     let service = fixture.spawn(&format!("{RUN} {options}"));
     logged(&service, "completed a backup", 1).await;
     service
 }
 
-pub(super) async fn stop(service: Background) {
+pub(super) async fn stop(service: BackgroundProcess) {
     let output = service.terminate().await;
     assert_eq!(output.code, 0, "{output:?}");
 }
 
-async fn metric(service: &Background, name: &str, is_expected: fn(f64) -> bool) {
+async fn metric(service: &BackgroundProcess, name: &str, is_expected: fn(f64) -> bool) {
     let log = service.log();
     let address = log.split("http://").nth(1).and_then(|rest| rest.split('/').next()).expect("an address");
     wait::until(name, async || {
@@ -154,7 +154,7 @@ async fn a_gap_leads_to_a_new_base_and_a_slow_base_does_not_delay_the_log() {
 #[tokio::test(flavor = "multi_thread")]
 async fn archiving_follows_an_upgrade_a_failover_and_a_recovery() {
     let mut fixture = fixture(3, "").await;
-    fixture.cluster.hand_to("count", 3).await;
+    fixture.cluster.transfer_leadership("count", 3).await;
     // The archive has no catalog, so the new plugin can only be archived through the log.
     let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY}"));
     logged(&service, "completed a backup", 1).await;

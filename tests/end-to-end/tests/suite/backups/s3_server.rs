@@ -1,7 +1,7 @@
 //! Runs a real S3 server on loopback: SeaweedFS, with static credentials and without telemetry.
 
 use quorate_cluster::Ports;
-use quorate_end_to_end::{Background, plain_http, say_skipped, wait};
+use quorate_end_to_end::{BackgroundProcess, plain_http, say_skipped, wait};
 use serde_json::json;
 use std::{env, fs, path::PathBuf, process::Command};
 use tempfile::TempDir;
@@ -12,9 +12,9 @@ pub(super) const SECRET_KEY: &str = "test-only-Jq4vX9tB2mWz7LcR5nYd";
 const ACCESS_KEY: &str = "quorate-tests";
 
 /// Each service's slot in the block of ports. Its gRPC port is the next one.
-const SERVICES: [(&str, u64); 4] = [("master", 1), ("volume", 3), ("filer", FILER), ("s3", S3)];
-const FILER: u64 = 5;
-const S3: u64 = 7;
+const SERVICES: [(&str, u64); 4] = [("master", 1), ("volume", 3), ("filer", FILER_SLOT), ("s3", S3_SLOT)];
+const FILER_SLOT: u64 = 5;
+const S3_SLOT: u64 = 7;
 
 const FLAGS: [&str; 15] = [
     "-dir=.",
@@ -37,7 +37,7 @@ const FLAGS: [&str; 15] = [
 
 /// A server with the bucket of [`URL`]. Dropping it kills the process and deletes the data.
 pub(super) struct S3Server {
-    process: Option<Background>,
+    process: Option<BackgroundProcess>,
     program: PathBuf,
     ports: Ports,
     directory: TempDir,
@@ -62,7 +62,7 @@ impl S3Server {
         let mut server =
             Self { process: None, program: PathBuf::from(programs).join("weed"), ports, directory };
         server.restart().await;
-        let created = plain_http::ask(&server.ports.address(FILER), "POST /buckets/backups/", "", b"").await;
+        let created = plain_http::ask(&server.ports.address(FILER_SLOT), "POST /buckets/backups/", "", b"").await;
         assert_eq!(created.status, 201, "{created:?}");
         Some(server)
     }
@@ -72,7 +72,7 @@ impl S3Server {
         format!(
             "access_key_id = \"{ACCESS_KEY}\"\nsecret_access_key = \"{SECRET_KEY}\"\n\
              endpoint = \"http://{}\"\nallow_http = true\n",
-            self.ports.address(S3)
+            self.ports.address(S3_SLOT)
         )
     }
 
@@ -96,7 +96,7 @@ impl S3Server {
             command.arg(format!("-{service}.port={}", self.port(slot)));
             command.arg(format!("-{service}.port.grpc={}", self.port(slot + 1)));
         }
-        let mut process = Background::spawn(&mut command, directory);
+        let mut process = BackgroundProcess::spawn(&mut command, directory);
         for (service, slot) in SERVICES {
             wait::until(&format!("the {service} service of SeaweedFS listens"), async || {
                 assert!(process.is_running(), "SeaweedFS exited: {}", process.log());

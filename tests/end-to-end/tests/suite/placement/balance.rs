@@ -37,7 +37,7 @@ async fn restarts_move_only_leaders_and_balancing_uses_fewest_moves() {
     assert!(!texts(&moves, "group").contains(&"test/pinned"), "{moves}");
 
     let chosen = fixture.cluster.leader("pinned").await % 3 + 1;
-    fixture.cluster.hand_to("pinned", chosen).await;
+    fixture.cluster.transfer_leadership("pinned", chosen).await;
     let explain = "placement explain test/pinned";
     fixture
         .until("the manual transfer is respected", explain, |group| has(&group["problems"], "held-leader"))

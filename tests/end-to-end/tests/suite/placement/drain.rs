@@ -1,7 +1,7 @@
 //! Tests of draining a node. A drain is recorded in the catalog, so any placement driver can continue it.
 
 use super::{Fixture, LARGE_DISK, SMALL_DISK, list, node, settings, texts};
-use quorate_end_to_end::{Background, Settings, binary};
+use quorate_end_to_end::{BackgroundProcess, Settings, binary};
 use serde_json::json;
 use std::process::Command;
 
@@ -26,7 +26,7 @@ async fn drain_survives_cli_exit_and_catalog_failover_in_advise_mode() {
     assert_eq!(fixture.history("move").await, json!([]), "the first drain was paused, and then canceled");
     let mut command = Command::new(binary());
     command.args(["node", "drain", "4", "--server", fixture.cluster.node(4).address()]);
-    let command = Background::spawn(&mut command, fixture.cluster.directory());
+    let command = BackgroundProcess::spawn(&mut command, fixture.cluster.directory());
     fixture.voters_become("test/quick", &[1, 2, 3]).await;
     let output = command.kill();
     assert_eq!(output.code, -1, "the command was still waiting: {output:?}");

@@ -2,7 +2,7 @@
 
 use super::*;
 use quorate_client::{Event, EventStream, Outcome, WatchItem, WatchOptions};
-use quorate_end_to_end::skipped;
+use quorate_end_to_end::skip_if_unbuildable;
 use std::collections::BTreeSet;
 
 /// Returns the IDs and routing keys of the first `count` retained events.
@@ -57,7 +57,7 @@ async fn scheduled_call_events_carry_their_key_in_every_language() {
     for (toolchain, probe) in
         [("rust", "probe-rust"), ("go", "probe-go"), ("js", "probe-typescript"), ("python", "probe-python")]
     {
-        if skipped(toolchain) {
+        if skip_if_unbuildable(toolchain) {
             continue;
         }
         // Compiling an interpreter can take longer than `Cluster::upload` waits.

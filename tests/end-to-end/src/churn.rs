@@ -8,21 +8,21 @@ use std::{fs, io, path::Path, time::Duration};
 use tokio::task::JoinSet;
 
 /// How long a client retries one command.
-const DEADLINE: Duration = Duration::from_secs(60);
+const COMMAND_DEADLINE: Duration = Duration::from_secs(60);
 /// The number of sessions that clients use concurrently.
-const SESSIONS_AT_A_TIME: usize = 128;
+const CONCURRENT_SESSIONS: usize = 128;
 /// Rounds that are pipelined together. Their later commands need the tokens or receipts from the earlier replies.
 const ROUNDS_PER_BATCH: usize = 500;
 /// One in this many sessions is abandoned without being closed.
 const ABANDONED_ONE_IN: u64 = 10;
 /// The timeout of an abandoned session, which is the shortest that the server allows.
-const ABANDONED_FOR: Duration = Duration::from_secs(1);
+const ABANDONED_SESSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The file name suffixes of write-ahead files and log segments.
-const WRITE_AHEAD: [&str; 2] = [".log", ".segment"];
+const WRITE_AHEAD_SUFFIXES: [&str; 2] = [".log", ".segment"];
 
 /// The kind of workload that the group runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum ChurnKind {
     /// Messages are enqueued, delivered and acknowledged.
     Queue,
     /// Locks are acquired and released, and as many others are acquired and left to expire.
@@ -33,34 +33,34 @@ pub enum Life {
 
 /// A single node with one group that runs a `ChurnKind` workload.
 #[derive(Debug)]
-pub struct LongLife {
-    life: Life,
+pub struct ChurnWorkload {
+    kind: ChurnKind,
     cluster: Cluster,
     client: Client,
     rounds: u64,
 }
 
-impl LongLife {
+impl ChurnWorkload {
     /// Starts the node with `configuration` appended to its configuration file, and creates the group.
     ///
     /// # Panics
     /// If either step fails.
-    pub async fn start(life: Life, configuration: &str) -> Self {
+    pub async fn start(kind: ChurnKind, configuration: &str) -> Self {
         let configuration = configuration.to_owned();
         let settings = Settings { nodes: 1, configuration, ..Settings::default() };
         let cluster = Cluster::start_with(settings).await;
-        let plugin = match life {
-            Life::Queue => "queue",
-            Life::Lock => "lock",
-            Life::Sessions => "kv",
+        let plugin = match kind {
+            ChurnKind::Queue => "queue",
+            ChurnKind::Lock => "lock",
+            ChurnKind::Sessions => "kv",
         };
         cluster.upload(plugin).await;
         // Abandoned sessions pile up on a machine that opens sessions quickly, so the limit is raised.
         let limits = GroupLimits { sessions_max: Some(65_536), ..GroupLimits::default() };
         cluster.create_with("long", plugin, limits).await;
-        let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
+        let config = ClientConfig { deadline: COMMAND_DEADLINE, ..ClientConfig::default() };
         let client = Client::lazy(cluster.addresses(), config).expect("addresses");
-        Self { life, cluster, client, rounds: 0 }
+        Self { kind, cluster, client, rounds: 0 }
     }
 
     /// Returns the number of rounds run so far.
@@ -73,11 +73,11 @@ impl LongLife {
     ///
     /// # Panics
     /// If a command is not applied.
-    pub async fn work_off(&mut self, rounds: u64) {
+    pub async fn run_rounds(&mut self, rounds: u64) {
         let numbers: Vec<u64> = (self.rounds + 1..=self.rounds + rounds).collect();
         self.rounds += rounds;
-        match self.life {
-            Life::Queue => {
+        match self.kind {
+            ChurnKind::Queue => {
                 for batch in numbers.chunks(ROUNDS_PER_BATCH) {
                     self.submit(batch.iter().map(|_| "enqueue jobs work".to_owned())).await;
                     let delivered = self.submit(batch.iter().map(|_| "dequeue jobs 600000".to_owned())).await;
@@ -85,7 +85,7 @@ impl LongLife {
                         .await;
                 }
             }
-            Life::Lock => {
+            ChurnKind::Lock => {
                 for batch in numbers.chunks(ROUNDS_PER_BATCH) {
                     let doors = 0..batch.len();
                     let held =
@@ -94,7 +94,7 @@ impl LongLife {
                     self.submit(batch.iter().map(|number| format!("acquire left-{number} me 10"))).await;
                 }
             }
-            Life::Sessions => self.use_sessions(rounds).await,
+            ChurnKind::Sessions => self.use_sessions(rounds).await,
         }
     }
 
@@ -116,13 +116,13 @@ impl LongLife {
     }
 
     async fn use_sessions(&self, rounds: u64) {
-        let mut using = JoinSet::new();
-        for number in 0..SESSIONS_AT_A_TIME as u64 {
+        let mut tasks = JoinSet::new();
+        for number in 0..CONCURRENT_SESSIONS as u64 {
             let client = self.client.clone();
-            using.spawn(async move {
-                for round in (number..rounds).step_by(SESSIONS_AT_A_TIME) {
+            tasks.spawn(async move {
+                for round in (number..rounds).step_by(CONCURRENT_SESSIONS) {
                     let abandoned = round.is_multiple_of(ABANDONED_ONE_IN);
-                    let timeout = if abandoned { ABANDONED_FOR } else { DEADLINE };
+                    let timeout = if abandoned { ABANDONED_SESSION_TIMEOUT } else { COMMAND_DEADLINE };
                     let session = client.open_session("test/long", timeout).await.expect("the session opens");
                     match session.submit("allocate used 1").await {
                         // On a busy machine, the session may expire before its first command.
@@ -135,8 +135,8 @@ impl LongLife {
                 }
             });
         }
-        while let Some(used) = using.join_next().await {
-            used.expect("no client panics");
+        while let Some(result) = tasks.join_next().await {
+            result.expect("no client panics");
         }
     }
 
@@ -155,7 +155,7 @@ impl LongLife {
     #[must_use]
     pub fn stored_bytes(&self) -> u64 {
         bytes_in(&self.cluster.node(1).data_directory(), &|name| {
-            !WRITE_AHEAD.iter().any(|ending| name.ends_with(ending))
+            !WRITE_AHEAD_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
         })
         .expect("the data directory is readable")
     }
@@ -165,7 +165,7 @@ impl LongLife {
     /// # Panics
     /// If the node has exited.
     #[must_use]
-    pub fn process(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.cluster.node(1).process().expect("the node is running")
     }
 
@@ -174,20 +174,20 @@ impl LongLife {
     /// # Panics
     /// If the directory cannot be read.
     #[must_use]
-    pub fn folder_bytes(&self) -> u64 {
+    pub fn directory_bytes(&self) -> u64 {
         bytes_in(&self.cluster.node(1).data_directory(), &|_| true).expect("the data directory is readable")
     }
 }
 
 /// Returns the total size of the files under `directory` whose names `filter` accepts. Files that disappear
 /// during the scan count as empty.
-fn bytes_in(folder: &Path, counts: &dyn Fn(&str) -> bool) -> io::Result<u64> {
+fn bytes_in(directory: &Path, filter: &dyn Fn(&str) -> bool) -> io::Result<u64> {
     let mut bytes = 0;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let size = match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => bytes_in(&entry.path(), counts),
-            _ if !counts(&entry.file_name().to_string_lossy()) => Ok(0),
+            Ok(metadata) if metadata.is_dir() => bytes_in(&entry.path(), filter),
+            _ if !filter(&entry.file_name().to_string_lossy()) => Ok(0),
             metadata => metadata.map(|metadata| metadata.len()),
         };
         bytes += size.unwrap_or(0);
