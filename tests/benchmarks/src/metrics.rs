@@ -8,7 +8,7 @@ use crate::{
 use clap::Args;
 use futures::{FutureExt, future};
 use quorate_client::{Client, ClientConfig};
-use quorate_end_to_end::{Cluster, Settings, binary, plain_http::ask};
+use quorate_end_to_end::{Cluster, Settings, binary, plain_http::send_request};
 use std::{
     cell::Cell,
     time::{Duration, Instant},
@@ -93,7 +93,7 @@ async fn measure_scrapes(groups: usize) {
     let scraping = async {
         for _ in 0..SCRAPES {
             let start = Instant::now();
-            let response = ask(cluster.node(1).address(), "GET /metrics", "", b"").await;
+            let response = send_request(cluster.node(1).address(), "GET /metrics", "", b"").await;
             scrape_times.push(start.elapsed());
             assert_eq!(response.status, 200, "{}", response.head);
             bytes = response.body.len();

@@ -24,7 +24,7 @@ mod quorate;
 mod sessions;
 mod snapshot_files;
 pub mod wait;
-mod walk;
+mod walkthrough;
 
 pub use background::BackgroundProcess;
 pub use clock::ShiftedClock;
@@ -36,4 +36,4 @@ pub use quorate::{Output, quorate, quorate_in, run_in};
 pub use quorate_cluster::{Node, Settings};
 pub use quorate_skip::say_skipped;
 pub use snapshot_files::snapshot_indexes;
-pub use walk::{Walk, commands_of, pages};
+pub use walkthrough::{Walkthrough, commands_of, pages};

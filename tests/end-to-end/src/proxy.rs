@@ -11,8 +11,8 @@ use tokio::{
 #[derive(Debug)]
 pub struct Proxy {
     address: String,
-    cuts: watch::Sender<()>,
-    accepting: JoinHandle<()>,
+    cut_signal: watch::Sender<()>,
+    accept_task: JoinHandle<()>,
 }
 
 impl Proxy {
@@ -20,26 +20,26 @@ impl Proxy {
     ///
     /// # Panics
     /// If no port is free.
-    pub async fn to(target: &str) -> Self {
+    pub async fn start(target: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("it is bound").to_string();
-        let (target, cuts) = (target.to_owned(), watch::Sender::new(()));
-        let cut = cuts.subscribe();
-        let accepting = tokio::spawn(async move {
-            while let Ok((mut near, _)) = listener.accept().await {
+        let (target, cut_signal) = (target.to_owned(), watch::Sender::new(()));
+        let cut = cut_signal.subscribe();
+        let accept_task = tokio::spawn(async move {
+            while let Ok((mut downstream, _)) = listener.accept().await {
                 let (target, mut cut) = (target.clone(), cut.clone());
                 // Earlier cuts must not affect a new connection.
                 cut.mark_unchanged();
                 tokio::spawn(async move {
-                    let Ok(mut far) = TcpStream::connect(target).await else { return };
+                    let Ok(mut upstream) = TcpStream::connect(target).await else { return };
                     tokio::select! {
                         _ = cut.changed() => {}
-                        _ = copy_bidirectional(&mut near, &mut far) => {}
+                        _ = copy_bidirectional(&mut downstream, &mut upstream) => {}
                     }
                 });
             }
         });
-        Self { address, cuts, accepting }
+        Self { address, cut_signal, accept_task }
     }
 
     /// Returns the address on which the proxy listens.
@@ -50,12 +50,12 @@ impl Proxy {
 
     /// Cuts every open connection. New connections are still forwarded.
     pub fn cut(&self) {
-        self.cuts.send_replace(());
+        self.cut_signal.send_replace(());
     }
 
     /// Cuts every connection, and refuses new ones.
     pub fn close(self) {
-        self.accepting.abort();
+        self.accept_task.abort();
         self.cut();
     }
 }

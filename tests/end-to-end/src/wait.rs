@@ -6,7 +6,7 @@ pub use quorate_cluster::wait::WAIT_TIMEOUT;
 ///
 /// # Panics
 /// If `poll` does not succeed within [`PATIENCE`]. The message includes its last error.
-pub async fn until<T>(what: &str, ask: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let waited = quorate_cluster::wait::until(what, WAIT_TIMEOUT, ask).await;
-    waited.unwrap_or_else(|timed_out| panic!("{timed_out}"))
+pub async fn until<T>(description: &str, poll: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let result = quorate_cluster::wait::until(description, WAIT_TIMEOUT, poll).await;
+    result.unwrap_or_else(|timed_out| panic!("{timed_out}"))
 }

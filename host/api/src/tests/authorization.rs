@@ -7,7 +7,7 @@ use super::{
 use crate::auth::FORWARDED_CLIENT_KEY;
 use prost::Message;
 use quorate_catalog::Action;
-use quorate_end_to_end::{plain_http::ask, wait};
+use quorate_end_to_end::{plain_http::send_request, wait};
 use quorate_guests::Guest;
 use quorate_proto::{
     peer::v1::{Hello, PassedOn},
@@ -274,7 +274,7 @@ async fn failed_authorized_actions_are_audited() {
     let upgrade = v1::UpgradeGroupRequest { name, plugin };
     groups.upgrade(with_token(upgrade, &token)).await.expect_err("there is no such group");
     let headers = format!("authorization: Bearer {token}\r\n");
-    let observed = ask(&cluster.server.address, "PUT /v1/plugins/acme/none@1", &headers, b"no component").await;
+    let observed = send_request(&cluster.server.address, "PUT /v1/plugins/acme/none@1", &headers, b"no component").await;
     assert_eq!(observed.status, 400, "{observed:?}");
 
     let mut access = cluster.access();

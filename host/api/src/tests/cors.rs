@@ -1,7 +1,7 @@
 //! Tests of CORS, and of the protection against cross-site requests and DNS rebinding.
 
 use super::test_server::{serve, serve_with};
-use quorate_end_to_end::plain_http::ask;
+use quorate_end_to_end::plain_http::send_request;
 
 const COMMANDS: &str = "POST /v1/groups/acme/there/commands";
 
@@ -24,15 +24,15 @@ async fn foreign_origins_and_hosts_are_refused() {
         (format!("host: elsewhere.example:{port}\r\norigin: http://elsewhere.example:{port}\r\n"), 403),
         (format!("host: elsewhere.example:{port}\r\n"), 403),
     ] {
-        let response = ask(&server.address, COMMANDS, &headers, b"add").await;
+        let response = send_request(&server.address, COMMANDS, &headers, b"add").await;
         assert_eq!(response.status, expected, "{headers}: {response:?}");
         assert_eq!(response.header("access-control-allow-origin"), None, "{headers}");
     }
     let grpc = "content-type: application/grpc\r\norigin: https://elsewhere.example\r\n";
-    let response = ask(&server.address, "POST /quorate.v1.Groups/List", grpc, &[0; 5]).await;
+    let response = send_request(&server.address, "POST /quorate.v1.Groups/List", grpc, &[0; 5]).await;
     assert_eq!(response.header("grpc-status"), Some("7"), "{response:?}");
     // Scrapers may use any host name.
-    let response = ask(&server.address, "GET /metrics", "host: elsewhere.example\r\n", b"").await;
+    let response = send_request(&server.address, "GET /metrics", "host: elsewhere.example\r\n", b"").await;
     assert_eq!(response.status, 200);
     assert!(response.body.contains("quorate_refusals_total{reason=\"ORIGIN_REFUSED\"} "), "{}", response.body);
 }
@@ -45,13 +45,13 @@ async fn configured_origins_and_hosts_are_allowed() {
     })
     .await;
     let page = "host: quorate.example\r\norigin: https://console.example\r\n";
-    let response = ask(&server.address, COMMANDS, page, b"add").await;
+    let response = send_request(&server.address, COMMANDS, page, b"add").await;
     assert_eq!((response.status, response.body.as_str()), (200, "add"));
     assert_eq!(response.header("access-control-allow-origin"), Some("https://console.example"));
     let preflight = "access-control-request-method: POST\r\naccess-control-request-headers: quorate-ticket\r\n";
     let request_line = COMMANDS.replace("POST", "OPTIONS");
-    let response = ask(&server.address, &request_line, &format!("{page}{preflight}"), b"").await;
+    let response = send_request(&server.address, &request_line, &format!("{page}{preflight}"), b"").await;
     assert_eq!((response.status, response.header("access-control-allow-headers")), (204, Some("quorate-ticket")));
-    let response = ask(&server.address, &request_line, &page.replace("console", "other"), b"").await;
+    let response = send_request(&server.address, &request_line, &page.replace("console", "other"), b"").await;
     assert_eq!((response.status, response.header("access-control-allow-origin")), (403, None));
 }

@@ -8,7 +8,7 @@ use crate::{
         methods::{JSON_BYTES_MAX, METHODS, accepts_json},
     },
 };
-use quorate_end_to_end::plain_http::{Told, ask};
+use quorate_end_to_end::plain_http::{HttpResponse, send_request};
 use quorate_guests::Guest;
 use serde_json::Value;
 use std::time::Duration;
@@ -49,28 +49,28 @@ async fn send_slowly(address: &str, request_line: &str) -> String {
 }
 
 pub(super) async fn call(server: &TestServer, method: &str, json: &str) -> (u16, Value) {
-    let response = ask(&server.address, &format!("POST /quorate.v1.{method}"), JSON, json.as_bytes()).await;
+    let response = send_request(&server.address, &format!("POST /quorate.v1.{method}"), JSON, json.as_bytes()).await;
     (response.status, serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}")))
 }
 
-fn outcome(response: &Told) -> (u16, Option<&str>, &str) {
+fn outcome(response: &HttpResponse) -> (u16, Option<&str>, &str) {
     (response.status, response.header("quorate-outcome"), &response.body)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_and_queries_use_raw_bodies() {
     let server = serve(&["acme/there"]).await;
-    let response = ask(&server.address, COMMANDS, "", b"add").await;
+    let response = send_request(&server.address, COMMANDS, "", b"add").await;
     assert_eq!(outcome(&response), (200, Some("reply"), "add"));
     assert!(response.header("quorate-index").is_some_and(|index| index != "0"), "{response:?}");
     for consistency in ["", "?consistency=local", "?consistency=bounded&max_staleness_ms=5000"] {
         let request_line = format!("POST /v1/groups/acme/there/queries{consistency}");
-        let response = ask(&server.address, &request_line, "", b"get").await;
+        let response = send_request(&server.address, &request_line, "", b"get").await;
         assert_eq!(outcome(&response), (200, Some("reply"), "get"), "{consistency}");
     }
-    let response = ask(&server.address, "POST /v1/groups/acme/there/queries?consistency=none", "", b"get").await;
+    let response = send_request(&server.address, "POST /v1/groups/acme/there/queries?consistency=none", "", b"get").await;
     assert_eq!((response.status, response.header("quorate-reason")), (400, Some("invalid_argument")));
-    let response = ask(&server.address, "POST /v1/groups/acme/nowhere/commands", "", b"add").await;
+    let response = send_request(&server.address, "POST /v1/groups/acme/nowhere/commands", "", b"add").await;
     assert_eq!((response.status, response.header("quorate-outcome")), (404, None));
     let error: Value = serde_json::from_str(&response.body).expect("JSON");
     assert_eq!((&error["code"], &error["reason"]), (&"not_found".into(), &"GROUP_NOT_FOUND".into()));
@@ -80,21 +80,21 @@ async fn commands_and_queries_use_raw_bodies() {
 #[tokio::test(flavor = "multi_thread")]
 async fn command_with_a_ticket_is_applied_once() {
     let server = serve(&["acme/there"]).await;
-    let opened = ask(&server.address, "POST /v1/groups/acme/there/sessions?timeout_ms=5000", "", b"").await;
+    let opened = send_request(&server.address, "POST /v1/groups/acme/there/sessions?timeout_ms=5000", "", b"").await;
     assert_eq!(opened.status, 201, "{opened:?}");
     let session = opened.body.trim();
     let ticket = |sequence: u64| format!("quorate-ticket: {session}.{sequence}\r\n");
-    let first = ask(&server.address, COMMANDS, &ticket(1), b"one").await;
+    let first = send_request(&server.address, COMMANDS, &ticket(1), b"one").await;
     assert_eq!((outcome(&first), first.header("quorate-repeated")), ((200, Some("reply"), "one"), None));
-    let again = ask(&server.address, COMMANDS, &ticket(1), b"one").await;
+    let again = send_request(&server.address, COMMANDS, &ticket(1), b"one").await;
     assert_eq!(again.header("quorate-repeated"), Some("true"), "{again:?}");
     assert_eq!(again.header("quorate-index"), first.header("quorate-index"));
-    let other = ask(&server.address, COMMANDS, &ticket(1), b"two").await;
+    let other = send_request(&server.address, COMMANDS, &ticket(1), b"two").await;
     assert_eq!(other.header("quorate-reason"), Some("sequence_reused"), "{other:?}");
-    assert_eq!(ask(&server.address, COMMANDS, "quorate-ticket: 1\r\n", b"one").await.status, 400);
+    assert_eq!(send_request(&server.address, COMMANDS, "quorate-ticket: 1\r\n", b"one").await.status, 400);
     let close = format!("DELETE /v1/groups/acme/there/sessions/{session}");
-    assert_eq!(ask(&server.address, &close, "", b"").await.status, 200);
-    let after_close = ask(&server.address, COMMANDS, &ticket(2), b"two").await;
+    assert_eq!(send_request(&server.address, &close, "", b"").await.status, 200);
+    let after_close = send_request(&server.address, COMMANDS, &ticket(2), b"two").await;
     assert_eq!(after_close.header("quorate-reason"), Some("session_expired"), "{after_close:?}");
 }
 
@@ -110,7 +110,7 @@ async fn every_unary_method_accepts_json() {
     assert_eq!(submitted["outcome"]["reply"], "YWRk");
 
     for (path, method) in METHODS.all() {
-        let response = ask(&server.address, &format!("POST {path}"), JSON, b"{}").await;
+        let response = send_request(&server.address, &format!("POST {path}"), JSON, b"{}").await;
         let is_known = ![405, 415, 501].contains(&response.status);
         assert_eq!(is_known, accepts_json(method), "{path}: {response:?}");
         // Most methods refuse an empty request, but the error must come from the method and not from the
@@ -126,7 +126,7 @@ async fn invalid_requests_are_refused_before_the_body_is_read() {
     let (status, error) = call(&server, "Groups/List", r#"{"tenants": "acme"}"#).await;
     assert_eq!((status, &error["reason"]), (400, &"INVALID_ARGUMENT".into()));
     assert!(error["message"].as_str().is_some_and(|why| why.contains("tenants")), "{error}");
-    let response = ask(&server.address, "POST /quorate.v1.Groups/List", "", b"{}").await;
+    let response = send_request(&server.address, "POST /quorate.v1.Groups/List", "", b"{}").await;
     assert_eq!(response.status, 415, "a web page can send this without a preflight: {response:?}");
     // No body follows, so a node that waited for it would never respond.
     for (request_line, bytes, reason) in [
@@ -136,23 +136,23 @@ async fn invalid_requests_are_refused_before_the_body_is_read() {
         ("PUT /v1/plugins/test/echo@2", 1 << 40, "plugin_too_large"),
     ] {
         let head = format!("content-length: {bytes}\r\n{JSON}");
-        let response = ask(&server.address, request_line, &head, b"").await;
+        let response = send_request(&server.address, request_line, &head, b"").await;
         assert_eq!((response.status, response.header("quorate-reason")), (413, Some(reason)), "{request_line}: {response:?}");
     }
     for request_line in [COMMANDS, "POST /quorate.v1.Groups/List", "PUT /v1/plugins/test/echo@2"] {
         let head = format!("content-encoding: gzip\r\n{JSON}");
-        let response = ask(&server.address, request_line, &head, b"{}").await;
+        let response = send_request(&server.address, request_line, &head, b"{}").await;
         assert_eq!(response.status, 415, "the plugin would receive compressed bytes: {response:?}");
     }
     // Too many headers, and a header that is too large.
     for headers in ["x: 1\r\n".repeat(101), format!("x: {}\r\n", "1".repeat(HEADER_BYTES_MAX))] {
-        let response = ask(&server.address, COMMANDS, &headers, b"").await;
+        let response = send_request(&server.address, COMMANDS, &headers, b"").await;
         assert_eq!(response.status, 431, "{response:?}");
     }
-    let response = ask(&server.address, "GET /v1/groups/acme/there/commands", "", b"").await;
+    let response = send_request(&server.address, "GET /v1/groups/acme/there/commands", "", b"").await;
     assert_eq!((response.status, response.header("allow")), (405, Some("post, options")));
     let response =
-        ask(&server.address, "PUT /v1/plugins/test/echo@2", "transfer-encoding: chunked\r\n", b"").await;
+        send_request(&server.address, "PUT /v1/plugins/test/echo@2", "transfer-encoding: chunked\r\n", b"").await;
     assert_eq!(response.status, 411, "{response:?}");
 }
 
@@ -165,7 +165,7 @@ async fn slow_body_times_out_and_frees_its_upload_slot() {
         let has_timed_out = raw_response.starts_with("HTTP/1.1 504 ") && raw_response.contains("DEADLINE_EXCEEDED");
         assert!(has_timed_out, "{request_line}: {raw_response:?}");
     }
-    let response = ask(&server.address, "PUT /v1/plugins/test/none@1", "", b"no component").await;
+    let response = send_request(&server.address, "PUT /v1/plugins/test/none@1", "", b"no component").await;
     assert_eq!(response.header("quorate-reason"), Some("plugin_not_wasm"), "the only upload slot is free again: {response:?}");
 }
 
@@ -173,17 +173,17 @@ async fn slow_body_times_out_and_frees_its_upload_slot() {
 async fn plugin_is_uploaded_as_raw_body() {
     let server = serve(&[]).await;
     let bytes = Guest::store().apply("(call $ok (i32.const 0) (i32.const 0))").bytes();
-    let response = ask(&server.address, "PUT /v1/plugins/test/quiet@1", "", &bytes).await;
+    let response = send_request(&server.address, "PUT /v1/plugins/test/quiet@1", "", &bytes).await;
     let published: Value = serde_json::from_str(&response.body).expect("JSON");
     assert_eq!((response.status, &published["plugin"]["reference"]), (200, &"test/quiet@1".into()));
-    let response = ask(&server.address, "PUT /v1/plugins/test/none@1", "", b"no component").await;
+    let response = send_request(&server.address, "PUT /v1/plugins/test/none@1", "", b"no component").await;
     assert_eq!((response.status, response.header("quorate-reason")), (400, Some("plugin_not_wasm")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn openapi_document_is_served() {
     let server = serve(&[]).await;
-    let response = ask(&server.address, "GET /openapi.json", "", b"").await;
+    let response = send_request(&server.address, "GET /openapi.json", "", b"").await;
     let document: Value = serde_json::from_str(&response.body).expect("JSON");
     assert_eq!(document["openapi"], "3.1.0");
 }

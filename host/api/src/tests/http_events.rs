@@ -4,7 +4,7 @@ use super::test_server::{TestServer, serve, serve_with};
 use crate::http::events::{KEEP_ALIVE_INTERVAL, render_events};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use quorate_end_to_end::plain_http::ask;
+use quorate_end_to_end::plain_http::send_request;
 use quorate_proto::v1::{CreateTenantRequest, access_client::AccessClient};
 use std::time::Duration;
 use tokio::{
@@ -112,14 +112,14 @@ async fn reconnecting_watcher_resumes_or_is_notified_of_the_gap() {
 async fn event_source_gets_transient_error_as_ended_event() {
     let server = serve_with(&["acme/there"], |config| config.watchers_max = 1).await;
     let browser = "accept: text/event-stream\r\n";
-    let response = ask(&server.address, "GET /v1/groups/acme/nowhere/events", browser, b"").await;
+    let response = send_request(&server.address, "GET /v1/groups/acme/nowhere/events", browser, b"").await;
     assert_eq!(response.status, 404, "a permanent error must stop reconnection: {response:?}");
-    assert_eq!(ask(&server.address, &format!("GET {EVENTS_PATH}?topic=%FF"), browser, b"").await.status, 400);
+    assert_eq!(send_request(&server.address, &format!("GET {EVENTS_PATH}?topic=%FF"), browser, b"").await.status, 400);
     let _only = Watcher::open(&server, EVENTS_PATH, None).await;
     let request_line = format!("GET {EVENTS_PATH}");
-    let response = ask(&server.address, &request_line, "", b"").await;
+    let response = send_request(&server.address, &request_line, "", b"").await;
     assert_eq!((response.status, response.header("quorate-reason")), (429, Some("overloaded")), "{response:?}");
-    let response = ask(&server.address, &request_line, browser, b"").await;
+    let response = send_request(&server.address, &request_line, browser, b"").await;
     assert_eq!((response.status, response.header("content-type")), (200, Some("text/event-stream")), "{response:?}");
     assert!(response.body.contains("event: ended\ndata: ") && response.body.contains("OVERLOADED"), "{response:?}");
 }
@@ -174,7 +174,7 @@ async fn retained_watch_starts_at_url_position_unless_resuming() {
         ("after_index=999999", 409),
     ] {
         assert_eq!(
-            ask(&server.address, &format!("GET {EVENTS_PATH}?{query}"), "", b"").await.status,
+            send_request(&server.address, &format!("GET {EVENTS_PATH}?{query}"), "", b"").await.status,
             status,
             "{query}"
         );

@@ -7,7 +7,7 @@ use super::{
     authorization::reason_of,
     test_server::serve,
 };
-use quorate_end_to_end::plain_http::ask;
+use quorate_end_to_end::plain_http::send_request;
 use quorate_proto::{
     reason,
     v1::{self, commands_client::CommandsClient, submit_stream_response::Result as Streamed},
@@ -59,12 +59,12 @@ async fn a_key_deduplicates_across_all_paths() {
 
     let time_ms = first.position.unwrap().time_ms.to_string();
     for header in [HEADER, "idempotency-key: \"order-7\"\r\n"] {
-        let response = ask(&server.address, COMMANDS, header, b"add").await;
+        let response = send_request(&server.address, COMMANDS, header, b"add").await;
         let headers =
             ["quorate-repeated", "quorate-ordinal", "quorate-time-ms"].map(|name| response.header(name));
         assert_eq!(headers, [Some("true"), Some("0"), Some(&time_ms)]);
     }
-    assert_eq!(ask(&server.address, COMMANDS, HEADER, b"other").await.status, 409);
+    assert_eq!(send_request(&server.address, COMMANDS, HEADER, b"other").await.status, 409);
     let (_, described) = call(&server, "Groups/Describe", r#"{"name": "acme/there"}"#).await;
     assert_eq!(described["replica"]["idempotencyKeys"], "1", "{described}");
 }
@@ -77,11 +77,11 @@ async fn a_key_that_cannot_take_effect_is_refused() {
     for key in
         ["", "\"\"", "\"open", "\"a\"b", "ü", &long, "a\r\nidempotency-key: b", "a\r\nquorate-ticket: 1.1.1"]
     {
-        let response = ask(&server.address, COMMANDS, &format!("idempotency-key: {key}\r\n"), b"add").await;
+        let response = send_request(&server.address, COMMANDS, &format!("idempotency-key: {key}\r\n"), b"add").await;
         assert_eq!(response.status, 400, "{key}");
     }
     for route in ["POST /quorate.v1.Commands/Submit", "POST /v1/groups/acme/there/sessions"] {
-        let response = ask(&server.address, route, HEADER, b"").await;
+        let response = send_request(&server.address, route, HEADER, b"").await;
         assert!(response.status == 400 && response.body.contains("idempotency-key"), "{response:?}");
     }
     let mut client = CommandsClient::new(server.channel.clone());

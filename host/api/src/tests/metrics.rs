@@ -5,7 +5,7 @@ use super::{
     test_server::{TestServer, serve, serve_with},
 };
 use futures::{StreamExt, stream};
-use quorate_end_to_end::{metrics::reserved_labels, plain_http::ask};
+use quorate_end_to_end::{metrics::reserved_labels, plain_http::send_request};
 use quorate_proto::{
     errors,
     v1::{
@@ -20,7 +20,7 @@ const SHORT_LIVED_GROUPS: u32 = 1_000;
 const CONCURRENT_GROUPS: usize = 16;
 
 pub(super) async fn scrape(server: &TestServer) -> String {
-    let response = ask(&server.address, "GET /metrics", "", b"").await;
+    let response = send_request(&server.address, "GET /metrics", "", b"").await;
     assert_eq!(response.status, 200, "{response:?}");
     assert_eq!(response.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
     response.body
@@ -159,7 +159,7 @@ async fn a_refused_command_or_query_is_counted_once_over_either_protocol() {
     let server = serve(&[]).await;
     server.submit("acme/nowhere", "add").await.expect_err("no such group");
     for route in ["POST /v1/groups/acme/nowhere/commands", "POST /v1/groups/acme/nowhere/queries"] {
-        assert_eq!(ask(&server.address, route, "", b"add").await.status, 404);
+        assert_eq!(send_request(&server.address, route, "", b"add").await.status, 404);
     }
     assert_eq!(
         value(&scrape(&server).await, "quorate_refusals_total{reason=\"GROUP_NOT_FOUND\"}"),

@@ -1,7 +1,7 @@
 //! Tests of the placement calls on a real node. They use HTTP, which passes through the gRPC handlers.
 
 use super::authorization::TenantCluster;
-use quorate_end_to_end::plain_http::ask;
+use quorate_end_to_end::plain_http::send_request;
 use quorate_proto::{reason, v1::TokenRole};
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ impl TenantCluster {
     async fn post_as(&self, token: &str, method: &str, request: Value) -> Value {
         let headers = format!("content-type: application/json\r\nauthorization: Bearer {token}\r\n");
         let (line, body) = (format!("POST /quorate.v1.{method}"), request.to_string());
-        serde_json::from_str(&ask(&self.server.address, &line, &headers, body.as_bytes()).await.body)
+        serde_json::from_str(&send_request(&self.server.address, &line, &headers, body.as_bytes()).await.body)
             .expect("JSON")
     }
 

@@ -5,7 +5,7 @@ use super::{
     test_server::{serve, serve_with},
 };
 use crate::{health::Health, http::probe_response};
-use quorate_end_to_end::plain_http::ask;
+use quorate_end_to_end::plain_http::send_request;
 use quorate_proto::{
     reason,
     v1::{
@@ -21,16 +21,16 @@ use tonic_health::pb::{
 async fn probes_answer_ok_and_allow_only_get_and_head() {
     let server = serve(&[]).await;
     for path in ["/healthz", "/readyz"] {
-        let response = ask(&server.address, &format!("GET {path}"), "", b"").await;
+        let response = send_request(&server.address, &format!("GET {path}"), "", b"").await;
         assert_eq!((response.status, response.body.as_str()), (200, "ok\n"), "{path}");
-        let response = ask(&server.address, &format!("HEAD {path}"), "", b"").await;
+        let response = send_request(&server.address, &format!("HEAD {path}"), "", b"").await;
         assert_eq!((response.status, response.body.as_str()), (200, ""), "{path}");
-        let response = ask(&server.address, &format!("POST {path}"), "", b"x").await;
+        let response = send_request(&server.address, &format!("POST {path}"), "", b"x").await;
         assert_eq!((response.status, response.header("allow")), (405, Some("get, head, options")), "{path}");
-        let response = ask(&server.address, &format!("OPTIONS {path}"), "", b"").await;
+        let response = send_request(&server.address, &format!("OPTIONS {path}"), "", b"").await;
         assert_eq!((response.status, response.header("allow")), (204, Some("get, head, options")), "{path}");
     }
-    assert_eq!(ask(&server.address, "GET /nothing", "", b"").await.status, 404);
+    assert_eq!(send_request(&server.address, "GET /nothing", "", b"").await.status, 404);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,7 +44,7 @@ async fn node_stays_ready_when_limits_or_quotas_refuse_requests() {
         let refused = watch().await.map(drop).expect_err("the limit is one watch");
         assert_eq!(reason_of(&refused), expected_reason, "{refused:?}");
         for path in ["/healthz", "/readyz"] {
-            let response = ask(&server.address, &format!("GET {path}"), "", b"").await;
+            let response = send_request(&server.address, &format!("GET {path}"), "", b"").await;
             assert_eq!((response.status, response.body.as_str()), (200, "ok\n"), "{path}: {expected_reason}");
         }
     };

@@ -6,7 +6,7 @@ use bytes::Buf;
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use quorate_catalog::{Action, Requirement, TenantRole};
-use quorate_end_to_end::plain_http::ask;
+use quorate_end_to_end::plain_http::send_request;
 use quorate_proto::{
     reason,
     v1::{self, TokenRole},
@@ -140,7 +140,7 @@ impl TenantCluster {
         let token =
             if token.is_empty() { String::new() } else { format!("authorization: Bearer {token}\r\n") };
         let headers = format!("content-type: application/json\r\n{token}");
-        let response = ask(&self.server.address, request_line, &headers, b"").await;
+        let response = send_request(&self.server.address, request_line, &headers, b"").await;
         assert_eq!(response.header("www-authenticate").is_some(), response.status == 401, "{response:?}");
         let error = || serde_json::from_str::<serde_json::Value>(&response.body).expect("JSON");
         matches!(response.status, 401 | 403).then(|| error()["reason"].as_str().expect("a reason").to_owned())
@@ -240,7 +240,7 @@ async fn every_method_admits_exactly_the_permitted_roles() {
 #[tokio::test(flavor = "multi_thread")]
 async fn raw_http_routes_admit_exactly_the_permitted_roles() {
     let cluster = TenantCluster::start(&[]).await;
-    let document = ask(&cluster.server.address, "GET /openapi.json", "", b"").await.body;
+    let document = send_request(&cluster.server.address, "GET /openapi.json", "", b"").await.body;
     let document: serde_json::Value = serde_json::from_str(&document).expect("JSON");
     let paths = document["paths"].as_object().expect("paths").keys();
     let served: BTreeSet<&str> =

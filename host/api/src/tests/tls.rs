@@ -5,7 +5,7 @@ use super::{
     test_server::{TestServer, serve_with},
 };
 use quorate_client::{Client, ClientConfig};
-use quorate_end_to_end::plain_http::ask;
+use quorate_end_to_end::plain_http::send_request;
 use quorate_proto::{
     reason,
     v1::{ListNodesRequest, nodes_client::NodesClient},
@@ -72,7 +72,7 @@ async fn tls_client_connects_only_with_trusted_ca() {
     // The same port still serves clients that have not migrated to TLS.
     let plain = NodesClient::new(server.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(plain.expect("a list").into_inner().nodes.len(), 1);
-    let metrics = ask(&server.address, "GET /metrics", "", b"").await.body;
+    let metrics = send_request(&server.address, "GET /metrics", "", b"").await.body;
     for series in [
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"node\"} ",
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"authority\"} ",
@@ -91,6 +91,6 @@ async fn tls_only_node_refuses_plaintext_except_probes() {
     let refused = NodesClient::new(server.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(reason_of(&refused.expect_err("plaintext is refused")), reason::TLS_REQUIRED);
     for (path, status) in [("/healthz", 200), ("/readyz", 200), ("/metrics", 409), ("/openapi.json", 409)] {
-        assert_eq!(ask(&server.address, &format!("GET {path}"), "", b"").await.status, status, "{path}");
+        assert_eq!(send_request(&server.address, &format!("GET {path}"), "", b"").await.status, status, "{path}");
     }
 }

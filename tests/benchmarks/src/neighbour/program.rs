@@ -3,7 +3,7 @@
 
 use crate::process::{cpu_time, written_bytes};
 use clap::Args;
-use quorate_end_to_end::{Cluster, Node, plain_http::ask};
+use quorate_end_to_end::{Cluster, Node, plain_http::send_request};
 use std::{
     env,
     fs::File,
@@ -58,7 +58,7 @@ impl ClusterUsage {
         let processes: Vec<u32> = cluster.nodes().iter().filter_map(Node::process).collect();
         let mut syncs = 0.0;
         for address in cluster.addresses() {
-            let page = ask(&address, "GET /metrics", "", b"").await.body;
+            let page = send_request(&address, "GET /metrics", "", b"").await.body;
             let line = page.lines().find_map(|line| line.strip_prefix(SYNC_COUNT_SERIES)).expect("the node exports its sync count");
             syncs += line.trim().parse::<f64>().expect("a number");
         }

@@ -5,7 +5,7 @@ use crate::json_output::add_fields;
 use quorate_compatibility::assert_still_offered;
 use quorate_end_to_end::{
     Cluster, Settings, component,
-    plain_http::{Told, ask, runs_at},
+    plain_http::{HttpResponse, send_request, wait_for_replicas},
     wait::WAIT_TIMEOUT,
 };
 use serde_json::Value;
@@ -102,7 +102,7 @@ fn add_head(name: &str, head: &str, facts: &mut BTreeSet<String>) {
     }
 }
 
-fn add_response(name: &str, response: &Told, facts: &mut BTreeSet<String>) {
+fn add_response(name: &str, response: &HttpResponse, facts: &mut BTreeSet<String>) {
     add_head(name, &response.head, facts);
     if response.header("content-type") == Some("application/json") {
         add_fields(&format!("{name}: body"), &serde_json::from_str(&response.body).expect("JSON"), facts);
@@ -157,27 +157,27 @@ async fn http_keeps_its_routes_statuses_headers_and_fields() {
     let (leader, other) = (cluster.node(1).address(), cluster.node(2).address());
     let mut facts = BTreeSet::new();
 
-    let document = ask(leader, "GET /openapi.json", "", b"").await;
+    let document = send_request(leader, "GET /openapi.json", "", b"").await;
     add_routes(&serde_json::from_str(&document.body).expect("JSON"), &mut facts);
 
     cluster.upload("faulty").await;
     cluster.create_on("faulty", "faulty", &[1]).await;
-    runs_at(&[leader.to_owned()], "faulty").await;
+    wait_for_replicas(&[leader.to_owned()], "faulty").await;
     let plugin = fs::read(component("faulty")).expect("a built plugin");
-    add_response("upload", &ask(leader, "PUT /v1/plugins/test/faulty@2", "", &plugin).await, &mut facts);
-    let session = ask(leader, &format!("POST {GROUP}/sessions?timeout_ms=600000"), "", b"").await;
+    add_response("upload", &send_request(leader, "PUT /v1/plugins/test/faulty@2", "", &plugin).await, &mut facts);
+    let session = send_request(leader, &format!("POST {GROUP}/sessions?timeout_ms=600000"), "", b"").await;
     add_response("open session", &session, &mut facts);
 
     let fill = |text: &str| text.replace("GROUP", GROUP).replace("SESSION", session.body.trim());
     for (name, request, headers, body) in REQUESTS {
         let headers = if headers.is_empty() { String::new() } else { fill(headers) + "\r\n" };
-        add_response(name, &ask(leader, &fill(request), &headers, body.as_bytes()).await, &mut facts);
+        add_response(name, &send_request(leader, &fill(request), &headers, body.as_bytes()).await, &mut facts);
     }
     let submit = fill("POST GROUP/commands");
-    add_response("forwarded", &ask(other, &submit, "", b"set milk").await, &mut facts);
+    add_response("forwarded", &send_request(other, &submit, "", b"set milk").await, &mut facts);
     add_response(
         "redirect",
-        &ask(other, &submit, "Quorate-Redirect: true\r\n", b"set milk").await,
+        &send_request(other, &submit, "Quorate-Redirect: true\r\n", b"set milk").await,
         &mut facts,
     );
 

@@ -1,7 +1,7 @@
 //! The metrics at `/metrics`, with their types and labels, on which dashboards and alerts depend.
 
 use quorate_compatibility::assert_still_offered;
-use quorate_end_to_end::{Cluster, Settings, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, Settings, plain_http::send_request, wait};
 use std::collections::BTreeSet;
 
 /// Labels whose values depend on the cluster or the build, or are checked elsewhere.
@@ -48,7 +48,7 @@ async fn metrics_keep_their_names_types_and_labels() {
     let pages = wait::until("the group and the quota have series", || async {
         let mut pages = String::new();
         for address in cluster.addresses() {
-            pages += &ask(&address, "GET /metrics", "", b"").await.body;
+            pages += &send_request(&address, "GET /metrics", "", b"").await.body;
         }
         match DELAYED_SERIES.iter().find(|series| !pages.contains(*series)) {
             Some(series) => Err(format!("there is no {series}...}}")),

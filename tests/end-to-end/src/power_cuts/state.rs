@@ -1,6 +1,6 @@
 //! Makes the store machine depend on its state database when the power fails, and checks that the database survived.
 
-use super::{COUNT, PAIRS, PoweredCluster};
+use super::{COUNT_GROUP, PAIRS_GROUP, PowerCutCluster};
 use crate::{requests::reply, snapshot_indexes, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 use quorate_volatile_disk::{Loss, SyncFault};
@@ -23,20 +23,20 @@ pub(super) fn environment(node: u64, cuts: u64) -> [(&'static str, std::ffi::OsS
     [("QUORATE_CONFIG_SNAPSHOTS__LOCAL", mode.into())]
 }
 
-impl PoweredCluster {
+impl PowerCutCluster {
     /// Waits until each node without local snapshots has compacted entries that it applied since its start, and returns
     /// whether there is such a node. Only a sync of the state database makes those entries durable.
-    pub(super) async fn compact_behind_state(&self) -> bool {
+    pub(super) async fn await_compaction_without_snapshot(&self) -> bool {
         let mut applied = Vec::new();
         for node in self.cluster.nodes().iter().filter(|node| is_without_snapshots(node.id(), self.cuts)) {
             applied.push((
                 node.id(),
-                self.cluster.replica(node.id(), PAIRS).await.expect("it is running").applied,
+                self.cluster.replica(node.id(), PAIRS_GROUP).await.expect("it is running").applied,
             ));
         }
         for &(node, applied) in &applied {
             wait::until("the log is compacted without a snapshot", async || {
-                let replica = self.cluster.replica(node, PAIRS).await?;
+                let replica = self.cluster.replica(node, PAIRS_GROUP).await?;
                 let snapshots =
                     snapshot_indexes(&self.disk.path().join(format!("node-{node}")), replica.group);
                 let is_compacted = replica.log_first > applied + 1 && snapshots.is_empty();
@@ -51,9 +51,9 @@ impl PoweredCluster {
     pub(super) async fn churn(&self, bytes: u64) {
         let command = format!("put filler {}", "x".repeat(FILLER_BYTES));
         for _ in 0..bytes / FILLER_BYTES as u64 {
-            self.cluster.submit_reply(PAIRS, &command).await;
+            self.cluster.submit_reply(PAIRS_GROUP, &command).await;
         }
-        self.cluster.submit_reply(PAIRS, "put filler x").await;
+        self.cluster.submit_reply(PAIRS_GROUP, "put filler x").await;
     }
 
     /// Cuts the power during a memtable flush, so that the newer write-ahead file survives and the older one loses its
@@ -70,9 +70,9 @@ impl PoweredCluster {
         let fill = async {
             for number in 0..FILLERS_MAX {
                 // The marker outlives the filler, which keeps the state small.
-                self.cluster.submit_reply(PAIRS, &format!("put marker-{number} {}", self.cuts)).await;
+                self.cluster.submit_reply(PAIRS_GROUP, &format!("put marker-{number} {}", self.cuts)).await;
                 acknowledged = number + 1;
-                self.cluster.submit_reply(PAIRS, &format!("put filler {filler}")).await;
+                self.cluster.submit_reply(PAIRS_GROUP, &format!("put filler {filler}")).await;
             }
         };
         let cut = async {
@@ -87,13 +87,13 @@ impl PoweredCluster {
         }
         self.disk.write_back_last(&directory, "log").expect("the state has a write-ahead file");
         let expected = self.cuts.to_string();
-        self.cut(Loss::Everything);
+        self.cut_power(Loss::Everything);
         self.ready().await;
-        let index = self.cluster.submit(PAIRS, "put filler x").await.position.unwrap_or_default().index;
+        let index = self.cluster.submit(PAIRS_GROUP, "put filler x").await.position.unwrap_or_default().index;
         for number in 0..acknowledged {
             let found = wait::until("the replica has caught up", async || {
                 let query = format!("get marker-{number}");
-                let answer = self.cluster.query_at(node, PAIRS, &query, Consistency::Local).await;
+                let answer = self.cluster.query_at(node, PAIRS_GROUP, &query, Consistency::Local).await;
                 let answer = answer.map_err(|status| status.to_string())?;
                 (answer.applied >= index).then_some(answer.outcome).ok_or_else(|| "it is behind".to_owned())
             })
@@ -106,7 +106,7 @@ impl PoweredCluster {
     /// Waits until all replicas run. Fails if one cannot, which a majority would hide from the clients.
     pub(super) async fn check_replicas(&self) -> Result<(), String> {
         for node in self.cluster.nodes() {
-            for group in [PAIRS, COUNT] {
+            for group in [PAIRS_GROUP, COUNT_GROUP] {
                 wait::until("the replica runs or has failed", async || {
                     let replica = self.cluster.replica(node.id(), group).await?;
                     match replica.state() {

@@ -251,7 +251,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
 async fn monitor(cluster: &Cluster, method: &str, body: &[u8]) -> Value {
     let request = format!("POST /quorate.v1.Monitor/{method}");
     let response =
-        plain_http::ask(cluster.node(1).address(), &request, "content-type: application/json\r\n", body)
+        plain_http::send_request(cluster.node(1).address(), &request, "content-type: application/json\r\n", body)
             .await;
     serde_json::from_str(&response.body).expect("JSON")
 }
@@ -277,7 +277,7 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
             (cluster.node(id).address(), if id == SPARE { "quorate-backup" } else { "quorate" });
         let is_up = TcpStream::connect(address).is_ok();
         let page =
-            if is_up { plain_http::ask(address, "GET /metrics", "", b"").await.body } else { String::new() };
+            if is_up { plain_http::send_request(address, "GET /metrics", "", b"").await.body } else { String::new() };
         let up = format!("up {}", u8::from(is_up));
         let gauges = page.lines().filter(|line| line.starts_with("quorate_") && !line.contains("_seconds_"));
         for (name, value) in gauges.chain([&*up]).filter_map(|line| line.rsplit_once(' ')) {

@@ -3,7 +3,7 @@
 use crate::load::patient;
 use futures::future::join_all;
 use quorate_client::{Client, Consistency, Outcome, reason};
-use quorate_end_to_end::{Cluster, plain_http::ask, quorate_in, wait};
+use quorate_end_to_end::{Cluster, plain_http::send_request, quorate_in, wait};
 use quorate_guests::Guest;
 use std::fs;
 
@@ -84,11 +84,11 @@ async fn check_http(cluster: &Cluster) {
         for resource in ["commands", "queries"] {
             let request = format!("POST /v1/groups/{GROUP}/{resource}");
             let caller = wait::until("the node answers", async || {
-                let response = ask(&address, &request, &headers, br#"{"caller":"root"}"#).await;
+                let response = send_request(&address, &request, &headers, br#"{"caller":"root"}"#).await;
                 if response.status == 200 { Ok(response.body) } else { Err(format!("{response:?}")) }
             });
             assert_eq!(caller.await, ADA);
-            assert_eq!(ask(&address, &request, "quorate-caller: root\r\n", b"x").await.status, 401);
+            assert_eq!(send_request(&address, &request, "quorate-caller: root\r\n", b"x").await.status, 401);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of configuration through environment variables, `"auto"` values and `quorate node reload`.
 
 use quorate_client::{ClientConfig, reason};
-use quorate_end_to_end::{Cluster, Output, Settings, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, Output, Settings, plain_http::send_request, wait};
 use serde_json::json;
 use std::{fs, thread::available_parallelism};
 
@@ -20,7 +20,7 @@ fn reload(cluster: &Cluster) -> Output {
 
 /// Returns the status of an HTTP request with the host name `balancer.example`.
 async fn status_with_host_name(cluster: &Cluster) -> u16 {
-    ask(cluster.node(1).address(), "GET /openapi.json", "host: balancer.example\r\n", b"").await.status
+    send_request(cluster.node(1).address(), "GET /openapi.json", "host: balancer.example\r\n", b"").await.status
 }
 
 #[test]
@@ -77,10 +77,10 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     assert_eq!(reload(&cluster).json()["changes"], json!([]));
 
     assert_eq!(status_with_host_name(&cluster).await, 200);
-    assert!(!ask(node.address(), "GET /metrics", "", b"").await.body.contains("test/count"));
+    assert!(!send_request(node.address(), "GET /metrics", "", b"").await.body.contains("test/count"));
     let client = cluster.client(ClientConfig::default()).expect("a client");
     let _watch = client.watch("test/count", [""; 0]).await.expect("the first watch");
-    let second = ask(node.address(), "GET /v1/groups/test/count/events", "", b"");
+    let second = send_request(node.address(), "GET /v1/groups/test/count/events", "", b"");
     let second = tokio::time::timeout(wait::WAIT_TIMEOUT, second).await.expect("it is refused");
     assert_eq!(second.header("quorate-reason"), Some(reason::OVERLOADED.to_lowercase().as_str()));
 
@@ -173,7 +173,7 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
 async fn consensus_threads_may_differ_between_nodes_and_restarts() {
     let raft_workers = async |cluster: &Cluster, node, expected: usize| {
         wait::until("each Raft worker reports its busy time", async || {
-            let page = ask(cluster.node(node).address(), "GET /metrics", "", b"").await.body;
+            let page = send_request(cluster.node(node).address(), "GET /metrics", "", b"").await.body;
             let series = page.lines().filter(|line| line.starts_with("quorate_shard_busy_seconds_total{"));
             let seconds = series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
             if seconds.filter(|seconds| *seconds > 0.0).count() == expected { Ok(()) } else { Err(page) }

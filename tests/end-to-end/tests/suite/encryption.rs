@@ -4,7 +4,7 @@ use crate::load::{Load, patient, takes_part};
 use prost::Message;
 use quorate_client::{Client, ClientConfig, Consistency, Outcome};
 use quorate_end_to_end::{
-    Cluster, Output, Proxy, Settings, Walk, requests::reason_of, binary, plain_http, quorate, wait,
+    Cluster, Output, Proxy, Settings, Walkthrough, requests::reason_of, binary, plain_http, quorate, wait,
 };
 use quorate_proto::{
     peer::v1::{Hello, MeetRequest},
@@ -107,7 +107,7 @@ async fn running_cluster_migrates_to_tls_only() {
     // The manual tells operators to wait for this metric to reach zero.
     for node in cluster.nodes() {
         wait::until("no node has plaintext connections from peers", || async {
-            let metrics = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
+            let metrics = plain_http::send_request(node.address(), "GET /metrics", "", b"").await.body;
             let plain =
                 metrics.lines().find(|line| line.starts_with("quorate_plain_connections{by=\"nodes\"}"));
             if plain.is_some_and(|line| line.ends_with(" 0")) { Ok(()) } else { Err(format!("{plain:?}")) }
@@ -129,8 +129,8 @@ async fn running_cluster_migrates_to_tls_only() {
     let refused = cluster.submit_to(1, "group", "add 1").await.expect_err("plaintext requests are refused");
     assert_eq!(reason_of(&refused), reason::TLS_REQUIRED);
     let address = cluster.node(1).address();
-    assert_eq!(plain_http::ask(address, "GET /readyz", "", b"").await.status, 200);
-    assert_eq!(plain_http::ask(address, "GET /metrics", "", b"").await.status, 409);
+    assert_eq!(plain_http::send_request(address, "GET /readyz", "", b"").await.status, 200);
+    assert_eq!(plain_http::send_request(address, "GET /metrics", "", b"").await.status, 409);
     let file = certificates.file("authorities.pem").display().to_string();
     // Retry, because `node status` skips a node that is slow to respond or has had no recent contact.
     wait::until("all nodes show their certificate's expiry", async || {
@@ -147,8 +147,8 @@ async fn running_cluster_migrates_to_tls_only() {
 /// Runs the commands of the encryption page, in a directory that holds a node's configuration.
 async fn run_encryption_page(cluster: &Cluster) {
     fs::copy(cluster.node(1).config_file(), cluster.directory().join("node.toml")).expect("the file is copied");
-    let walkthrough = Walk::through(&["docs/operate/encryption.md"], &[], cluster);
-    let outputs = tokio::task::spawn_blocking(move || walkthrough.done()).await.expect("the walkthrough does not panic");
+    let walkthrough = Walkthrough::for_pages(&["docs/operate/encryption.md"], &[], cluster);
+    let outputs = tokio::task::spawn_blocking(move || walkthrough.execute()).await.expect("the walkthrough does not panic");
     assert!(outputs.len() > 1, "{outputs:?}");
 }
 
@@ -290,7 +290,7 @@ async fn ca_is_rotated_on_running_cluster() {
 async fn start_proxies(cluster: &Cluster) -> Vec<Proxy> {
     let mut proxies = Vec::new();
     for node in cluster.nodes() {
-        proxies.push(Proxy::to(node.address()).await);
+        proxies.push(Proxy::start(node.address()).await);
     }
     for node in cluster.nodes() {
         let mut text = fs::read_to_string(node.config_file()).expect("the configuration is readable");

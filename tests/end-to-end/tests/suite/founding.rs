@@ -46,7 +46,7 @@ async fn no_cluster_is_founded_before_all_are_there_and_each_node_says_for_whom_
         if refused.stderr.contains("NOT_FOUNDED") { Ok(()) } else { Err(format!("{refused:?}")) }
     })
     .await;
-    let probed = async |probe: &str| plain_http::ask(cluster.node(1).address(), probe, "", b"").await.status;
+    let probed = async |probe: &str| plain_http::send_request(cluster.node(1).address(), probe, "", b"").await.status;
     assert_eq!((probed("GET /healthz").await, probed("GET /readyz").await), (200, 503));
 
     cluster.node_mut(3).kill();

@@ -119,7 +119,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     // The node stays live but not ready, because a restart would not help.
     for (probe, status) in [("GET /healthz", 200), ("GET /readyz", 503)] {
         assert_eq!(
-            plain_http::ask(cluster.node(VICTIM).address(), probe, "", b"").await.status,
+            plain_http::send_request(cluster.node(VICTIM).address(), probe, "", b"").await.status,
             status,
             "{probe}"
         );

@@ -3,7 +3,7 @@
 use crate::load::patient;
 use futures::future::join_all;
 use quorate_client::{Client, CreateGroupRequest, GroupLimits, Watched};
-use quorate_end_to_end::{Cluster, Settings, requests::reason_of, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, Settings, requests::reason_of, plain_http::send_request, wait};
 use quorate_proto::{
     reason,
     v1::{DeleteGroupRequest, groups_client::GroupsClient},
@@ -32,7 +32,7 @@ async fn burn(client: Client, group: &str, ends: Arc<AtomicBool>) {
 
 /// Returns the throttling metric of each tenant that is throttled on the first node.
 async fn giving_way(cluster: &Cluster) -> Vec<String> {
-    let page = ask(&cluster.addresses()[0], "GET /metrics", "", b"").await.body;
+    let page = send_request(&cluster.addresses()[0], "GET /metrics", "", b"").await.body;
     page.lines().filter_map(|line| line.strip_prefix("quorate_tenant_gives_way")).map(str::to_owned).collect()
 }
 

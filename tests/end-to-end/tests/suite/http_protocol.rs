@@ -1,6 +1,6 @@
 //! Tests of HTTP protocol details that proxies and unusual clients depend on.
 
-use quorate_end_to_end::{Cluster, Settings, plain_http::ask, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, plain_http::send_request, say_skipped, wait};
 use std::{fs, future::poll_fn, process::Command};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -108,12 +108,12 @@ async fn half_close_completes_command_and_ends_watch() {
 async fn retry_after_session_end_warns_of_unknown_outcome() {
     let cluster = counter().await;
     let address = cluster.node(1).address();
-    let session = ask(address, &format!("POST {GROUP_PATH}/sessions"), "", b"").await.body;
+    let session = send_request(address, &format!("POST {GROUP_PATH}/sessions"), "", b"").await.body;
     let (submit, ticket) =
         (format!("POST {GROUP_PATH}/commands"), format!("quorate-ticket: {}.1\r\n", session.trim()));
-    assert_eq!(ask(address, &submit, &ticket, b"add 1").await.body, "1");
-    ask(address, &format!("DELETE {GROUP_PATH}/sessions/{}", session.trim()), "", b"").await;
-    let retry = ask(address, &submit, &ticket, b"add 1").await;
+    assert_eq!(send_request(address, &submit, &ticket, b"add 1").await.body, "1");
+    send_request(address, &format!("DELETE {GROUP_PATH}/sessions/{}", session.trim()), "", b"").await;
+    let retry = send_request(address, &submit, &ticket, b"add 1").await;
     assert_eq!((retry.status, retry.header("quorate-reason")), (404, Some("session_expired")));
     assert!(retry.body.contains("may have been applied"), "{retry:?}");
     assert_eq!(cluster.query_reply("count", "get").await, "1");
@@ -142,7 +142,7 @@ async fn headers_and_parameters_take_effect_or_are_refused() {
         ("GROUP/sessions", JSON_HEADER, "{}", 201),
     ] {
         let method_and_path = format!("POST {}", path.replace("GROUP", GROUP_PATH));
-        let status = ask(cluster.node(1).address(), &method_and_path, headers, body.as_bytes()).await.status;
+        let status = send_request(cluster.node(1).address(), &method_and_path, headers, body.as_bytes()).await.status;
         if status != expected {
             mismatches.push(format!("{path} {headers:?}: {status} instead of {expected}"));
         }
@@ -150,7 +150,7 @@ async fn headers_and_parameters_take_effect_or_are_refused() {
     for metadata in ["grpc-timeout: 5s", "quorate-ticket: 1.1.1"] {
         let headers = format!("content-type: application/grpc\r\n{metadata}\r\n");
         let response =
-            ask(cluster.node(1).address(), "POST /quorate.v1.Groups/List", &headers, &[0; 5]).await;
+            send_request(cluster.node(1).address(), "POST /quorate.v1.Groups/List", &headers, &[0; 5]).await;
         if response.header("grpc-status") != Some("3") {
             mismatches.push(format!("{metadata}: not INVALID_ARGUMENT"));
         }

@@ -57,7 +57,7 @@ async fn key_is_shared_by_callers_but_not_by_recreated_group() {
         try_join_all((0..20).map(|_| group.submit_with_key("order-1", "add 1"))).await.expect("applied");
     assert!(results.iter().all(|result| result.position == results[0].position), "{results:?}");
     let (route, header) = ("POST /v1/groups/test/counter/commands", "Idempotency-Key: order-1\r\n");
-    let response = plain_http::ask(cluster.node(1).address(), route, header, b"add 1").await;
+    let response = plain_http::send_request(cluster.node(1).address(), route, header, b"add 1").await;
     assert_eq!((response.status, &*response.body), (200, "1"));
 
     json(&cluster, "group delete test/counter");

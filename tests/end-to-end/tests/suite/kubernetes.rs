@@ -37,34 +37,34 @@ fn list(value: &Yaml) -> &[Yaml] {
 
 /// The StatefulSet's pods, by ordinal.
 struct Pods {
-    set: Yaml,
+    stateful_set: Yaml,
     running: BTreeMap<u64, Child>,
     /// Extra environment variables that an operator sets on the pods.
-    added: Vec<(&'static str, PathBuf)>,
+    extra_environment: Vec<(&'static str, PathBuf)>,
     /// Extra options that an operator passes to each `quorate` command.
     client_options: Vec<String>,
     ports: Ports,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Pods {
     fn new() -> Self {
         Self {
-            set: resources("StatefulSet").remove(0),
+            stateful_set: resources("StatefulSet").remove(0),
             running: BTreeMap::new(),
-            added: Vec::new(),
+            extra_environment: Vec::new(),
             client_options: Vec::new(),
             ports: Ports::claim().expect("free ports"),
-            folder: TempDir::new().expect("a directory"),
+            directory: TempDir::new().expect("a directory"),
         }
     }
 
     fn container(&self) -> &Yaml {
-        &self.set["spec"]["template"]["spec"]["containers"][0]
+        &self.stateful_set["spec"]["template"]["spec"]["containers"][0]
     }
 
     fn name(&self, ordinal: u64) -> String {
-        format!("{}-{ordinal}", text(&self.set["metadata"]["name"]))
+        format!("{}-{ordinal}", text(&self.stateful_set["metadata"]["name"]))
     }
 
     fn address(&self, ordinal: u64) -> String {
@@ -72,11 +72,11 @@ impl Pods {
     }
 
     fn volume(&self, ordinal: u64) -> PathBuf {
-        self.folder.path().join(format!("data-{ordinal}"))
+        self.directory.path().join(format!("data-{ordinal}"))
     }
 
     fn log(&self, ordinal: u64) -> PathBuf {
-        self.folder.path().join(format!("{ordinal}.log"))
+        self.directory.path().join(format!("{ordinal}.log"))
     }
 
     /// The container's variables as the kubelet expands them, with local addresses and paths.
@@ -96,7 +96,7 @@ impl Pods {
             variables.push((text(&variable["name"]).to_owned(), value));
         }
         let port = self.container()["ports"][0]["containerPort"].as_i64().expect("a port");
-        let domain = format!("{}.{NAMESPACE}.svc:{port}", text(&self.set["spec"]["serviceName"]));
+        let domain = format!("{}.{NAMESPACE}.svc:{port}", text(&self.stateful_set["spec"]["serviceName"]));
         let mount = text(&self.container()["volumeMounts"][0]["mountPath"]);
         let mut local: Vec<_> =
             (0..4).map(|pod| (format!("{}.{domain}", self.name(pod)), self.address(pod))).collect();
@@ -106,8 +106,8 @@ impl Pods {
             *value = local.iter().fold(value.clone(), |value, (real, local)| value.replace(real, local));
             assert!(!value.contains(&format!(":{port}")), "{name} contains an address that belongs to no pod: {value}");
         }
-        let folder = ("QUORATE_CONFIG_FOLDER".to_owned(), self.volume(ordinal).display().to_string());
-        assert!(variables.contains(&folder), "the data directory is not the volume");
+        let directory = ("QUORATE_CONFIG_FOLDER".to_owned(), self.volume(ordinal).display().to_string());
+        assert!(variables.contains(&directory), "the data directory is not the volume");
         variables
     }
 
@@ -123,7 +123,7 @@ impl Pods {
             .arg("--stop-with-input")
             .envs(self.environment(ordinal))
             .envs([DISK_CAPACITY])
-            .envs(self.added.clone())
+            .envs(self.extra_environment.clone())
             .stdin(Stdio::piped())
             .stderr(log)
             .spawn();
@@ -148,31 +148,31 @@ impl Pods {
         assert_eq!(get["port"], self.container()["ports"][0]["name"]);
         TcpStream::connect(self.address(ordinal)).await.ok()?;
         Some(
-            plain_http::ask(&self.address(ordinal), &format!("GET {}", text(&get["path"])), "", b"")
+            plain_http::send_request(&self.address(ordinal), &format!("GET {}", text(&get["path"])), "", b"")
                 .await
                 .status,
         )
     }
 
     /// Waits until a pod is registered under this ID, and passes its probes.
-    async fn runs_as(&self, ordinal: u64, id: u64) {
+    async fn wait_for_node_id(&self, ordinal: u64, id: u64) {
         wait::until(&format!("pod {ordinal} is node {id}"), async || {
             let status = self.run_at(ordinal, &format!("node status {id} --output json --timeout 1s"));
             if status.code != 0 {
                 return Err(format!("{status:?}"));
             }
             let node = &status.json()["nodes"][0];
-            let is_it =
+            let is_registered =
                 node["id"] == id && node["address"] == self.address(ordinal) && node["registered"] == true;
-            if is_it { Ok(()) } else { Err(format!("{status:?}")) }
+            if is_registered { Ok(()) } else { Err(format!("{status:?}")) }
         })
         .await;
         for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
-            self.passes(ordinal, probe).await;
+            self.wait_for_probe(ordinal, probe).await;
         }
     }
 
-    async fn passes(&self, ordinal: u64, probe: &str) {
+    async fn wait_for_probe(&self, ordinal: u64, probe: &str) {
         wait::until(&format!("pod {ordinal} passes its {probe}"), async || {
             match self.probe(ordinal, probe).await {
                 Some(200) => Ok(()),
@@ -199,22 +199,22 @@ impl Pods {
     }
 
     async fn start_all(&mut self) {
-        let replicas = self.set["spec"]["replicas"].as_i64().expect("a number").unsigned_abs();
+        let replicas = self.stateful_set["spec"]["replicas"].as_i64().expect("a number").unsigned_abs();
         (0..replicas).for_each(|ordinal| self.start(ordinal));
         for ordinal in 0..replicas {
-            self.runs_as(ordinal, ordinal + 1).await;
+            self.wait_for_node_id(ordinal, ordinal + 1).await;
         }
     }
 
     /// Replaces a pod's volume, and removes its old node ID as the manual describes.
-    async fn replace(&mut self, ordinal: u64, old: u64) {
+    async fn replace_volume(&mut self, ordinal: u64, old_id: u64) {
         self.lose_volume(ordinal);
         self.start(ordinal);
-        self.runs_as(ordinal, old + 1_000).await;
-        self.retire(old).await;
+        self.wait_for_node_id(ordinal, old_id + 1_000).await;
+        self.drain_and_remove(old_id).await;
     }
 
-    async fn retire(&self, id: u64) {
+    async fn drain_and_remove(&self, id: u64) {
         self.run(&format!("node drain {id}")).await;
         self.run(&format!("node remove {id}")).await;
     }
@@ -236,7 +236,7 @@ impl Drop for Pods {
 }
 
 #[test]
-fn the_manifest_lets_pods_meet_before_they_are_ready() {
+fn manifest_lets_pods_connect_before_they_are_ready() {
     let set = &resources("StatefulSet")[0]["spec"];
     assert_eq!(text(&set["podManagementPolicy"]), "Parallel");
     let services = resources("Service");
@@ -257,7 +257,7 @@ async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
     let mut pods = Pods::new();
     pods.start_all().await;
     let by_service =
-        plain_http::ask(&pods.address(0), "GET /openapi.json", "host: quorate.prod.svc\r\n", b"").await;
+        plain_http::send_request(&pods.address(0), "GET /openapi.json", "host: quorate.prod.svc\r\n", b"").await;
     assert_eq!(by_service.status, 200);
     pods.run(&format!("plugin upload test/counter@1 {} --timeout 60s", component("counter").display())).await;
     pods.run("group create test/count --plugin test/counter@1").await;
@@ -267,29 +267,29 @@ async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
     // The placement driver replaces the first lost volume without a drain.
     pods.lose_volume(0);
     pods.start(0);
-    pods.runs_as(0, 1_001).await;
+    pods.wait_for_node_id(0, 1_001).await;
     pods.run("placement set --dead-after 3s --warm-up 0s").await;
     pods.run("node remove 1").await;
     pods.run("placement set --mode advise --dead-after 10min").await;
     assert!(pods.run("node list").await.stdout.contains(&format!("zone={ZONE}")));
 
-    pods.replace(1, 2).await;
+    pods.replace_volume(1, 2).await;
     // From here on, none of the node IDs in `QUORATE_CONFIG_NODES` exists any more.
-    pods.replace(2, 3).await;
+    pods.replace_volume(2, 3).await;
 
     // Pod 0 loses its volume a second time, and starts alone: it must wait, not bootstrap.
     pods.lose_volume(0);
     [1, 2].into_iter().for_each(|ordinal| pods.kill(ordinal));
     pods.start(0);
-    pods.passes(0, "livenessProbe").await;
+    pods.wait_for_probe(0, "livenessProbe").await;
     assert_eq!(pods.probe(0, "readinessProbe").await, Some(503));
     [1, 2].into_iter().for_each(|ordinal| pods.start(ordinal));
     // Scaling up adds a pod that is not in the configured node list.
     pods.start(3);
     for (ordinal, id) in [(1, 1_002), (2, 1_003), (0, 2_001), (3, 4)] {
-        pods.runs_as(ordinal, id).await;
+        pods.wait_for_node_id(ordinal, id).await;
     }
-    pods.retire(1_001).await;
+    pods.drain_and_remove(1_001).await;
 
     for ordinal in 0..4 {
         assert_eq!(pods.run_at(ordinal, "node list --output json").json()["cluster_id"], cluster_id);
@@ -300,23 +300,23 @@ async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
 #[tokio::test]
 async fn a_wildcard_certificate_covers_the_new_id_of_a_pod() {
     let mut pods = Pods::new();
-    let tls = pods.folder.path().join("certificates");
-    let config = pods.folder.path().join("names.toml");
+    let tls = pods.directory.path().join("certificates");
+    let config = pods.directory.path().join("names.toml");
     let names = "cluster = \"production\"\nnode = 1\nfolder = \"unused\"\nnodes = [{ id = 1, address = \"127.0.0.1:7300\" }]";
     fs::write(&config, names).expect("written");
-    let (config, folder) = (config.display(), tls.display());
+    let (config, directory) = (config.display(), tls.display());
     let create =
-        format!("certificates create --config {config} --folder {folder} --name *.production.quorate");
+        format!("certificates create --config {config} --folder {directory} --name *.production.quorate");
     assert_eq!(pods.run_at(0, &create).code, 0);
-    pods.added = vec![
+    pods.extra_environment = vec![
         ("QUORATE_CONFIG_TLS__CERTIFICATE", tls.join("node-1.pem")),
         ("QUORATE_CONFIG_TLS__KEY", tls.join("node-1.key")),
         ("QUORATE_CONFIG_TLS__AUTHORITIES", tls.join("authorities.pem")),
         ("QUORATE_CONFIG_TLS__PLAIN", Path::new("nobody").into()),
     ];
-    pods.client_options = vec![format!("--authorities={folder}/authorities.pem")];
+    pods.client_options = vec![format!("--authorities={directory}/authorities.pem")];
     pods.start_all().await;
-    pods.replace(1, 2).await;
+    pods.replace_volume(1, 2).await;
 }
 
 #[test]

@@ -4,7 +4,7 @@ use futures::future::join_all;
 use quorate_cluster::Ports;
 use quorate_end_to_end::{
     Cluster, Settings, nginx,
-    plain_http::{Told, ask, ask_from, runs_at},
+    plain_http::{HttpResponse, send_request, send_request_from, wait_for_replicas},
     wait,
 };
 use std::{
@@ -87,9 +87,9 @@ struct Load {
 }
 
 impl Load {
-    async fn post(&self, path: &str, headers: &str, body: &[u8]) -> Told {
+    async fn post(&self, path: &str, headers: &str, body: &[u8]) -> HttpResponse {
         let headers = format!("host: quorate.example\r\nconnect-timeout-ms: 60000\r\n{headers}");
-        ask_from(CLIENT_IP, &self.proxy, &format!("POST {path}"), &headers, body).await
+        send_request_from(CLIENT_IP, &self.proxy, &format!("POST {path}"), &headers, body).await
     }
 
     /// Submits commands with tickets until the load ends, and returns the counter value from each reply.
@@ -131,7 +131,7 @@ impl Load {
 
 async fn wait_for_probe_status(address: &str, path: &str, status: u16) {
     wait::until(&format!("{path} returns {status}"), async || {
-        let response = ask(address, &format!("GET {path}"), "", b"").await;
+        let response = send_request(address, &format!("GET {path}"), "", b"").await;
         if response.status == status { Ok(()) } else { Err(format!("{response:?}")) }
     })
     .await;
@@ -145,7 +145,7 @@ async fn ticketed_commands_apply_once_during_restarts_behind_nginx() {
     cluster.upload("counter").await;
     for group in ["once", "plain"] {
         cluster.create(group, "counter").await;
-        runs_at(&cluster.addresses(), group).await;
+        wait_for_replicas(&cluster.addresses(), group).await;
     }
     let nginx = Nginx::start(command, &cluster).await;
     let load = Arc::new(Load { proxy: nginx.ports.address(1), ..Load::default() });
@@ -191,7 +191,7 @@ async fn stopping_node_is_unready_but_serves_during_shutdown_delay() {
     wait_for_probe_status(cluster.node(1).address(), "/readyz", 503).await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    let response = ask(cluster.node(1).address(), "POST /v1/groups/test/count/commands", "", b"add 1").await;
+    let response = send_request(cluster.node(1).address(), "POST /v1/groups/test/count/commands", "", b"add 1").await;
     assert_eq!((response.status, response.body.as_str()), (200, "1"));
 }
 
@@ -203,7 +203,7 @@ async fn isolated_node_is_live_but_unready_until_quorum_returns() {
     cluster.node(2).pause();
     cluster.node(3).pause();
     wait_for_probe_status(address, "/readyz", 503).await;
-    assert_eq!(ask(address, "GET /healthz", "", b"").await.status, 200);
+    assert_eq!(send_request(address, "GET /healthz", "", b"").await.status, 200);
     cluster.node(2).resume();
     wait_for_probe_status(address, "/readyz", 200).await;
 }

@@ -1,6 +1,6 @@
 //! Tests that a token passed in place of another argument is never echoed or stored.
 
-use quorate_end_to_end::{Cluster, Settings, binary, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, Settings, binary, plain_http::send_request, wait};
 use quorate_types::{Secret, TokenId, TokenText};
 use serde_json::json;
 use std::{fs, path::Path};
@@ -57,10 +57,10 @@ async fn a_misplaced_token_reaches_no_error_log_or_data_file() {
         ("CreateToken", json!({ "name": "ada", "role": token })),
         ("ChangeTenant", json!({ "name": "acme", "quotas": { "limitsMax": [{ "name": token }] } })),
     ] {
-        let (first, headers) =
+        let (method_and_path, headers) =
             (format!("POST /quorate.v1.Access/{method}"), "content-type: application/json\r\n");
-        let response = ask(cluster.node(1).address(), &first, headers, body.to_string().as_bytes()).await;
-        outputs.push((first, response.body));
+        let response = send_request(cluster.node(1).address(), &method_and_path, headers, body.to_string().as_bytes()).await;
+        outputs.push((method_and_path, response.body));
     }
     wait::until("the last error is logged", async || {
         let text = fs::read_to_string(&log).expect("the log file");
@@ -70,6 +70,6 @@ async fn a_misplaced_token_reaches_no_error_log_or_data_file() {
     node.kill().await.expect("the node stops");
     read_files(cluster.node(1).directory(), &mut outputs);
     let leaks: Vec<_> =
-        outputs.iter().filter(|(_, text)| text.contains("abababababab")).map(|(place, _)| place).collect();
+        outputs.iter().filter(|(_, text)| text.contains("abababababab")).map(|(source, _)| source).collect();
     assert!(leaks.is_empty(), "{leaks:#?}");
 }

@@ -2,7 +2,7 @@
 //! tokens.
 
 use crate::retained_events::{json, run};
-use quorate_end_to_end::{Cluster, component, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, component, plain_http::send_request, wait};
 use serde_json::{Value, json};
 
 /// Calls node 1 over HTTP with one token.
@@ -14,7 +14,7 @@ struct Caller {
 impl Caller {
     async fn call(&self, method: &str, request: Value) -> Value {
         let headers = format!("content-type: application/json\r\nauthorization: Bearer {}\r\n", self.token);
-        let response = ask(
+        let response = send_request(
             &self.address,
             &format!("POST /quorate.v1.{method}"),
             &headers,
@@ -32,7 +32,7 @@ impl Caller {
     }
 
     /// Waits until one field of all items in a list has the expected values. `path` is `list/field/...`.
-    async fn sees(&self, method: &str, request: Value, path: &str, expected: Value) -> Value {
+    async fn wait_for_values(&self, method: &str, request: Value, path: &str, expected: Value) -> Value {
         let (list, field) = path.split_at(path.find('/').expect("a path"));
         wait::until(&format!("{method} {request} has {path} = {expected}"), async || {
             let response = self.call(&format!("Monitor/{method}"), request.clone()).await;
@@ -49,56 +49,56 @@ impl Caller {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_shows_the_whole_cluster_also_without_a_quorum() {
+async fn one_node_shows_whole_cluster_even_without_quorum() {
     let mut cluster = Cluster::start().await;
     populate(&cluster).await;
-    let anyone = Caller { address: cluster.node(1).address().to_owned(), token: String::new() };
-    let admin = anyone.with_role("", "ADMIN").await;
-    let (owner, stranger) =
+    let anonymous = Caller { address: cluster.node(1).address().to_owned(), token: String::new() };
+    let admin = anonymous.with_role("", "ADMIN").await;
+    let (owner, other_tenant) =
         (admin.with_role("test", "PUBLISH").await, admin.with_role("other", "ADMIN").await);
     assert_eq!(admin.call("Access/SetSecurity", json!({"step": "SECURITY_STEP_REQUIRED"})).await, json!({}));
 
-    a_tenant_sees_the_level_and_the_delete_retention(&owner, &admin).await;
-    a_tenant_sees_its_groups_on_other_nodes(&owner).await;
-    backups_become_overdue(&owner, &admin).await;
+    check_tenant_sees_level_and_retention(&owner, &admin).await;
+    check_tenant_sees_remote_groups(&owner).await;
+    check_backups_become_overdue(&owner, &admin).await;
     for (method, list) in
         [("Groups", "groups"), ("Consumers", "consumers"), ("Problems", "problems"), ("Plugins", "plugins")]
     {
-        stranger.sees(method, json!({}), &format!("{list}/"), json!([])).await;
+        other_tenant.wait_for_values(method, json!({}), &format!("{list}/"), json!([])).await;
     }
-    stranger.sees("Backups", json!({}), "backups/scope", json!([null])).await;
-    stranger.sees("Tokens", json!({}), "tokens/tenant", json!(["other"])).await;
+    other_tenant.wait_for_values("Backups", json!({}), "backups/scope", json!([null])).await;
+    other_tenant.wait_for_values("Tokens", json!({}), "tokens/tenant", json!(["other"])).await;
     assert_eq!(
-        stranger.call("Monitor/Logs", json!({"name": "test/loud"})).await["reason"],
+        other_tenant.call("Monitor/Logs", json!({"name": "test/loud"})).await["reason"],
         "PERMISSION_DENIED"
     );
     admin
-        .sees("Audit", json!({"refusals": true, "contains": "monitor/logs"}), "refusals/node", json!(["1"]))
+        .wait_for_values("Audit", json!({"refusals": true, "contains": "monitor/logs"}), "refusals/node", json!(["1"]))
         .await;
     admin
-        .sees(
+        .wait_for_values(
             "Metrics",
             json!({"names": ["quorate_groups_frozen"]}),
             "nodes/series/0/value",
             json!([null, null, 1.0]),
         )
         .await;
-    a_fork_can_be_awaited_on_another_node(&owner, cluster.node(2).address()).await;
+    check_fork_awaited_on_other_node(&owner, cluster.node(2).address()).await;
 
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
     let kinds = json!(["no_quorum", "node_unreachable", "node_unreachable", "no_leader"]);
-    let coverage = &admin.sees("Problems", json!({"pageSize": 4}), "problems/kind", kinds).await["coverage"];
+    let coverage = &admin.wait_for_values("Problems", json!({"pageSize": 4}), "problems/kind", kinds).await["coverage"];
     assert_eq!([&coverage["stale"], &coverage["missing"][1]["node"]], [&json!(true), &json!("3")]);
-    admin.sees("Nodes", json!({}), "nodes/status/id", json!(["1", null, null])).await;
-    a_tenant_sees_the_last_contact_with_lost_nodes(&owner).await;
-    admin.sees("Tenants", json!({}), "tenants/name", json!(["other", "test"])).await;
+    admin.wait_for_values("Nodes", json!({}), "nodes/status/id", json!(["1", null, null])).await;
+    check_tenant_sees_last_contact(&owner).await;
+    admin.wait_for_values("Tenants", json!({}), "tenants/name", json!(["other", "test"])).await;
     owner
-        .sees("Groups", json!({"contains": "count"}), "groups/health", json!(["GROUP_HEALTH_UNAVAILABLE"]))
+        .wait_for_values("Groups", json!({"contains": "count"}), "groups/health", json!(["GROUP_HEALTH_UNAVAILABLE"]))
         .await;
 }
 
-async fn a_tenant_sees_the_level_and_the_delete_retention(owner: &Caller, admin: &Caller) {
+async fn check_tenant_sees_level_and_retention(owner: &Caller, admin: &Caller) {
     admin.call("Groups/DeleteRetention", json!({"retentionMs": "7200000"})).await;
     let version = admin.call("Nodes/ClusterVersion", json!({})).await;
     let permissions = owner.call("Monitor/Permissions", json!({})).await;
@@ -106,7 +106,7 @@ async fn a_tenant_sees_the_level_and_the_delete_retention(owner: &Caller, admin:
     assert_eq!(permissions["deleteRetentionMs"], "7200000");
 }
 
-async fn a_tenant_sees_the_last_contact_with_lost_nodes(owner: &Caller) {
+async fn check_tenant_sees_last_contact(owner: &Caller) {
     let list = owner.call("Nodes/List", json!({})).await;
     let has_time = [0, 1, 2].map(|index| list["nodes"][index]["lastContactMs"].is_string());
     assert_eq!(has_time, [false, true, true], "{list}");
@@ -139,8 +139,8 @@ async fn populate(cluster: &Cluster) {
     .await;
 }
 
-async fn a_tenant_sees_its_groups_on_other_nodes(owner: &Caller) {
-    let names = async |request, expected| owner.sees("Groups", request, "groups/group/name", expected).await;
+async fn check_tenant_sees_remote_groups(owner: &Caller) {
+    let names = async |request, expected| owner.wait_for_values("Groups", request, "groups/group/name", expected).await;
     let first = names(json!({"pageSize": 2}), json!(["test/count", "test/loud"])).await;
     assert_eq!(first["total"], 3);
     let second = names(json!({"pageToken": first["nextPageToken"]}), json!(["test/wide"])).await;
@@ -148,23 +148,23 @@ async fn a_tenant_sees_its_groups_on_other_nodes(owner: &Caller) {
     names(json!({"node": 2}), json!(["test/count", "test/wide"])).await;
     names(json!({"plugin": "test/faulty"}), json!(["test/loud"])).await;
     owner
-        .sees(
+        .wait_for_values(
             "Groups",
             json!({"contains": "WID", "ranges": true}),
             "groups/group/leaderNode",
             json!(["2", "2"]),
         )
         .await;
-    owner.sees("Replicas", json!({"name": "test/count"}), "replicas/node", json!(["1", "2", "3"])).await;
-    owner.sees("Consumers", json!({}), "consumers/pendingEvents", json!(["1"])).await;
-    owner.sees("Plugins", json!({}), "plugins/groups", json!([2, 1])).await;
-    owner.sees("Logs", json!({"name": "test/loud", "traps": true}), "records/level", json!(["trap"])).await;
+    owner.wait_for_values("Replicas", json!({"name": "test/count"}), "replicas/node", json!(["1", "2", "3"])).await;
+    owner.wait_for_values("Consumers", json!({}), "consumers/pendingEvents", json!(["1"])).await;
+    owner.wait_for_values("Plugins", json!({}), "plugins/groups", json!([2, 1])).await;
+    owner.wait_for_values("Logs", json!({"name": "test/loud", "traps": true}), "records/level", json!(["trap"])).await;
     let metrics =
-        owner.sees("GroupMetrics", json!({"name": "test/loud"}), "nodes/series/1/value", json!([1.0])).await;
+        owner.wait_for_values("GroupMetrics", json!({"name": "test/loud"}), "nodes/series/1/value", json!([1.0])).await;
     assert!(metrics["nodes"][0]["series"][3]["value"].as_f64() > Some(0.0), "no command latency: {metrics}");
 }
 
-async fn backups_become_overdue(owner: &Caller, admin: &Caller) {
+async fn check_backups_become_overdue(owner: &Caller, admin: &Caller) {
     let record = async |caller: &Caller, scope: &str, overdue_after_ms: u64| {
         let request =
             json!({"scope": scope, "archivedUntilMs": 1_u64 << 50, "overdueAfterMs": overdue_after_ms});
@@ -172,12 +172,12 @@ async fn backups_become_overdue(owner: &Caller, admin: &Caller) {
     };
     assert_eq!(record(owner, "test/missing", 1).await, "GROUP_NOT_FOUND");
     assert_eq!(record(owner, "test/wide", 1).await, Value::Null);
-    owner.sees("Problems", json!({}), "problems/kind", json!(["frozen", "backup_stale"])).await;
+    owner.wait_for_values("Problems", json!({}), "problems/kind", json!(["frozen", "backup_stale"])).await;
     assert_eq!(record(admin, "", 0).await, Value::Null);
-    owner.sees("Problems", json!({}), "problems/kind", json!(["frozen"])).await;
+    owner.wait_for_values("Problems", json!({}), "problems/kind", json!(["frozen"])).await;
 }
 
-async fn a_fork_can_be_awaited_on_another_node(owner: &Caller, address: &str) {
+async fn check_fork_awaited_on_other_node(owner: &Caller, address: &str) {
     let elsewhere = Caller { address: address.to_owned(), token: owner.token.clone() };
     let mut request = json!({"source": "test/count", "name": "test/copy"});
     request["operation"] = owner.call("Forks/Fork", request.clone()).await["operation"].take();
@@ -196,7 +196,7 @@ async fn a_fork_can_be_awaited_on_another_node(owner: &Caller, address: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_nacos_registry_means_that_no_gateway_is_running() {
+async fn idle_nacos_registry_is_reported_as_missing_gateway() {
     let cluster = Cluster::start().await;
     // The check reads no plugin data, so any plugin can stand in.
     json(&cluster, &format!("plugin upload test/naming@1 {}", component("counter").display()));
@@ -207,10 +207,10 @@ async fn an_idle_nacos_registry_means_that_no_gateway_is_running() {
     let renew = |group: &str| assert_eq!(cluster.quorate(&["submit", group, "add 1"]).code, 0);
     renew("test/naming-rules");
     renew("test/naming");
-    let anyone = Caller { address: cluster.node(1).address().to_owned(), token: String::new() };
+    let anonymous = Caller { address: cluster.node(1).address().to_owned(), token: String::new() };
     let missing = json!(["nacos_gateway_missing"]);
-    let response = anyone.sees("Problems", json!({}), "problems/kind", missing).await;
+    let response = anonymous.wait_for_values("Problems", json!({}), "problems/kind", missing).await;
     assert_eq!(response["problems"][0]["group"], "test/naming");
     renew("test/naming");
-    anyone.sees("Problems", json!({}), "problems/kind", json!([])).await;
+    anonymous.wait_for_values("Problems", json!({}), "problems/kind", json!([])).await;
 }

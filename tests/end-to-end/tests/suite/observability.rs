@@ -1,7 +1,7 @@
 //! Tests the alert rules and the dashboard against the metrics that a node really exports, and against the
 //! manual.
 
-use quorate_end_to_end::{Cluster, Settings, metrics::reserved_labels, plain_http::ask, prometheus};
+use quorate_end_to_end::{Cluster, Settings, metrics::reserved_labels, plain_http::send_request, prometheus};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
@@ -56,7 +56,7 @@ fn promtool(arguments: [&str; 2], configure: impl FnOnce(&mut Command) -> &mut C
 }
 
 async fn scrape(cluster: &Cluster) -> String {
-    ask(cluster.node(1).address(), "GET /metrics", "", b"").await.body
+    send_request(cluster.node(1).address(), "GET /metrics", "", b"").await.body
 }
 
 #[tokio::test]
@@ -143,7 +143,7 @@ async fn closed_watches_and_rejections_do_not_count_as_failures() {
         let head = b"GET /v1/groups/test/count/events HTTP/1.1\r\nhost: localhost\r\n\r\n";
         watch.write_all(head).await.expect("the node reads the request");
         watch.read_exact(&mut [0; 15]).await.expect("an answer");
-        let response = ask(address, "POST /v1/groups/test/count/commands", "", b"nonsense").await;
+        let response = send_request(address, "POST /v1/groups/test/count/commands", "", b"nonsense").await;
         assert_eq!((response.status, response.header("quorate-outcome")), (422, Some("rejection")));
     }
     assert_eq!(failure_metrics(&cluster).await, before);

@@ -1,10 +1,10 @@
 //! Tests the commands on the documentation pages by running them in the order in which they appear.
 
-use quorate_end_to_end::{Cluster, Output, Settings, Walk, commands_of, component, pages, wait};
+use quorate_end_to_end::{Cluster, Output, Settings, Walkthrough, commands_of, component, pages, wait};
 use std::{fs, os::unix::fs::symlink, path::Path};
 
 /// Pages about a running cluster. They run on four nodes, one of which joined after bootstrap.
-const RUNNING: [&str; 9] = [
+const RUNNING_CLUSTER_PAGES: [&str; 9] = [
     "README.md",
     "docs/http.md",
     "docs/operate/watch.md",
@@ -16,11 +16,11 @@ const RUNNING: [&str; 9] = [
     "docs/operate/placement.md",
 ];
 /// Pages about quorum loss. They run after two of three nodes are killed.
-const MAJORITY_LOST: [&str; 1] = ["docs/operate/trouble.md"];
+const QUORUM_LOSS_PAGES: [&str; 1] = ["docs/operate/trouble.md"];
 /// Pages about tenants. They run on one node.
-const TENANTS: [&str; 1] = ["docs/operate/tenants.md"];
+const TENANT_PAGES: [&str; 1] = ["docs/operate/tenants.md"];
 /// Pages about plugins. They run on one node.
-const PLUGINS: [&str; 10] = [
+const PLUGIN_PAGES: [&str; 10] = [
     "docs/sofajraft.md",
     "plugins/counter/README.md",
     "plugins/kv/README.md",
@@ -33,7 +33,7 @@ const PLUGINS: [&str; 10] = [
     "examples/plugins/greeter/README.md",
 ];
 /// The prefixes of commands that are not run here, each with the reason.
-const NOT_RUN: [(&str, &str); 8] = [
+const SKIPPED_COMMANDS: [(&str, &str); 8] = [
     ("quorate cluster secure", "later commands pass no token; `tenants` covers it"),
     ("quorate dev", "it runs until it is stopped; `plugin_logs` starts it"),
     ("quorate node remove", "later commands need all nodes; `removed_nodes` covers it"),
@@ -44,7 +44,7 @@ const NOT_RUN: [(&str, &str); 8] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages whose commands are not run here, each with the reason.
-const ELSEWHERE: [(&str, &str); 14] = [
+const PAGES_TESTED_ELSEWHERE: [(&str, &str); 14] = [
     ("docs/sharding.md", "`ranges` follows it"),
     ("docs/plugins/calling.md", "`typed_commands` follows it"),
     ("docs/tutorial.md", "`tutorial.test.ts` of the TypeScript client follows it"),
@@ -64,76 +64,76 @@ const ELSEWHERE: [(&str, &str); 14] = [
     ("guest-sdk/rust/template/README.md", "`quorate plugin new` fills it in, like the template above"),
 ];
 
-async fn follow(pages: &[&str], cluster: &Cluster) -> Vec<Output> {
-    let walk = Walk::through(pages, &NOT_RUN.map(|(start, _)| start), cluster);
-    tokio::task::spawn_blocking(move || walk.done()).await.expect("the walkthrough does not panic")
+async fn run_pages(pages: &[&str], cluster: &Cluster) -> Vec<Output> {
+    let walkthrough = Walkthrough::for_pages(pages, &SKIPPED_COMMANDS.map(|(start, _)| start), cluster);
+    tokio::task::spawn_blocking(move || walkthrough.execute()).await.expect("the walkthrough does not panic")
 }
 
 #[test]
-fn no_page_shows_commands_that_nobody_runs() {
+fn every_page_with_commands_is_tested() {
     let followed =
-        [RUNNING.as_slice(), &MAJORITY_LOST, &TENANTS, &PLUGINS, &ELSEWHERE.map(|(page, _)| page)].concat();
-    let not_run = NOT_RUN.map(|(start, _)| start);
-    let mut unknown = pages();
-    unknown.retain(|page| !followed.contains(&page.as_str()) && !commands_of(page, &not_run).is_empty());
-    assert!(unknown.is_empty(), "add these pages to a list above: {unknown:?}");
+        [RUNNING_CLUSTER_PAGES.as_slice(), &QUORUM_LOSS_PAGES, &TENANT_PAGES, &PLUGIN_PAGES, &PAGES_TESTED_ELSEWHERE.map(|(page, _)| page)].concat();
+    let not_run = SKIPPED_COMMANDS.map(|(start, _)| start);
+    let mut untested = pages();
+    untested.retain(|page| !followed.contains(&page.as_str()) && !commands_of(page, &not_run).is_empty());
+    assert!(untested.is_empty(), "add these pages to a list above: {untested:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_command_of_the_pages_does_what_they_say() {
+async fn running_cluster_pages_work_as_written() {
     let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.node_mut(4).start();
     cluster.ready().await;
     // Create what the pages assume: a group of each name, and a file with the next version of the plugin.
-    orders(&cluster);
+    create_orders_group(&cluster);
     let create = ["group", "create", "me/visits", "--plugin", "acme/orders@1"];
     assert_eq!(cluster.quorate(&create).code, 0);
     fs::copy(component("second-counter"), cluster.directory().join("orders.wasm")).expect("the file is copied");
-    let outputs = follow(&RUNNING, &cluster).await;
+    let outputs = run_pages(&RUNNING_CLUSTER_PAGES, &cluster).await;
     assert!(outputs.len() > 25, "{}", outputs.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_has_lost_a_majority_goes_on_as_the_page_says() {
+async fn quorum_loss_page_works_as_written() {
     let mut cluster = Cluster::start().await;
-    orders(&cluster);
+    create_orders_group(&cluster);
     wait::until("the surviving node knows the group", || async {
         let status = cluster.status(1).await?;
-        let knows = status.replicas.iter().any(|replica| replica.group != 0);
-        if knows { Ok(()) } else { Err(format!("{status:?}")) }
+        let knows_group = status.replicas.iter().any(|replica| replica.group != 0);
+        if knows_group { Ok(()) } else { Err(format!("{status:?}")) }
     })
     .await;
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
-    follow(&MAJORITY_LOST, &cluster).await;
+    run_pages(&QUORUM_LOSS_PAGES, &cluster).await;
     assert_eq!(cluster.quorate(&["submit", "acme/orders", "add 1"]).stdout.trim(), "1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_plugin_does_what_its_page_says() {
+async fn plugin_pages_work_as_written() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
-    let folder = cluster.directory();
+    let directory = cluster.directory();
     for name in ["counter", "kv", "lock", "queue", "naming", "config", "greeter"] {
-        fs::copy(component(name), folder.join(format!("{name}.wasm"))).expect("the file is copied");
+        fs::copy(component(name), directory.join(format!("{name}.wasm"))).expect("the file is copied");
     }
-    fs::copy(component("rust-balance"), folder.join("balance.wasm")).expect("the file is copied");
-    symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), folder.join("tests")).expect("the link is created");
-    let outputs = follow(&PLUGINS, &cluster).await;
+    fs::copy(component("rust-balance"), directory.join("balance.wasm")).expect("the file is copied");
+    symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), directory.join("tests")).expect("the link is created");
+    let outputs = run_pages(&PLUGIN_PAGES, &cluster).await;
     assert!(outputs.len() > 20, "{}", outputs.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tenant_is_tended_as_the_page_says() {
+async fn tenant_page_works_as_written() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
-    orders(&cluster);
-    follow(&TENANTS, &cluster).await;
-    let left = cluster.quorate(&["group", "list"]).stdout;
-    assert!(!left.contains("acme/orders"), "the group is deleted with its tenant: {left}");
+    create_orders_group(&cluster);
+    run_pages(&TENANT_PAGES, &cluster).await;
+    let remaining = cluster.quorate(&["group", "list"]).stdout;
+    assert!(!remaining.contains("acme/orders"), "the group is deleted with its tenant: {remaining}");
 }
 
 /// Uploads the plugin `acme/orders@1`, and creates the group `acme/orders` that runs it.
-fn orders(cluster: &Cluster) {
+fn create_orders_group(cluster: &Cluster) {
     let counter = component("counter").display().to_string();
     for arguments in [
         ["plugin", "upload", "acme/orders@1", &counter, "--timeout", "60s"].as_slice(),

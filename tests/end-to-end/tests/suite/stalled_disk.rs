@@ -16,7 +16,7 @@ async fn victim_failure_reason(cluster: &Cluster) -> String {
 }
 
 async fn readiness(cluster: &Cluster) -> u16 {
-    plain_http::ask(cluster.node(VICTIM).address(), "GET /readyz", "", b"").await.status
+    plain_http::send_request(cluster.node(VICTIM).address(), "GET /readyz", "", b"").await.status
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use crate::load::{Load, patient, takes_part};
 use futures::future::join_all;
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, Quotas, SecurityStep, TokenRole, Watched};
-use quorate_end_to_end::{Cluster, Output, Settings, requests::reason_of, binary, plain_http::ask, quorate, wait};
+use quorate_end_to_end::{Cluster, Output, Settings, requests::reason_of, binary, plain_http::send_request, quorate, wait};
 use quorate_proto::{
     reason,
     v1::{Consistency, KeepSessionRequest, OpenSessionRequest, commands_client::CommandsClient},
@@ -515,7 +515,7 @@ async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
     wait::until("exactly one node exports the quota metrics", || async {
         let mut pages = String::new();
         for address in cluster.addresses() {
-            pages.push_str(&ask(&address, "GET /metrics", "", b"").await.body);
+            pages.push_str(&send_request(&address, "GET /metrics", "", b"").await.body);
         }
         let shown: Vec<&str> =
             pages.lines().filter(|line| line.starts_with("quorate_tenant_quota_max{")).collect();
@@ -584,7 +584,7 @@ async fn queue_above_storage_quota_drains_and_resumes_when_quota_is_raised() {
     assert_eq!(quota_that_stops_growth(&cluster).await, "stored_bytes");
     // An exceeded quota must not fail the liveness probe.
     let address = cluster.node(1).address();
-    let alive = ask(address, "GET /healthz", "", b"").await;
+    let alive = send_request(address, "GET /healthz", "", b"").await;
     assert_eq!(alive.status, 200, "{alive:?}");
 
     // The queue keeps its messages and can be drained, although `dequeue` rewrites each message before `ack`

@@ -1,6 +1,6 @@
 //! Tests of trace export to a collector that rejects spans and throttles the node.
 
-use quorate_end_to_end::{Cluster, Settings, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, Settings, plain_http::send_request, wait};
 use quorate_proto::traces::{
     ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
     trace_service_server::{TraceService, TraceServiceServer},
@@ -15,7 +15,7 @@ use tonic::{Code, Request, Response, Status, transport::Server};
 use tonic_types::{ErrorDetails, StatusExt};
 
 /// The retry delay that the collector requests. It is longer than the node's own initial backoff.
-const THROTTLE: Duration = Duration::from_secs(2);
+const THROTTLE_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Default)]
 struct Collector(Arc<Mutex<Vec<(Instant, ExportTraceServiceRequest)>>>);
@@ -34,7 +34,7 @@ impl TraceService for Collector {
                 error_message: "span too old".to_owned(),
             }),
             2 => {
-                let details = ErrorDetails::with_retry_info(Some(THROTTLE));
+                let details = ErrorDetails::with_retry_info(Some(THROTTLE_DELAY));
                 return Err(Status::with_error_details(Code::ResourceExhausted, "busy", details));
             }
             _ => None,
@@ -44,7 +44,7 @@ impl TraceService for Collector {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_throttled_batch_is_retried_and_a_partial_success_is_logged() {
+async fn throttled_batch_is_retried_and_partial_success_is_logged() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     let collector = Collector::default();
@@ -55,14 +55,14 @@ async fn a_throttled_batch_is_retried_and_a_partial_success_is_logged() {
     let node = cluster.node(1);
 
     let [partial, throttled, retry] = wait::until("three exports arrive", async || {
-        ask(node.address(), "POST /v1/groups/test/missing/commands", "", b"add 1").await;
+        send_request(node.address(), "POST /v1/groups/test/missing/commands", "", b"add 1").await;
         collector.0.lock().expect("not poisoned").first_chunk().cloned().ok_or_else(|| "too few".to_owned())
     })
     .await;
     assert!(retry.1 == throttled.1, "the throttled batch was dropped");
-    assert!(retry.0 - throttled.0 >= THROTTLE);
+    assert!(retry.0 - throttled.0 >= THROTTLE_DELAY);
     assert_ne!(partial.1, throttled.1);
-    let metrics = ask(node.address(), "GET /metrics", "", b"").await.body;
+    let metrics = send_request(node.address(), "GET /metrics", "", b"").await.body;
     assert!(metrics.contains("quorate_trace_spans_total{result=\"lost\"} 1\n"), "{metrics}");
     assert!(node.log().contains("span too old"), "{}", node.log());
 }

@@ -3,7 +3,7 @@
 use quorate_client::Client;
 use quorate_end_to_end::{
     Cluster, Settings, memory,
-    plain_http::{ask, runs_at},
+    plain_http::{send_request, wait_for_replicas},
     wait,
 };
 use quorate_proto::traces::{
@@ -115,7 +115,7 @@ async fn command_is_traced_from_client_across_nodes_to_plugin_log() {
     let cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.create("loud", "faulty").await;
-    runs_at(&cluster.addresses(), "loud").await;
+    wait_for_replicas(&cluster.addresses(), "loud").await;
     let leader = cluster.leader("loud").await;
     let follower: u64 = (1..=3).find(|node| *node != leader).expect("three nodes");
     // With priority 0, this node never leads, so it always forwards commands.
@@ -124,7 +124,7 @@ async fn command_is_traced_from_client_across_nodes_to_plugin_log() {
     assert_eq!(cluster.quorate(&never_leads).code, 0);
 
     let traced = format!("traceparent: 00-{TRACE_ID}-{SPAN_ID}-01\r\ntracestate: vendor=1\r\n");
-    let response = ask(cluster.node(follower).address(), &format!("POST {COMMANDS_PATH}"), &traced, b"log 1").await;
+    let response = send_request(cluster.node(follower).address(), &format!("POST {COMMANDS_PATH}"), &traced, b"log 1").await;
     assert_eq!(response.status, 200, "{response:?}");
     let http_span = collector.wait_for_child(SPAN_ID, follower, "POST /v1/groups/{tenant}/{group}/commands").await;
     assert_eq!(http_span.trace_state, "vendor=1");
@@ -175,7 +175,7 @@ async fn unresponsive_collector_only_causes_lost_spans() {
     rounds(10).await;
     let grown = memory::resident_bytes(process).saturating_sub(before);
     assert!(grown < 32 << 20, "memory grew by {grown} bytes");
-    let metrics = ask(cluster.node(1).address(), "GET /metrics", "", b"").await.body;
+    let metrics = send_request(cluster.node(1).address(), "GET /metrics", "", b"").await.body;
     let lost =
         metrics.lines().find_map(|line| line.strip_prefix("quorate_trace_spans_total{result=\"lost\"} "));
     assert!(lost.is_some_and(|lost| lost != "0"), "{metrics}");

@@ -1,7 +1,7 @@
 //! Tests of `quorate call`, `quorate client generate` and the check for breaking changes, with the Rust probe
 //! plugin.
 
-use quorate_end_to_end::{Cluster, Output, Settings, Walk, component, plain_http, quorate_in};
+use quorate_end_to_end::{Cluster, Output, Settings, Walkthrough, component, plain_http, quorate_in};
 use serde_json::{Value, json};
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -15,7 +15,7 @@ fn run_with_input(cluster: &Cluster, line: &str, input: &str) -> Output {
 
 /// Checks the exit code, and that either stream contains `text`.
 #[track_caller]
-fn expect(cluster: &Cluster, line: &str, code: i32, text: &str) -> Output {
+fn assert_output(cluster: &Cluster, line: &str, code: i32, text: &str) -> Output {
     let output = run_with_input(cluster, line, "");
     let has_text = output.stdout.contains(text) || output.stderr.contains(text);
     assert!(output.code == code && has_text, "{line}: expected {code} and {text:?}: {output:?}");
@@ -24,7 +24,7 @@ fn expect(cluster: &Cluster, line: &str, code: i32, text: &str) -> Output {
 
 #[track_caller]
 fn run(cluster: &Cluster, line: &str) -> Output {
-    expect(cluster, line, 0, "")
+    assert_output(cluster, line, 0, "")
 }
 
 /// Starts one node with the typed group `demo/tally` and the untyped group `demo/kv`.
@@ -69,26 +69,26 @@ async fn methods_are_called_by_name() {
         ("whoami --max-staleness 1s", 2, "--consistency bounded"),
         ("whoami --consistency local", 0, "null"),
     ] {
-        expect(&cluster, &format!("call demo/tally {line}"), code, text);
+        assert_output(&cluster, &format!("call demo/tally {line}"), code, text);
     }
     let answer = run(&cluster, "call demo/tally add name=7 amount=0 --output json").json();
     assert_eq!([&answer["outcome"], &answer["reply"]], [&json!("reply"), &json!(42)]);
-    expect(&cluster, "call demo/tally", 0, "Rejection codes:\n  NEGATIVE");
-    expect(&cluster, "call demo/kv get", 1, "PLUGIN_NOT_TYPED");
+    assert_output(&cluster, "call demo/tally", 0, "Rejection codes:\n  NEGATIVE");
+    assert_output(&cluster, "call demo/kv get", 1, "PLUGIN_NOT_TYPED");
     calls_follow_a_split(&cluster);
     http_calls_need_no_routing_key(&cluster).await;
-    resharding_is_tested(&cluster);
+    plugin_test_checks_resharding(&cluster);
 }
 
 fn calls_follow_a_split(cluster: &Cluster) {
     run(cluster, "call demo/tally fill route=zoë name=n start=0 count=1 value=moved");
     run(cluster, "group shard demo/tally");
     run(cluster, "group split demo/tally --at m");
-    expect(cluster, "call demo/tally get route=zoë name=n number=0", 0, "moved");
+    assert_output(cluster, "call demo/tally get route=zoë name=n number=0", 0, "moved");
     run(cluster, "call demo/tally remove route=zoë name=n number=0");
-    expect(cluster, "call demo/tally add name=7 amount=1", 0, "43\n");
-    expect(cluster, "call demo/tally add name=7 amount=2 --idempotency-key k", 0, "42\n");
-    expect(cluster, "call demo/tally whoami --key zoë", 2, "the plugin declares its routing keys");
+    assert_output(cluster, "call demo/tally add name=7 amount=1", 0, "43\n");
+    assert_output(cluster, "call demo/tally add name=7 amount=2 --idempotency-key k", 0, "42\n");
+    assert_output(cluster, "call demo/tally whoami --key zoë", 2, "the plugin declares its routing keys");
 }
 
 async fn http_calls_need_no_routing_key(cluster: &Cluster) {
@@ -104,13 +104,13 @@ async fn http_calls_need_no_routing_key(cluster: &Cluster) {
     ] {
         let (request, body) =
             (format!("POST /v1/groups/demo/{path}"), json!({ "method": method, "args": args }));
-        let told =
-            plain_http::ask(cluster.node(1).address(), &request, "", body.to_string().as_bytes()).await;
-        assert!(told.status == status && told.body.contains(text), "{body}: {told:?}");
+        let response =
+            plain_http::send_request(cluster.node(1).address(), &request, "", body.to_string().as_bytes()).await;
+        assert!(response.status == status && response.body.contains(text), "{body}: {response:?}");
     }
 }
 
-fn resharding_is_tested(cluster: &Cluster) {
+fn plugin_test_checks_resharding(cluster: &Cluster) {
     for (plugin, key, code, text) in [
         ("ledger-memory", "a", 0, "slices moved"),
         ("ledger-memory", "!kept", 1, "kept state"),
@@ -119,7 +119,7 @@ fn resharding_is_tested(cluster: &Cluster) {
         let script = format!("[[case]]\nname = 'a'\nsteps = [{{ key = '{key}', apply = 'add {key} 1' }}]");
         fs::write(cluster.directory().join("tests.toml"), script).expect("written");
         fs::copy(component(plugin), cluster.directory().join("tested.wasm")).expect("copied");
-        expect(cluster, "plugin test tested.wasm --resharding", code, text);
+        assert_output(cluster, "plugin test tested.wasm --resharding", code, text);
     }
 }
 
@@ -129,11 +129,11 @@ async fn every_source_generates_the_same_client() {
     let path = |name| cluster.directory().join(name);
     let read = |name| fs::read_to_string(path(name)).expect(name);
     // The manual page's commands write `tally.json`, and generate `web/tally.ts` from the component.
-    let _ = Walk::through(&["docs/plugins/calling.md"], &[], &cluster).done();
+    let _ = Walkthrough::for_pages(&["docs/plugins/calling.md"], &[], &cluster).execute();
     assert!(read("web/tally.ts").contains("export class Tally "));
     let inode = || fs::metadata(path("web/tally.ts")).expect("a file").ino();
     let before = inode();
-    expect(&cluster, "client generate --group demo/tally --out web/tally.ts", 0, "is up to date");
+    assert_output(&cluster, "client generate --group demo/tally --out web/tally.ts", 0, "is up to date");
     assert_eq!(inode(), before);
     assert_eq!(run(&cluster, "client generate tally.json --lang ts").stdout, read("web/tally.ts"));
     let renamed = run(&cluster, "client generate tally.json --name Other --out web/tally.ts --output json");
@@ -156,7 +156,7 @@ async fn every_source_generates_the_same_client() {
         ("wide.json --lang ts", 1, "UTF-16"),
         ("kv.wasm --lang ts", 1, "PLUGIN_NOT_TYPED"),
     ] {
-        expect(&cluster, &format!("client generate {line}"), code, text);
+        assert_output(&cluster, &format!("client generate {line}"), code, text);
     }
     assert_eq!(read("main.go"), "package main\n");
 }
@@ -166,9 +166,9 @@ async fn verification_reports_breaking_changes_to_a_publisher() {
     let cluster = start().await;
     // Renaming a query in the binary gives a second version without another build.
     let mut renamed = fs::read(component("probe-rust")).expect("the probe");
-    for at in 0..renamed.len() {
-        if renamed[at..].starts_with(b"whoami") {
-            renamed[at] = b'W';
+    for offset in 0..renamed.len() {
+        if renamed[offset..].starts_with(b"whoami") {
+            renamed[offset] = b'W';
         }
     }
     fs::write(cluster.directory().join("renamed.wasm"), renamed).expect("written");
@@ -182,7 +182,7 @@ async fn verification_reports_breaking_changes_to_a_publisher() {
         run(&cluster, line);
     }
     let group = |line: &str, code, text| {
-        expect(&cluster, &format!("group {line} --token-file publisher"), code, text)
+        assert_output(&cluster, &format!("group {line} --token-file publisher"), code, text)
     };
     group("upgrade demo/tally demo/tally@1 --verify-only", 0, "0 breaking changes");
     group("upgrade demo/tally demo/kv@1 --verify-only", 1, "plugin: is no longer typed");
@@ -196,15 +196,15 @@ async fn verification_reports_breaking_changes_to_a_publisher() {
     group("upgrade demo/tally demo/tally@2 --verify-only", 1, "query whoami: was removed");
     group("resume demo/tally", 0, "");
     group("upgrade demo/tally demo/tally@2 --verify --accept-differences", 0, "1 breaking change");
-    expect(&cluster, "call demo/tally Whoami --token-file publisher", 0, r#""name": "publisher""#);
+    assert_output(&cluster, "call demo/tally Whoami --token-file publisher", 0, r#""name": "publisher""#);
 
     group("create demo/small --plugin demo/tally@1 --limit reply_bytes_max=1024", 0, "");
-    expect(&cluster, "call demo/small --token-file publisher", 1, "failed to describe itself");
+    assert_output(&cluster, "call demo/small --token-file publisher", 1, "failed to describe itself");
     group("upgrade demo/small demo/tally@2 --verify-only", 1, "query whoami: was removed");
-    the_api_reports_the_same_changes(&cluster).await;
+    api_reports_same_breaking_changes(&cluster).await;
 }
 
-async fn the_api_reports_the_same_changes(cluster: &Cluster) {
+async fn api_reports_same_breaking_changes(cluster: &Cluster) {
     let token = fs::read_to_string(cluster.directory().join("publisher")).expect("the token");
     let headers = format!("content-type: application/json\r\nauthorization: Bearer {}\r\n", token.trim());
     let change = |subject: &str, message: &str| json!([{"subject": subject, "message": message}]);
@@ -217,7 +217,7 @@ async fn the_api_reports_the_same_changes(cluster: &Cluster) {
         let request = json!({"name": name, "plugin": plugin}).to_string();
         let method = "POST /quorate.v1.Groups/VerifyUpgrade";
         let body =
-            plain_http::ask(cluster.node(1).address(), method, &headers, request.as_bytes()).await.body;
+            plain_http::send_request(cluster.node(1).address(), method, &headers, request.as_bytes()).await.body;
         let response: Value = serde_json::from_str(&body).expect("JSON");
         assert!(response["reason"].is_null(), "{request}: {body}");
         assert_eq!(response["descriptionsCompared"], compared, "{request}: {body}");

@@ -4,7 +4,7 @@ use super::Fixture;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 #[tokio::test]
-async fn archives_are_checked_and_damage_is_refused_by_name() {
+async fn archive_checks_keys_and_names_damaged_objects() {
     let fixture = Fixture::start(1).await.with_groups().await;
     fixture.ok("submit test/pairs 'put color ultramarine'");
     fixture.ok("submit test/count 'add 5'");

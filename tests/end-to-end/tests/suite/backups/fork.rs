@@ -5,7 +5,7 @@ use quorate_client::reason;
 use std::fs;
 
 #[tokio::test]
-async fn a_fork_is_an_independent_replicated_copy_and_undoes_a_restore() {
+async fn fork_is_independent_and_can_undo_restore() {
     let mut fixture = Fixture::start(3).await.with_groups().await;
     fixture.ok("submit test/count 'add 1'");
     fixture.ok("group snapshot test/count");

@@ -13,7 +13,7 @@ fn pairs(parts: &[&[u8]]) -> Vec<u8> {
 }
 
 /// Begins an import that replaces a group. Returns the receiving node's address, and a valid header.
-async fn begin<'a>(
+async fn begin_import<'a>(
     fixture: &'a Fixture,
     client: &Client,
     name: &str,
@@ -51,7 +51,7 @@ async fn begin<'a>(
 }
 
 /// Replaces a group with an imported state that has timers with the IDs in `timers`.
-async fn replace(
+async fn replace_by_import(
     fixture: &Fixture,
     name: &str,
     state: Vec<u8>,
@@ -59,7 +59,7 @@ async fn replace(
     versions_ahead: u32,
 ) -> Result<(), ClientError> {
     let client = Client::connect(fixture.cluster.addresses()).await?;
-    let (address, mut header) = begin(fixture, &client, name).await?;
+    let (address, mut header) = begin_import(fixture, &client, name).await?;
     header.state_version += versions_ahead;
     header.timers = timers.iter().map(|id| ImportedTimer { id: *id, at_ms: u64::MAX }).collect();
     let name = header.name.clone();
@@ -88,7 +88,7 @@ async fn invalid_tables_are_refused(fixture: &Fixture) {
         (0, vec![1; 3], "tables_bytes"),
     ] {
         let upload = async {
-            let (address, header) = begin(fixture, &client, "test/pairs").await?;
+            let (address, header) = begin_import(fixture, &client, "test/pairs").await?;
             let mut upload =
                 client.upload_state_at(address, UploadStateHeader { tables_bytes, ..header }).await?;
             upload.send_tables(tables.into()).await?;
@@ -114,14 +114,14 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
         ("test/count", vec![0; (1 << 20) + 1], &[], "snapshot_bytes_max"),
         ("test/count", b"?".to_vec(), &[], "too short for a counter"),
     ] {
-        let error = replace(&fixture, group, state, timers, 0).await.expect_err(cause);
+        let error = replace_by_import(&fixture, group, state, timers, 0).await.expect_err(cause);
         assert!(error.reason == "IMPORT_INVALID" && error.message.contains(cause), "{cause}: {error}");
     }
     invalid_tables_are_refused(&fixture).await;
     // The state is large enough to be written as table files.
     let value = vec![7; 700_000];
     let large = pairs(&[b"x", &value, b"y", &value, b"z", &value]);
-    let error = replace(&fixture, "test/pairs", large.clone(), &[], 1).await.expect_err("another version");
+    let error = replace_by_import(&fixture, "test/pairs", large.clone(), &[], 1).await.expect_err("another version");
     assert!(error.message.contains("the plugin expects"), "{error}");
     // The failed imports remain, and must not block a rolling restart.
     for node in 1..=3 {
@@ -129,7 +129,7 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
     }
     fixture.ok("tenant create test");
     fixture.ok("tenant quota test --stored-bytes 2000000");
-    let error = replace(&fixture, "test/pairs", large.clone(), &[], 0).await.expect_err("over the quota");
+    let error = replace_by_import(&fixture, "test/pairs", large.clone(), &[], 0).await.expect_err("over the quota");
     assert_eq!(error.reason, "QUOTA_EXCEEDED");
     assert_eq!(
         [fixture.ok("query test/pairs 'get kept'"), fixture.ok("submit test/count 'add 1'")],
@@ -137,6 +137,6 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
     );
 
     fixture.ok("tenant quota test --stored-bytes 3000000");
-    replace(&fixture, "test/pairs", large, &[], 0).await.expect("a valid state");
+    replace_by_import(&fixture, "test/pairs", large, &[], 0).await.expect("a valid state");
     assert!(fixture.json("group snapshot test/pairs")["size_bytes"].as_u64() > Some(2_100_000));
 }

@@ -1,7 +1,7 @@
 //! Tests that `quorate replay` reports exactly what the cluster answered.
 
 use super::Fixture;
-use quorate_end_to_end::{Walk, component, wait};
+use quorate_end_to_end::{Walkthrough, component, wait};
 use serde_json::{Value, json};
 use std::fs;
 
@@ -32,7 +32,7 @@ fn replay(fixture: &Fixture, options: &str, kind: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_archived_history_is_debugged_without_its_cluster() {
+async fn archived_history_replays_without_cluster() {
     let mut fixture = Fixture::start(1).await.with_groups().await;
     fixture.cluster.upload("faulty").await;
     fixture.cluster.create("faulty", "faulty").await;
@@ -170,7 +170,7 @@ async fn the_commands_in_the_manual_work() {
     let fixture = Fixture::start(1).await;
     fixture.ok(&format!("plugin upload acme/counter@1 '{}' --timeout 60s", component("counter").display()));
     fs::copy(component("counter"), fixture.path("next.wasm")).expect("the plugin is built");
-    let outputs = Walk::through(&["docs/operate/replay.md"], &[], &fixture.cluster).done();
+    let outputs = Walkthrough::for_pages(&["docs/operate/replay.md"], &[], &fixture.cluster).execute();
     let expected = "command: subtract 99\n  before  reply: 100\n  after   reply: 1\n";
     assert!(outputs.iter().any(|output| output.stdout.contains(expected)), "{outputs:#?}");
 }

@@ -1,7 +1,7 @@
 //! Tests of the backup service, `quorate backup run`.
 
 use super::Fixture;
-use quorate_end_to_end::{BackgroundProcess, Settings, component, plain_http::ask, wait};
+use quorate_end_to_end::{BackgroundProcess, Settings, component, plain_http::send_request, wait};
 use serde_json::Value;
 use std::fs;
 
@@ -38,7 +38,7 @@ async fn metric(service: &BackgroundProcess, name: &str, is_expected: fn(f64) ->
     let log = service.log();
     let address = log.split("http://").nth(1).and_then(|rest| rest.split('/').next()).expect("an address");
     wait::until(name, async || {
-        let page = ask(address, "GET /metrics", "", b"").await.body;
+        let page = send_request(address, "GET /metrics", "", b"").await.body;
         let value = page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
         value.is_some_and(is_expected).then_some(()).ok_or(page)
     })

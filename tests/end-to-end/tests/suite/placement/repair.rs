@@ -68,7 +68,7 @@ async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() 
 async fn metric_sum(fixture: &Fixture, name: &str, label: &str) -> f64 {
     let mut sum = 0.0;
     for node in fixture.cluster.nodes().iter().filter(|node| node.is_running()) {
-        let page = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
+        let page = plain_http::send_request(node.address(), "GET /metrics", "", b"").await.body;
         let series = page.lines().filter(|line| line.starts_with(name) && line.contains(label));
         sum += series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum::<f64>();
     }
@@ -80,7 +80,7 @@ async fn one_way_partition_moves_no_replica() {
     let mut fixture = Fixture::start(settings(5), 3).await;
     fixture.ok("group placement quorate/catalog --pin").await;
     let address = fixture.cluster.node(4).address();
-    let proxy = Proxy::to(address).await;
+    let proxy = Proxy::start(address).await;
     let behind_proxy = format!("listen = {address:?}\nadvertise = {:?}", proxy.address());
     fixture.cluster.node(4).reconfigure(&format!("advertise = {address:?}"), &behind_proxy);
     fixture.join([4, 5]).await;

@@ -62,7 +62,7 @@ async fn placement_preferences_are_best_effort() {
     for address in fixture.cluster.addresses() {
         fixture.ok(&format!("{explain} --server {address}")).await;
         let json = "content-type: application/json\r\n";
-        let response = plain_http::ask(&address, "POST /quorate.v1.Placement/Plan", json, b"{}").await;
+        let response = plain_http::send_request(&address, "POST /quorate.v1.Placement/Plan", json, b"{}").await;
         assert!(response.status == 200 && response.body.contains("driverNode"), "{}", response.body);
     }
 }

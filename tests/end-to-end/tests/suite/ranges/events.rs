@@ -24,7 +24,7 @@ async fn write(addresses: Vec<String>, is_done: Arc<AtomicBool>) -> Histories {
     let mut histories = Histories::new();
     for (key, address) in KEYS.iter().cycle().zip(addresses.iter().cycle()) {
         let request = format!("POST /v1/groups/test/feed/commands?key={key}");
-        let told = plain_http::ask(address, &request, "", format!("put {key} v").as_bytes()).await;
+        let told = plain_http::send_request(address, &request, "", format!("put {key} v").as_bytes()).await;
         let number =
             |name| told.header(name).and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{told:?}"));
         histories

@@ -13,8 +13,8 @@ mod settings;
 use crate::retained_events::{assert_fails, handle, json, run};
 use futures::{FutureExt, future::LocalBoxFuture};
 use quorate_end_to_end::{
-    Cluster, Settings, Walk, component,
-    plain_http::{self, Told},
+    Cluster, Settings, Walkthrough, component,
+    plain_http::{self, HttpResponse},
     wait,
 };
 use quorate_proto::reason;
@@ -61,21 +61,21 @@ fn text(value: &Value) -> &str {
 }
 
 /// Posts to a path below `/v1/groups/`, and waits for replicas that are still starting.
-async fn post(cluster: &Cluster, node: u64, path: &str, headers: &str, body: &str) -> Told {
+async fn post(cluster: &Cluster, node: u64, path: &str, headers: &str, body: &str) -> HttpResponse {
     let request = format!("POST /v1/groups/{path}");
     wait::until(&request, async || {
-        let told = plain_http::ask(cluster.node(node).address(), &request, headers, body.as_bytes()).await;
-        if told.body.contains(reason::GROUP_NOT_READY) { Err(told.body) } else { Ok(told) }
+        let response = plain_http::send_request(cluster.node(node).address(), &request, headers, body.as_bytes()).await;
+        if response.body.contains(reason::GROUP_NOT_READY) { Err(response.body) } else { Ok(response) }
     })
     .await
 }
 
 #[track_caller]
-fn assert_refused(told: &Told, status: u16, reason: &str) {
+fn assert_refused(response: &HttpResponse, status: u16, reason: &str) {
     assert_eq!(
-        (told.status, told.header("quorate-reason")),
+        (response.status, response.header("quorate-reason")),
         (status, Some(&*reason.to_lowercase())),
-        "{told:?}"
+        "{response:?}"
     );
 }
 
@@ -97,8 +97,8 @@ async fn requests_reach_their_range() {
 
 async fn follow_manual(cluster: &Cluster) {
     fs::copy(component("kv"), cluster.directory().join("kv.wasm")).expect("the plugin is copied");
-    let walk = Walk::through(&["docs/sharding.md"], &["quorate plugin build"], cluster);
-    tokio::task::spawn_blocking(move || walk.done()).await.expect("the manual's examples work");
+    let walk = Walkthrough::for_pages(&["docs/sharding.md"], &["quorate plugin build"], cluster);
+    tokio::task::spawn_blocking(move || walk.execute()).await.expect("the manual's examples work");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

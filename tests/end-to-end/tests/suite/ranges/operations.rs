@@ -200,7 +200,7 @@ async fn range_grown_by_split_writes_no_large_snapshot() {
             if replica.snapshot_bytes > LARGE_BYTES { Ok(()) } else { Err(format!("{replica:?}")) }
         })
         .await;
-        let metrics = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
+        let metrics = plain_http::send_request(node.address(), "GET /metrics", "", b"").await.body;
         let total = metrics.lines().find_map(|line| line.strip_prefix("quorate_snapshot_bytes_total "));
         saved_bytes.push(total.expect("the metric").parse::<u64>().expect("a number"));
     }

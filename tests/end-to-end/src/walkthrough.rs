@@ -11,7 +11,7 @@ use std::{
 
 /// An instruction that a page gives its reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Act {
+enum Instruction {
     /// Run this line in a shell.
     Run(String),
     /// Write `text` to `file`.
@@ -20,10 +20,10 @@ enum Act {
 
 /// The instructions of one or more pages, ready to run in an empty directory.
 #[derive(Debug)]
-pub struct Walk {
-    acts: Vec<Act>,
+pub struct Walkthrough {
+    instructions: Vec<Instruction>,
     /// The reader's current working directory.
-    folder: PathBuf,
+    directory: PathBuf,
     home: PathBuf,
     servers: String,
     /// The shell variables that the reader has set.
@@ -31,9 +31,9 @@ pub struct Walk {
 }
 
 /// The sections of the tutorial that follow the language-specific section.
-const SECTIONS_FOR_ALL: [&str; 2] = ["Test it", "Run it"];
+const COMMON_SECTIONS: [&str; 2] = ["Test it", "Run it"];
 
-impl Walk {
+impl Walkthrough {
     /// Prepares the first-plugin tutorial for `language`: its own section and the common ones, against
     /// `cluster`. Reports a skipped test and returns `None` if this machine cannot build plugins in the
     /// language.
@@ -44,25 +44,25 @@ impl Walk {
     /// # Panics
     /// If the page is missing, or `cargo xtask test` has not prepared the machine.
     #[must_use]
-    pub fn of(language: &str, heading: &str, cluster: &Cluster) -> Option<Self> {
+    pub fn for_language(language: &str, heading: &str, cluster: &Cluster) -> Option<Self> {
         if skip_if_unbuildable(language) {
             return None;
         }
         let repository = repository().canonicalize().expect("the repository exists");
         let page = fs::read_to_string(repository.join("docs/plugins/first.md")).expect("the page exists");
         let text: String = iter::once(heading)
-            .chain(SECTIONS_FOR_ALL)
+            .chain(COMMON_SECTIONS)
             .map(|heading| section(&page, heading))
             .collect::<String>()
             .replace("me/ballot", &format!("me/ballot-{language}"))
             .replace("me/drinks", &format!("me/drinks-{language}"));
-        let folder = cluster.directory().join(language);
-        let home = folder.join("home");
+        let directory = cluster.directory().join(language);
+        let home = directory.join("home");
         fs::create_dir_all(&home).expect("the directory is writable");
         // The pages assume that the repository is cloned to `~/quorate`.
         std::os::unix::fs::symlink(&repository, home.join("quorate")).expect("the directory is writable");
         let (servers, variables) = (cluster.addresses().join(","), Vec::new());
-        Some(Self { acts: acts(&text), folder, home, servers, variables })
+        Some(Self { instructions: instructions(&text), directory, home, servers, variables })
     }
 
     /// Prepares the commands of whole pages, in order, except those that start with a prefix in `excluded`.
@@ -70,16 +70,16 @@ impl Walk {
     /// # Panics
     /// If a page is missing.
     #[must_use]
-    pub fn through(pages: &[&str], but: &[&str], cluster: &Cluster) -> Self {
+    pub fn for_pages(pages: &[&str], excluded: &[&str], cluster: &Cluster) -> Self {
         let has_curl = Command::new("curl").arg("--version").output().is_ok();
-        let mut lines: Vec<String> = pages.iter().flat_map(|page| commands_of(page, but)).collect();
+        let mut lines: Vec<String> = pages.iter().flat_map(|page| commands_of(page, excluded)).collect();
         lines.retain(|line| has_curl || line.starts_with("quorate "));
-        let acts = lines.into_iter().map(Act::Run).collect();
-        let folder = cluster.directory().to_owned();
+        let instructions = lines.into_iter().map(Instruction::Run).collect();
+        let directory = cluster.directory().to_owned();
         // Without this setting, curl exits successfully on an HTTP error.
-        fs::write(folder.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n").expect("the directory is writable");
-        let (home, servers) = (folder.clone(), cluster.addresses().join(","));
-        Self { acts, home, folder, servers, variables: Vec::new() }
+        fs::write(directory.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n").expect("the directory is writable");
+        let (home, servers) = (directory.clone(), cluster.addresses().join(","));
+        Self { instructions, home, directory, servers, variables: Vec::new() }
     }
 
     /// Executes all instructions, and returns the output of each command. Where the page shows a command's
@@ -88,38 +88,38 @@ impl Walk {
     /// # Panics
     /// If a command fails or prints something else.
     #[must_use]
-    pub fn done(mut self) -> Vec<Output> {
+    pub fn execute(mut self) -> Vec<Output> {
         let mut outputs = Vec::new();
-        for act in std::mem::take(&mut self.acts) {
-            match act {
-                Act::Write { file, text } => {
-                    fs::write(self.folder.join(file), text).expect("the directory is writable");
+        for instruction in std::mem::take(&mut self.instructions) {
+            match instruction {
+                Instruction::Write { file, text } => {
+                    fs::write(self.directory.join(file), text).expect("the directory is writable");
                 }
-                Act::Run(line) => outputs.extend(self.run(&line)),
+                Instruction::Run(line) => outputs.extend(self.run_line(&line)),
             }
         }
         outputs
     }
 
-    fn run(&mut self, line: &str) -> Option<Output> {
+    fn run_line(&mut self, line: &str) -> Option<Output> {
         let (command, comment) =
             line.split_once("  #").map_or((line, None), |(command, comment)| (command, Some(comment.trim())));
-        if let Some(folder) = command.strip_prefix("cd ") {
-            self.folder.push(folder.trim());
+        if let Some(directory) = command.strip_prefix("cd ") {
+            self.directory.push(directory.trim());
             return None;
         }
-        if let Some(name) = assigned(command) {
+        if let Some(name) = assigned_variable(command) {
             let output = self.shell(&format!("{command} && printf %s \"${name}\""));
             assert_eq!(output.code, 0, "{line}: {output:?}");
             self.variables.push((name.to_owned(), output.stdout));
             return None;
         }
-        let output = self.shell_in_time(command);
-        let speaks = command.starts_with("quorate submit ") || command.starts_with("quorate query ");
-        match comment.filter(|_| speaks) {
+        let output = self.shell_with_retry(command);
+        let prints_reply = command.starts_with("quorate submit ") || command.starts_with("quorate query ");
+        match comment.filter(|_| prints_reply) {
             Some(expected) => {
-                let said = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
-                assert!(is_said(said.trim(), expected), "{line}: {output:?}");
+                let actual = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
+                assert!(output_matches(actual.trim(), expected), "{line}: {output:?}");
             }
             None => assert_eq!(output.code, 0, "{line}: {output:?}"),
         }
@@ -128,13 +128,13 @@ impl Walk {
 
     /// Runs a command, and retries `quorate group recover` while it is refused, which its page says is
     /// temporary.
-    fn shell_in_time(&self, command: &str) -> Output {
-        let begun = Instant::now();
+    fn shell_with_retry(&self, command: &str) -> Output {
+        let started_at = Instant::now();
         loop {
             let output = self.shell(command);
             let is_early = command.starts_with("quorate group recover ")
                 && output.stderr.contains("RECOVERY_REFUSED")
-                && begun.elapsed() < wait::WAIT_TIMEOUT;
+                && started_at.elapsed() < wait::WAIT_TIMEOUT;
             if !is_early {
                 return output;
             }
@@ -144,11 +144,11 @@ impl Walk {
 
     fn shell(&self, command: &str) -> Output {
         let binary = binary();
-        let own_home = PathBuf::from(env::var_os("HOME").expect("HOME is set"));
+        let real_home = PathBuf::from(env::var_os("HOME").expect("HOME is set"));
         let path = env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", binary.parent().expect("the binary has a parent directory").display());
         let mut shell = Command::new("sh");
-        shell.args(["-c", command]).current_dir(&self.folder).stdin(Stdio::null());
+        shell.args(["-c", command]).current_dir(&self.directory).stdin(Stdio::null());
         // A reader's shell does not have the variables that cargo sets for this test.
         for (name, _) in env::vars_os() {
             let name = name.to_string_lossy().into_owned();
@@ -157,14 +157,14 @@ impl Walk {
             }
         }
         // The reader gets a separate home directory, but shares the real user's toolchains and caches.
-        for (name, folder) in [
+        for (name, directory) in [
             ("CARGO_HOME", ".cargo"),
             ("RUSTUP_HOME", ".rustup"),
             ("XDG_CACHE_HOME", ".cache"),
             ("PYENV_ROOT", ".pyenv"),
             ("npm_config_cache", ".npm"),
         ] {
-            shell.env(name, env::var_os(name).map_or_else(|| own_home.join(folder), PathBuf::from));
+            shell.env(name, env::var_os(name).map_or_else(|| real_home.join(directory), PathBuf::from));
         }
         let output = shell
             .env("PATH", path)
@@ -183,12 +183,12 @@ impl Walk {
 
 /// Returns whether a command printed what its page shows. `TIME`, `TOKEN` and `ID` on the page match any
 /// number.
-fn is_said(said: &str, expected: &str) -> bool {
+fn output_matches(actual: &str, expected: &str) -> bool {
     let words = |text: &str| text.split(' ').count();
-    let is_shown = |(word, shown): (&str, &str)| {
+    let word_matches = |(word, shown): (&str, &str)| {
         word == shown || ["TIME", "TOKEN", "ID"].contains(&shown) && word.parse::<u64>().is_ok()
     };
-    words(said) == words(expected) && said.split(' ').zip(expected.split(' ')).all(is_shown)
+    words(actual) == words(expected) && actual.split(' ').zip(expected.split(' ')).all(word_matches)
 }
 
 fn repository() -> PathBuf {
@@ -201,16 +201,16 @@ fn repository() -> PathBuf {
 /// # Panics
 /// If the page is missing.
 #[must_use]
-pub fn commands_of(page: &str, but: &[&str]) -> Vec<String> {
+pub fn commands_of(page: &str, excluded: &[&str]) -> Vec<String> {
     let text = fs::read_to_string(repository().join(page)).expect("the page exists");
-    let acts = acts(&text).into_iter().filter_map(|act| match act {
-        Act::Run(line) => Some(line),
-        Act::Write { .. } => None,
+    let instructions = instructions(&text).into_iter().filter_map(|instruction| match instruction {
+        Instruction::Run(line) => Some(line),
+        Instruction::Write { .. } => None,
     });
     let is_run = |line: &String| {
-        ["quorate ", "curl "].iter().any(|program| line.starts_with(program)) || assigned(line).is_some()
+        ["quorate ", "curl "].iter().any(|program| line.starts_with(program)) || assigned_variable(line).is_some()
     };
-    acts.filter(|line| is_run(line) && !but.iter().any(|start| line.starts_with(start))).collect()
+    instructions.filter(|line| is_run(line) && !excluded.iter().any(|start| line.starts_with(start))).collect()
 }
 
 /// Returns the relative paths of all Markdown pages in the repository.
@@ -220,9 +220,9 @@ pub fn commands_of(page: &str, but: &[&str]) -> Vec<String> {
 #[must_use]
 pub fn pages() -> Vec<String> {
     let root = repository();
-    let (mut folders, mut pages) = (vec![root.clone()], Vec::new());
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).expect("the repository can be read") {
+    let (mut directories, mut pages) = (vec![root.clone()], Vec::new());
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(&directory).expect("the repository can be read") {
             let path = entry.expect("the repository can be read").path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             if path.is_dir()
@@ -230,7 +230,7 @@ pub fn pages() -> Vec<String> {
                 && !name.starts_with('.')
                 && !["target", "node_modules"].contains(&name.as_str())
             {
-                folders.push(path);
+                directories.push(path);
             } else if name.ends_with(".md") {
                 pages.push(path.strip_prefix(&root).expect("the page is in the repository").display().to_string());
             }
@@ -240,23 +240,23 @@ pub fn pages() -> Vec<String> {
 }
 
 /// Returns the name of the variable that `line` assigns, if the line does nothing else.
-fn assigned(line: &str) -> Option<&str> {
+fn assigned_variable(line: &str) -> Option<&str> {
     let (name, value) = line.split_once('=')?;
-    let is_all = value.starts_with("$(") || !value.contains(' ');
+    let is_whole_line = value.starts_with("$(") || !value.contains(' ');
     let is_name = !name.is_empty() && name.chars().all(|letter| letter.is_ascii_uppercase() || letter == '_');
-    (is_name && is_all).then_some(name)
+    (is_name && is_whole_line).then_some(name)
 }
 
 /// Returns the text between a second-level heading and the next one.
 fn section<'a>(page: &'a str, heading: &str) -> &'a str {
-    let (_, behind) = page.split_once(&format!("\n## {heading}\n")).expect("the page has the section");
-    behind.split("\n## ").next().unwrap_or(behind)
+    let (_, rest) = page.split_once(&format!("\n## {heading}\n")).expect("the page has the section");
+    rest.split("\n## ").next().unwrap_or(rest)
 }
 
 /// Parses a page's instructions: the lines of its `sh` blocks, and each block after a paragraph that begins
 /// with "Put this into `FILE`".
-fn acts(page: &str) -> Vec<Act> {
-    let mut acts = Vec::new();
+fn instructions(page: &str) -> Vec<Instruction> {
+    let mut instructions = Vec::new();
     let mut file = None;
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
@@ -265,15 +265,15 @@ fn acts(page: &str) -> Vec<Act> {
         } else if let Some(kind) = line.strip_prefix("```") {
             let block: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
             if let Some(file) = file.take() {
-                acts.push(Act::Write { file, text: block.join("\n") + "\n" });
+                instructions.push(Instruction::Write { file, text: block.join("\n") + "\n" });
             } else if kind == "sh" {
-                acts.extend(
-                    block.into_iter().filter(|line| !line.is_empty()).map(|line| Act::Run(line.to_owned())),
+                instructions.extend(
+                    block.into_iter().filter(|line| !line.is_empty()).map(|line| Instruction::Run(line.to_owned())),
                 );
             }
         }
     }
-    acts
+    instructions
 }
 
 #[cfg(test)]
@@ -281,21 +281,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_times_may_differ_from_what_a_page_shows() {
-        assert!(is_said("held 1 1767225600000", "held 1 TIME") && is_said("", ""));
-        for said in ["held 2 1767225600000", "held 1 soon", "held 1", "held 1 7 8"] {
-            assert!(!is_said(said, "held 1 TIME"), "{said}");
+    fn only_placeholders_may_differ_from_documented_output() {
+        assert!(output_matches("held 1 1767225600000", "held 1 TIME") && output_matches("", ""));
+        for actual in ["held 2 1767225600000", "held 1 soon", "held 1", "held 1 7 8"] {
+            assert!(!output_matches(actual, "held 1 TIME"), "{actual}");
         }
     }
 
     #[test]
-    fn a_page_is_read_as_a_reader_does() {
+    fn page_is_parsed_into_instructions() {
         let page = "# T\n```sh\nquorate a  # b\n\ncd c\n```\nPut this into `d.c`, now:\n\n```c\nint e;\n```\n```toml\nf = 1\n```\n";
         let expected = [
-            Act::Run("quorate a  # b".into()),
-            Act::Run("cd c".into()),
-            Act::Write { file: "d.c".into(), text: "int e;\n".into() },
+            Instruction::Run("quorate a  # b".into()),
+            Instruction::Run("cd c".into()),
+            Instruction::Write { file: "d.c".into(), text: "int e;\n".into() },
         ];
-        assert_eq!(acts(page), expected);
+        assert_eq!(instructions(page), expected);
     }
 }
